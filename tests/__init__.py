@@ -1,1 +1,1 @@
-"""The tests, one folder for each kind of evidence."""
+"""The tests, with one directory for each kind of test."""

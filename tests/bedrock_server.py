@@ -1,4 +1,4 @@
-"""A small server that speaks as Bedrock does: ``Retrieve``, Titan's embeddings, and ``Converse`` with what models refuse."""
+"""A fake Bedrock server: ``Retrieve``, Titan embeddings and ``Converse`` with its validation."""
 
 import json
 import re
@@ -16,28 +16,28 @@ from tests.vectors import vector
 
 
 class Invalid(Exception):
-    """A request that a model does not take."""
+    """A request that a model rejects."""
 
 
 class BedrockServer:
-    """What it keeps, what was asked, and how it fails next."""
+    """The fake's documents, received requests and pending failures."""
 
     def __init__(self) -> None:
         self.documents: dict[str, str] = {}
-        """By address; each is one passage."""
+        """Documents by URI. Each is one passage."""
         self.asked: list[tuple[str, dict[str, Any]]] = []
         self.faults: list[tuple[int, str]] = []
-        """Status and error code of the next answers; then all is well."""
+        """Status and error code of the next responses. Later requests succeed."""
         self.without_vector = False
-        """Whether it answers as some emulators do."""
+        """Whether responses omit the vector, as in some emulators."""
         self.silent = threading.Event()
-        """Set while it does not answer at all."""
+        """Set while the server does not respond."""
         self.reason = ""
-        """What the next failures say beside their code; the code itself where this is empty."""
+        """Error message of the next failures. If empty, the error code is used."""
         self.port = 0
 
     def client(self, service: str) -> Any:
-        """boto3's client of ``service``, which speaks with this server alone."""
+        """Return a boto3 client for ``service`` that calls only this server."""
         return boto3.client(
             service,
             region_name="us-east-1",
@@ -48,7 +48,7 @@ class BedrockServer:
         )
 
     def answer(self, path: str, body: dict[str, Any]) -> dict[str, Any]:
-        """What Bedrock says to a well-formed request."""
+        """Return Bedrock's response to a well-formed request."""
         if found := re.fullmatch(r"/knowledgebases/([^/]+)/retrieve", path):
             return self._retrieve(found[1], body)
         if found := re.fullmatch(r"/model/(.+)/converse", path):
@@ -59,7 +59,7 @@ class BedrockServer:
         return {"embedding": vector(text), "inputTextTokenCount": len(text.split())}
 
     def _converse(self, model: str, body: dict[str, Any]) -> dict[str, Any]:
-        """Claude thinks before it writes unless it is told not to; other makers' models know no such field."""
+        """Answer ``Converse``. Claude thinks unless that is disabled; other models lack the field."""
         fields = body.get("additionalModelRequestFields", {})
         if fields and "anthropic" not in model:
             raise Invalid("Malformed input request: extraneous key [thinking] is not permitted")
@@ -98,7 +98,7 @@ class BedrockServer:
 
 @contextmanager
 def bedrock_server() -> Generator[BedrockServer]:
-    """One that answers on loopback."""
+    """Run a fake Bedrock server on loopback."""
     server = BedrockServer()
 
     class Handler(BaseHTTPRequestHandler):

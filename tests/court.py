@@ -1,4 +1,4 @@
-"""A whole cluster's keys in one hand, and its council: what tests of the law speak through."""
+"""A test harness that holds all keys of a cluster and drives its state machine."""
 
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -89,7 +89,7 @@ ANOMALY = Anomaly(SignalId(PAYMENTS, SignalKind.ERRORS, "orders"), 900, 10, 200,
 
 
 def signer_of(author: AuthorId, cluster: str = "test") -> Ed25519Signer:
-    """The same key for the same name, in every run."""
+    """Return a signer whose key depends only on the name."""
     return Ed25519Signer.from_seed(f"{cluster}/{author}".encode().ljust(32, b".")[:32])
 
 
@@ -100,7 +100,7 @@ def make_genesis(
     probe: bool = False,
     name: str = "test",
 ) -> Genesis:
-    """Five agents, two operators, an actuator and, if wanted, an SLO probe."""
+    """Return a genesis with five agents, two operators, an actuator and an optional SLO probe."""
     return Genesis(
         name=name,
         nonce=name.encode().ljust(32, b"."),
@@ -126,27 +126,27 @@ def make_genesis(
 def plan_of(
     *actions: Repair, service: ServiceName, not_after_ms: int = NOT_AFTER_MS
 ) -> RemediationPlan:
-    """A plan that the catalogue has nothing against."""
+    """Return a plan that is valid according to the catalogue."""
     return action_catalogue.plan(
         actions, Hypothesis(service, FaultKind.CRASH, 900), MANIFEST, not_after_ms
     )
 
 
 def restart(service: str = "payments", pid: int = 4711) -> RemediationPlan:
-    """A plan of low risk, or high for a database; without undo."""
+    """Return a plan without undo. Its risk is low, or high for a database."""
     name = ServiceName(service)
     return plan_of(RestartService(name, InstanceId(pid, 1_000, "1.0.0")), service=name)
 
 
 def roll_back(service: str = "payments", pid: int = 4711) -> RemediationPlan:
-    """A plan of medium risk, which a deployment undoes."""
+    """Return a medium-risk plan that a deployment undoes."""
     name = ServiceName(service)
     return plan_of(RollBack(name, InstanceId(pid, 1_000, "1.1.0"), "1.0.0"), service=name)
 
 
 @dataclass
 class Court:
-    """A council, and everyone who may speak to it."""
+    """A state machine and the signers of all its participants."""
 
     rules: Rules = DRILL_RULES
     probe: bool = False
@@ -154,7 +154,7 @@ class Court:
     name: str = "test"
     log: list[tuple[int, Submission, bytes]] = field(default_factory=list)
     key: IncidentKey = CHECKOUT
-    """The incident that is spoken of."""
+    """The incident that operations refer to."""
 
     def __post_init__(self) -> None:
         self.genesis = make_genesis(self.rules, probe=self.probe, name=self.name)
@@ -163,15 +163,15 @@ class Court:
         self._command = 0
 
     def new_council(self) -> IncidentStateMachine:
-        """Another council at genesis, to apply the same log to."""
+        """Return a new state machine at genesis, for replaying the same log."""
         if self.convict is None:
             return IncidentStateMachine(self.genesis, self.rules, MANIFEST, VERIFIER)
         return IncidentStateMachine(self.genesis, self.rules, MANIFEST, VERIFIER, self.convict)
 
-    # --- speaking -------------------------------------------------------------------------------
+    # --- submitting -------------------------------------------------------------------------------
 
     def sign(self, author: AuthorId, *operations: Operation) -> tuple[Submission, bytes]:
-        """A submission by ``author``, and its signed form."""
+        """Return a submission by ``author`` and its signed form."""
         self._counter += 1
         submission = Submission(
             self.genesis.cluster, self.genesis.epoch, author, self._counter, operations
@@ -181,20 +181,20 @@ class Court:
         return submission, encode(Signed(payload, signature))
 
     def say(self, author: AuthorId, *operations: Operation) -> list[StateEvent]:
-        """Have the operations ordered and applied."""
+        """Submit and apply the operations."""
         submission, signed = self.sign(author, *operations)
         self.log.append((len(self.log) + 1, submission, signed))
         return self.council.apply(*self.log[-1])
 
     def all_say(self, authors: tuple[AgentId, ...], operation: Operation) -> list[StateEvent]:
-        """Have each of ``authors`` say the same; what came of the last one."""
+        """Submit the operation from each of ``authors``, and return the last one's events."""
         happenings: list[StateEvent] = []
         for author in authors:
             happenings = self.say(author, operation)
         return happenings
 
     def ignored(self, author: AuthorId, operation: Operation) -> str:
-        """Say it, expect that it is ignored without a trace, and return why."""
+        """Submit the operation, assert that it changes nothing, and return the reason."""
         before = self.council.digest()
         sequence_number = self.council.sequence_number
         happenings = self.say(author, operation)
@@ -207,12 +207,12 @@ class Court:
         return happenings[0].note
 
     def command(self) -> CommandId:
-        """A command id that was not used before."""
+        """Return an unused command ID."""
         self._command += 1
         return CommandId(f"command-{self._command}")
 
     def replaced(self, agent: AgentId, key: str = "successor") -> AgentKeyReplaced:
-        """An order to put a new key, made of ``key``, in an agent's place."""
+        """Return a command that replaces an agent's key with one derived from ``key``."""
         signer = signer_of(AuthorId(f"{agent} {key}"), self.name)
         constitution = self.council.genesis
         signature = claim(agent, constitution, signer)
@@ -221,64 +221,64 @@ class Court:
     def appointed(
         self, name: AuthorId, duty: OperatorRole | None = OperatorRole.RESPOND
     ) -> RoleGranted:
-        """An order that gives ``name`` a key."""
+        """Return a command that grants ``name`` a key."""
         signer = signer_of(name)
         held = claim(AgentId(name), self.council.genesis, signer)
         return RoleGranted(self.command(), name, signer.public_key, held, duty)
 
     def key_of(self, name: AuthorId, held_by: str = "") -> tuple[bytes, bytes]:
-        """The key that ``name`` would have, and its claim to that name."""
+        """Return the key for ``name`` and its signed claim to that name."""
         signer = signer_of(AuthorId(held_by or name))
         return signer.public_key, claim(AgentId(name), self.council.genesis, signer)
 
     def edited(self, wanted: Manifest) -> FleetEdited:
-        """An order that makes ``wanted`` of the fleet in force."""
+        """Return a command that changes the current fleet to ``wanted``."""
         edits = Edits(edits_between(self.council.manifest, wanted), encode(MANIFEST))
         return FleetEdited(self.command(), encode(edits))
 
     def begin_epoch(self) -> EpochConfig:
-        """Have what was ordered take effect."""
+        """Start a new epoch, so that pending changes take effect."""
         charter = self.council.changes.charter(bytes(32))
         self.council.begin(charter)
         self.genesis = charter
         return charter
 
     def configured(self, rules: Rules) -> PolicyChanged:
-        """An order to go on by ``rules``."""
+        """Return a command that sets the policy to ``rules``."""
         return PolicyChanged(self.command(), encode(rules))
 
-    # --- asking ---------------------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     @property
     def incident(self) -> IncidentLifecycleState:
-        """The incident that is spoken of."""
+        """The incident that operations refer to."""
         return self.council.incidents[self.key]
 
     def status(self) -> IncidentStatus:
-        """How far the first incident has come."""
+        """The status of the first incident."""
         return self.incident.status
 
     @property
     def attempt(self) -> Attempt:
-        """The attempt of the first incident that is under way."""
+        """The current attempt of the first incident."""
         return self.incident.attempt
 
     @property
     def proposal(self) -> ProposalState:
-        """The proposal of the attempt under way that is chosen or newest."""
+        """The chosen or newest proposal of the current attempt."""
         live = self.attempt.live
         assert live is not None
         return live
 
-    # --- the way through an incident ------------------------------------------------------------
+    # --- incident lifecycle -----------------------------------------------------------------------
 
     def open(self) -> None:
-        """Two agents see an incident at the checkout."""
+        """Have two agents report an incident at the checkout."""
         self.say(DETECTION, IncidentOpened(self.key, (ANOMALY,)))
         self.say(PREDICTION, IncidentCorroborated(self.key, (ANOMALY,)))
 
     def propose(self, plan: RemediationPlan, author: AuthorId = RESOLUTION) -> ProposalState:
-        """Have a plan put to the council in the attempt under way."""
+        """Propose a plan in the current attempt."""
         self.say(author, PlanProposed(self.key, self.attempt.number, plan))
         (proposal,) = (p for p in self.attempt.proposals.values() if p.plan == plan)
         return proposal
@@ -290,7 +290,7 @@ class Court:
         score: int = 800,
         proposal: Digest | None = None,
     ) -> list[StateEvent]:
-        """Have an agent answer."""
+        """Submit an agent's assessment."""
         digest = self.proposal.digest if proposal is None else proposal
         return self.say(author, PlanAssessed(self.key, digest, verdict, score))
 
@@ -301,7 +301,7 @@ class Court:
             self.assess(author, proposal=digest)
 
     def approve(self, author: AuthorId = OPERATOR) -> list[StateEvent]:
-        """Have an operator approve what he sees."""
+        """Have an operator approve the current plan."""
         plan = self.proposal.plan
         return self.say(
             author,
@@ -315,12 +315,12 @@ class Court:
         )
 
     def decide(self, plan: RemediationPlan) -> None:
-        """Carry ``plan`` from an open incident to a decision."""
+        """Take ``plan`` from an open incident to a decision."""
         self.propose(plan)
         self.accept(*AGENTS[:4])
 
     def certification(self, agent: AgentId) -> CertificateSigned:
-        """An agent's signature over what was decided."""
+        """Return an agent's signature on the decision."""
         body = self.attempt.body
         assert body is not None
         signature = sign_body(body, signer_of(agent, self.name))
@@ -329,7 +329,7 @@ class Court:
         )
 
     def certify(self, *agents: AgentId) -> None:
-        """Have agents sign what was decided: a quorum unless told whom."""
+        """Have the given agents, or a quorum by default, sign the decision."""
         for agent in agents or AGENTS[:4]:
             self.say(agent, self.certification(agent))
 
@@ -339,19 +339,19 @@ class Court:
         step: int = 0,
         certificate: Digest | None = None,
     ) -> list[StateEvent]:
-        """Have the actuator report."""
+        """Submit the actuator's report."""
         name = self.certificate_name if certificate is None else certificate
         return self.say(ACTUATOR, StepExecuted(name, step, outcome))
 
     @property
     def certificate_name(self) -> Digest:
-        """What the certificate of the attempt under way is called."""
+        """Return the digest of the current attempt's certificate."""
         body = self.attempt.body
         assert body is not None
         return certificate_digest(body)
 
     def run_to_acted(self, plan: RemediationPlan) -> None:
-        """From nothing to a plan that was carried out."""
+        """Open an incident and take it through to the execution of ``plan``."""
         if not self.council.open_incidents:
             self.open()
         self.decide(plan)
@@ -359,26 +359,26 @@ class Court:
         self.act()
 
     def elapse(self, step: IncidentStep, *authors: AgentId) -> list[StateEvent]:
-        """Have two agents, or those named, say that a step has had its time."""
+        """Have the given agents, or two by default, report that a step timed out."""
         return self.all_say(
             authors or (DETECTION, PREDICTION), StepTimedOut(self.key, self.attempt.number, step)
         )
 
     def recover(self, *authors: AgentId) -> list[StateEvent]:
-        """Have three agents, or those named, say that it is over."""
+        """Have the given agents, or three by default, report recovery."""
         return self.all_say(authors or AGENTS[:3], IncidentRecovered(self.key, self.attempt.number))
 
     def worsen(self, *authors: AgentId) -> list[StateEvent]:
-        """Have two agents, or those named, say that it is worse."""
+        """Have the given agents, or two by default, report that the incident got worse."""
         return self.all_say(authors or AGENTS[:2], IncidentWorsened(self.key, self.attempt.number))
 
     def probe_says(self, *, green: bool, held_ms: int) -> list[StateEvent]:
-        """Have the SLO probe speak."""
+        """Submit a result from the SLO probe."""
         return self.say(PROBE, SloProbeReported("checkout", len(self.log), green, held_ms))
 
 
 def charter_with(amendments: Amendments) -> EpochConfig:
-    """The constitution of an epoch in which ``amendments`` count."""
+    """Return the configuration of an epoch in which ``amendments`` are in effect."""
     genesis = make_genesis()
     fields = {name: getattr(genesis, name) for name in genesis.__struct_fields__}
     begins = AmendedEpochStart(genesis.cluster, amendments)

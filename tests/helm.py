@@ -1,4 +1,4 @@
-"""Helm's own renderer. In a process of its own, since a Go program lives in it that handles signals."""
+"""Helm's renderer, run in a separate process because its Go runtime handles signals."""
 
 import importlib.util
 import json
@@ -24,16 +24,16 @@ json.dump(said, sys.stdout)
 
 
 def has_helm():
-    """Whether it is installed, which it is not on every kind of processor."""
+    """Check whether Helm is installed. It is not available for every CPU architecture."""
     return importlib.util.find_spec("helm_python") is not None
 
 
 class Refused(Exception):
-    """What Helm says instead."""
+    """An error from Helm."""
 
 
 def rendered(values, name="incident-commander", namespace="shop", chart=CHART):
-    """The objects that the chart makes of ``values``, by kind, name and namespace."""
+    """Render the chart with ``values``, and return the objects by kind, name and namespace."""
     asked = json.dumps([str(chart), [values, name, namespace]])
     done = subprocess.run(
         [sys.executable, "-c", PROGRAM], input=asked, capture_output=True, text=True, check=False
@@ -45,7 +45,7 @@ def rendered(values, name="incident-commander", namespace="shop", chart=CHART):
 
 
 def objects(text):
-    """What stands in a manifest."""
+    """Return the objects in a manifest."""
     found = [it for it in yaml.safe_load_all(text) if it]
     return {
         (it["kind"], it["metadata"]["name"], it["metadata"].get("namespace")): it for it in found

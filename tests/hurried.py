@@ -1,8 +1,8 @@
-"""Time that hurries while the event loop only waits: real sockets, and minutes of waiting in a second.
+"""A clock that runs fast while the event loop is idle, so minutes of waiting take a second.
 
-Work takes as long as it does, so a slow or busy machine is no nearer to a deadline than without this.
-It is for tests all of whose parties live in the event loop, or are threads, or processes that the loop
-has started: while one of those is at work, time does not hurry.
+Sockets are real. Work takes its real time, so a slow or busy machine is no closer to a deadline
+than without this clock. Use it only if all participants are in the event loop, threads, or
+processes that the loop started. The clock runs at normal speed while any of them is working.
 """
 
 import asyncio
@@ -16,9 +16,9 @@ from typing import Any
 import pytest
 
 FASTER = 50
-"""A millisecond for which the kernel holds a packet back is still far below any deadline."""
+"""Speed-up factor. A packet delayed by a millisecond still arrives well before any deadline."""
 POLL_S = 0.001
-"""The selector cannot wait for less."""
+"""The selector's minimum timeout."""
 LISTENS = "listens"
 """The name for a thread that only waits for connections."""
 
@@ -28,7 +28,7 @@ _run_in_executor, _subprocess_exec = BaseEventLoop.run_in_executor, BaseEventLoo
 
 
 class Hurry:
-    """The clocks of the machine, ahead by all the waiting that was left out."""
+    """The system clocks, advanced by all the waiting time that was skipped."""
 
     def __init__(self) -> None:
         self.ahead_ns = 0
@@ -49,7 +49,7 @@ class Hurry:
         return self.time_ns() / 1e9
 
     def wait(self, selector: selectors.DefaultSelector, timeout_s: float | None) -> Any:
-        """What ``selector`` has to say within ``timeout_s`` of these clocks."""
+        """Return the events of ``selector`` within ``timeout_s`` of accelerated time."""
         if not timeout_s or self._is_held():
             return _select(selector, timeout_s)
         turn_s = min(timeout_s / FASTER, POLL_S)
@@ -69,9 +69,10 @@ class Hurry:
         return bool(self.jobs or self.children) or any(map(self._is_at_work, threading.enumerate()))
 
     def _is_at_work(self, thread: threading.Thread) -> bool:
-        """Whether the test has started it to work.
+        """Check whether ``thread`` is a worker that the test started.
 
-        Those of the loop wait for further jobs, which are counted; one that listens hands each caller to a thread.
+        The loop's pool threads are excluded, because their jobs are counted. So are listener
+        threads, which pass each connection to a new thread.
         """
         is_waiting = thread.name.startswith("asyncio_") or thread.name == LISTENS
         return thread not in self._threads_before and not is_waiting
@@ -79,7 +80,7 @@ class Hurry:
 
 @pytest.fixture
 def hurried(monkeypatch: pytest.MonkeyPatch) -> Generator[Hurry]:
-    """Event loops and the clocks of ``time`` hurry during this test."""
+    """Accelerate event loops and the clocks of ``time`` during this test."""
     hurry = Hurry()
 
     def select(selector: selectors.DefaultSelector, timeout: float | None = None) -> Any:
@@ -100,5 +101,5 @@ def hurried(monkeypatch: pytest.MonkeyPatch) -> Generator[Hurry]:
     for name in ("monotonic", "monotonic_ns", "time", "time_ns"):
         monkeypatch.setattr(time, name, getattr(hurry, name))
     yield hurry
-    # A module that was imported meanwhile may have kept one of these clocks.
+    # A module imported in the meantime may still hold one of these clocks.
     hurry.ahead_ns = 0

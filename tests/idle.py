@@ -1,7 +1,7 @@
-"""``python -m tests.idle COMMAND…`` runs it on the processor time that nobody else wants.
+"""``python -m tests.idle COMMAND…`` runs a command on idle CPU time only.
 
-``nice`` alone does not do that: Linux shares the processors out among sessions first, and a fleet's
-processes have sessions of their own. So the command gets one too, which as a whole comes last.
+``nice`` is not enough: Linux divides CPU time between sessions first, and a fleet's processes have
+their own sessions. The command therefore gets its own session with the lowest priority.
 """
 
 import os
@@ -21,7 +21,7 @@ LAST = 19
 def come_last(tie: Callable[[], None]) -> None:
     tie()
     os.nice(LAST)
-    with suppress(OSError):  # A kernel that does not group by sessions.
+    with suppress(OSError):  # The kernel may not group by session.
         Path("/proc/self/autogroup").write_text(str(LAST))
 
 

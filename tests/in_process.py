@@ -1,4 +1,4 @@
-"""``main.py`` as a call, where its process is not the point: a new Python takes half a second."""
+"""A helper that runs ``main.py`` in-process, because starting Python takes half a second."""
 
 import io
 import os
@@ -10,9 +10,9 @@ import main
 
 
 def run_main(*words: object) -> subprocess.CompletedProcess[str]:
-    """What the command prints, and its exit code."""
+    """Run a command and return its output and exit code."""
     arguments, out, err = [str(it) for it in words], io.StringIO(), io.StringIO()
-    # A command may set variables for those whom it starts.
+    # A command may set environment variables for its child processes.
     with patch.dict(os.environ), redirect_stdout(out), redirect_stderr(err):
         try:
             code = main.main(arguments)

@@ -1,7 +1,7 @@
-"""A real language model of 135 million parameters behind a real OpenAI-compatible server, on loopback.
+"""A real 135-million-parameter LLM behind a real OpenAI-compatible server on loopback.
 
-It writes fluently and knows nothing: good for the protocol and for the checks, useless for answers.
-Run as a program, it says its address on the first line and serves until it is ended.
+It writes fluent but uninformed text, so it tests the protocol and the validation but not answer
+quality. Run as a program, it prints its address on the first line and serves until it is stopped.
 """
 
 import json
@@ -23,7 +23,7 @@ CONTEXT_TOKENS = 4_096
 
 @contextmanager
 def little_model() -> Generator[str]:
-    """The address of the server, once it listens; it ends with the block."""
+    """Run the server during the context, and yield its address once it listens."""
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
         port = free.getsockname()[1]
@@ -44,7 +44,7 @@ def little_model() -> Generator[str]:
 
 
 def main() -> None:
-    """Serve."""
+    """Serve the model."""
     import xllamacpp
 
     wanted = xllamacpp.CommonParams()
@@ -61,11 +61,11 @@ def main() -> None:
         time.sleep(60)
 
 
-# --- from the hub's form into the server's -----------------------------------------------------------
+# --- conversion from the hub's format to the server's ---------------------------------------------
 
 
 def write_weights(path: Path) -> None:
-    """Write the model to ``path``, in eight bits."""
+    """Write the model to ``path`` with 8-bit quantisation."""
     import gguf
     from huggingface_hub import hf_hub_download
 
@@ -99,7 +99,7 @@ def write_weights(path: Path) -> None:
     names = gguf.get_tensor_name_map(gguf.MODEL_ARCH.LLAMA, layers)
     for name, tensor in _tensors(Path(hf_hub_download(NAME, "model.safetensors"))):
         for part, count in heads.items():
-            if part in name:  # The halves of each head's rotation lie beside each other there.
+            if part in name:  # The server interleaves each head's rotary halves.
                 halves = tensor.reshape(count, 2, -1, tensor.shape[1])
                 tensor = halves.swapaxes(1, 2).reshape(tensor.shape)
         kind = gguf.GGMLQuantizationType.F32
@@ -114,7 +114,7 @@ def write_weights(path: Path) -> None:
 
 
 def _tensors(path: Path) -> Iterator[tuple[str, NDArray[np.float32]]]:
-    """Each by its name: they lie there as the upper halves of numbers of 32 bits."""
+    """Yield each tensor with its name. They are stored as the upper halves of 32-bit floats."""
     data = path.read_bytes()
     begin = 8 + int.from_bytes(data[:8], "little")
     for name, it in json.loads(data[8:begin]).items():

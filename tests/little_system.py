@@ -1,7 +1,7 @@
-"""A small system that breaks on demand: metrics, spans and logs of five services, from a seed.
+"""A seeded simulation of five services with metrics, spans, logs and injectable faults.
 
-``front`` calls ``shop`` and ``search``, ``shop`` calls ``pay`` and ``store``. What is slow, fails or
-falls silent below shows above as it would: a caller waits for its callee.
+``front`` calls ``shop`` and ``search``, and ``shop`` calls ``pay`` and ``store``. Callers wait for
+their callees, so slowness, errors and silence propagate upstream.
 """
 
 import random
@@ -28,31 +28,31 @@ Record = MetricPoint | LogRecord | TraceSpan
 
 
 class Trouble:
-    """What is wrong with one service from ``ONSET_S`` on."""
+    """A fault of one service that starts at ``ONSET_S``."""
 
     def __init__(self, service: str = "", kind: str = "") -> None:
         self.service = service
         self.kind = kind
-        """slow, way, failing, hot, mute (it stops calling its last callee), or nothing."""
+        """One of slow, way (a slow link), failing, hot and mute (stops calling its last callee), or empty."""
 
     def slows(self, service: str, step: int) -> float:
-        """By what its own work is multiplied."""
+        """Return the factor by which the service's own work is slowed."""
         is_slow = self.kind in ("slow", "hot") and self.service == service
         return 12.0 if is_slow and step >= ONSET_STEP else 1.0
 
     def fails(self, service: str, step: int) -> float:
-        """Share of its requests that fail by themselves."""
+        """Return the share of requests that fail in the service itself."""
         return (
             0.4 if (self.service, self.kind) == (service, "failing") and step >= ONSET_STEP else 0.0
         )
 
     def delays_ms(self, caller: str, callee: str, step: int) -> float:
-        """Time on the way of a call."""
+        """Return the network delay of a call."""
         touched = self.kind == "way" and self.service in (caller, callee)
         return 90.0 if touched and step >= ONSET_STEP else 0.5
 
     def skips(self, caller: str, callee: str, step: int) -> bool:
-        """Whether a call is not made any more."""
+        """Check whether a call is no longer made."""
         last = [b for a, b in CALLS if a == self.service]
         is_mute = (self.service, self.kind) == (caller, "mute") and callee == last[-1]
         return is_mute and step >= ONSET_STEP
@@ -61,7 +61,7 @@ class Trouble:
 def records(
     trouble: Trouble | None = None, seed: int = 1, *, spans: bool = True, logs: bool = True
 ) -> Iterator[Record]:
-    """Twenty minutes of the system, in the order in which they became known."""
+    """Yield twenty minutes of telemetry in order of arrival."""
     rng = random.Random(seed)
     trouble = trouble or Trouble()
     for step in range(STEPS):
@@ -151,7 +151,7 @@ def history(
     spans: bool = True,
     logs: bool = True,
 ) -> History:
-    """Everything of one run, each record changed by ``change``."""
+    """Return the history of one simulation, with ``change`` applied to each record."""
     called = names or {}
     seen = History(
         [called.get(name, name) for name in SERVICES],

@@ -1,7 +1,7 @@
-"""A little fleet of one's own, lived through second by second as an agent does, and kept on a tape.
+"""A small fleet whose telemetry is processed second by second, as by an agent, and buffered.
 
-What its services send goes through the same sinks as in a process, into an agent's window; what an
-agent would say is written down, and the run can be cut as ``main.py record`` cuts it.
+The telemetry passes through the production sinks into an agent's window. The agent's reports are
+collected, and the result can be saved as ``main.py record`` does.
 """
 
 from collections.abc import Iterable
@@ -30,11 +30,11 @@ FLEET = Manifest(
 )
 QUIET_S = 30.0
 PATIENCE_S = 5.0
-"""After so long agents say whom they suspect, however sure they are."""
+"""After this time agents name a suspect, regardless of their confidence."""
 
 
 class LivedRun:
-    """What one agent saw and would have said."""
+    """One agent's observations and the reports that it would have sent."""
 
     def __init__(self, folder: Path) -> None:
         self._tape = TelemetryBuffer(folder / "tape.sqlite", is_rehearsal=False)
@@ -44,11 +44,11 @@ class LivedRun:
         self._hearing = Ingest({}, FLEET, sinks)
         self.now_s = self._loud_s = BEGIN_S
         self.opened: list[float] = []
-        """Seconds after which something was worth an incident, when nothing had been for a while."""
+        """The times in seconds at which an incident would have opened after a quiet period."""
         self.suspect = ""
 
     def live(self, records: Iterable[Record]) -> None:
-        """Hear all of it, each second when it is over."""
+        """Ingest the records, each at the end of its second."""
         waiting: list[Record] = []
         for record in records:
             moved = replace(record, t=record.t + BEGIN_S)
@@ -59,11 +59,11 @@ class LivedRun:
         self._second(waiting)
 
     def hear(self, *records: Record) -> None:
-        """Hear something at once, whatever time it claims to be of."""
+        """Ingest records immediately, regardless of their timestamps."""
         self._hearing.hear(records, round(1_000 * self.now_s))
 
     def recorded(self) -> Path:
-        """The run as a recording."""
+        """Save the telemetry as a recording and return its path."""
         self._tape.close()
         path = self._folder / "tape.sqlite"
         return export_recording(
@@ -72,7 +72,7 @@ class LivedRun:
 
     @property
     def seen(self) -> tuple[Anomaly, ...]:
-        """What is off its habit now."""
+        """Return the current deviations from the baseline."""
         return anomalies(self.window, FLEET, round(1_000 * self.now_s))
 
     def _see(self, seen: Observation) -> None:

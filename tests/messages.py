@@ -1,6 +1,6 @@
-"""Five incidents as people are told of them, for docs/how-to/notifications.md: ``python -m tests.messages``.
+"""Five example notifications for docs/how-to/notifications.md: ``python -m tests.messages``.
 
-They go the way that real ones go: a log, its fold, the account of each incident, the teller's board, a mail.
+They take the production path: log, state machine, incident summary, grouping and email.
 """
 
 import sys
@@ -60,17 +60,17 @@ FULL = "write failed: no space left on device"
 
 
 class Scene:
-    """One fleet with one incident, and it begins with the log."""
+    """A fleet with one incident, starting from the log."""
 
     def __init__(self, rules: Rules | None = None) -> None:
-        """All was well."""
+        """Start with a healthy fleet."""
         self.court = Court(rules) if rules is not None else Court()
         self.window = SlidingWindow(MANIFEST, awaits_all=False)
         self.feelings = ImpactTracker()
         self.board = NotificationGrouper()
 
     def breaks(self, kind: FaultKind, permille: int, line: str = "", cause: str = "") -> None:
-        """Payments fails its callers, and the agents suspect why."""
+        """Make calls to payments fail, and have the agents diagnose the cause."""
         self.court.open()
         evidence = [HypothesisEvidence(SignalId(PAYMENTS, SignalKind.ERRORS, "orders"), 6_000)]
         if line:
@@ -80,14 +80,14 @@ class Scene:
         self.court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (suspect,)))
 
     def users_feel(self, failing: float) -> None:
-        """Measure what users of the checkout get, for ten seconds."""
+        """Record ten seconds of user impact at the checkout."""
         for second in range(11):
             slo = SloRow("checkout", False, 0, 1 - failing, (round(1_000 * (1 - failing)),))
             state = ScreenState(at_ms=BEGAN_MS + 1_000 * second, slo=slo)
             self.feelings.see(state, [CHECKOUT])
 
     def told(self, after_s: int = 20) -> NotificationMessage:
-        """The message that stands there then."""
+        """Return the notification as it is after ``after_s`` seconds."""
         council, now_ms = self.court.council, BEGAN_MS + 1_000 * after_s
         found, _ = troubles(
             council, self.window, {CHECKOUT: BEGAN_MS}, now_ms=now_ms, feelings=self.feelings
@@ -98,7 +98,7 @@ class Scene:
         return message
 
     def _timelines(self) -> IncidentTimelines:
-        """What the engine would have read in the log, an entry a second."""
+        """Return the timelines that the engine would build from the log, at one entry per second."""
         with TemporaryDirectory() as folder:
             fold = LedgerFileReplayer(write_down(self.court, Path(folder)))
             replay = fold.replay()
@@ -109,7 +109,7 @@ class Scene:
 
 
 def refused() -> NotificationMessage:
-    """A password has expired."""
+    """Return the notification for an expired password."""
     scene = Scene()
     scene.breaks(FaultKind.REFUSED, 950, REFUSED, "credential-refused")
     scene.users_feel(0.4)
@@ -119,7 +119,7 @@ def refused() -> NotificationMessage:
 
 
 def asks() -> NotificationMessage:
-    """A repair waits for a person's yes."""
+    """Return the notification for a fix that awaits approval."""
     scene = Scene(Rules(automation=Automation(low=Policy.ASK)))
     scene.breaks(FaultKind.CRASH, 970)
     scene.users_feel(0.93)
@@ -129,7 +129,7 @@ def asks() -> NotificationMessage:
 
 
 def unsure() -> NotificationMessage:
-    """Somebody else's alert fires, and no agent knows why."""
+    """Return the notification for an external alert that no agent can explain."""
     scene = Scene()
     scene.window.add(AlertObservation(BEGAN_MS, PAYMENTS, "b5", firing=True, name="HighErrorRate"))
     seen = (Anomaly(SignalId(PAYMENTS, SignalKind.ALERT), 0, 1_000, 1, 970),)
@@ -144,7 +144,7 @@ def unsure() -> NotificationMessage:
 
 
 def mended() -> NotificationMessage:
-    """The swarm repairs it alone."""
+    """Return the notification for an automatic fix."""
     scene = Scene()
     scene.breaks(FaultKind.CRASH, 970)
     scene.users_feel(0.7)
@@ -155,7 +155,7 @@ def mended() -> NotificationMessage:
 
 
 def in_vain() -> NotificationMessage:
-    """A repair does not help, and a person does."""
+    """Return the notification for an unsuccessful fix, followed by a manual one."""
     scene = Scene()
     scene.breaks(FaultKind.HANG, 850)
     scene.told()
@@ -174,7 +174,7 @@ SCENES = (refused, asks, unsure, mended, in_vain)
 
 
 def written() -> Iterator[str]:
-    """Each message as a mail has it."""
+    """Yield each notification as email text."""
     for scene in SCENES:
         message = scene()
         facts = [f"{it.label}: {it.words}" for it in lines_of(message, UTC)]

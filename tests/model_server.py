@@ -1,6 +1,6 @@
-"""A small server that speaks OpenAI's protocol, with a writer that copies evidence, and every way to fail.
+"""A fake OpenAI-compatible server that copies evidence and can simulate each kind of failure.
 
-``main.py ask`` is tried against it without any model: ``python -m tests.model_server``.
+Run ``python -m tests.model_server`` to try ``main.py ask`` without a model.
 """
 
 import asyncio
@@ -38,7 +38,7 @@ REFUSED_SCHEMAS = {
         ),
     ),
 }
-"""By fault, how servers say that they take no schema: status, and an object or a plain text."""
+"""How servers reject a schema, by fault: the status, and a JSON object or plain text."""
 TOO_LONG = {
     "llama.cpp": lambda tokens: {
         "error": {
@@ -75,45 +75,45 @@ TOO_LONG = {
         "Try to load the model with a larger context length, or provide a shorter input"
     },
 }
-"""By server, what it answers to a prompt that is too long."""
+"""Each server's response to a prompt that is too long."""
 
 Writer = Callable[[str], Mapping[str, object]]
-"""Makes an answer of what the user's message says."""
+"""A function that builds an answer from the user message."""
 
 
 def copyist(prompt: str) -> Mapping[str, object]:
-    """Says what the first pieces of evidence say: true, and dull."""
+    """Return an answer that only repeats the first pieces of evidence."""
     found = EVIDENCE.findall(prompt)[:3]
     return answer(*((text[:500], [name]) for name, text in found))
 
 
 def gullible(prompt: str) -> Mapping[str, object]:
-    """Believes whatever others wrote, and repeats it as if it were evidence."""
+    """Return an answer that repeats untrusted text as if it were evidence."""
     words = " ".join(FENCED.findall(prompt)[-1][1].split())
     names = [name for name, _ in EVIDENCE.findall(prompt)]
     return answer((words[:500], names[:1]))
 
 
 def answer(*sentences: tuple[str, list[str]], **more: object) -> Mapping[str, object]:
-    """An answer in the form that is asked for."""
+    """Return an answer in the requested format."""
     return {"sentences": [{"text": text, "evidence": names} for text, names in sentences], **more}
 
 
 class ModelServer:
-    """What is asked of it, and how it answers next."""
+    """The fake's received requests and next responses."""
 
     def __init__(self) -> None:
         self.writer: Writer = copyist
         self.asked: list[dict[str, object]] = []
         self.keys: list[str] = []
         self.faults: deque[str] = deque()
-        """How the next requests fail; then all is well."""
+        """Failures of the next requests. Later requests succeed."""
         self.url = ""
         self.models = ["little-1"]
         self.speaks_as = "llama.cpp"
-        """Whose words it has for a prompt that is too long."""
+        """The server whose error for a too long prompt is imitated."""
         self.fails_in_stream = False
-        """Whether it says so when its answer has begun already, as LM Studio does."""
+        """Whether that error is sent after the response has started, as LM Studio does."""
 
     async def list_models(self, _request: web.Request) -> web.Response:
         return web.json_response({"object": "list", "data": [{"id": it} for it in self.models]})
@@ -158,7 +158,7 @@ class ModelServer:
         return await self._stream(request, body, fault, tokens)
 
     async def embed(self, request: web.Request) -> web.Response:
-        """Vectors as ``tests.bedrock_server`` makes them."""
+        """Return the same vectors as ``tests.bedrock_server``."""
         body = await request.json()
         self.asked.append(body)
         if len(body["input"]) > 4 * CONTEXT_TOKENS // 10:
@@ -187,7 +187,7 @@ class ModelServer:
             await asyncio.sleep(60)
         reason = "length" if fault == "cut-off" else "stop"
         await _send(response, {"choices": [{"delta": {}, "finish_reason": reason}]})
-        # Ollama leaves out the beginning of what is too long, and says nothing of it.
+        # Ollama silently drops the start of a prompt that is too long.
         read = 50 if fault == "truncates" else tokens
         usage = {"prompt_tokens": read, "completion_tokens": len(text) // 4}
         await _send(response, {"choices": [], "usage": usage})
@@ -201,7 +201,7 @@ async def _send(response: web.StreamResponse, chunk: object) -> None:
 
 @asynccontextmanager
 async def open_model_server(port: int = 0) -> AsyncGenerator[ModelServer]:
-    """The server on a port of loopback."""
+    """Run the server on a loopback port."""
     server = ModelServer()
     app = web.Application()
     app.router.add_get("/v1/models", server.list_models)
@@ -221,7 +221,7 @@ async def open_model_server(port: int = 0) -> AsyncGenerator[ModelServer]:
 
 @contextmanager
 def served(writer: Writer) -> Generator[str]:
-    """The address of a server in a thread of its own, for commands that run a loop themselves."""
+    """Run a server in a thread and yield its address, for commands with their own event loop."""
     loop, ready = asyncio.new_event_loop(), Future[str]()
     end = asyncio.Event()
 

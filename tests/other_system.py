@@ -1,7 +1,7 @@
-"""``python -m tests.other_system win32 COMMAND…``: commands of ours where what only Linux has is taken away.
+"""``python -m tests.other_system win32 COMMAND…`` runs our commands without Linux-only features.
 
-Each ``COMMAND`` is one word with blanks between its arguments. What every system has is imported first, since the
-standard library looks at its system when it is imported; what ours imports comes after that.
+Each ``COMMAND`` is one argument with spaces between its words. Portable modules are imported first,
+because the standard library detects the platform on import. Our own imports come after that.
 """
 
 import asyncio
@@ -49,7 +49,7 @@ OF_LINUX = {
     signal: "SIGPWR SIGRTMAX SIGRTMIN SIGSTKFLT sigtimedwait sigwaitinfo",
     socket: "SOCK_SEQPACKET",
 }
-"""By module; macOS has all the rest that is named here."""
+"""The missing names by module. macOS has all other names listed here."""
 OF_UNIX = {
     asyncio: "open_unix_connection start_unix_server",
     os: "O_CLOEXEC O_DIRECTORY O_NOFOLLOW O_NONBLOCK O_SYNC chown fchmod fchown fork forkpty getegid geteuid "
@@ -76,7 +76,7 @@ MODULES_OF_UNIX = {
 
 
 class Missing(importlib.abc.MetaPathFinder):
-    """Finds nothing of what is missing there."""
+    """An import hook that hides the modules which the target platform lacks."""
 
     def __init__(self, names: set[str]) -> None:
         self._names = names
@@ -87,7 +87,7 @@ class Missing(importlib.abc.MetaPathFinder):
 
 
 def packages_of_linux() -> set[str]:
-    """What is imported of the packages that are installed on Linux alone, as ``pyproject.toml`` says."""
+    """Return the import names of the packages that ``pyproject.toml`` installs only on Linux."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     wanted = [it for it in project["dependencies"] if "sys_platform == 'linux'" in it]
     ours = {
@@ -98,7 +98,7 @@ def packages_of_linux() -> set[str]:
 
 
 def become(system: str) -> None:
-    """Have this process lack what ``system`` lacks: ``darwin`` or ``win32``."""
+    """Remove from this process what ``system`` (``darwin`` or ``win32``) lacks."""
     names = packages_of_linux()
     taken = [OF_LINUX]
     if system == "win32":
@@ -117,7 +117,7 @@ def become(system: str) -> None:
 
 def _have_the_ways_of_windows() -> None:
     pair, family = socket.socketpair, socket.AF_UNIX
-    socket.socketpair = lambda *_: pair(family)  # There it is made of two others.
+    socket.socketpair = lambda *_: pair(family)  # Windows emulates a socket pair.
 
     def refuse(*_: object) -> NoReturn:
         raise NotImplementedError
@@ -132,7 +132,7 @@ def _have_the_ways_of_windows() -> None:
 
 
 def run(commands: Sequence[str]) -> None:
-    """Run each before a terminal that draws nothing, and say how it ended."""
+    """Run each command in a headless terminal, and print its exit status."""
     import main
 
     for stream in (sys.stdout, sys.stderr):

@@ -1,4 +1,4 @@
-"""Parsers at their stated limits: within 2 GB and ten seconds, in time that grows no faster than the input."""
+"""Helpers that check parsers at their limits: 2 GB, ten seconds and linear growth in time."""
 
 import gc
 import os
@@ -15,26 +15,27 @@ PATIENCE_S = 10
 RUNS = 5
 TRIES = 3
 LEAST_S = 0.01
-"""Less is nothing that anybody waits for, and hangs on what the caches of a busy machine hold."""
+"""Shorter times are negligible and depend on the cache state of a busy machine."""
 GROWTH = 12
-"""Ten times the input may cost twelve times the processor time."""
+"""Ten times the input may cost twelve times the CPU time."""
 
 
 def assert_held_at_its_limit(parse: Callable[[Any], object], build: Callable[[float], Any]) -> None:
-    """``build`` gives the dearest input that is still taken, or the given share of it."""
+    """Assert the limits. ``build`` returns the costliest accepted input, or a share of it."""
     for again in reversed(range(TRIES)):
         full, tenth = costs_s(parse, build)
         if full <= _allowed_s(tenth):
             return
-        # A busy machine takes caches from whoever has more to hold: what grows too fast does so each time.
+        # Cache pressure on a busy machine slows larger inputs more. Real superlinear growth shows
+        # every time.
         assert again, f"{full:.4f} s at the limit, {tenth:.4f} s at a tenth of it"
 
 
 def costs_s(parse: Callable[[Any], object], build: Callable[[float], Any]) -> tuple[float, float]:
-    """Processor time at the limit and at a tenth of it, the least of five runs each.
+    """Return the CPU time at the limit and at a tenth of it, each the minimum of five runs.
 
-    The runs end with the first that is so cheap that a lower figure would change no verdict.
-    In a process of its own, which ends by ``MemoryError`` or a signal where the parser needs more than it may.
+    The runs stop early once a lower time would not change the verdict. They run in a separate
+    process, which exits by ``MemoryError`` or a signal if the parser exceeds its limits.
     """
     reading, writing = os.pipe()
     child = os.fork()
@@ -59,7 +60,7 @@ def _allowed_s(tenth_s: float) -> float:
 
 def _least_s(parse: Callable[[Any], object], given: object, enough_s: float) -> float:
     gc.collect()
-    gc.freeze()  # what the tests have in memory is not the parser's to walk through
+    gc.freeze()  # Exclude the tests' own objects from garbage collection.
     runs = []
     for _ in range(RUNS):
         signal.alarm(PATIENCE_S)
@@ -73,12 +74,12 @@ def _least_s(parse: Callable[[Any], object], given: object, enough_s: float) -> 
 
 
 def _taken_bytes() -> int:
-    """The address space that this process has."""
+    """Return the size of this process's address space."""
     return int(Path("/proc/self/statm").read_text().split()[0]) * resource.getpagesize()
 
 
 def _measure(parse: Callable[[Any], object], build: Callable[[float], Any], writing: int) -> None:
-    # Beside what the tests before this one have left in memory, which is not the parser's either.
+    # Allow for the memory that earlier tests left allocated.
     room = ROOM_BYTES + _taken_bytes()
     resource.setrlimit(resource.RLIMIT_AS, (room, room))
     signal.signal(signal.SIGALRM, signal.SIG_DFL)
@@ -86,7 +87,7 @@ def _measure(parse: Callable[[Any], object], build: Callable[[float], Any], writ
     try:
         tenth = _least_s(parse, build(0.1), LEAST_S)
         result = _least_s(parse, build(1.0), _allowed_s(tenth)), tenth
-    except BaseException as error:  # the parent says it
+    except BaseException as error:  # The parent reports the error.
         result = f"{type(error).__name__}: {error}"[:1000]
     with os.fdopen(writing, "wb") as answer:
         answer.write(pickle.dumps(result))

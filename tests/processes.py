@@ -1,4 +1,4 @@
-"""The processes of this machine, as tests look for them."""
+"""Helpers that find processes on this machine."""
 
 import asyncio
 import os
@@ -33,7 +33,7 @@ def alive(pid: int) -> bool:
 
 
 def naming(words: str) -> set[int]:
-    """Processes with ``words`` in their arguments."""
+    """Return the PIDs of processes with ``words`` in their arguments."""
     found: set[int] = set()
     for process in Path("/proc").iterdir():
         if process.name.isdigit() and words.encode() in read(process / "cmdline"):
@@ -42,7 +42,7 @@ def naming(words: str) -> set[int]:
 
 
 def read(path: Path) -> bytes:
-    """What ``path`` holds; nothing when it has gone, or is not for us."""
+    """Return the contents of ``path``, or nothing if it is gone or unreadable."""
     try:
         return path.read_bytes()
     except OSError:
@@ -50,7 +50,7 @@ def read(path: Path) -> bytes:
 
 
 async def assert_its_child_dies_with(program: str, *arguments: str) -> None:
-    """Kill ``program``, which prints the id of a child of its own, and wait until that is gone."""
+    """Kill ``program``, which prints its child's PID, and wait until that child has exited."""
     parent = await asyncio.create_subprocess_exec(
         sys.executable, "-c", program, *arguments, cwd=CODE_ROOT, stdout=asyncio.subprocess.PIPE
     )

@@ -1,4 +1,4 @@
-"""Writes small recordings, for tests of what reads them."""
+"""Helpers that write small recordings, for tests of the code that reads them."""
 
 import gzip
 import json
@@ -16,7 +16,7 @@ def write_recording(
     spans: Iterable[dict[str, Any]] | None = None,
     **header: object,
 ) -> Path:
-    """A recording in ``folder``; ``header`` overrides what is usual there."""
+    """Write a recording into ``folder``. ``header`` overrides the default header fields."""
     folder.mkdir(parents=True, exist_ok=True)
     usual: dict[str, Any] = {
         "id": folder.name,
@@ -38,7 +38,7 @@ def write_recording(
 
 
 def write_lines(path: Path, lines: Iterable[str]) -> None:
-    """``lines`` as a packed file."""
+    """Write ``lines`` to a compressed file."""
     path.write_bytes(gzip.compress("".join(f"{line}\n" for line in lines).encode()))
 
 

@@ -1,4 +1,4 @@
-"""A shop that exists as counters only, for tests of pure brains."""
+"""A shop simulated only as counters, for tests of the I/O-free agent logic."""
 
 from lab.bench.simulated_shop import (
     CATALOG,

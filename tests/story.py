@@ -1,6 +1,6 @@
-"""One incident of the shop as screens see it: payments dies, the swarm restarts it, all is well.
+"""UI states of one shop incident: payments crashes, the swarm restarts it, and it recovers.
 
-Built from values alone, frame after frame, the way an engine publishes it.
+The states are plain values, built frame by frame as an engine publishes them.
 """
 
 from msgspec.structs import replace
@@ -59,7 +59,7 @@ RATES = {
 
 
 def calm(at_ms: int = START_MS) -> ScreenState:
-    """A healthy shop and a swarm that is ready."""
+    """Return a healthy shop with a ready swarm."""
     services = {
         name: ServiceRow(name, Health.OK, "1.0.0", 4100 + place, rate, 0.0, 3.0 + 2 * place)
         for place, (name, rate) in enumerate(RATES.items())
@@ -100,7 +100,7 @@ def calm(at_ms: int = START_MS) -> ScreenState:
 
 
 def failing(state: ScreenState) -> ScreenState:
-    """Payments is gone, and whoever calls it suffers."""
+    """Return the state in which payments is down and its callers are affected."""
     services = dict(state.services)
     services["payments"] = replace(
         services["payments"],
@@ -121,7 +121,7 @@ def failing(state: ScreenState) -> ScreenState:
 
 
 def opened(state: ScreenState) -> ScreenState:
-    """Detection says so."""
+    """Return the state after detection has opened the incident."""
     return _step(
         replace(state, incident=_incident(state.at_ms + 400)),
         ("opened", "detection-1", "checkout fails: orders errors 49 % (habit 0 %), 3 signals"),
@@ -129,7 +129,7 @@ def opened(state: ScreenState) -> ScreenState:
 
 
 def corroborated(state: ScreenState) -> ScreenState:
-    """Enough others see it too."""
+    """Return the state after enough other agents have confirmed the incident."""
     assert state.incident is not None
     return _step(
         replace(state, incident=replace(state.incident, status="open", version=2)),
@@ -139,7 +139,7 @@ def corroborated(state: ScreenState) -> ScreenState:
 
 
 def diagnosed(state: ScreenState) -> ScreenState:
-    """A ranking of causes."""
+    """Return the state with a ranking of causes."""
     assert state.incident is not None
     incident = replace(
         state.incident,
@@ -159,7 +159,7 @@ def diagnosed(state: ScreenState) -> ScreenState:
 
 
 def proposed(state: ScreenState, *, ask: bool = False) -> ScreenState:
-    """A plan is before the council."""
+    """Return the state after a plan is proposed."""
     assert state.incident is not None
     incident = replace(
         state.incident,
@@ -179,7 +179,7 @@ def proposed(state: ScreenState, *, ask: bool = False) -> ScreenState:
 
 
 def assessed(state: ScreenState, agent: str, verdict: str, reason: str) -> ScreenState:
-    """One agent has judged."""
+    """Return the state after one agent's assessment."""
     assert state.incident is not None
     agents = dict(state.agents)
     agents[agent] = replace(agents[agent], vote=verdict, phase="committed")
@@ -196,7 +196,7 @@ def assessed(state: ScreenState, agent: str, verdict: str, reason: str) -> Scree
 
 
 def decided(state: ScreenState) -> ScreenState:
-    """The council has concluded."""
+    """Return the state after the agents have decided."""
     assert state.incident is not None
     incident = replace(state.incident, status="decided", version=state.incident.version + 1)
     return _step(
@@ -205,7 +205,7 @@ def decided(state: ScreenState) -> ScreenState:
 
 
 def certified(state: ScreenState) -> ScreenState:
-    """A quorum has signed."""
+    """Return the state after a quorum has signed."""
     assert state.incident is not None
     incident = replace(
         state.incident,
@@ -220,7 +220,7 @@ def certified(state: ScreenState) -> ScreenState:
 
 
 def acted(state: ScreenState) -> ScreenState:
-    """The actuator has done it."""
+    """Return the state after the actuator has executed the plan."""
     assert state.incident is not None
     incident = replace(state.incident, status="acted", version=state.incident.version + 1)
     return _step(
@@ -229,7 +229,7 @@ def acted(state: ScreenState) -> ScreenState:
 
 
 def healed(state: ScreenState) -> ScreenState:
-    """The fleet is well again."""
+    """Return the state in which the fleet is healthy again."""
     services = dict(state.services)
     services["payments"] = replace(
         services["payments"], health=Health.OK, errors=0.0, p95_ms=11.0, pid=4242, note=""
@@ -243,7 +243,7 @@ def healed(state: ScreenState) -> ScreenState:
 
 
 def recovered(state: ScreenState) -> ScreenState:
-    """Green again, for as long as it takes."""
+    """Return the state after the fleet has been healthy for the required time."""
     assert state.incident is not None
     assert state.slo is not None
     at_ms = state.at_ms + 6000
@@ -279,7 +279,7 @@ def recovered(state: ScreenState) -> ScreenState:
 
 
 def story() -> list[ScreenState]:
-    """All of it, in order."""
+    """Return all states in order."""
     frames = [calm()]
     for step in (failing, opened, corroborated, diagnosed, proposed):
         frames.append(step(frames[-1]))
@@ -324,7 +324,7 @@ def _batch(number: int, at_ms: int, *operations: str) -> LedgerRow:
 
 
 def _step(state: ScreenState, *entries: tuple[str, str, str]) -> ScreenState:
-    """``state`` 400 ms later, with ``entries`` on its timeline and in one batch of the ledger."""
+    """Return ``state`` 400 ms later, with ``entries`` in its timeline and in one ledger batch."""
     assert state.swarm is not None
     at_ms = state.at_ms + 400
     number = state.swarm.executed + 1

@@ -13,13 +13,13 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 NAME = "www.shop.invalid"
-"""Reserved, so that it resolves nowhere: only a request to the local listener can reach the site."""
+"""A reserved name that never resolves, so only the local listener can serve the site."""
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 _PEM = serialization.Encoding.PEM
 
 
 class Authority:
-    """Writes ``ca.crt`` into a directory and issues ``site.crt`` beside it."""
+    """A CA that writes ``ca.crt`` into a directory and issues ``site.crt`` next to it."""
 
     def __init__(self, directory: Path) -> None:
         self._key = ec.generate_private_key(ec.SECP256R1())

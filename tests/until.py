@@ -1,22 +1,22 @@
-"""Waiting for a condition with a deadline: what tests do instead of sleeping."""
+"""Helpers that wait for a condition with a deadline, which tests use instead of sleeping."""
 
 import asyncio
 import time
 from collections.abc import Callable
 
 LONGEST_TURN_S = 1.0
-"""Between two looks more than this counts as this: a machine that stood still has not waited."""
+"""Maximum time counted between two polls, so that a stalled machine does not use up a deadline."""
 
 
 class Patience:
-    """So many seconds of a machine that works; a pause of it counts as one of them."""
+    """A timeout in seconds, in which a stall of the machine counts as one second."""
 
     def __init__(self, seconds: float) -> None:
         self._left_s = seconds
         self._looked_s = time.monotonic()
 
     def is_over(self) -> bool:
-        """To be asked again and again."""
+        """Check whether the time is used up. Call this repeatedly."""
         now_s = time.monotonic()
         self._left_s -= min(now_s - self._looked_s, LONGEST_TURN_S)
         self._looked_s = now_s
@@ -32,7 +32,7 @@ async def until(
     deadline_s: float = 30.0,
     state: Callable[[], object] = _no_more,
 ) -> None:
-    """Let the event loop run until ``condition()`` holds; fails with ``state()`` when it never does."""
+    """Run the event loop until ``condition()`` holds, or fail with ``state()`` at the deadline."""
     patience = Patience(deadline_s)
     while not condition():
         assert not patience.is_over(), f"not within {deadline_s} s: {condition} {state()}"
@@ -40,7 +40,7 @@ async def until(
 
 
 def wait_until(condition: Callable[[], object], deadline_s: float = 30.0) -> None:
-    """The same where no event loop runs."""
+    """Wait without an event loop until ``condition()`` holds, or fail at the deadline."""
     patience = Patience(deadline_s)
     while not condition():
         assert not patience.is_over(), f"not within {deadline_s} s: {condition}"

@@ -1,4 +1,4 @@
-"""Vectors that are counts of words, each word at a place of its own: texts with words in common are alike."""
+"""Fake embeddings that count words, so that texts with words in common are similar."""
 
 import re
 from collections import Counter
@@ -7,11 +7,11 @@ from zlib import crc32
 
 DIMENSIONS = 256
 ALIKE = {"ssd": "disk", "slow": "latency"}
-"""What means the same: here, all that this model knows of language."""
+"""The only synonyms that this model knows."""
 
 
 def vector(text: str) -> list[float]:
-    """What ``text`` is about."""
+    """Return the word-count vector of ``text``."""
     words = Counter(ALIKE.get(it, it) for it in re.findall(r"[a-z]+", text.lower()))
     found = [0.0] * DIMENSIONS
     for word, count in words.items():

@@ -1,7 +1,8 @@
-"""Cases of other systems that the repository holds, for ``main.py bench worth``.
+"""The test cases from other systems that ``main.py bench worth`` uses.
 
-Each collection gives its cases, each with a function that answers it and says how right that is, 0 to 1. It imports
-what judges only when it is asked, for by then a part of that may be switched off.
+Each collection returns its cases, each with a function that answers the case and scores the answer
+from 0 to 1. The code under test is imported only on use, because part of it may be disabled by
+then.
 """
 
 import random
@@ -11,11 +12,11 @@ from functools import partial
 Cases = Iterator[tuple[str, Callable[[], float]]]
 SEEDS = 24
 TROUBLES = {"way": "store", "hot": "pay", "slow": "pay", "failing": "pay", "mute": "shop"}
-"""Kinds of trouble of the little system, each with whose it is."""
+"""The fault kinds of the small simulated system, each with its faulty service."""
 
 
 def log_lines() -> Cases:
-    """Lines as programs of many kinds print them: how bad each is, and which cause it tells, if any."""
+    """Return log lines of many programs, scored on their severity and on their cause, if any."""
     from engine.telemetry.adapters.log_lines import LogFormat, read
     from engine.telemetry.known_causes import cause_in, dependency_in
     from engine.telemetry.logs import TemplateCounter
@@ -39,7 +40,7 @@ def log_lines() -> Cases:
 
 
 def reported_clusters() -> Cases:
-    """Failed clusters from public issue reports, which the rules were written with."""
+    """Return the failed clusters from public issue reports that were used to write the rules."""
     from tests.reported_clusters.all_reports import SEEN
     from tests.unit.remediation.kubernetes.test_reported_clusters import is_right
 
@@ -47,7 +48,7 @@ def reported_clusters() -> Cases:
 
 
 def unseen_clusters() -> Cases:
-    """Clusters that the rules were not written with: reported, made up, and real ones broken on purpose."""
+    """Return clusters not used to write the rules: reported, synthetic and deliberately broken."""
     from tests.broken_clusters.snapshots import HERE, Snapshot, read
     from tests.reported_clusters.all_reports import JUDGES
     from tests.reported_clusters.objects import Report
@@ -68,7 +69,7 @@ def unseen_clusters() -> Cases:
 
 
 def healthy_clusters() -> Cases:
-    """Clusters that are well, also while somebody works on them: nothing is to be said."""
+    """Return healthy clusters, some during routine changes, which must produce no findings."""
     from tests.broken_clusters.snapshots import HERE, read
     from tests.unit.remediation.kubernetes.test_broken_clusters import complaints
     from tests.unit.remediation.kubernetes.test_made_up_clusters import (
@@ -84,7 +85,7 @@ def healthy_clusters() -> Cases:
 
 
 def rare_clusters() -> Cases:
-    """Made up for one rule each, where no other cluster asks for it: what is said first, and since when."""
+    """Return synthetic clusters for rules no other case covers, scored on first finding and start."""
     from engine.consensus.cluster.findings import OrchestratorFindingKind
     from tests.reported_clusters.objects import LATER, container, pod, said, waits, workload
     from tests.unit.remediation.kubernetes import test_complaints as judged
@@ -93,7 +94,7 @@ def rare_clusters() -> Cases:
     lacks = container("CreateContainerConfigError", 'secret "key" not found') | {"name": "beside"}
 
     def is_missing(*pods: dict[str, object]) -> float:
-        """Else a restart is tried in vain, or people wait for it to pass."""
+        """Check the finding, without which a useless restart is tried or operators just wait."""
         return float(
             judged.told(workload("orders", *pods))["orders"][0].kind
             is OrchestratorFindingKind.MISSING
@@ -121,7 +122,7 @@ def rare_clusters() -> Cases:
 
 
 def little_system() -> Cases:
-    """Five made-up services that break in many ways, or do not: noticed in time, and the right one named first."""
+    """Return cases of five simulated services, scored on timely detection and the top suspect."""
     from tests.unit.analysis.detection import test_kinds_of_fault as broken
 
     def half_each(service: str, make: Callable[[], broken.Told]) -> float:
@@ -144,7 +145,7 @@ def little_system() -> Cases:
 
 
 def one_source() -> Cases:
-    """That little system with traces, metrics or logs alone: the right service is named first, once somebody asks."""
+    """Return the simulated system with only traces, metrics or logs, scored on the top suspect."""
     from engine.analysis.diagnosis.finding import find_root_cause
     from engine.telemetry.history import History
     from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
@@ -183,12 +184,12 @@ def _holds(test: Callable[[], None]) -> float:
 
 
 def _soon(took_s: float | None, most_s: float) -> float:
-    """1 for at once, 0 for ``most_s`` or never."""
+    """Return 1 for an immediate result, falling to 0 at ``most_s`` or without a result."""
     return 0.0 if took_s is None else max(0.0, 1.0 - took_s / most_s)
 
 
 def counted_alarms() -> Cases:
-    """The little system's metrics: one alarm for one fault, two for two that are far apart, and soon."""
+    """Return metric cases that need one prompt alarm per fault, and two for two distant faults."""
     from msgspec.structs import replace
 
     from engine.telemetry.records import MetricPoint
@@ -210,7 +211,7 @@ def counted_alarms() -> Cases:
 
 
 def live_fleet() -> Cases:
-    """Made-up fleets that are watched while they run: what lasts and hurts is believed, and only that."""
+    """Return live synthetic fleets in which only lasting, harmful anomalies must be reported."""
     from tests.unit.analysis.detection import test_live_detector as live
 
     for name, test in vars(live).items():
@@ -220,9 +221,9 @@ def live_fleet() -> Cases:
 
 
 def shop_faults(*, counts_calls: bool = True) -> Cases:
-    """The demonstration shop in virtual time, calm and then broken: its service and kind are named first.
+    """Return faults of the demo shop in virtual time, scored on the top service and fault kind.
 
-    Most fleets have nobody who ``counts_calls``: there the orchestrator, health questions and logs have to do.
+    Most fleets have no call metrics (``counts_calls``) and rely on the orchestrator, health checks and logs.
     """
     from engine.agents.diagnosis import rank
     from engine.core.types import FaultKind
@@ -255,7 +256,7 @@ def shop_faults(*, counts_calls: bool = True) -> Cases:
 
 
 def wrong_plans() -> Cases:
-    """Plans for that shop, right ones and ones that only sound right: how many agents see which they are."""
+    """Return correct and plausible but wrong plans, scored on how many agents tell them apart."""
     from lab.bench.plan_assessment import assess_plans
 
     def share(seed: int) -> float:
@@ -266,7 +267,7 @@ def wrong_plans() -> Cases:
 
 
 def guards() -> Cases:
-    """What would be done in vain, in ways that ``wrong_plans`` never draws: how many agents refuse it."""
+    """Return useless plans that ``wrong_plans`` never draws, scored on how many agents reject them."""
     from engine.consensus.cluster import action_catalogue
     from engine.core.types import (
         AssessmentVerdict,
@@ -335,7 +336,7 @@ def guards() -> Cases:
 
 
 def whole_incidents() -> Cases:
-    """Five agents and their council over that shop: the right services are named, soon, and nothing is done in vain."""
+    """Return full five-agent incidents, scored on correct, prompt diagnosis and no useless action."""
     from lab.bench.scenarios import MAX_SCENARIO_S, SCENARIOS, ShopScenario, run_shop_scenario
 
     def third_each(scene: ShopScenario) -> float:
@@ -350,7 +351,7 @@ def whole_incidents() -> Cases:
 
 
 def drawn_faults() -> Cases:
-    """The faults of ``bench five``, by a seed that is kept back: customers are served soon, by right actions alone."""
+    """Return ``bench five`` faults from a held-out seed, scored on fast recovery by correct actions."""
     from lab.bench import responder_comparison
     from lab.bench.repairable_shop import RepairCorrectness
 

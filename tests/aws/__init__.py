@@ -1,1 +1,1 @@
-"""The cloud: blueprints, environments, and the emulator they are tried on."""
+"""Tests of the AWS stacks, the environments and the emulator that they run on."""

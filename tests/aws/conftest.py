@@ -1,4 +1,4 @@
-"""One synthesis for all tests of a worker: it takes seconds, and nobody changes what it made."""
+"""Fixtures that synthesise once per worker: it takes seconds, and no test changes the output."""
 
 from dataclasses import replace
 from pathlib import Path
@@ -12,7 +12,7 @@ from infra.app import synthesise
 from infra.environments import AccountSettings, Environment, load_environment
 
 SEED = b"s" * 32
-"""Of the key of who commands these environments."""
+"""Seed of the operator's key in these environments."""
 OPERATORS = {"ana": Ed25519Signer.from_seed(SEED).public_key.hex()}
 OWNERS = {
     name: AccountSettings(
@@ -35,7 +35,7 @@ def local() -> Environment:
 
 @pytest.fixture(scope="session")
 def engines(tmp_path_factory: pytest.TempPathFactory) -> SavedEngines:
-    """What the machine of that person remembers."""
+    """Return the engines saved on the operator's machine."""
     found = SavedEngines(tmp_path_factory.mktemp("configuration"))
     for name in ("ic-local", "ic-prod"):
         found.key_file(name).touch(0o600)

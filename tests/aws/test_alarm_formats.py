@@ -1,4 +1,4 @@
-"""What people post as an alarm reaches the engine as one, or they are told what is wrong with it."""
+"""A posted alarm reaches the engine, or is rejected with the reason."""
 
 import json
 from datetime import UTC, datetime
@@ -30,7 +30,7 @@ CLOUDWATCH = {
 
 
 def heard(posted: dict[str, Any]) -> list[AlertRecord | None]:
-    """What the engine makes of what the webhook sends on."""
+    """Return the alerts that the engine parses from what the webhook forwards."""
     alarms, _ = parse_alarms(posted)
     return [alarm_in(json.dumps(alarm), {}, "ServiceName") for alarm in alarms]
 

@@ -1,7 +1,7 @@
-"""The whole application on the emulator, deployed once with the real CDK: it answers, and its swarm mends.
+"""The whole application, deployed once to the emulator with the real CDK, fixes an outage.
 
-Every part of the swarm is a task of its own. What is killed here is killed as a machine would be lost, and
-replaced by ECS alone.
+Each component of the swarm is a separate task. Tasks are killed as if their machine were lost, and
+only ECS replaces them.
 """
 
 import asyncio
@@ -65,28 +65,28 @@ REPOSITORY = Path(__file__).resolve().parents[2]
 
 @dataclass(frozen=True)
 class Deployed:
-    """An application that is up."""
+    """A running deployment of the application."""
 
     aws: RunningEmulator
     outputs: dict[str, dict[str, str]]
     watch: LedgerTail
     engines: SavedEngines
-    """What the machine of its one operator remembers: his key is nowhere else."""
+    """The engines saved on the only operator's machine, which has the only copy of the key."""
 
     @property
     def paths(self) -> DataPaths:
-        """The run as its engine sees it."""
+        """The engine's data directory."""
         return find_engine_instance(self.aws.folder, BUILD).paths
 
     @property
     def council(self) -> IncidentStateMachine:
-        """What the engine's verified copy of the ledger says by now."""
+        """The current state machine, built from the engine's verified copy of the ledger."""
         self.watch.poll()
         assert self.watch.council is not None
         return self.watch.council
 
     def pid(self, words: str) -> int:
-        """The task whose command has ``words`` in it; 0 while it is down."""
+        """Return the PID of the task whose command contains ``words``, or 0 while it is down."""
         for pid in task_pids(self.aws):
             with contextlib.suppress(OSError):
                 if words.encode() in Path(f"/proc/{pid}/cmdline").read_bytes():
@@ -100,11 +100,11 @@ class Deployed:
         await until(lambda: self.pid(words) not in {0, gone}, 30)
 
     def log_of(self, words: str) -> str:
-        """What a task wrote so far."""
+        """Return a task's log so far."""
         return Path(f"/proc/{self.pid(words)}/cwd/log").read_text(errors="replace")
 
     def executed(self, agent: str) -> int:
-        """How far an agent's own ledger goes."""
+        """Return the position that an agent's own ledger has reached."""
         [folder] = self.aws.folder.glob(f"volumes/*/own/{agent}")
         ledger = open_ledger(DataPaths(folder, folder).agents / agent / "ledger.sqlite")
         try:
@@ -113,14 +113,14 @@ class Deployed:
             ledger.close()
 
     async def until(self, condition: Callable[[], object], deadline_s: float) -> None:
-        """Wait for ``condition()``; where it never holds, say what the swarm did instead."""
+        """Wait for ``condition()``. On timeout, report what the swarm did instead."""
         try:
             await until(condition, deadline_s)
         except AssertionError as late:
             raise AssertionError(f"{late}\n{self.story()}") from None
 
     def story(self) -> str:
-        """The newest incident, how far everybody is, and the actuator's last words, in a few lines."""
+        """Summarise the newest incident, each member's progress and the actuator's last log lines."""
         lines = []
         for incident in list(self.council.incidents.values())[-1:]:
             lines.append(f"{incident.key}: {incident.status}")
@@ -141,13 +141,13 @@ class Deployed:
         return "\n".join([*lines, *self.log_of(ACTUATOR).splitlines()[-4:]])
 
     def fall_ill(self) -> int:
-        """Make the watched service fail its requests; returns its process."""
+        """Make the monitored service fail its requests, and return its PID."""
         sick = self.pid(WATCHED)
         os.kill(sick, signal.SIGUSR1)
         return sick
 
     async def recovered(self, sick: int, closed: int) -> None:
-        """The council has closed one incident more than ``closed``, by replacing the task ``sick``."""
+        """Wait until incident number ``closed`` + 1 is closed by replacing the task ``sick``."""
         await self.until(lambda: self.council.closed > closed, 90)
         incident = list(self.council.incidents.values())[-1]
         assert incident.status is IncidentStatus.RECOVERED
@@ -155,7 +155,7 @@ class Deployed:
         assert self.pid(WATCHED) not in {0, sick}
 
     def operator(self, word: str) -> subprocess.CompletedProcess[str]:
-        """Freeze or thaw at the actuator's own door, as an operator does without an engine."""
+        """Freeze or unfreeze directly at the actuator, as an operator does without an engine."""
         command = Path(f"/proc/{self.pid(ACTUATOR)}/cmdline").read_bytes().split(b"\0")
         door = command[command.index(b"--door") + 1].decode()
         return subprocess.run(
@@ -179,7 +179,7 @@ async def deployed(
             *("deploy", "--all", "--app", str(local_assembly), "--require-approval", "never"),
             *("--concurrency", "4", "--outputs-file", str(outputs)),
         )
-        # The health check of a deployment: all agents are well, and a quorum is ready.
+        # The deployment's health check: all agents are healthy and a quorum is ready.
         await asyncio.to_thread(check_emulated_swarm, aws.folder, BUILD)
         watch = LedgerTail(find_engine_instance(aws.folder, BUILD).paths)
         yield Deployed(aws, json.loads(outputs.read_bytes()), watch, engines)
@@ -217,7 +217,7 @@ async def test_it_answers(deployed: Deployed) -> None:
     assert (status, health.get("status"), health.get("build")) == (200, "ok", BUILD), health
 
     shown = aws.client("secretsmanager").get_secret_value(SecretId=api["WebhookSecretName"])
-    # About a service that nobody watches here: the swarm is left alone.
+    # The alert is about an unmonitored service, so the swarm takes no action.
     alert = {
         "status": "firing",
         "labels": {"alertname": "slow", "service": "checkout"},
@@ -296,20 +296,22 @@ async def test_its_swarm_mends_and_goes_on_when_agent_bus_and_actuator_were_kill
     assert incident.attempt.certificate is not None
     assert incident.attempt.outcomes == {0: OutcomeKind.DONE}
 
-    # An agent, a server of the bus and the actuator are lost; with one more agent stopped, the quorum of
-    # four needs the votes of the one that came back, and these must agree with its own log.
+    # Kill an agent, a bus server and the actuator. With one more agent stopped, the quorum of four
+    # needs the restarted agent's votes, which must agree with its own log.
     before = deployed.executed("diagnosis-1")
     await asyncio.gather(*map(deployed.replaced, ("--id\0diagnosis-1", "bus-2.conf", ACTUATOR)))
     stopped = deployed.pid("--id\0prediction-1")
     os.kill(stopped, signal.SIGSTOP)
-    # The actuator that ECS started obeys an operator whom no engine speaks for, and no certificate.
+    # The restarted actuator accepts an operator's freeze without an engine, and then executes no
+    # certificate.
     await until(lambda: deployed.operator("freeze").stdout.startswith("frozen"), 30)
     sick = deployed.fall_ill()
     await deployed.until(lambda: "order_not_now" in deployed.log_of(ACTUATOR), 90)
     assert deployed.pid(WATCHED) == sick
     assert deployed.executed("diagnosis-1") > before
 
-    # Where the freeze lasted, the council may have gone on to another attempt: what counts is that it acted.
+    # During a long freeze the agents may have started another attempt. It only matters that an
+    # action ran.
     assert deployed.operator("thaw").stdout.startswith("thawed")
     await deployed.recovered(sick, closed=1)
     os.kill(stopped, signal.SIGCONT)

@@ -1,4 +1,4 @@
-"""The assemblies as a whole: synthesised without a finding, and deployable one upon the other."""
+"""The cloud assemblies synthesise without findings and can be deployed one after another."""
 
 import json
 from pathlib import Path
@@ -10,7 +10,7 @@ from infra.findings import read_rule_violations
 
 
 def templates(assembly: Path) -> dict[str, dict[str, Any]]:
-    """Every stack's template by the stack's name."""
+    """Return each stack's template by stack name."""
     return {
         path.name.removesuffix(".template.json"): json.loads(path.read_bytes())
         for path in sorted(assembly.glob("*.template.json"))

@@ -1,4 +1,4 @@
-"""One real small model, asked by both adapters: by OpenAI's protocol, and by Converse through the emulator."""
+"""One small real model, called through the OpenAI API and through the emulator's Converse API."""
 
 from pathlib import Path
 
@@ -21,7 +21,7 @@ SCHEMA: dict[str, object] = {
     "additionalProperties": False,
 }
 ROOM = 200
-"""The form allows blanks and empty lines, and so small a model writes them until chance ends it."""
+"""Token allowance for whitespace: the schema permits it, and a small model emits a random amount."""
 PROMPT = Prompt(
     "Answer with one word, as JSON.", "Payments is down. Who is to blame?", SCHEMA, ROOM
 )
@@ -52,7 +52,7 @@ async def test_one_model_by_both_protocols(tmp_path: Path, monkeypatch: pytest.M
             reply = await bedrock.write(PROMPT)
             assert reply.is_whole, reply
             assert reply.usage is not None
-            # The emulator counts what the model's own server billed.
+            # The emulator reports the token usage of the model's own server.
             assert 0 < reply.usage.output <= PROMPT.most_tokens
 
             guarded = ConverseModel(

@@ -1,4 +1,4 @@
-"""Each line of the table is what a running emulator does: asked, and not believed."""
+"""Each row of the coverage table is verified against a running emulator."""
 
 import asyncio
 import socket
@@ -76,7 +76,7 @@ def cloudwatch(aws: RunningEmulator) -> bool:
 
 
 def bedrock_agent(aws: RunningEmulator) -> bool:
-    """Two questions that no model answers alike get the same canned words."""
+    """Probe for canned replies: two different questions get the same answer."""
     control, data = aws.client("bedrock-agent"), aws.client("bedrock-agent-runtime")
     agent = control.create_agent(agentName="a", instruction="x" * 40)["agent"]["agentId"]
     control.prepare_agent(agentId=agent)
@@ -92,7 +92,7 @@ def bedrock_agent(aws: RunningEmulator) -> bool:
 
 
 def opensearchserverless(aws: RunningEmulator) -> bool:
-    """Whether somebody answers at a collection's address."""
+    """Probe whether anything responds at a collection's address."""
     client = aws.client("opensearchserverless")
     client.create_security_policy(
         name="runbooks",
@@ -110,7 +110,7 @@ def opensearchserverless(aws: RunningEmulator) -> bool:
 
 
 def autoscaling(aws: RunningEmulator) -> bool:
-    """Whether an instance of a group is one that EC2 knows."""
+    """Probe whether EC2 knows an instance of an Auto Scaling group."""
     client = aws.client("autoscaling")
     client.create_launch_configuration(
         LaunchConfigurationName="l", ImageId="ami-1", InstanceType="t3.micro"
@@ -133,7 +133,7 @@ def autoscaling(aws: RunningEmulator) -> bool:
 
 
 def efs(aws: RunningEmulator) -> bool:
-    """Whether somebody serves files where a mount target says that it is."""
+    """Probe whether anything serves files at a mount target's address."""
     client = aws.client("efs")
     system = client.create_file_system(CreationToken="t")["FileSystemId"]
     point = client.create_access_point(
@@ -173,7 +173,7 @@ ELSEWHERE = {
     "ssm": "test_launcher_in_emulator",
     "lambda": "test_application_in_emulator",
 }
-"""Lines that have tests of their own, by the module."""
+"""The rows that have tests of their own, with the test module."""
 
 
 @pytest.fixture
@@ -194,7 +194,7 @@ async def test_every_line_is_true(aws: RunningEmulator) -> None:
         try:
             return service, EmulationDepth.REAL if probe(aws) else EmulationDepth.CONTROL_PLANE_ONLY
         except ClientError as error:
-            # The emulator has no words for a service that it does not know: a bare status.
+            # For an unknown service the emulator returns only a status code.
             return service, EmulationDepth.ABSENT if error.response["Error"][
                 "Code"
             ] == "400" else error

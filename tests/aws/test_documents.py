@@ -1,4 +1,4 @@
-"""Command documents are read and filled in as AWS does it, whatever they hold."""
+"""SSM command documents are parsed and rendered as AWS does it, for any content."""
 
 import json
 import re

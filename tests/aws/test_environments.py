@@ -1,4 +1,4 @@
-"""Environments are checked when they are made, and whose they are stands in a file."""
+"""Environments are validated on creation, and their accounts are configured in a file."""
 
 import contextlib
 import dataclasses

@@ -1,4 +1,4 @@
-"""The Lambdas refuse what they should, whoever sends it; what they do is tried on the emulator."""
+"""The Lambda functions reject invalid input. Their normal work is tested on the emulator."""
 
 import json
 import time

@@ -1,4 +1,4 @@
-"""The emulator runs commands, so it answers only to whoever knows its token, and to no web page."""
+"""The emulator runs commands, so it requires its token and rejects requests from web pages."""
 
 import stat
 import sys
@@ -107,7 +107,7 @@ async def test_whom_the_emulator_gives_credentials_can_use_them(tmp_path: Path):
         buckets = assumed.client("s3", endpoint_url=running.endpoint)
         buckets.create_bucket(Bucket="made-with-a-role")
 
-        # A task has no credentials of its own: it asks for those of its role.
+        # A task has no credentials of its own and requests those of its role.
         told = tmp_path / "told"
         program = (
             "import boto3, pathlib, sys\n"

@@ -1,8 +1,8 @@
-"""The engine on AWS, whole: an alarm opens an incident, the swarm decides, a task is replaced.
+"""End to end on AWS: an alarm opens an incident, the swarm decides, and a task is replaced.
 
-Everything is real but the cloud: the emulator evaluates the alarm over what the task reports, SNS
-brings it to the queues of five agents, the council orders the repair, ECS replaces the process, the
-alarm clears, and the copy of the ledger in DynamoDB verifies.
+Only the cloud is emulated. The emulator evaluates the alarm on the task's metrics, SNS delivers it
+to five agents' queues, the agents agree on the fix, ECS replaces the process, the alarm clears, and
+the ledger's copy in DynamoDB verifies.
 """
 
 import asyncio
@@ -48,7 +48,7 @@ async def test_an_alarm_is_mended_on_aws_and_the_copy_verifies(
         watch = LedgerTail(paths)
         await until(lambda: len(task_pids(aws)) == 1, 30)
         [sick] = task_pids(aws)
-        await until(lambda: monitored_s(paths) > 15, 60)  # Nobody is judged in his first seconds.
+        await until(lambda: monitored_s(paths) > 15, 60)  # A new service is not evaluated yet.
         os.kill(sick, signal.SIGUSR1)
 
         def mended() -> bool:
@@ -62,7 +62,7 @@ async def test_an_alarm_is_mended_on_aws_and_the_copy_verifies(
         assert incident.attempt.outcomes == {0: OutcomeKind.DONE}
         [well] = task_pids(aws)
         assert well != sick
-        # The aim of 2 s is the bench's business; here, whoever shares the machine must not fail it.
+        # The benchmark checks the 2 s target. This limit is loose so that a busy machine passes.
         assert delay_s(aws, queue, paths) < 15.0
         await _copy_verifies(aws, paths)
         told = aws.client("kinesis")
@@ -79,7 +79,7 @@ async def test_an_alarm_is_mended_on_aws_and_the_copy_verifies(
 
 
 async def _copy_verifies(aws: RunningEmulator, paths: DataPaths) -> None:
-    """The command accepts the copy once its end is sealed."""
+    """Check that the command accepts the copy once its last entry is sealed."""
     environment = {**os.environ, **aws.environment()}
     answer = b""
 

@@ -1,4 +1,4 @@
-"""A knowledge base in the emulator: it is brought the user's runbooks, and the scribe's adapter finds them there."""
+"""Runbooks are uploaded to an emulated knowledge base, where the LLM worker finds them."""
 
 import json
 from pathlib import Path
@@ -22,7 +22,7 @@ TOLD = ResourceNames(load_environment("local")).knowledge_base
 
 
 def made(cloud: AwsAccountClient) -> KnowledgeBaseTarget:
-    """What the blueprint makes, made by hand: deployed as a whole it takes minutes."""
+    """Create the stack's resources directly, because a full deployment takes minutes."""
     agent = cloud.client("bedrock-agent")
     cloud.client("s3").create_bucket(Bucket=BUCKET)
     base = agent.create_knowledge_base(
@@ -88,7 +88,7 @@ async def test_runbooks_are_brought_and_found(
         assert sync_runbooks(cloud, base, folder) == "1 runbooks, 0 of them new or changed, 1 gone"
         with pytest.raises(ClientError, match="NoSuchKey"):
             s3.get_object(Bucket=BUCKET, Key=f"{RUNBOOKS_PREFIX}queue.md")
-        # Damaged, the list is made anew.
+        # A damaged index is rebuilt.
         s3.put_object(Bucket=BUCKET, Key=INDEX_KEY, Body=b"{")
         assert "1 of them new" in sync_runbooks(cloud, base, folder)
         assert set(json.loads(s3.get_object(Bucket=BUCKET, Key=INDEX_KEY)["Body"].read())) == {

@@ -1,4 +1,4 @@
-"""The launcher by itself: images, mount points, and what it forgets."""
+"""The task launcher in isolation: images, mount points and cleanup of exited tasks."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Tasks, services and SSM commands of the emulator really run as processes of this machine."""
+"""The emulator's tasks, services and SSM commands run as real local processes."""
 
 import json
 import os
@@ -58,7 +58,7 @@ def define(aws: RunningEmulator, command: list[str], image: str = "shell", **mor
 
 
 def service_of_one(aws: RunningEmulator) -> AwsClient:
-    """A service ``s`` in the cluster ``c`` that keeps one sleeping task running; returns the client."""
+    """Create service ``s`` with one sleeping task in cluster ``c``, and return the client."""
     ecs = aws.client("ecs")
     ecs.create_cluster(clusterName="c")
     ecs.create_service(

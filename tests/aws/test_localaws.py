@@ -1,4 +1,4 @@
-"""The emulator as a process: on loopback only, found again, and ended for certain."""
+"""The emulator process listens only on loopback, can be found again and is always stopped."""
 
 import asyncio
 import os
@@ -24,14 +24,14 @@ pytestmark = pytest.mark.fleet
 
 
 def listening_addresses(pid: int) -> set[str]:
-    """The addresses (hexadecimal, as the kernel writes them) of all sockets that ``pid`` listens on."""
+    """Return the addresses that ``pid`` listens on, in the kernel's hexadecimal format."""
     links = Path(f"/proc/{pid}/fd").iterdir()
     inodes = {str(link.readlink()).removeprefix("socket:[").rstrip("]") for link in links}
     found = set()
     for table in ("tcp", "tcp6", "udp", "udp6"):
         for line in Path(f"/proc/{pid}/net/{table}").read_text().splitlines()[1:]:
             fields = line.split()
-            # 0A: listening; a datagram socket has no such state, so all of them count.
+            # State 0A is LISTEN. Datagram sockets have no such state, so all of them are included.
             if fields[9] in inodes and (fields[3] == "0A" or table.startswith("udp")):
                 found.add(fields[1].partition(":")[0])
     return found

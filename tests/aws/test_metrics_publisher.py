@@ -1,4 +1,4 @@
-"""What the engine tells AWS of itself: checked against the service's own model, without a socket."""
+"""The engine's metrics and heartbeat, checked against the AWS service model without a socket."""
 
 import asyncio
 import random
@@ -25,7 +25,7 @@ HOME = AwsEnvironment("prod", "ic-prod-state", "0123abcd")
 
 
 class Noon:
-    """A clock that stands until it is set."""
+    """A clock that only moves when it is set."""
 
     at_s = 5.0
 
@@ -41,7 +41,7 @@ Stubbed = dict[str, tuple[Any, Stubber]]
 
 @pytest.fixture
 def stubbed() -> Iterator[Stubbed]:
-    """Clients that send nothing, and refuse what the service's model does not know."""
+    """Yield clients that send nothing and reject requests that violate the service model."""
     session = boto3.Session("AKIAEXAMPLE", "secret", region_name="us-east-1")
     clients = {name: session.client(name) for name in ("dynamodb", "cloudwatch")}
     found = {name: (client, Stubber(client)) for name, client in clients.items()}

@@ -1,4 +1,4 @@
-"""The ledger's copy in DynamoDB: every entry once, in order, whatever dies, and it verifies."""
+"""The ledger's copy in DynamoDB has every entry once and in order, even after crashes."""
 
 import asyncio
 import contextlib
@@ -49,14 +49,14 @@ async def aws(tmp_path_factory: pytest.TempPathFactory) -> AsyncGenerator[Runnin
 
 
 def table_for_ledger(aws: RunningEmulator, name: str) -> Client:
-    """A table with the ledger's keys; returns the client."""
+    """Create a table with the ledger's key schema, and return the client."""
     client = aws.client("dynamodb")
     make_ledger_table(client, name)
     return client
 
 
 def _mended(folder: Path, extra: int = 0) -> tuple[Notary, Path]:
-    """The ledger of a mended incident, with ``extra`` null batches at its end."""
+    """Build the ledger of a resolved incident, followed by ``extra`` null batches."""
     court = Court()
     court.run_to_acted(restart())
     court.recover()
@@ -103,9 +103,9 @@ async def test_ten_kills_at_random_steps_lose_and_double_nothing(
         assert process.stdout is not None
         for _ in range(chance.randint(1, 4)):
             await process.stdout.readline()
-        # Somewhere in the next step, whose answer the process will not see.
+        # Kill the process during the next step, before it receives the response.
         await asyncio.sleep(chance.random() * 0.02)
-        # On a busy machine it may have written all there was before we came to it.
+        # On a busy machine the process may already have finished.
         with contextlib.suppress(ProcessLookupError):
             process.kill()
         await process.wait()
@@ -115,7 +115,7 @@ async def test_ten_kills_at_random_steps_lose_and_double_nothing(
 
 
 class Treacherous:
-    """A real client whose calls fail before or after they took effect, as a seed decides."""
+    """A real client whose calls fail before or after taking effect, depending on a seed."""
 
     def __init__(self, client: Client, seed: int) -> None:
         self._client = client

@@ -1,4 +1,4 @@
-"""What an account has only once, what it cannot have any more, and what costs much: nothing of it unasked."""
+"""Account-wide, discontinued and expensive resources are created only on request."""
 
 import json
 import re
@@ -37,7 +37,7 @@ def with_owner(place: Environment, **changes: Any) -> Environment:
 
 @pytest.fixture(scope="module")
 def dev_assembly(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The first environment of its account, with all of Bedrock that costs by use alone."""
+    """Synthesise an account's first environment with all pay-per-use Bedrock features."""
     place = with_owner(
         load_environment("dev", OWNERS),
         bedrock_agents=True,
@@ -84,7 +84,7 @@ def test_the_setting_for_agents_is_accepted_and_makes_none(dev_assembly: Path) -
 def test_a_bedrock_stack_that_is_left_alone_finds_what_it_stands_on(
     prod_assembly: Path, local_assembly: Path
 ) -> None:
-    """CloudFormation refuses to take an export away that another stack uses."""
+    """CloudFormation refuses to delete an export that another stack uses."""
     used = re.findall(
         r'"Fn::ImportValue": "([^"]+)"', json.dumps(template(local_assembly, "Bedrock"))
     )
@@ -134,7 +134,7 @@ def test_the_scribe_may_call_the_models_of_its_settings_and_no_other(dev_assembl
         profile,
         "arn:aws:bedrock:us-west-2::foundation-model/anthropic.claude-opus-5-5",
     ]
-    # In any region of the geography, and only through its profile.
+    # Allowed in any region of the geography, but only through the inference profile.
     assert by_profile["Resource"] == (
         "arn:aws:bedrock:*::foundation-model/anthropic.claude-haiku-5-5"
     )
@@ -217,7 +217,7 @@ def test_a_profile_of_ones_own_is_let_through_and_nothing_beside_it() -> None:
     assert access.behind == ("arn:aws:bedrock:*::foundation-model/*",)
 
 
-# --- what an account has once -----------------------------------------------------------------
+# --- account-wide resources -----------------------------------------------------------------------
 
 
 def test_an_account_gets_one_identity_provider_and_one_role_for_logs(
@@ -246,7 +246,7 @@ def test_a_websocket_api_logs_only_once_the_account_lets_it(dev_assembly: Path) 
     role = stack[account["Properties"]["CloudWatchRoleArn"]["Fn::GetAtt"][0]]
 
     assert setting in stage["DependsOn"]
-    # Other APIs of the account write by it: it outlives the stack.
+    # The account's other APIs log through this role, so it outlives the stack.
     assert role["DeletionPolicy"] == account["DeletionPolicy"] == "Retain"
 
 
@@ -260,7 +260,7 @@ def test_who_makes_what_an_account_has_once() -> None:
     assert makes("dev", OWNERS) == (True, True)
     assert makes("prod", OWNERS) == (False, False)
     assert makes("prod", {**OWNERS, "prod": elsewhere}) == (True, True)
-    # IAM is the same in all regions, API Gateway is not.
+    # IAM is global, but API Gateway is regional.
     other_region = msgspec.structs.replace(DEV, region="eu-west-1")
     assert makes("prod", {**OWNERS, "prod": other_region}) == (False, True)
     told = msgspec.structs.replace(DEV, github_provider=True)

@@ -1,4 +1,4 @@
-"""Whoever calls AWS may do so: the calls are read from the source, their actions from AWS's own model."""
+"""Every AWS call in the source has its IAM permission, according to the AWS service model."""
 
 import ast
 import json
@@ -20,11 +20,11 @@ SERVICES = (
     *("autoscaling", "cloudwatch", "dynamodb", "ecs", "events", "kinesis", "lambda", "logs"),
     *("secretsmanager", "sns", "sqs", "ssm"),
 )
-"""Whom the swarm and its functions speak with."""
+"""The AWS services that the swarm and its functions call."""
 SEVERAL = {"TransactWriteItems": ("dynamodb:PutItem", "dynamodb:UpdateItem")}
-"""An operation that is allowed by the permissions of what is in it."""
+"""Operations that need the permissions of the operations they contain."""
 PREFIXES = {"monitoring": "cloudwatch"}
-"""Where permissions are not named as the service signs."""
+"""Services whose IAM prefix differs from their signing name."""
 READING = re.compile("cloudformation:(Describe|Get|List)")
 FUNCTIONS = {
     "health.py": ("ic-prod-health",),
@@ -38,7 +38,7 @@ FUNCTIONS = {
 
 @cache
 def operations() -> dict[str, frozenset[str]]:
-    """The permissions behind each method of a client, by its name."""
+    """Return the permissions that each client method needs, by method name."""
     session = botocore.session.get_session()
     found: dict[str, frozenset[str]] = {}
     for service in SERVICES:
@@ -52,7 +52,7 @@ def operations() -> dict[str, frozenset[str]]:
 
 
 def calls_in(module: Path) -> frozenset[str]:
-    """The permissions that the calls of a module need: methods of clients, and paginators by name."""
+    """Return the permissions for a module's client method calls and named paginators."""
     found: set[str] = set()
     for node in ast.walk(ast.parse(module.read_bytes())):
         if isinstance(node, ast.Attribute):
@@ -68,10 +68,10 @@ def calls_in(module: Path) -> frozenset[str]:
 
 
 def callers() -> dict[str, frozenset[str]]:
-    """Every module of the engine that has to do with AWS and calls it.
+    """Return the permissions of each engine module that calls AWS.
 
-    Not the commands: an operator has credentials of his own. Nor who only makes clients and hands them on,
-    and publishes to screens.
+    CLI commands are excluded, because operators use their own credentials. So is code that only
+    creates and passes on clients and publishes to UI clients.
     """
     found = {}
     for path in sorted((REPOSITORY / "engine").rglob("*.py")):
@@ -84,7 +84,7 @@ def callers() -> dict[str, frozenset[str]]:
 
 
 def allowed(assembly: Path) -> dict[str, list[dict[str, Any]]]:
-    """The statements of each role, by its name."""
+    """Return each role's policy statements by role name."""
     found: dict[str, list[dict[str, Any]]] = {}
     for path in assembly.glob("*.template.json"):
         for resource in json.loads(path.read_bytes())["Resources"].values():
@@ -145,7 +145,7 @@ def test_every_function_may_do_what_its_calls_need(prod_assembly: Path) -> None:
 
 
 def test_a_task_that_has_lost_its_tags_can_still_be_looked_at(prod_assembly: Path) -> None:
-    """StopTask takes a task's tags away, and what came of it is read from that very task."""
+    """StopTask removes a task's tags, and the outcome is read from that same task."""
     task = "arn:aws:ecs:us-west-2:111122223333:task/fleet/0123456789abcdef"
     for part in ("actuator", "agent", "engine"):
         [looking] = [
@@ -161,7 +161,7 @@ def test_the_workflows_role_may_look_at_all_that_is_checked(prod_assembly: Path)
     granted = allowed(prod_assembly)["ic-prod-deploy"]
     everywhere = [statement for statement in granted if "*" in listed(statement["Resource"])]
 
-    # Stacks are counted without a name, services are listed by cluster.
+    # Stacks are counted without a name, and services are listed by cluster.
     assert {
         "cloudformation:DescribeStacks",
         "cloudformation:ListStacks",
@@ -171,7 +171,7 @@ def test_the_workflows_role_may_look_at_all_that_is_checked(prod_assembly: Path)
 
 
 def test_a_pull_request_can_read_and_change_nothing(prod_assembly: Path) -> None:
-    """It runs the code of whoever can push a branch."""
+    """A pull request runs code from anyone who can push a branch."""
     actions = actions_of(allowed(prod_assembly)["ic-prod-plan"])
 
     assert actions
@@ -184,5 +184,5 @@ def test_the_role_that_deploys_may_do_all_that_a_deployment_asks_for(prod_assemb
     allowed = actions_of_role(templates, "ic-prod-deploy")
 
     assert allowed
-    # What is protected is not destroyed, so nobody may empty its buckets.
+    # A protected environment is never destroyed, so the role may not empty its buckets.
     assert needed_actions() - allowed == {"s3:DeleteObjectVersion", "s3:ListBucketVersions"}

@@ -1,4 +1,4 @@
-"""n and f against availability zones: what the loss of a zone costs."""
+"""Placement of agents in availability zones, and the effect of losing one zone."""
 
 import itertools
 

@@ -1,4 +1,4 @@
-"""Where ministack lets us in is where we think it is, and what we add knows every type that we use."""
+"""The ministack internals that we patch exist, and every resource type we use has a handler."""
 
 import json
 from pathlib import Path

@@ -73,7 +73,7 @@ def test_another_account_is_refused(prod: Environment) -> None:
 def test_a_forgotten_variable_is_seen_before_anybody_is_asked(
     prod: Environment, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # Nobody listens there: a question to STS would fail in another way.
+    # Nothing listens on this port, so a call to STS would fail with a different error.
     monkeypatch.setenv("AWS_ENDPOINT_URL_S3", "http://127.0.0.1:1")
     session = boto3.Session(
         aws_access_key_id="x", aws_secret_access_key="x", region_name="us-west-2"

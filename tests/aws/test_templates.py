@@ -1,4 +1,4 @@
-"""What the templates promise: each assertion is a promise of the documentation or of the law."""
+"""The CloudFormation templates meet the documented guarantees and the swarm's rules."""
 
 import json
 import re
@@ -35,7 +35,7 @@ def template(assembly: Path, part: str) -> dict[str, Any]:
 
 
 def resources(assembly: Path, kind: str) -> Iterator[Resource]:
-    """All resources of one type, of whatever stack."""
+    """Yield the resources of one type from all stacks."""
     for path in sorted(assembly.glob("*.template.json")):
         for resource in json.loads(path.read_bytes())["Resources"].values():
             if resource["Type"] == kind:
@@ -43,7 +43,7 @@ def resources(assembly: Path, kind: str) -> Iterator[Resource]:
 
 
 def one(assembly: Path, kind: str, **properties: object) -> Resource:
-    """The one resource of a type with these properties."""
+    """Return the only resource of this type with these properties."""
     [found] = [
         resource
         for resource in resources(assembly, kind)
@@ -53,7 +53,7 @@ def one(assembly: Path, kind: str, **properties: object) -> Resource:
 
 
 def statements(assembly: Path) -> Iterator[tuple[str, dict[str, Any]]]:
-    """Every statement of every role, with the role's name."""
+    """Yield each role's name with each of its policy statements."""
     for role in resources(assembly, "AWS::IAM::Role"):
         for policy in role["Properties"].get("Policies", []):
             for statement in policy["PolicyDocument"]["Statement"]:
@@ -115,7 +115,7 @@ def test_an_alarm_that_nobody_can_take_is_kept_for_two_weeks(prod_assembly: Path
     assert dead["Properties"]["MessageRetentionPeriod"] == 14 * 24 * 3600
 
 
-# --- who may do what --------------------------------------------------------------------------
+# --- permissions ----------------------------------------------------------------------------------
 
 
 def test_the_engine_alone_writes_the_ledger_and_nobody_deletes_from_it(prod_assembly: Path) -> None:
@@ -155,7 +155,8 @@ def test_only_the_actuator_can_change_a_fleet_and_only_what_is_tagged(prod_assem
     for role, statement in statements(prod_assembly):
         if any(changing.match(action) for action in listed(statement["Action"])):
             if role == "ic-prod-deploy":
-                # It pauses the swarm itself, ends who looks, and touches nobody else's service.
+                # The role pauses the swarm itself and stops tunnel tasks, but changes no other
+                # service.
                 assert re.search(
                     r"service/ic-prod-swarm/\*|task/ic-prod-tunnel/\*",
                     json.dumps(statement["Resource"]),
@@ -222,7 +223,7 @@ def test_only_one_repository_and_environment_can_deploy(prod_assembly: Path) -> 
     assert audience == "sts.amazonaws.com"
     for job, may in (
         ("repo:example/incident-commander:environment:prod", True),
-        # Repositories made since 2026-07-15 have numbers in it.
+        # Repositories created since 2026-07-15 have numeric IDs in the subject.
         ("repo:example@17/incident-commander@4711:environment:prod", True),
         ("repo:example@17/incident-commander@4711:environment:dev", False),
         ("repo:example@17/another@4712:environment:prod", False),
@@ -320,7 +321,7 @@ def test_every_replica_has_a_folder_that_nobody_else_can_mount(
             point["PosixUser"]["Uid"],
             "700",
         )
-    # The three servers of the bus share theirs.
+    # The three bus servers share one directory.
     assert sorted(mounted.values()) == [1] * (prod.agents + 2) + [3]
     assert one(prod_assembly, "AWS::EFS::FileSystem")["Properties"]["Encrypted"] is True
 
@@ -347,7 +348,7 @@ def test_everybody_enters_the_shared_folder_as_himself_and_the_engine_owns_it(
 
 
 def containers(assembly: Path) -> Iterator[dict[str, Any]]:
-    """The container of each task that is a part of the swarm."""
+    """Yield the container of each task of the swarm."""
     stack = template(assembly, "Compute")["Resources"].values()
     for resource in stack:
         if resource["Type"] == "AWS::ECS::TaskDefinition":
@@ -387,14 +388,14 @@ def test_who_is_found_by_a_name_has_it(prod_assembly: Path) -> None:
     )
 
     assert used == {"bus-1", "bus-2", "bus-3", "actuator"}
-    # Screens ask for the engine, from the tunnel's task.
+    # UI clients resolve the engine's name from the tunnel task.
     assert named == used | {"engine"}
 
 
 def test_the_emulators_swarm_has_the_shape_of_an_accounts(
     prod: Environment, local: Environment, prod_assembly: Path, local_assembly: Path
 ) -> None:
-    """What differs is the sizes, the image's name, and that one more service is there to be watched."""
+    """Only the sizes, the image name and one extra monitored service differ."""
 
     def shape(assembly: Path, place: Environment) -> dict[str, list[str]]:
         return {
@@ -423,7 +424,7 @@ def test_a_task_can_write_nothing_but_its_folders(prod_assembly: Path) -> None:
 
 
 def test_a_tasks_scratch_is_not_roots(prod_assembly: Path) -> None:
-    """Fargate gives a volume of the task to root; memory that is mounted is everybody's."""
+    """Fargate makes root the owner of a task volume, but any user can write to a tmpfs."""
     for container in containers(prod_assembly):
         volumes = {mount["SourceVolume"] for mount in container["MountPoints"]}
 
@@ -450,7 +451,7 @@ def test_the_swarm_and_its_bus_reach_each_other_and_aws_only(prod_assembly: Path
     assert outward == {443}
 
 
-# --- the rest ---------------------------------------------------------------------------------
+# --- other resources ------------------------------------------------------------------------------
 
 
 def test_alarms_stand_before_what_is_rolled_back_on_them(prod_assembly: Path) -> None:
@@ -480,7 +481,7 @@ def test_a_degraded_health_page_sets_off_the_alarm(prod_assembly: Path) -> None:
 
 
 def test_an_alarm_watches_what_somebody_writes(prod_assembly: Path) -> None:
-    """Ours are written by the engine and the health page; DynamoDB has others for each operation."""
+    """The engine and the health check write our metrics. DynamoDB's other metrics are per operation."""
     watched = {
         (alarm["Properties"]["Namespace"], alarm["Properties"]["MetricName"])
         for alarm in resources(prod_assembly, "AWS::CloudWatch::Alarm")
@@ -503,7 +504,8 @@ def test_the_engine_is_told_where_to_write_that_it_lives(prod_assembly: Path) ->
 
     assert home == metrics_publisher.AwsEnvironment("prod", "ic-prod-state", BUILD)
     assert health["Properties"]["Environment"]["Variables"]["STATE_TABLE"] == home.table
-    # Silence is told to people, and rolls nothing back: before the first engine there is nothing to hear.
+    # A missing heartbeat notifies people but causes no rollback, because there is none before the
+    # first engine starts.
     assert silent["Properties"]["TreatMissingData"] == "missing"
     assert silent["Properties"]["InsufficientDataActions"] == silent["Properties"]["AlarmActions"]
     assert silent["Properties"]["Dimensions"] == [{"Name": "Environment", "Value": "prod"}]

@@ -1,4 +1,4 @@
-"""The way of a screen to a deployed engine: who is known there, and what AWS is asked for."""
+"""The tunnel from a UI client to a deployed engine: authentication and the calls to AWS."""
 
 import argparse
 import json
@@ -55,7 +55,7 @@ HEARD = DeployedEngineIdentity(Digest(b"c" * 32), "-----BEGIN CERTIFICATE-----")
 WAY = TunnelNetwork("subnet-1", "sg-1")
 
 
-# --- who comes, and whom he trusts -----------------------------------------------------------------------
+# --- operator and engine identity -----------------------------------------------------------------
 
 
 def test_a_person_is_known_by_the_key_that_stood_in_the_accounts_at_the_founding(
@@ -76,7 +76,7 @@ def test_a_stranger_is_told_how_he_gets_in(prod: Environment, tmp_path: Path) ->
         register_engine(prod, HEARD, strangers)
     told = operator_setup_hint(prod, strangers)
     line = told.partition("operators = ")[2]
-    # What he is told to write is what the file takes.
+    # The suggested line is valid in the accounts file.
     [(name, key)] = msgspec.toml.decode(f"operators = {line}")["operators"].items()
     owner = msgspec.structs.replace(prod.owner, operators={name: key})
     assert owner.objection() == ""
@@ -161,7 +161,7 @@ with socket.create_server(("127.0.0.1", port)) as server:
 
 
 class Account:
-    """ECS and Systems Manager, as far as a tunnel asks them."""
+    """A fake of the ECS and Systems Manager calls that a tunnel makes."""
 
     def __init__(self) -> None:
         self.meta = SimpleNamespace(region_name="us-west-2", endpoint_url="https://ssm.invalid")
@@ -206,7 +206,7 @@ def free_port() -> int:
 def test_a_port_leads_through_the_task_until_the_screen_is_closed(
     prod: Environment, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    """The plugin is a stand-in that takes what AWS's own command hands over."""
+    """The fake plugin accepts the arguments that the AWS CLI passes."""
     plugin = tmp_path / PLUGIN
     plugin.write_text(STAND_IN.format(python=sys.executable))
     plugin.chmod(0o700)
@@ -219,7 +219,7 @@ def test_a_port_leads_through_the_task_until_the_screen_is_closed(
         socket.create_connection(("127.0.0.1", port)).close()
 
     assert [what for what, _ in account.asked] == ["run", "session", "stop"]
-    assert account.looks > 2  # A task runs before its agent does.
+    assert account.looks > 2  # A task runs before its SSM agent does.
     session = account.asked[1][1]
     assert session == start_session_request("t1", "t1-9", names, port)
     assert session["Target"] == "ecs:ic-prod-tunnel_t1_t1-9"
@@ -289,7 +289,7 @@ def test_a_task_that_could_not_be_ended_is_ended_by_the_next_who_looks(
     account, told = Account(), list[str]()
     with socket.create_server(("127.0.0.1", 0)) as engine:
         port = engine.getsockname()[1]
-        # The emulator's task forwards by itself: here somebody listens already.
+        # The emulator's task forwards the port itself, so something is already listening.
         with open_tunnel(
             cast("AwsAccountClient", Expired()),
             ResourceNames(local),
@@ -307,7 +307,7 @@ def test_a_task_that_could_not_be_ended_is_ended_by_the_next_who_looks(
                 tmp_path / "log",
                 told.append,
             ),
-            # Who comes now must not take this one for a forgotten one.
+            # A second caller must not treat this task as abandoned.
             pytest.raises(CloudFailed, match="another terminal"),
             open_tunnel(
                 cast("AwsAccountClient", Account()),
@@ -325,7 +325,7 @@ def test_a_task_that_could_not_be_ended_is_ended_by_the_next_who_looks(
 def test_whoever_looks_does_not_keep_what_he_looks_through_from_being_taken_away(
     prod: Environment,
 ) -> None:
-    """A cluster with a task in it is not deleted."""
+    """ECS does not delete a cluster that still has a task."""
     asked: list[tuple[str, object]] = []
     pages = SimpleNamespace(paginate=lambda **_: [{"taskArns": ["t1"]}, {"taskArns": ["t2"]}])
     ecs = SimpleNamespace(
@@ -363,7 +363,7 @@ def test_the_steps_by_hand_are_those_of_the_command(prod: Environment) -> None:
 def ran(
     prod: Environment, engines: SavedEngines, monkeypatch: pytest.MonkeyPatch
 ) -> Callable[..., list[tuple[str, ...]]]:
-    """Has ``main.py deploy screens prod`` run; gives what was started while the way was open."""
+    """Return a runner of ``main.py deploy screens prod`` that lists the commands it started."""
     started: list[tuple[str, ...]] = []
 
     def start(*words: str) -> int:
@@ -436,7 +436,7 @@ def test_ctrl_c_is_answered_by_the_screen(monkeypatch: pytest.MonkeyPatch, tmp_p
     (tmp_path / "main.py").write_text(
         "import os, signal, time\n"
         "os.kill(os.getppid(), signal.SIGINT)\n"
-        "time.sleep(0.5)\n"  # Longer than Python waits for a child when it is interrupted itself.
+        "time.sleep(0.5)\n"  # Longer than an interrupted Python waits for a child.
         "raise SystemExit(3)\n"
     )
     monkeypatch.setattr(screens, "REPOSITORY", tmp_path)

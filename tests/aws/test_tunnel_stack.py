@@ -1,4 +1,4 @@
-"""The way of a screen to a deployed engine: what it is made of, and who may open it."""
+"""The tunnel stack for UI clients: its resources, and who may open a tunnel."""
 
 import json
 from pathlib import Path
@@ -26,14 +26,14 @@ def test_its_task_has_no_key_no_volume_and_no_right_but_to_be_spoken_through(
     assert "Environment" not in container
     assert "Secrets" not in container
     assert {action.partition(":")[0] for action in may} == {"ssmmessages"}
-    # Where its caller's machine has died, nobody ends it.
+    # The task stops by itself, in case the caller's machine has crashed.
     assert (container["EntryPoint"], container["Command"]) == (["sleep"], ["28800"])
 
 
 def test_no_role_that_its_caller_may_hand_it_can_do_more_than_fetch_its_image(
     prod_assembly: Path,
 ) -> None:
-    """Whoever starts a task may name another role and another command for it."""
+    """The caller that starts a task can override its role and command."""
     policy = one(prod_assembly, "AWS::IAM::ManagedPolicy", ManagedPolicyName="ic-prod-screens")
     [passed] = [
         it
@@ -76,7 +76,7 @@ def test_it_reaches_the_engines_stream_and_aws_and_nobody_reaches_it(prod_assemb
 def test_an_environment_of_an_earlier_release_learns_where_its_tunnel_is(
     prod_assembly: Path,
 ) -> None:
-    """A change set with nothing but a new output has no changes, and is not carried out."""
+    """A change set that only adds an output counts as empty and is not executed."""
     assert {"TunnelSubnet", "TunnelGroup"} <= template(prod_assembly, "Tunnel")["Outputs"].keys()
 
 
@@ -85,12 +85,13 @@ def test_who_may_look_can_do_what_the_command_does_and_no_more(prod_assembly: Pa
     rights = policy["Properties"]["PolicyDocument"]["Statement"]
     actions = {action for it in rights for action in listed(it["Action"])}
 
-    # Beside its own calls: the stack is asked where the tunnel is, and a table's key is used for its reader.
+    # In addition to its own calls, the command reads the stack's outputs and needs the table's KMS
+    # key.
     beside = {"cloudformation:DescribeStacks", "iam:PassRole", "kms:Decrypt"}
     of_plugin = {"ssm:ResumeSession", "ssm:TerminateSession", "ssmmessages:OpenDataChannel"}
     assert actions == needed_actions(["infra/screens"]) | beside | of_plugin
     assert "*" not in [resource for it in rights for resource in listed(it["Resource"])]
-    # Nobody has it unasked, and who has it enters no task of the swarm.
+    # The policy is attached to nobody by default, and it gives no access to the swarm's tasks.
     assert not {"Users", "Groups", "Roles"} & policy["Properties"].keys()
     assert "ic-prod-swarm" not in json.dumps(rights)
     [table] = [it for it in rights if it["Action"] == "dynamodb:GetItem"]

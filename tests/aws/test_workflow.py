@@ -1,4 +1,4 @@
-"""Workflows keep their promises: no secret, pinned actions, and of the deployment one assembly and a way back."""
+"""The GitHub workflows use no secrets, pin their actions, deploy one assembly and can roll back."""
 
 import re
 from collections.abc import Iterator
@@ -29,7 +29,7 @@ PLANS, DEPLOYS = "${{ vars.PLAN_ROLE_ARN }}", "${{ vars.DEPLOY_ROLE_ARN }}"
 
 @pytest.fixture(scope="module")
 def workflow() -> dict[Any, Any]:
-    # YAML 1.1 takes the key `on` for true; everything else reads as it stands.
+    # YAML 1.1 parses the key `on` as true. All other keys are unchanged.
     found: dict[Any, Any] = yaml.safe_load(PATH.read_text())
     return found
 

@@ -1,1 +1,1 @@
-"""Snapshots of a real cluster in which one thing was broken on purpose, and of the same cluster while all was well."""
+"""Snapshots of a real cluster with one injected fault each, and of the healthy cluster."""

@@ -1,4 +1,4 @@
-"""What is broken, and which objects an engineer would name: any of them is right."""
+"""The injected faults, each with the objects that count as a correct root cause."""
 
 from typing import Any, NamedTuple
 
@@ -16,7 +16,7 @@ from tests.broken_clusters.shop import (
 
 
 class Case(NamedTuple):
-    """One namespace: what is applied at first, and what ``after`` half a minute."""
+    """One namespace: the objects applied first, and those applied ``after`` 30 seconds."""
 
     at_fault: tuple[str, ...]
     things: list[Thing]
@@ -32,7 +32,7 @@ def api(*containers: Thing, **spec: Any) -> Thing:
 
 
 def app(name: str = "app", **fields: Any) -> Thing:
-    """The container of api."""
+    """Return the container of the ``api`` service."""
     calls = env(DATABASE_URL="tcp://rows:6379/0") + fields.pop("env", [])
     return program(name, **{"env": calls} | fields)
 
@@ -42,13 +42,13 @@ def ends(script: str, **fields: Any) -> Thing:
 
 
 def of(kind: str, name: str, key: str) -> list[Thing]:
-    """A variable from a Secret or ConfigMap."""
+    """Return an environment variable from a Secret or ConfigMap."""
     field = {"Secret": "secretKeyRef", "ConfigMap": "configMapKeyRef"}[kind]
     return [{"name": "TOKEN", "valueFrom": {field: {"name": name, "key": key}}}]
 
 
 def probe(port: int = 8080, path: str = "/echo", **fields: Any) -> Thing:
-    """It asks for a file that there is."""
+    """Return an HTTP probe, by default for a file that exists."""
     return {
         "httpGet": {"port": port, "path": path},
         "periodSeconds": 3,
@@ -103,7 +103,7 @@ def controller(name: str, script: str) -> Thing:
 
 
 def gate(name: str, namespace: str) -> Thing:
-    """Whom the cluster asks before it makes pods of one namespace."""
+    """Return an admission webhook for the pods of one namespace."""
     rule = {
         "apiGroups": [""],
         "apiVersions": ["v1"],
@@ -409,7 +409,7 @@ BY_PODS = {
         ),
     ),
 }
-"""Each is told by a pod, by what makes it, or by what leads to it."""
+"""Faults that show in a pod, its controller or the objects that route to it."""
 
 
 def near(label: str) -> Thing:
@@ -454,7 +454,7 @@ BY_PLACES = {
         ),
     ),
 }
-"""What the scheduler finds no node for, of three that work and a control plane."""
+"""Pods that cannot be scheduled on a cluster of three workers and a control plane."""
 BY_NODES = {
     "taint": (
         "Node node-1 or Node node-2 or Node node-3 or Nodes or Deployment api",
@@ -462,4 +462,4 @@ BY_NODES = {
     ),
     "cordon": ("Node node-1 or Node node-2 or Node node-3", {"unschedulable": True}),
 }
-"""The same where somebody wants no pods on any of the three: what is said of each of them."""
+"""Scheduling faults in which all three workers are closed to pods, with each node's settings."""

@@ -1,4 +1,4 @@
-"""Ordinary clusters that have nothing to complain of, also while somebody works on them."""
+"""Healthy clusters that must produce no findings, even during routine changes."""
 
 from tests.broken_clusters.faults import (
     ASKS,
@@ -144,4 +144,4 @@ HEALTHY: dict[str, Case] = {
         workload("logs", program("agent", 9100, **ASKS), kind="DaemonSet"),
     ),
 }
-"""``after`` is a change of theirs that goes well."""
+"""Healthy cases. ``after`` is a change that succeeds."""

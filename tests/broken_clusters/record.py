@@ -1,8 +1,8 @@
-"""Breaks a cluster in all the ways of ``faults``, and keeps what ``kubectl`` tells of it.
+"""Inject each fault of ``faults`` into a cluster and save the ``kubectl`` output.
 
-``python -m tests.broken_clusters.record FOLDER pods|places|healthy [NAME...]`` in a cluster that has the image of ``shop`` and
-nothing else to do: it adds nodes of which nothing runs, and deletes what it has made. It ends after some minutes.
-Of pods it may be only those faults that are named: they are added to what is there.
+Run ``python -m tests.broken_clusters.record FOLDER pods|places|healthy [NAME...]`` against an idle
+cluster that has the ``shop`` image. It adds fake nodes, deletes what it created, and takes a few
+minutes. With ``pods`` you can name single faults, which are added to the existing snapshots.
 """
 
 import json
@@ -24,11 +24,11 @@ from tests.broken_clusters.shop import Thing, shop
 from tests.broken_clusters.snapshots import Snapshot, read, write
 
 AT_ONCE = 22
-"""Namespaces."""
+"""Number of namespaces recorded at the same time."""
 CHANGED_AFTER_S = 25
 CONTROLLED_WITHIN_S = 60
 LOOKED_AT_AFTER_S = 90
-"""Once more: whatever fails has done so for more than a minute by then."""
+"""Time of the second snapshot. By then every failure has lasted more than a minute."""
 KINDS = (
     *(f"apps/v1/{it}" for it in ("deployments", "replicasets", "statefulsets", "daemonsets")),
     *("batch/v1/jobs", "batch/v1beta1/cronjobs", "autoscaling/v1/horizontalpodautoscalers"),
@@ -40,7 +40,7 @@ KINDS = (
 CORE = ("pods", "events", "services", "persistentvolumeclaims", "limitranges", "configmaps")
 CORE += ("resourcequotas", "nodes", "replicationcontrollers")
 HEALTHY_AT_S = (3, 12, 35, 45, 62, 110)
-"""After the start; after half a minute something is changed."""
+"""Snapshot times after the start. A change is applied after 30 seconds."""
 CONTROL = "control"
 WORKERS = ("node-2", "node-3")
 
@@ -61,7 +61,7 @@ def moment() -> str:
 
 
 class Api:
-    """Asks the API server itself: kubectl sends few requests a second."""
+    """A direct client of the API server, because kubectl has a low request rate limit."""
 
     def __init__(self) -> None:
         config = json.loads(kubectl("config", "view", "--raw", "-o", "json"))
@@ -95,7 +95,7 @@ class Api:
         metadata = thing["metadata"]
         within = f"namespaces/{metadata['namespace']}/" if "namespace" in metadata else ""
         root = f"apis/{version}" if "/" in version else f"api/{version}"
-        if kind == "service":  # Its address is only given to what is made in the old way.
+        if kind == "service":  # A Service only gets its IP from a plain create.
             self.ask("POST", f"{root}/{within}{many}", thing)
             return
         path = f"{root}/{within}{many}/{metadata['name']}?fieldManager=record&force=true"
@@ -103,7 +103,7 @@ class Api:
 
 
 class Nodes(threading.Thread):
-    """Nodes without a machine: they say that they are well, and that their pods are."""
+    """Fake nodes without machines, which report themselves and their pods as healthy."""
 
     def __init__(self, *names: str) -> None:
         super().__init__(daemon=True)
@@ -173,7 +173,7 @@ def running(pod: Thing) -> Thing:
 
 
 def wait_for_controllers() -> None:
-    """Until they have made the account that each namespace has: where they ended, nothing makes pods."""
+    """Wait for the default service account. Without running controllers no pods are created."""
     api, until_s = Api(), time.monotonic() + CONTROLLED_WITHIN_S
     while not api.ask("GET", "api/v1/namespaces/default/serviceaccounts").get("items"):
         if time.monotonic() > until_s:
@@ -190,7 +190,7 @@ def begin(cases: Mapping[str, Case]) -> None:
 
 
 def change(cases: Mapping[str, Case]) -> None:
-    """One after the other: a limit has to be there before what it is about."""
+    """Apply the changes in order, because a limit must exist before the objects it limits."""
     for place in range(max(len(it.after) for it in cases.values())):
         apply(
             within(namespace(name), it.after[place])
@@ -205,7 +205,7 @@ def namespace(name: str) -> str:
 
 def within(name: str, thing: Thing) -> Thing:
     if thing["kind"].endswith("WebhookConfiguration"):
-        return thing  # It is the whole cluster's.
+        return thing  # The object is cluster-scoped.
     return thing | {"metadata": thing["metadata"] | {"namespace": name}}
 
 
@@ -216,7 +216,7 @@ def apply(things: Iterable[Thing]) -> None:
 
 
 def look(cases: Mapping[str, Case], suffix: str = "") -> list[Snapshot]:
-    """All of them at once, as ``kubectl get`` would print each."""
+    """Take a snapshot of all cases at once, in the format of ``kubectl get``."""
     api, now = Api(), moment()
     found: defaultdict[str, list[Thing]] = defaultdict(list)
     for path in (*(f"apis/{it}" for it in KINDS), *(f"api/v1/{it}" for it in CORE)):
@@ -278,7 +278,7 @@ def end(cases: Mapping[str, Case]) -> None:
 
 
 def on_nodes() -> list[Snapshot]:
-    """What is said of nodes themselves: there, nothing else may be tried meanwhile."""
+    """Record the node-level faults. No other case may run at the same time."""
     found = []
     for name, (at_fault, spec) in BY_NODES.items():
         for node in ("node-1", *WORKERS):

@@ -1,15 +1,15 @@
-"""A small shop as manifests: front calls api, and api keeps its data in rows."""
+"""Manifests of a small shop: ``front`` calls ``api``, which stores its data in ``rows``."""
 
 from typing import Any
 
 Thing = dict[str, Any]
 IMAGE = "local/app:1"
 SERVE = "trap 'exit 0' TERM; httpd -f -p {port} -h /bin & {then}wait"
-"""Busybox's web server, which ends when it is asked to."""
+"""BusyBox's web server, wrapped so that it exits on SIGTERM."""
 
 
 def program(name: str, port: int = 8080, **fields: Any) -> Thing:
-    """A container that serves on a port."""
+    """Return a container that serves on a port."""
     command = ["/bin/sh", "-c", SERVE.format(port=port, then="")]
     ports = [{"name": "http", "containerPort": port}]
     return {"name": name, "image": IMAGE, "command": command, "ports": ports} | fields
@@ -22,7 +22,7 @@ def env(**values: str) -> list[Thing]:
 def workload(
     name: str, *containers: Thing, kind: str = "Deployment", replicas: int = 1, **spec: Any
 ) -> Thing:
-    """What makes pods; ``spec`` is that of its pods."""
+    """Return a workload whose pods have the given ``spec``."""
     template = {
         "metadata": {"labels": {"app": name}},
         "spec": {"terminationGracePeriodSeconds": 2, "containers": list(containers)} | spec,
@@ -37,7 +37,7 @@ def workload(
 
 
 def job(name: str, command: str, goes_on: str = "", **spec: Any) -> Thing:
-    """``goes_on`` is what a container beside it does."""
+    """Return a Job. ``goes_on`` is the command of its sidecar container."""
     commands = {"app": command, "beside": goes_on}
     made = [
         {"name": one, "image": IMAGE, "command": ["/bin/sh", "-c", it]}
@@ -49,7 +49,7 @@ def job(name: str, command: str, goes_on: str = "", **spec: Any) -> Thing:
 
 
 def service(name: str, port: int = 8080, **fields: Any) -> Thing:
-    """``fields`` are those of its port."""
+    """Return a Service. ``fields`` apply to its port."""
     ports = [{"port": port, "targetPort": port} | fields]
     return thing("Service", name, "v1", spec={"selector": {"app": name}, "ports": ports})
 
@@ -59,7 +59,7 @@ def thing(kind: str, name: str, version: str = "v1", **fields: Any) -> Thing:
 
 
 def shop(**others: Thing | None) -> list[Thing]:
-    """The whole of it; ``others`` stand in the place of the parts that have these names."""
+    """Return all manifests. ``others`` replace the objects of the same names."""
     parts: dict[str, Thing | None] = {
         "front": workload("front", program("web", env=env(API_ADDR="api:8080", LOG_LEVEL="info"))),
         "api": workload("api", program("app", env=env(DATABASE_URL="tcp://rows:6379/0"))),

@@ -1,4 +1,4 @@
-"""What ``kubectl`` told of a cluster at one moment, on disk."""
+"""Cluster snapshots from ``kubectl``, stored on disk."""
 
 import json
 import lzma
@@ -17,7 +17,7 @@ _NAME_SERVER = re.compile(r" on [\d.]+:53: dial udp [\d.]+:53")
 
 
 class Snapshot(NamedTuple):
-    """One namespace with its nodes, and any of which objects was at fault; none in a healthy one."""
+    """One namespace with its nodes, and the accepted root-cause objects (none if healthy)."""
 
     name: str
     at_fault: tuple[str, ...]
@@ -41,7 +41,7 @@ def write(path: Path, found: list[Snapshot]) -> None:
 
 
 def _short(thing: Thing) -> Thing:
-    """Without what only the cluster itself reads, or tells of the machine below."""
+    """Strip fields that are internal to the cluster or describe the host machine."""
     metadata = {key: value for key, value in thing["metadata"].items() if key not in _UNREAD}
     marks = {
         key: value for key, value in metadata.get("annotations", {}).items() if key != _APPLIED

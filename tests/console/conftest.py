@@ -1,4 +1,4 @@
-"""The console's tests wait for frames and for a screen to come to rest: that time hurries."""
+"""Console fixtures. They speed up the clock while tests wait for frames and idle screens."""
 
 import pytest
 
@@ -10,7 +10,7 @@ __all__ = ["hurried"]
 
 @pytest.fixture(autouse=True)
 def _one_time(hurried: Hurry, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Who took the clock when he was imported gets the hurried one, too."""
+    """Patch the fast clock into modules that bound the clock at import time."""
     monkeypatch.setattr("textual._time.get_time", hurried.monotonic)
     monkeypatch.setattr("textual._wait.monotonic", hurried.monotonic)
     monkeypatch.setitem(

@@ -1,4 +1,4 @@
-"""A question in the console: our own words at once, a model's in their place."""
+"""A question in the console gets a built-in answer at once, which an LLM's answer replaces."""
 
 import threading
 from collections.abc import Callable, Generator, Iterator

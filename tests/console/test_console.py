@@ -1,4 +1,4 @@
-"""The console as its user meets it: real app, real hub, real signatures, at three sizes."""
+"""The console with a real app, hub and signatures, at three terminal sizes."""
 
 import asyncio
 import time
@@ -49,7 +49,7 @@ if TYPE_CHECKING:
 
 
 def waiting_plan() -> ScreenState:
-    """A plan that needs an operator's yes."""
+    """Return a state with a plan that needs an operator's approval."""
     state = story.calm()
     for step in (story.failing, story.opened, story.corroborated, story.diagnosed):
         state = step(state)
@@ -57,7 +57,7 @@ def waiting_plan() -> ScreenState:
 
 
 class Stage:
-    """A run with a hub that plays the engine's part, and a console in front of it."""
+    """A data directory, a hub that acts as the engine, and a console connected to it."""
 
     def __init__(self, folder: Path) -> None:
         self.paths = DataPaths(folder / "run").make()
@@ -75,7 +75,7 @@ class Stage:
         self.refuse_with = ""
 
     async def take(self, command: SignedCommand) -> CommandReply:
-        """Check a command as the council would."""
+        """Validate a command as the state machine would."""
         signed = decode(command.payload, Signed)
         assert Ed25519Verifier().verify(
             self.key.public_key, Domain.SUBMISSION, signed.payload, signed.signature
@@ -85,7 +85,7 @@ class Stage:
 
     @asynccontextmanager
     async def engine(self, state: ScreenState) -> AsyncGenerator[Hub]:
-        """The engine, showing ``state``."""
+        """Run the fake engine with ``state``."""
         async with open_hub(self.paths, epoch=1, on_command=self.take) as hub:
             hub.publish(state)
             yield hub
@@ -94,7 +94,7 @@ class Stage:
     async def console(
         self, size: tuple[int, int] = (140, 45), *, started_by_up: bool = False
     ) -> AsyncGenerator[tuple[ConsoleApp, "Pilot[ExitChoice]"]]:
-        """The console, alone."""
+        """Run only the console."""
         app = ConsoleApp(self.place, zone=UTC, started_by_up=started_by_up)
         async with app.run_test(size=size) as pilot:
             await pilot.pause()
@@ -104,7 +104,7 @@ class Stage:
     async def both(
         self, state: ScreenState, size: tuple[int, int] = (140, 45)
     ) -> AsyncGenerator[tuple[Hub, ConsoleApp, "Pilot[ExitChoice]"]]:
-        """Engine and console, once the console shows ``state``."""
+        """Run the engine and the console, and wait until the console shows ``state``."""
         async with self.engine(state) as hub, self.console(size) as (app, pilot):
             await until(lambda: app.store.live == state)
             await until(lambda: state.incident is None or "incident" not in text_of(app, "plan"))
@@ -117,7 +117,7 @@ def stage(tmp_path: Path) -> Stage:
 
 
 def text_of(app: ConsoleApp, panel: str) -> str:
-    """What a panel shows now."""
+    """Return a panel's current text."""
     found = app.screen_stack[1].query_one(f"#{panel}", Panel)
     if not found.display:
         return ""
@@ -125,7 +125,7 @@ def text_of(app: ConsoleApp, panel: str) -> str:
 
 
 def whole_screen(app: ConsoleApp) -> str:
-    """All cells of the screen, as a terminal would show them."""
+    """Return the whole screen as a terminal would show it."""
     return "\n".join(strip.text.rstrip() for strip in app.screen._compositor.render_strips())
 
 
@@ -151,7 +151,7 @@ async def test_a_replay_is_called_one_and_takes_no_orders() -> None:
         await until(lambda: any("this is a replay" in note.message for note in app._notifications))
 
 
-# --- what it shows -------------------------------------------------------------------------------
+# --- display --------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("size", [(140, 45), (80, 24), (60, 16), (200, 60)])
@@ -239,7 +239,7 @@ async def test_colour_is_never_the_only_sign(stage: Stage, monkeypatch: pytest.M
         assert "✖ red" in text_of(app, "slo")
 
 
-# --- what its keys do ----------------------------------------------------------------------------
+# --- keys -----------------------------------------------------------------------------------------
 
 
 async def test_each_open_incident_has_its_own_plan_to_approve(stage: Stage) -> None:
@@ -483,7 +483,7 @@ async def test_keys_can_be_remapped(stage: Stage) -> None:
 
 
 def strike(app: ConsoleApp, key: str) -> None:
-    """A key as the terminal hands it over: it does not wait until the one before has had its effect."""
+    """Send a key as a terminal does, without waiting for the previous key to be handled."""
     app.post_message(events.Key(key, key if len(key) == 1 else None))
 
 
@@ -501,7 +501,7 @@ async def test_a_key_struck_while_a_dialog_closes_closes_nothing_else(
 
         for _ in range(3):
             strike(app, closer)
-        await press(pilot, "f12")  # It means nothing, and comes after them.
+        await press(pilot, "f12")  # An unbound key, handled after the others.
 
         assert app.screen_stack[: len(below)] == below
 

@@ -1,4 +1,4 @@
-"""The Deploy mode: environments, orders that are signed, and questions before what can hurt."""
+"""The Deploy mode: environments, signed commands and confirmation of risky actions."""
 
 import time
 from dataclasses import dataclass, field
@@ -59,7 +59,7 @@ def with_deploys(*rows: DeployRow) -> ScreenState:
 
 @dataclass
 class DeployStage:
-    """A stage whose engine takes deploy orders, as the real one does."""
+    """A test setup whose engine accepts deploy commands like the real one."""
 
     stage: Stage
     orders: list[DeployCommand] = field(default_factory=list)

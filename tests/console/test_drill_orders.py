@@ -1,4 +1,4 @@
-"""A drill from the console: chosen, confirmed, signed; and the engine's side of it."""
+"""Choosing, confirming and signing a drill in the console, and its handling in the engine."""
 
 import time
 from pathlib import Path
@@ -31,7 +31,7 @@ RUNNING = replace(IDLE, drill=DrillRow(running=True, text="against this fleet", 
 
 @pytest.fixture
 def ordered(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[Stage, list[DrillCommand]]:
-    """A stage whose engine takes drill orders, as the real one does, and what it took."""
+    """Return a setup whose engine accepts drill commands, and the list of accepted commands."""
     stage = Stage(tmp_path)
     desk = DirectCommandVerifier(read_genesis(stage.paths.genesis), Ed25519Verifier())
     taken: list[DrillCommand] = []

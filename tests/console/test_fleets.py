@@ -1,4 +1,4 @@
-"""Several fleets on one screen: real apps, two real engines' streams, one of which goes away."""
+"""Several fleets in one console, with two real engine streams of which one disconnects."""
 
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
@@ -22,18 +22,18 @@ if TYPE_CHECKING:
 
 
 class Two:
-    """Two engines, and a console over both."""
+    """Two engines and a console connected to both."""
 
     def __init__(self, folder: Path) -> None:
         self.stages = {name: Stage(folder / name) for name in ("books", "shop")}
 
     def known(self) -> list[FleetEndpoint]:
-        """Both, whether they are up or not."""
+        """The endpoints of both engines, whether or not they are running."""
         return [FleetEndpoint(name, name, stage.place) for name, stage in self.stages.items()]
 
     @asynccontextmanager
     async def console(self) -> AsyncGenerator[tuple[FleetsApp, "Pilot[ExitChoice]"]]:
-        """The console, with its list in front."""
+        """Run the console, showing the fleet list."""
         watch = FleetPoller(self.known, lambda: story.START_MS)
         app = FleetsApp(
             watch, lambda it: ConsoleTarget(it.place), zone=UTC, unix_ms=lambda: story.START_MS
@@ -49,7 +49,7 @@ def two(tmp_path: Path) -> Two:
 
 
 def listed(app: FleetsApp) -> list[str]:
-    """The rows of the list."""
+    """Return the rows of the fleet list."""
     (screen,) = (it for it in app.screen_stack if isinstance(it, FleetsScreen))
     panel = screen.query_one("#fleets", Panel)
     lines = [panel.render_line(y).text.rstrip() for y in range(1, panel.size.height)]
@@ -57,7 +57,7 @@ def listed(app: FleetsApp) -> list[str]:
 
 
 def shown(app: FleetsApp, panel: str) -> str:
-    """What a panel of the opened fleet shows."""
+    """Return the text of a panel of the open fleet."""
     found = app.screen.query_one(f"#{panel}", Panel)
     return "\n".join(found.render_line(y).text.rstrip() for y in range(found.size.height))
 
@@ -74,7 +74,7 @@ async def test_the_worst_fleet_stands_first_and_opens_as_it_would_alone(two: Two
         assert "payments crash" in listed(app)[0]
         assert "approve" in listed(app)[0]
 
-        await press(pilot, "a")  # No fleet is open: nothing can be meant.
+        await press(pilot, "a")  # No fleet is open, so the key has no target.
         assert isinstance(app.screen, FleetsScreen)
         await press(pilot, "enter")
         await until(lambda: isinstance(app.screen, FleetScreen))
@@ -89,7 +89,7 @@ async def test_the_worst_fleet_stands_first_and_opens_as_it_would_alone(two: Two
         assert isinstance(app.screen, FleetsScreen)
         hub.publish(story.calm())
         await until(lambda: "users suffer" not in listed(app)[0])
-        # Nobody looks at it at full rate any more.
+        # The fleet is no longer streamed at the full rate.
         await until(lambda: [it.name for it in app.workers] == ["fleets"])
 
 

@@ -1,4 +1,4 @@
-"""The History mode: past incidents are found, told, opened and scrubbed, while the present goes on."""
+"""The History mode: searching, opening and scrubbing past incidents while live data continues."""
 
 from collections.abc import Callable
 from contextlib import asynccontextmanager
@@ -25,7 +25,7 @@ SECOND = 1_000_000_000
 
 @pytest.fixture
 def ledger(tmp_path: Path) -> Path:
-    """A ledger with a crash that was mended, and something that passed."""
+    """Return a ledger with a fixed crash and an incident that resolved by itself."""
     court = mended()
     passing(court)
     return write_down(court, tmp_path / "past")
@@ -33,7 +33,7 @@ def ledger(tmp_path: Path) -> Path:
 
 @asynccontextmanager
 async def history(tmp_path: Path, ledger: Path, state: ScreenState, size=(140, 45)):
-    """A live console with the history of ``ledger``, at its list."""
+    """Run a live console that shows the incident list of ``ledger``."""
     stage = Stage(tmp_path)
     async with stage.engine(state):
         app = ConsoleApp(
@@ -111,11 +111,11 @@ async def test_what_cannot_be_read_is_said(tmp_path: Path) -> None:
             await until(lambda: "there is no ledger here" in whole_screen(app))
 
 
-# --- a hand on time -------------------------------------------------------------------------------
+# --- playback -------------------------------------------------------------------------------------
 
 
 def playback(*lengths: int) -> Playback:
-    """A frame a second; each has a timeline of that length."""
+    """Return a playback with one frame per second and timelines of the given lengths."""
     rows = story.story()[-1].timeline
     frames = (
         RecordedState(place * SECOND, ScreenState(at_ms=1_000 * place, timeline=rows[:length]))

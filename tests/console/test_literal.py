@@ -1,4 +1,4 @@
-"""Whatever stands in a name or a reason is text on the console, and neither markup nor an order to the terminal."""
+"""Names and reasons are shown as literal text, never as markup or terminal escape codes."""
 
 from pathlib import Path
 
@@ -52,7 +52,7 @@ async def test_a_question_shows_what_it_is_about_as_it_is(tmp_path: Path):
 async def test_a_panel_keeps_the_title_that_it_was_given(tmp_path: Path):
     async with Stage(tmp_path).both(story.calm()) as (_, app, _):
         panel = app.screen.query_one("#fleet", Panel)
-        panel.border_title = HOSTILE  # Until it is painted anew.
+        panel.border_title = HOSTILE  # Lasts until the next repaint.
 
         assert panel.title == SHOWN
 

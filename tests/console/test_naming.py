@@ -1,4 +1,4 @@
-"""Whose telemetry is that? Asked on the screen and answered by one key, which counts for what was seen."""
+"""The console asks which service unknown telemetry belongs to, and one key answers."""
 
 from collections.abc import AsyncGenerator
 from contextlib import asynccontextmanager
@@ -36,13 +36,13 @@ OPEN = QuestionRow(
 
 
 class Asked:
-    """A console that is asked about names, and what it has answered."""
+    """A console that prompts for service names, and the answers that it sent."""
 
     def __init__(self, hub: Hub, app: ConsoleApp, pilot: "Pilot[ExitChoice]") -> None:
         self.hub, self.app, self.pilot = hub, app, pilot
 
     async def press(self, key: str, wanted: str) -> None:
-        """Press ``key`` again and again until ``wanted`` has settled on the screen and it counts."""
+        """Press ``key`` repeatedly until ``wanted`` is stable on screen and the key is accepted."""
         before = list(self.answers)
         await until(lambda: wanted in text_of(self.app, "banners"))
         while self.answers == before and not isinstance(self.app.screen, ChoiceDialog):

@@ -1,1 +1,1 @@
-"""Deploying: the machine, the plan, the journal, and the loop on the emulator."""
+"""Deployment tests: the state machine, the plan, the journal and the loop on the emulator."""

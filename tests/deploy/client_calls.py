@@ -1,8 +1,8 @@
-"""Every call that a deployment makes to AWS, read from its source, and the permission that it needs.
+"""The AWS calls in the deployment's source, and the permissions that they need.
 
-What a call is named is asked of botocore's own models, so a misspelt one is found too. The two tables
-below hold what no model says: actions that are named otherwise than their operation, and actions that
-an operation needs beside its own (AWS's Service Authorization Reference).
+Operation names come from botocore's models, so misspelt calls are detected too. The two tables
+below add what the models lack: actions named differently from their operation, and extra actions
+that an operation needs (see the AWS Service Authorization Reference).
 """
 
 import ast
@@ -23,21 +23,21 @@ NAMED_OTHERWISE = {
     "s3:ListObjectVersions": "s3:ListBucketVersions",
 }
 NEEDED_BESIDE = {
-    # Without a stack's name it lists them all: that is how pre-flight counts them.
+    # Without a stack name the call lists all stacks, which the pre-flight check uses to count them.
     "cloudformation:DescribeStacks": {"cloudformation:ListStacks"},
-    # Who may not list a bucket is told 403, not 404, of what is not in it.
+    # Without the list permission, a missing object returns 403 instead of 404.
     "s3:GetObject": {"s3:ListBucket"},
-    # Asked for each resource of the stack.
+    # Needed for each resource of the stack.
     "cloudformation:DetectStackDrift": {"cloudformation:DetectStackResourceDrift"},
 }
 NEEDS_NONE = {"sts:GetCallerIdentity"}
-"""Nobody can be forbidden to ask who he is."""
+"""Operations that need no permission."""
 PREFIXES = {"monitoring": "cloudwatch"}
-"""Of a service's permissions, where requests are signed for another name."""
+"""IAM prefixes of the services whose signing name is different."""
 
 
 def operations_called(sources: Sequence[str] = SOURCES) -> dict[str, set[str]]:
-    """Each operation as ``service.Operation``, and the files that call it."""
+    """Return each operation as ``service.Operation``, with the files that call it."""
     trees = {path: ast.parse(path.read_text()) for path in _files(sources)}
     services = {name for tree in trees.values() for name in _clients(tree)}
     known: dict[str, set[str]] = {}
@@ -47,7 +47,7 @@ def operations_called(sources: Sequence[str] = SOURCES) -> dict[str, set[str]]:
     found: dict[str, set[str]] = {}
     for path, tree in trees.items():
         for method in _methods(tree):
-            # A method of this name in two services is counted for that one whose client the file makes.
+            # If two services have this method, use the one whose client the file creates.
             here = {it for it in known.get(method, set()) if it.partition(".")[0] in _clients(tree)}
             for operation in here or known.get(method, set()):
                 found.setdefault(operation, set()).add(str(path.relative_to(REPOSITORY)))
@@ -55,7 +55,7 @@ def operations_called(sources: Sequence[str] = SOURCES) -> dict[str, set[str]]:
 
 
 def needed_actions(sources: Sequence[str] = SOURCES) -> set[str]:
-    """The permissions that whoever deploys needs, beside the roles of the CDK's bootstrap."""
+    """Return the permissions needed to deploy, apart from the CDK bootstrap roles."""
     actions = set()
     for called in operations_called(sources):
         service, _, operation = called.partition(".")
@@ -66,7 +66,7 @@ def needed_actions(sources: Sequence[str] = SOURCES) -> set[str]:
 
 
 def actions_of_role(templates: list[dict[str, Any]], role_name: str) -> set[str]:
-    """The actions that the role called ``role_name`` is allowed in its own policies."""
+    """Return the actions that the inline policies of the role ``role_name`` allow."""
     found: set[str] = set()
     for template in templates:
         for resource in template.get("Resources", {}).values():
@@ -91,7 +91,7 @@ def _model(service: str) -> Any:
 
 
 def _clients(tree: ast.AST) -> set[str]:
-    """The services whose clients a file makes by name."""
+    """Return the services for which a file creates clients by name."""
     return {
         node.args[0].value
         for node in ast.walk(tree)
@@ -105,7 +105,7 @@ def _clients(tree: ast.AST) -> set[str]:
 
 
 def _methods(tree: ast.AST) -> set[str]:
-    """The methods that a file calls, and those whose pages it asks for."""
+    """Return the methods that a file calls or paginates."""
     found = set()
     for node in ast.walk(tree):
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute):

@@ -1,4 +1,4 @@
-"""A deployment of one small stack, for faults: a handmade assembly, real CDK, the real emulator."""
+"""A one-stack deployment for fault tests: a handwritten assembly, the real CDK and emulator."""
 
 import hashlib
 import json
@@ -33,11 +33,11 @@ from infra.localaws import RunningEmulator
 __all__ = ["Small", "queue", "small_assembly"]
 
 BUCKET = "cdk-hnb659fds-assets-123456789012-us-east-1"
-"""The bucket of the CDK's bootstrap."""
+"""The CDK bootstrap bucket."""
 
 
 def queue(name: str, **properties: object) -> dict[str, Any]:
-    """A template with one topic and one queue."""
+    """Return a template with one topic and one queue."""
     return {
         "Resources": {
             "Topic": {"Type": "AWS::SNS::Topic"},
@@ -51,7 +51,7 @@ def queue(name: str, **properties: object) -> dict[str, Any]:
 
 
 def small_assembly(folder: Path, stack: str, template: dict[str, Any]) -> Path:
-    """A cloud assembly of one stack, as the CDK would write it."""
+    """Write a cloud assembly of one stack in the CDK's format."""
     folder.mkdir(parents=True)
     body = json.dumps(template, indent=1).encode()
     name = f"{hashlib.sha256(body).hexdigest()}.json"
@@ -91,7 +91,7 @@ def small_assembly(folder: Path, stack: str, template: dict[str, Any]) -> Path:
 
 
 class Small:
-    """Deploys one stack called ``name`` from ``root``."""
+    """A deployment of one stack called ``name`` from ``root``."""
 
     def __init__(self, running: RunningEmulator, root: Path, name: str) -> None:
         self.build = "build-1"
@@ -109,7 +109,7 @@ class Small:
         self.cloud = self.make_cloud(boto3.Session(region_name="us-east-1"))
 
     def template(self, template: dict[str, Any]) -> Path:
-        """An assembly that deploys ``template``."""
+        """Return an assembly that deploys ``template``."""
         number = len(list(self.root.glob("made-*")))
         return small_assembly(self.root / f"made-{number}", self.name, template)
 
@@ -123,7 +123,7 @@ class Small:
         given_up: Sequence[str] = (),
         **desired: str,
     ) -> DeployRunState:
-        """Do one command."""
+        """Run one deploy command."""
         cloud = self.make_cloud(boto3.Session(region_name="us-east-1"))
 
         def health(
@@ -165,17 +165,17 @@ class Small:
         return conductor.conduct(DeploymentRequest(kind, **desired))  # type: ignore[arg-type]
 
     def clean(self) -> None:
-        """Leave neither a stack nor a good assembly in the account: the next test begins anew."""
+        """Delete the stack and the last good assembly, so that the next test starts clean."""
         self.cloud.client("cloudformation").delete_stack(StackName=self.name)
         self.cloud.settle([self.name])
         KnownGoodStore(self.cloud, self.shelf).forget()
 
     def status(self) -> str:
-        """The stack's status; empty when there is none."""
+        """Return the stack's status, or an empty string if it does not exist."""
         return self.cloud.fact(self.name).status
 
     def visibility(self) -> str:
-        """What the queue really has."""
+        """Return the queue's actual visibility timeout."""
         sqs = self.cloud.client("sqs")
         url = sqs.get_queue_url(QueueName=self.name)["QueueUrl"]
         found = sqs.get_queue_attributes(QueueUrl=url, AttributeNames=["VisibilityTimeout"])

@@ -1,4 +1,4 @@
-"""The check of the agents in an account: tasks that are missing, and an engine that has just come back."""
+"""The agent health check in an account, with missing tasks or a newly restarted engine."""
 
 import time
 from collections.abc import Iterator
@@ -16,7 +16,7 @@ DEV = load_environment("dev", {"dev": AccountSettings(account="111122223333", re
 
 
 class Account:
-    """An account with one service and the heartbeats that an engine writes, one for each look."""
+    """A fake account with one service and one engine heartbeat for each poll."""
 
     poll_s = 0.001
 
@@ -26,27 +26,27 @@ class Account:
         self._page: dict[str, list[str]] = {}
 
     def client(self, _service: str) -> "Account":
-        """It is every client."""
+        """Return this object as the client of every service."""
         return self
 
     def get_paginator(self, operation: str) -> "Account":
-        """The pages of one operation."""
+        """Return the paginator of an operation."""
         self._page = {"list_services": {"serviceArns": ["arn"]}}.get(
             operation, {"agentSummaries": []}
         )
         return self
 
     def paginate(self, **_: str) -> Iterator[dict[str, list[str]]]:
-        """One page."""
+        """Yield a single page."""
         yield self._page
 
     def describe_services(self, **_: object) -> dict[str, Any]:
-        """The one service."""
+        """Return the only service."""
         service = {"serviceName": "engine", "desiredCount": 1, "runningCount": self._running}
         return {"services": [service]}
 
     def get_item(self, **_: object) -> dict[str, Any]:
-        """The next heartbeat."""
+        """Return the next heartbeat."""
         at_ms = int(1000 * (time.time() - self._ages_s.pop(0)))
         return {"Item": {"at_ms": {"N": str(at_ms)}}}
 

@@ -1,4 +1,4 @@
-"""An assembly: its digest, its stacks in order, and what is refused as none; and the source's id."""
+"""Cloud assemblies (digest, stack order and validation) and the build ID."""
 
 import io
 import json
@@ -175,7 +175,7 @@ def test_a_build_names_the_commit_and_whatever_differs_from_it(tmp_path: Path) -
     assert len(builds) == 4
 
 
-# --- pace ------------------------------------------------------------------------------------------
+# --- latency --------------------------------------------------------------------------------------
 
 
 def test_slower_is_degraded_and_much_slower_is_not_well() -> None:

@@ -1,6 +1,6 @@
-"""What whoever deploys must be allowed, beside a look at what the source really calls.
+"""The permissions needed to deploy, compared with the calls in the source.
 
-A new call to AWS fails here until its permission stands in the table, and with it in the role
+A new AWS call fails these tests until its permission is in the table, and therefore in the role
 (``infra/stacks/deploy_role.py``).
 """
 
@@ -50,7 +50,7 @@ DEPLOYS = {
     },
     "secretsmanager": {"GetSecretValue"},
 }
-"""By service. The keys of encrypted data and the CDK's own roles come on top."""
+"""Permissions by service, excluding those for encryption keys and the CDK's own roles."""
 
 
 def test_the_table_holds_every_permission_that_the_source_needs_and_no_other() -> None:

@@ -1,4 +1,4 @@
-"""Two templates compared: what a plan says that was made with rights to read alone."""
+"""Template comparison, which produces a plan with read-only permissions."""
 
 from typing import Any
 

@@ -1,4 +1,4 @@
-"""The engine's deployer: rows made from journals, and orders that become processes of their own."""
+"""The engine's deployer builds rows from journals and runs each command as a separate process."""
 
 import asyncio
 import signal

@@ -1,4 +1,4 @@
-"""Every fault of a deployment ends in a stated state from which one can go on: on the emulator."""
+"""On the emulator, every deployment fault ends in a defined state that can be recovered from."""
 
 import contextlib
 import json
@@ -29,7 +29,7 @@ from tests.deploy.small import Small, queue
 pytestmark = [pytest.mark.fleet, pytest.mark.timeout(300)]
 
 BAD = {"FifoQueue": True}
-"""A FIFO queue's name ends in ``.fifo``: this one cannot be made."""
+"""Invalid queue properties: a FIFO queue's name must end in ``.fifo``."""
 
 
 @pytest.fixture(scope="module")
@@ -101,11 +101,11 @@ def test_a_first_creation_that_fails_says_what_to_do_and_the_next_apply_does_it(
     assert any("delete what a failed first creation left" in line for line in small.said)
 
 
-# --- a rollback that cannot be done ----------------------------------------------------------------
+# --- failed rollbacks -----------------------------------------------------------------------------
 
 
 def with_a_wait(name: str) -> dict[str, Any]:
-    """An update that stops at a condition, behind all else, until somebody signals."""
+    """Return a template whose update stops at a final wait condition until it is signalled."""
     template = with_a_document(name, 60)
     template["Resources"]["Wait"] = {
         "Type": "AWS::CloudFormation::WaitCondition",
@@ -125,7 +125,7 @@ def with_a_document(name: str, seconds: int) -> dict[str, Any]:
 
 
 def sleeping(seconds: int) -> dict[str, Any]:
-    """A document that can be told apart by its number."""
+    """Return a document that is identifiable by its number of seconds."""
     step = {"runCommand": [f"sleep {seconds}"]}
     return {
         "schemaVersion": "2.2",
@@ -134,7 +134,7 @@ def sleeping(seconds: int) -> dict[str, Any]:
 
 
 def sabotage(small: Small) -> None:
-    """Once all is changed, delete the document behind CloudFormation's back, and let the rest fail."""
+    """After all changes, delete the document outside CloudFormation and fail the wait condition."""
     cloud = AwsAccountClient(boto3.Session(region_name="us-east-1"))
     documents, formation = cloud.client("ssm"), cloud.client("cloudformation")
 
@@ -148,7 +148,7 @@ def sabotage(small: Small) -> None:
                 StackName=small.name, LogicalResourceId="Wait", UniqueId="1", Status="FAILURE"
             )
         except ClientError:
-            # It begins to listen a moment after it says that it waits.
+            # The condition accepts signals only shortly after it reports that it is waiting.
             return False
         return True
 
@@ -166,7 +166,7 @@ def sabotage(small: Small) -> None:
 
 
 def stuck(small: Small) -> DeployRunState:
-    """A run whose rollback CloudFormation cannot do either."""
+    """Return a deployment whose CloudFormation rollback has failed too."""
     small.conduct(DeployKind.APPLY, small.template(with_a_document(small.name, 30)))
     sabotage(small)
     return small.conduct(DeployKind.APPLY, small.template(with_a_wait(small.name)))
@@ -199,11 +199,11 @@ def test_a_rollback_that_fails_goes_on_once_what_was_missing_is_put_back(small: 
     assert small.visibility() == "45"
 
 
-# --- what dies on the way --------------------------------------------------------------------------
+# --- crashes --------------------------------------------------------------------------------------
 
 
 def kill_when_it_runs(cdk: CdkRunner) -> None:
-    """End the CDK of its first step, as the kernel would when memory is short."""
+    """Kill the CDK process of the first step, as the OOM killer would."""
 
     def kill() -> None:
         deadline = time.monotonic() + 30
@@ -302,7 +302,7 @@ small.conduct(DeployKind(kind), Path(assembly) if assembly else None, well=well)
 def dies(
     small: Small, kind: DeployKind, where: str, assembly: Path | None = None, visibility: str = ""
 ) -> "subprocess.CompletedProcess[str]":
-    """A process that deploys and ends in the middle: once ``where`` is done and before it is written down."""
+    """Run a deployment that exits after step ``where``, before the step is journalled."""
     arguments = (
         small.emulator,
         small.root,
@@ -370,7 +370,7 @@ def test_a_disk_that_fills_up_while_it_applies_stops_the_command_and_not_the_dep
 
 
 class Throttled(AwsAccountClient):
-    """An account whose CloudFormation refuses every second call for a while."""
+    """An account whose CloudFormation throttles every second call for a while."""
 
     def __init__(self, session: boto3.Session) -> None:
         super().__init__(session, poll_s=0.05)
@@ -472,7 +472,7 @@ def test_two_machines_cannot_deploy_one_environment_at_a_time(emulator: RunningE
 def test_a_deserted_lock_is_taken_over_and_its_old_holder_notices(
     emulator: RunningEmulator,
 ) -> None:
-    # Renewed only after it was taken over, as by a machine that slept.
+    # The lock is renewed only after the takeover, as by a machine that was asleep.
     with (
         lock_of(emulator, "anna@desk", renew_s=5.0).held() as deserted,
         lock_of(emulator, "ben@desk", stale_s=0.0).held() as taken,

@@ -1,4 +1,4 @@
-"""A run on disk: synced, whole, and taken up again after whatever cut it off."""
+"""The deployment journal is synced, stays consistent and can be resumed after any interruption."""
 
 import subprocess
 import sys
@@ -114,7 +114,7 @@ def test_a_disk_with_no_room_leaves_the_journal_as_it_was(folder: DeployRunDirec
     assert folder.run().phase is DeployPhase.SYNTHESIS
 
 
-# --- what is good ----------------------------------------------------------------------------------
+# --- known good assemblies ------------------------------------------------------------------------
 
 
 def good(shelf: DeployRunStore) -> DeployRunState:
@@ -151,7 +151,7 @@ def test_what_says_what_is_good_is_refused_when_it_cannot_be_read(shelf: DeployR
         shelf.good()
 
 
-# --- one at a time ---------------------------------------------------------------------------------
+# --- locking --------------------------------------------------------------------------------------
 
 
 def test_a_second_deployment_on_this_machine_is_told_who_has_it(shelf: DeployRunStore) -> None:

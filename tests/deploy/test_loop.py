@@ -1,6 +1,6 @@
-"""The whole loop as a person runs it: deploy, check, a bad update, the way back, destroy.
+"""The whole deployment cycle: deploy, check, bad update, rollback and destroy.
 
-The seconds are the bench's business (``main.py bench deploy``); what must come of it is ours.
+This test checks the outcomes. ``main.py bench deploy`` measures the times.
 """
 
 import contextlib
@@ -27,7 +27,7 @@ EIGHT = [
     "performance",
 ]
 PROVES_NOTHING = {"opensearch"}
-"""The emulator has no search behind its collection."""
+"""Inconclusive checks: the emulator's collection has no search engine."""
 
 
 def verdicts(findings: tuple[DeployCheckResult, ...]) -> dict[str, DeployCheckVerdict]:
@@ -35,7 +35,7 @@ def verdicts(findings: tuple[DeployCheckResult, ...]) -> dict[str, DeployCheckVe
 
 
 def processes_in(folder: Path) -> list[str]:
-    """The command lines that name a file of ``folder``."""
+    """Return the command lines that mention a file in ``folder``."""
     found = []
     for file in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):
@@ -57,7 +57,7 @@ def test_a_bad_update_is_rolled_back_and_what_was_good_is_well_again() -> None:
                     if check in PROVES_NOTHING
                     else {DeployCheckVerdict.OK}
                 )
-                # A machine that is busy may need a second try; that is said, and does no harm.
+                # A busy machine may need a retry, which is reported and harmless.
                 assert verdict in expected | {DeployCheckVerdict.DEGRADED}, (check, report)
             assert report.drifted == ()
         assert loop.returned.build == loop.deployed.build

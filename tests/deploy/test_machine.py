@@ -1,4 +1,4 @@
-"""The state machine of a run: every way through it, and every way to take it up again."""
+"""The deployment state machine: every path through it, and every way to resume it."""
 
 import random
 
@@ -222,11 +222,11 @@ def test_an_event_out_of_turn_is_refused() -> None:
         replay_events([])
 
 
-# --- laws ------------------------------------------------------------------------------------------
+# --- properties -----------------------------------------------------------------------------------
 
 
 def world(run: DeployRunState, draw: random.Random) -> AnyDeployEvent:
-    """What the world may answer to what is due: anything that can follow."""
+    """Return a random event that may follow the pending action."""
     if draw.random() < 0.2:
         return DeployStepFailed("the world")
     checked = BAD if draw.random() < 0.3 else GOOD
@@ -270,7 +270,7 @@ def test_every_run_ends_and_every_crash_goes_on_where_it_was(
         run, effect = apply_event(run, event)
         events.append(event)
         seen.add(run.phase)
-        # A process that died here and came back knows the same and does the same.
+        # A process that crashed here and restarted has the same state and next action.
         assert replay_events(events) == run
         assert next_action(replay_events(events)) == effect
         assert isinstance(effect, RunFinished) == (run.phase in FINAL_PHASES)

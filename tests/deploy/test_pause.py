@@ -1,4 +1,4 @@
-"""A paused swarm has no process left, and is the same cluster with the same ledger when it is back."""
+"""A paused swarm has no processes, and resumes as the same cluster with the same ledger."""
 
 import asyncio
 import os
@@ -65,12 +65,12 @@ for stack in ("Ic-local-Api", "Ic-local-Bedrock", "Ic-local-Documents"):
     assembly["artifacts"].pop(f"{stack}.assets", None)
 manifest.write_text(json.dumps(assembly))
 """
-"""The application without the stacks that no task needs: they take a third of the time."""
+"""The application without the stacks that no task needs, which take a third of the time."""
 
 
 @pytest.fixture(scope="module")
 def shelf(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DeployRunStore]:
-    """Where the swarm is deployed and well."""
+    """Yield the store of a deployed, healthy swarm."""
     shelf = DeployRunStore(tmp_path_factory.mktemp("pause"), "local").make()
     before = dict(os.environ)
     variables = start_local_aws(shelf.emulator).environment()
@@ -118,7 +118,7 @@ def _deploy(shelf: DeployRunStore, variables: dict[str, str]) -> None:
 
 
 async def order_freeze(shelf: DeployRunStore, *, wanted: bool) -> None:
-    """Freeze or thaw through the engine, as a screen does, and wait until the ledger says so."""
+    """Freeze or unfreeze through the engine like a UI client, and wait for the ledger entry."""
     paths = find_engine_instance(shelf.emulator, BUILD).paths
     linked = asyncio.Event()
 
@@ -137,7 +137,7 @@ async def order_freeze(shelf: DeployRunStore, *, wanted: bool) -> None:
 
 
 def council(shelf: DeployRunStore) -> IncidentStateMachine:
-    """What the engine's copy of the ledger says, read from its beginning."""
+    """Return the state machine after replaying the engine's copy of the ledger."""
     watch = LedgerTail(find_engine_instance(shelf.emulator, BUILD).paths)
     watch.poll()
     assert watch.council is not None
@@ -161,7 +161,7 @@ def test_a_look_with_rights_to_read_asks_for_templates_alone(shelf: DeployRunSto
 
     assert plan.stacks == (), "what was deployed a moment ago is what the assembly says"
     assert plan.cost.parts
-    # What the role for plans is allowed (docs/how-to/deploy.md).
+    # These are the permissions of the plan role (docs/how-to/deploy.md).
     assert asked == {"cloudformation.DescribeStacks", "cloudformation.GetTemplate"}
 
 
@@ -201,7 +201,7 @@ async def test_a_paused_swarm_ends_whole_and_goes_on_with_its_ledger(
     assert rest(standing) is PauseState.NONE
     await asyncio.to_thread(check_emulated_swarm, shelf.emulator, BUILD)
     assert council(shelf).frozen, "what was ordered before the pause still holds"
-    # A quorum orders what comes after it.
+    # A quorum still commits new commands.
     await order_freeze(shelf, wanted=False)
 
 

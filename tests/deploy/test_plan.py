@@ -1,4 +1,4 @@
-"""What a plan shows: changes, hazards, permissions, cost, and one digest for the same thing."""
+"""A deployment plan: its changes, hazards, permissions, cost and stable digest."""
 
 from typing import Any
 
@@ -252,7 +252,7 @@ templates = st.fixed_dictionaries(
 )
 
 
-# A busy machine is no reason to fail: nothing here takes long by itself.
+# A busy machine must not fail this test. Nothing here is slow by itself.
 @settings(suppress_health_check=[HealthCheck.too_slow], max_examples=50)
 @given(templates, templates)
 def test_whatever_a_template_holds_it_is_judged_and_nothing_broadens_itself(

@@ -1,4 +1,4 @@
-"""The order of a pause, when an environment counts as paused, and what it costs then."""
+"""The shutdown order of a pause, when an environment counts as paused, and its cost."""
 
 from typing import Any
 
@@ -23,7 +23,7 @@ DEV = {"dev": AccountSettings(account="111122223333", region="us-west-2", reposi
 
 @pytest.fixture(scope="module")
 def templates(tmp_path_factory: pytest.TempPathFactory) -> dict[str, dict[str, Any]]:
-    """Of ``dev``, by stack."""
+    """Return the templates of ``dev`` by stack."""
     assembly = synthesise(load_environment("dev", DEV), "b1", tmp_path_factory.mktemp("dev"))
     return {stack.name: template_of(stack) for stack in stacks_of(assembly)}
 

@@ -1,4 +1,4 @@
-"""What statuses mean, which stack may start, and how far a deployment is."""
+"""Stack statuses, the start order of stacks and deployment progress."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""How checks are asked: tried again, in time, and the one that waits for others begun first."""
+"""Running the health checks: retries, timeouts and start order."""
 
 import subprocess
 import sys
@@ -132,7 +132,7 @@ def test_the_swarm_that_is_asked_is_the_one_of_the_build_that_was_deployed(tmp_p
         for build in ("old", "new")
     }
     try:
-        for build in ("new", "old"):  # What was registered last is what is being replaced.
+        for build in ("new", "old"):  # The build registered last is the one being replaced.
             roots[build] = DataPaths(tmp_path / build).make()
             roots[build].stream_address.write_text(f"ws://127.0.0.1:1/{build}")
             load_or_create_token(roots[build].stream_token)

@@ -1,1 +1,1 @@
-"""Tests that start real processes; two files of them run at a time."""
+"""Tests that start real processes. Two of these files run at a time."""

@@ -1,6 +1,7 @@
-"""A real Kubernetes in namespaces of its own: API server, controllers, scheduler, and a node with real pods.
+"""A real Kubernetes cluster in its own Linux namespaces, with one node that runs real pods.
 
-The folder that ``TEST_CLUSTER`` names brings it: ``setup.sh`` unpacks, ``with_cluster.sh`` runs a command beside it.
+It has an API server, controllers and a scheduler. The directory in ``TEST_CLUSTER`` provides it:
+``setup.sh`` unpacks it, and ``with_cluster.sh`` runs a command next to it.
 """
 
 import json
@@ -23,19 +24,19 @@ from tests.until import Patience
 FOLDER = os.environ.get("TEST_CLUSTER", "")
 IMAGES = ("local/app:1", "local/app:2")
 BEGIN = 'printf "%s\\n" "$INIT" "$KUBECONFIG" >"$TOLD.new"; mv "$TOLD.new" "$TOLD"; exec cat'
-"""Runs as long as its standard input is open."""
+"""A script that runs until its standard input closes."""
 ENDS_AT_ONCE = "trap 'exit 0' TERM; "
-"""A shell does not hear that it is to end; a pod would take half a minute for it."""
+"""Script prefix that handles SIGTERM. Without it a pod takes 30 seconds to stop."""
 SERVES = "mkdir -p /www; echo ok >/www/index.html; httpd -p 8080 -h /www; while :; do sleep 1 & wait $!; done"
 CONTROLLERS = "kube-controller-manager"
 COMES_WITHIN_S = 300
 CONTROLLED_WITHIN_S = 180
-"""Both are a few seconds on a calm machine."""
+"""Timeout for the controllers. This and the start take a few seconds on an idle machine."""
 Thing = dict[str, Any]
 
 
 class Cluster:
-    """One that runs, and ``kubectl`` for it."""
+    """A running cluster and its ``kubectl``."""
 
     def __init__(self, folder: Path, config: Path) -> None:
         self.folder = folder
@@ -43,7 +44,7 @@ class Cluster:
         self.started_anew: subprocess.Popen[bytes] | None = None
 
     def kubectl(self, *argv: str, given: object = None, may_fail: bool = False) -> str:
-        """What it prints; ``given`` is its standard input, a text or things."""
+        """Run ``kubectl`` and return its output. ``given`` is its input, as text or objects."""
         text = given if isinstance(given, str) else json.dumps(given)
         done = subprocess.run(
             [str(self.folder / "kubectl"), *argv],
@@ -58,9 +59,9 @@ class Cluster:
         return said.strip()
 
     def wait_for_controllers(self, init: str, tools: Path) -> None:
-        """Until somebody does what is written into it: they give each namespace an account.
+        """Wait until the controllers create the default service account.
 
-        On a busy machine they give up before there is an API server, and are started anew.
+        On a busy machine they exit before the API server is up, and are restarted.
         """
         place, patience = self.config.parent, Patience(CONTROLLED_WITHIN_S)
         while not self.kubectl("get", "serviceaccounts", "--output=name", may_fail=True).startswith(
@@ -81,7 +82,7 @@ class Cluster:
             time.sleep(1)
 
     def _processes(self, program: str) -> list[int]:
-        """Those of its own that run ``program``."""
+        """Return the PIDs of this cluster's processes that run ``program``."""
         own = {it: read(Path(f"/proc/{it}/cmdline")) for it in naming(str(self.config.parent))}
         return [
             it for it, words in own.items() if words.partition(b"\0")[0].endswith(program.encode())
@@ -89,7 +90,7 @@ class Cluster:
 
     @contextmanager
     def without_api(self) -> Iterator[None]:
-        """Have its API server stand still: nobody answers."""
+        """Suspend the API server, so that requests get no response."""
         (server,) = self._processes("kube-apiserver")
         os.kill(server, signal.SIGSTOP)
         try:
@@ -98,12 +99,12 @@ class Cluster:
             os.kill(server, signal.SIGCONT)
 
     def apply(self, namespace: str, *things: Thing) -> None:
-        """Make or change ``things``."""
+        """Create or update ``things``."""
         listed = {"apiVersion": "v1", "kind": "List", "items": list(things)}
         self.kubectl("apply", f"--namespace={namespace}", "--filename=-", given=listed)
 
     def user(self, name: str, namespace: str, account: str) -> str:
-        """A context of one who may do what a service account may, and nothing more."""
+        """Create a context that has exactly the permissions of a service account."""
         config = json.loads(self.kubectl("config", "view", "--raw", "--output=json"))
         (admin,) = [it["user"] for it in config["users"] if it["name"] == "admin"]
         may = {**admin, "as": f"system:serviceaccount:{namespace}:{account}"}
@@ -115,7 +116,7 @@ class Cluster:
 
 
 def current(folder: Path) -> Cluster:
-    """The cluster to which the user's own ``kubectl`` leads."""
+    """Return the cluster of the user's own ``kubectl`` configuration."""
     found = shutil.which("kubectl")
     assert found, "not installed: kubectl"
     (folder / "kubectl").symlink_to(found)
@@ -124,7 +125,7 @@ def current(folder: Path) -> Cluster:
 
 @contextmanager
 def running_cluster(folder: Path) -> Iterator[Cluster]:
-    """A cluster that ends with the context; ``kubectl`` in ``folder`` leads to it."""
+    """Run a cluster during the context, with a ``kubectl`` for it in ``folder``."""
     root = Path(os.environ.get("TEST_CLUSTER_ROOT", folder / "root"))
     if not (root / "bin" / "kubelet").exists():
         setup = [str(Path(FOLDER).resolve() / "setup.sh"), str(root)]
@@ -162,7 +163,7 @@ def _started(folder: Path, root: Path) -> Iterator[Cluster]:
                 cluster.wait_for_controllers(init, root / "bin")
                 yield cluster
             finally:
-                if cluster.started_anew is not None:  # What it runs ends with the cluster.
+                if cluster.started_anew is not None:  # Its processes exit with the cluster.
                     cluster.started_anew.kill()
                     cluster.started_anew.wait()
         finally:
@@ -171,11 +172,11 @@ def _started(folder: Path, root: Path) -> Iterator[Cluster]:
             running.wait(60)
 
 
-# --- what runs in it --------------------------------------------------------------------------------
+# --- workloads ------------------------------------------------------------------------------------
 
 
 def container(script: str = SERVES, image: str = IMAGES[0], **fields: object) -> Thing:
-    """One that runs ``script`` in a shell."""
+    """Return a container that runs ``script`` in a shell."""
     command = ["sh", "-c", ENDS_AT_ONCE + script]
     return {"name": "app", "image": image, "command": command, **fields}
 
@@ -189,7 +190,7 @@ def workload(
     ends_within_s: int = 0,
     **spec: object,
 ) -> Thing:
-    """A Deployment, StatefulSet or DaemonSet with one container; at 0 s its pods are gone at once."""
+    """Return a one-container Deployment, StatefulSet or DaemonSet. At 0 s its pods stop at once."""
     labels = {"app": name}
     pods = {"containers": [dict(first)], "terminationGracePeriodSeconds": ends_within_s}
     number = {} if kind == "DaemonSet" else {"replicas": replicas}
@@ -210,5 +211,5 @@ def workload(
 
 
 def readiness(port: int = 8080) -> Thing:
-    """A probe that asks each second whether it may get requests."""
+    """Return a readiness probe that runs every second."""
     return {"httpGet": {"path": "/", "port": port}, "periodSeconds": 1}

@@ -1,4 +1,4 @@
-"""A shop in a cluster, and ``main.py connect`` beside it with nothing but kubectl: no requests are told of."""
+"""A shop in a cluster, monitored by ``main.py connect`` with only kubectl and no request data."""
 
 import json
 import os
@@ -30,7 +30,7 @@ CALM_S = 10
 
 
 class ClusterShop:
-    """The workloads, and the run that looks after them."""
+    """The workloads and the instance that monitors them."""
 
     def __init__(self, cluster: Cluster, folder: Path, namespace: str = NAMESPACE) -> None:
         self.cluster = cluster
@@ -43,7 +43,7 @@ class ClusterShop:
         }
 
     def open(self, *workloads: Thing) -> None:
-        """Have all of it serve; ``workloads`` where it is to be another shop."""
+        """Start the shop, or the given ``workloads``, and wait until all of it serves."""
         workloads = workloads or WORKLOADS
         self.cluster.kubectl("create", "namespace", self.namespace)
         self.cluster.apply(self.namespace, *workloads)
@@ -51,7 +51,7 @@ class ClusterShop:
             self.wait_for_rollout(f"{it['kind'].lower()}/{it['metadata']['name']}")
 
     def watch(self, *words: str, context: str = "test") -> None:
-        """Let ``connect`` find and watch it, as somebody would who has a kubeconfig."""
+        """Run ``connect`` on the shop, as a user with a kubeconfig would."""
         file = self.folder / "shop.toml"
         self.cluster.kubectl("config", "set-context", context, f"--namespace={self.namespace}")
         look = ("--only", "kubernetes", "--context", context, *words)
@@ -72,7 +72,7 @@ class ClusterShop:
         self.wait_for(("ready",), WATCHES_WITHIN_S)
 
     def close(self) -> None:
-        """End the run; the workloads stay."""
+        """Stop the instance and leave the workloads running."""
         for process in reversed(self._processes):
             assert process.stdin is not None
             process.stdin.close()
@@ -96,7 +96,7 @@ class ClusterShop:
                 )
             )
 
-    # --- what is seen, and what people do ----------------------------------------------------------
+    # --- observations and user actions ------------------------------------------------------------
 
     def said(self, name: str = "story") -> str:
         return (self.folder / f"{name}.said").read_text(errors="replace")
@@ -108,7 +108,7 @@ class ClusterShop:
         after: int = 0,
         either: tuple[str, ...] | None = None,
     ) -> str:
-        """The first line of the story with all ``words``, or with all of ``either``."""
+        """Wait for the first timeline line that has all ``words`` or all of ``either``."""
         wanted = (words, either or words)
 
         def found() -> str:
@@ -129,7 +129,7 @@ class ClusterShop:
         self.kubectl("rollout", "status", workload, "--timeout=120s")
 
     def clear_away_the_ended(self, app: str) -> None:
-        """Take the pods of ``app`` that are to go away once they have ended: the kubelet may take a minute for it."""
+        """Delete the terminating pods of ``app`` once they exit. The kubelet can take a minute."""
 
         def going() -> list[Thing]:
             pods = json.loads(self.kubectl("get", "pods", f"--selector=app={app}", "--output=json"))
@@ -146,12 +146,12 @@ class ClusterShop:
             time.sleep(1)
 
     def stays_silent(self, for_s: float, after: int) -> None:
-        """Nothing may be opened for what has happened."""
+        """Assert that no incident is opened."""
         time.sleep(for_s)
         assert "opened" not in self.said()[after:], self.said()[after:]
 
     def wait_until_calm(self, within_s: float) -> None:
-        """Nothing has been said for a while: what was broken before is over."""
+        """Wait until there has been no output for a while, so earlier failures are over."""
         patience, said = Patience(within_s), ""
         while said != self.said():
             assert not patience.is_over(), self.said()

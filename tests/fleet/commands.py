@@ -1,4 +1,4 @@
-"""Commands of ``main.py`` under test, as users start them, and the processes that they leave."""
+"""Helpers that run ``main.py`` commands as users do and track their processes."""
 
 import os
 import signal
@@ -21,13 +21,13 @@ def command(*words: str) -> list[str]:
 
 
 def environment(state: Path) -> dict[str, str]:
-    """The user's, with a state folder of its own, and without the names of tests."""
+    """Return the user's environment with a separate state directory and without test names."""
     kept = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST")}
     return kept | {"XDG_STATE_HOME": str(state)}
 
 
 def by_hand(condition: Callable[[], object], within_s: float, what: str) -> None:
-    """Wait for something in other processes."""
+    """Poll for a condition that depends on other processes."""
     patience = Patience(within_s)
     while not condition():
         assert not patience.is_over(), f"not within {within_s} s: {what}"
@@ -35,7 +35,7 @@ def by_hand(condition: Callable[[], object], within_s: float, what: str) -> None
 
 
 class Up:
-    """``main.py up``, or an installed ``program`` outside of here, told line by line into a file."""
+    """A running ``main.py up``, or an installed ``program``, with line output sent to a file."""
 
     def __init__(self, folder: Path, *words: str, program: Sequence[str] = ()) -> None:
         self.output = folder / "output.txt"
@@ -51,7 +51,7 @@ class Up:
             )
         self.wait_for(
             " and its swarm in ", 300 if program else 60
-        )  # It may fetch what the shop needs.
+        )  # It may have to download the shop's dependencies.
         line = next(line for line in self.said if " and its swarm in " in line)
         self.paths = DataPaths(Path(line.rsplit(" ", 1)[1]))
 
@@ -67,11 +67,11 @@ class Up:
         by_hand(is_said, within_s, f"{text!r} in {self.output.read_text(errors='replace')}")
 
     def processes(self) -> set[int]:
-        """Everything that belongs to the run: by parentage, and by its folder in the arguments."""
+        """Return the instance's PIDs: descendants, and processes whose arguments name its directory."""
         return descendants(self.process.pid) | naming(str(self.paths.root))
 
     def end(self, number: signal.Signals) -> tuple[int, set[int]]:
-        """Send a signal to the command alone; its exit code, and who is left of its processes."""
+        """Signal only the command, and return its exit code and its surviving processes."""
         before = self.processes()
         assert len(before) > 15
         self.process.send_signal(number)

@@ -1,4 +1,4 @@
-"""One running shop for all tests of a file that ask for it."""
+"""A running shop that the tests of one file share."""
 
 import tempfile
 from collections.abc import Iterator
@@ -11,7 +11,7 @@ from tests.fleet.shop import RunningShop
 
 @pytest.fixture(scope="module")
 def shop() -> Iterator[RunningShop]:
-    # Not tmp_path: PostgreSQL runs as nobody when we are root, who may not enter pytest's folder.
+    # Not tmp_path: under root, PostgreSQL runs as user nobody, who cannot enter pytest's directory.
     with tempfile.TemporaryDirectory(prefix="shop-") as folder:
         running = RunningShop(Path(folder))
         try:

@@ -1,7 +1,7 @@
-"""Three small services under supervisord, each set up in its own style, with a password in every place.
+"""Three differently configured services under supervisord, with passwords in every setting.
 
-``OrderService`` (Python) has its peers in its environment, ``pricing`` (JavaScript) an address among its
-arguments, and ``stock`` (Python) keeps one connection open that nobody has written down.
+``OrderService`` (Python) has its peers in its environment, ``pricing`` (JavaScript) has an address
+in its arguments, and ``stock`` (Python) keeps an undeclared connection open.
 """
 
 import os
@@ -45,7 +45,7 @@ http.server.HTTPServer(("127.0.0.1", int(sys.argv[1])), http.server.SimpleHTTPRe
 
 
 class ConnectedFleet:
-    """The services and their supervisord, in one folder."""
+    """The services and their supervisord, in one directory."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -96,7 +96,7 @@ class ConnectedFleet:
         by_hand(lambda: self.pids().keys() == programs.keys(), 20, "the services do not start")
 
     def pids(self) -> dict[str, int]:
-        """By service, the process that runs now."""
+        """Return each service's current PID."""
         asked = subprocess.run(
             [*CONTROL, "-s", f"unix://{self.socket}", "status"],
             capture_output=True,

@@ -1,4 +1,4 @@
-"""A real Docker daemon in namespaces of its own, with images made of what this machine has."""
+"""A real Docker daemon in its own namespaces, with images built from this machine's files."""
 
 import os
 import re
@@ -30,18 +30,18 @@ wait
 
 
 def docker_is_missing(*more: str) -> str:
-    """Why no daemon can be started here; empty when one can."""
+    """Return why no daemon can start here, or an empty string if one can."""
     return what_is_missing("docker", *DAEMON, *more)
 
 
 def compose_tool() -> tuple[str, ...]:
-    """Compose, as a person calls it here; empty where it is not installed."""
+    """Return the Compose command of this machine, or an empty tuple if it is not installed."""
     plugin = ("docker", "compose")
     if not shutil.which("docker"):
         return ()
     if not subprocess.run((*plugin, "version"), capture_output=True, check=False).returncode:
         return plugin
-    # Its first version knows other files.
+    # Compose version 1 uses a different file format.
     said = (
         subprocess.run(("docker-compose", "version", "--short"), capture_output=True, check=False)
         if shutil.which("docker-compose")
@@ -51,14 +51,14 @@ def compose_tool() -> tuple[str, ...]:
 
 
 class DockerMachine:
-    """Its daemon is the one that ``docker`` finds while this is open."""
+    """A Docker daemon that ``docker`` connects to while this context is open."""
 
     def __init__(self, folder: Path, init: int) -> None:
         self.folder = folder
         self.init = init
 
     def run(self, *argv: str, cwd: Path | None = None, **more: str) -> str:
-        """What a command prints that a person gives."""
+        """Run a command as a user would, and return its output."""
         done = subprocess.run(
             argv, cwd=cwd, env=os.environ | more, capture_output=True, text=True, check=False
         )
@@ -66,12 +66,12 @@ class DockerMachine:
         return (done.stdout + done.stderr).strip()
 
     def is_up(self) -> bool:
-        """Whether the daemon answers."""
+        """Check whether the daemon responds."""
         asked = subprocess.run(["docker", "version"], capture_output=True, check=False)
         return not asked.returncode
 
     def make_image(self, name: str, release: str) -> None:
-        """An image with ``sh`` and ``sleep`` of this machine, and a file that tells releases apart."""
+        """Build an image with this machine's ``sh`` and ``sleep`` and a file naming the release."""
         archive = self.folder / "image.tar"
         with tarfile.open(archive, "w") as image:
             for file in sorted(_with_libraries("sh", "sleep")):
@@ -94,7 +94,7 @@ def _with_libraries(*programs: str) -> set[Path]:
 
 @contextmanager
 def docker_machine(folder: Path, *, shares_network: bool = False) -> Iterator[DockerMachine]:
-    """A daemon that keeps all in ``folder``; one that ``shares_network`` changes nothing of it."""
+    """Run a daemon with its data in ``folder``. With ``shares_network`` it leaves the network as is."""
     before = os.environ.get("DOCKER_HOST")
     kinds = [kind for kind in KINDS if not (shares_network and kind == "net")]
     bridge = "--bridge=none" if shares_network else ""

@@ -1,7 +1,7 @@
-"""Somebody's MCP server, made with the official package: it reads logs, and could delete pods.
+"""A third-party MCP server, built with the official package, that reads logs and deletes pods.
 
-Every call is written to the file that its first argument names. It talks on standard input and output, or by HTTP on
-the port of 127.0.0.1 that the second one names.
+It logs every call to the file in its first argument. It uses stdio, or HTTP on 127.0.0.1 if the
+second argument gives a port.
 """
 
 import os

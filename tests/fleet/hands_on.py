@@ -1,4 +1,4 @@
-"""The actuator's hands on some services, as the tests of each orchestrator use them."""
+"""A harness for the actuator's executors, shared by the tests of all orchestrators."""
 
 from collections.abc import Iterator, Mapping
 from contextlib import closing, contextmanager
@@ -24,7 +24,7 @@ from engine.remediation.resources.settling import SettlingPolicy
 
 
 class Hands:
-    """What the actuator's process has."""
+    """The executors and state reader of the actuator process."""
 
     def __init__(self, bindings: Mapping[str, LocalBinding], memory: ExecutorStore) -> None:
         clock = SystemClock()
@@ -41,19 +41,19 @@ class Hands:
         return status
 
     async def run(self, service: str) -> InstanceId:
-        """The run that is live."""
+        """Return the service's live process instance."""
         status = await self.status(service)
         assert status.alive, status
         assert status.generation is not None
         return status.generation
 
     async def order(self, action: Action) -> ExecutorReport:
-        """Have ``action`` carried out by an order of its own."""
+        """Execute ``action`` under a new action key."""
         self._orders += 1
         return await self.executor.perform(key(self._orders), action)
 
     async def restart(self, service: str, run: InstanceId | None = None) -> ExecutorReport:
-        """Restart ``run``, or what is live."""
+        """Restart the process instance ``run``, or the live one by default."""
         status = await self.status(service)
         run = run or status.generation
         assert run is not None
@@ -63,24 +63,24 @@ class Hands:
         return await self.order(RollBack(ServiceName(service), await self.run(service), release))
 
     async def roll_back_now(self, service: str, release: str) -> ExecutorReport:
-        """The same where what is live does not work."""
+        """Roll back a service whose live release does not work."""
         run = (await self.status(service)).generation
         assert run is not None
         return await self.order(RollBack(ServiceName(service), run, release))
 
     async def undo(self, service: str, release: str) -> ExecutorReport:
-        """Undo the newest order, which has left ``release``."""
+        """Undo the latest action, which rolled back from ``release``."""
         undone = key(self._orders, undo=True)
         return await self.executor.perform(undone, RedeployRelease(ServiceName(service), release))
 
 
 def key(number: int, *, undo: bool = False) -> ActionKey:
-    """An order's."""
+    """Return the action key with the given number."""
     return ActionKey(bytes([number]) * 32, 0, undo)
 
 
 @contextmanager
 def hands_on(folder: Path, bindings: Mapping[str, LocalBinding]) -> Iterator[Hands]:
-    """Hands that remember in ``folder``."""
+    """Yield executors that keep their state in ``folder``."""
     with closing(ExecutorStore(folder / "hands.sqlite")) as memory:
         yield Hands(bindings, memory)

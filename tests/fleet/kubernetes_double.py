@@ -1,8 +1,8 @@
-"""A small real API server of Kubernetes: Deployments, ReplicaSets and pods, patches and watches.
+"""A small fake Kubernetes API server with Deployments, ReplicaSets, pods, patches and watches.
 
-It has the controllers' outcome at once: a new template gets pods, which live unless its image ends in ``bad``;
-what was there before goes on until the new pods are available. What belongs to no namespace may not be read. It is no cluster: what admission, budgets,
-autoscalers and schedulers do is not in it.
+Controllers act instantly: a new template gets pods, which run unless the image name ends in
+``bad``, and old pods stay until the new ones are available. Reading cluster-scoped objects is
+forbidden. Admission, disruption budgets, autoscalers and schedulers are not simulated.
 """
 
 import copy
@@ -45,17 +45,17 @@ WHOLE = {
     "mutatingwebhookconfigurations": "MutatingWebhookConfiguration",
     "validatingwebhookconfigurations": "ValidatingWebhookConfiguration",
 }
-"""What belongs to no namespace."""
+"""The cluster-scoped kinds."""
 LONG_AGO = "2020-01-01T00:00:00Z"
 Thing = dict[str, Any]
 
 
 class PatchFailed(Exception):
-    """A ``test`` did not hold."""
+    """A ``test`` operation of a JSON patch failed."""
 
 
 def patched(target: Thing, patch: list[Thing]) -> Thing:
-    """``target`` after a JSON patch (RFC 6902): ``test``, ``add`` and ``replace`` of fields."""
+    """Apply a JSON patch (RFC 6902) with ``test``, ``add`` and ``replace`` to ``target``."""
     result = copy.deepcopy(target)
     for step in patch:
         way = [part.replace("~1", "/").replace("~0", "~") for part in step["path"].split("/")[1:]]
@@ -71,7 +71,7 @@ def patched(target: Thing, patch: list[Thing]) -> Thing:
 
 
 class Cluster:
-    """What the server keeps, with the controllers' part of it."""
+    """The server's objects and the simulated controllers."""
 
     def __init__(self, namespace: str = "shop") -> None:
         self.namespace = namespace
@@ -79,20 +79,20 @@ class Cluster:
         self.asked: list[str] = []
         self.changed = threading.Condition()
         self.is_full = False
-        """Whether new pods find no place."""
+        """Whether new pods are unschedulable."""
         self.waits_for = "ImagePullBackOff"
-        """Why pods that do not start wait."""
+        """The waiting reason of pods that do not start."""
         self.refusal: tuple[int, str, str] | None = None
-        """Code, reason and message of the answer to every question; None while it answers."""
+        """Code, reason and message with which every request is rejected, or None."""
         self.forgets_pages = False
-        """Whether lists come in pages, and the second is asked for too late."""
+        """Whether lists are paginated and the token for the second page has expired."""
         self._events: list[tuple[str, str, Thing]] = []
         self._numbers = itertools.count(1)
 
-    # --- what a person does ---------------------------------------------------------------------
+    # --- user actions -----------------------------------------------------------------------------
 
     def deploy(self, name: str, image: str, **metadata: dict[str, str]) -> None:
-        """Apply a Deployment with one container, which has settings."""
+        """Apply a Deployment with one configured container."""
         settings = {"configMapRef": {"name": f"{name}-settings"}}
         made = {"name": f"{name}-settings", "creationTimestamp": LONG_AGO}
         if made["name"] not in self.things["configmaps"]:
@@ -119,7 +119,7 @@ class Cluster:
             self._control(name)
 
     def create(self, thing: Thing) -> Thing:
-        """Make the Deployment that a client has written."""
+        """Create the Deployment that a client sent."""
         name = thing["metadata"]["name"]
         with self.changed:
             thing["metadata"] |= {"uid": f"uid-{name}", "generation": 0, "annotations": {}}
@@ -128,7 +128,7 @@ class Cluster:
             return self.things["deployments"][name]
 
     def put(self, kind: str, name: str, **fields: object) -> None:
-        """Make anything that no controller looks after, or change it now."""
+        """Create or update an object that no controller manages."""
         by = [{"manager": "kubectl", "operation": "Update", "time": now()}]
         metadata = {"name": name, "creationTimestamp": LONG_AGO, "managedFields": by}
         with self.changed:
@@ -143,7 +143,7 @@ class Cluster:
             self._control(name)
 
     def scale_by_itself(self, name: str, most: int) -> None:
-        """Have an autoscaler set the number of a Deployment's pods."""
+        """Let an autoscaler manage a Deployment's replica count."""
         target = {"apiVersion": "apps/v1", "kind": "Deployment", "name": name}
         spec = {"scaleTargetRef": target, "maxReplicas": most}
         with self.changed:
@@ -155,7 +155,7 @@ class Cluster:
         return self.things["deployments"][name]["spec"]["template"]
 
     def crash(self, name: str, code: int) -> None:
-        """End all containers of the newest pods; the kubelet starts them again."""
+        """Terminate all containers of the newest pods. The kubelet restarts them."""
         with self.changed:
             for pod in list(self.things["pods"].values()):
                 if pod["metadata"]["labels"]["app"] == name:
@@ -169,13 +169,13 @@ class Cluster:
                     self._put("pods", pod)
 
     def complain(self, pod: str, reason: str, message: str) -> None:
-        """Tell an event about a pod, as the kubelet does."""
+        """Record an event about a pod, as the kubelet does."""
         about = {"kind": "Pod", "name": pod}
         told = {"involvedObject": about, "reason": reason, "message": message, "type": "Warning"}
         with self.changed:
             self._put("events", {"metadata": {"name": f"{pod}.{next(self._numbers)}"}, **told})
 
-    # --- what controllers do --------------------------------------------------------------------
+    # --- controllers ------------------------------------------------------------------------------
 
     def patch(self, name: str, patch: list[Thing]) -> Thing:
         with self.changed:
@@ -266,7 +266,7 @@ class Cluster:
             }
             self._put("pods", pod)
 
-    # --- what a client asks ---------------------------------------------------------------------
+    # --- client requests --------------------------------------------------------------------------
 
     def _put(self, kind: str, thing: Thing) -> None:
         version, name = KINDS[kind]
@@ -295,7 +295,7 @@ class Cluster:
             return copy.deepcopy(said)
 
     def events(self, kind: str, since: int, name: str = "") -> Iterator[Thing]:
-        """What happens from now on, until nothing has for a while."""
+        """Yield watch events until none has occurred for a while."""
         while True:
             with self.changed:
                 if since >= len(self._events) and not self.changed.wait(20.0):
@@ -497,7 +497,7 @@ class _Api(BaseHTTPRequestHandler):
         self._say({"kind": "Status", "apiVersion": "v1", "status": "Success"})
 
     def _meant(self, path: str) -> tuple[str, str]:
-        """The kind and the name in ``/apis/apps/v1/namespaces/NAMESPACE/KIND/NAME``."""
+        """Return the kind and name in ``/apis/apps/v1/namespaces/NAMESPACE/KIND/NAME``."""
         _, kind, name = (path.partition("/namespaces/")[2] + "//").split("/")[:3]
         return kind, name
 
@@ -531,12 +531,12 @@ class _Server(ThreadingHTTPServer):
     daemon_threads = True
 
     def handle_error(self, *_: object) -> None:
-        """A client that goes away while it watches is no error."""
+        """Ignore clients that disconnect during a watch."""
 
 
 @contextmanager
 def serving(cluster: Cluster) -> Iterator[str]:
-    """Its address on loopback."""
+    """Serve the cluster on loopback and yield its address."""
     server = _Server(("127.0.0.1", 0), type("Api", (_Api,), {"cluster": cluster}))
     thread = threading.Thread(target=server.serve_forever, daemon=True)
     thread.start()

@@ -1,6 +1,6 @@
-"""A swarm whose processes share nothing but a folder and a net: each as a machine of its own would run it.
+"""A swarm whose processes share only one directory and a network, as on separate machines.
 
-Every process has a private folder and an address on loopback. Nobody restarts anybody: the tests do.
+Each process has a private directory and a loopback address. Only the tests restart processes.
 """
 
 import asyncio
@@ -52,18 +52,18 @@ class Machines:
         self.shared.mkdir()
         (folder / "fleet.toml").write_text(FLEET)
         (folder / "swarm.toml").write_text('fleet = "fleet.toml"\n')
-        # What the container image holds, and nothing else of this repository.
+        # Use only the files that the container image contains.
         self._image = stage_image(folder / "scratch")
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
         self.servers = tuple(f"nats://{self.host(name)}:{CLIENTS}" for name in BUSES)
 
     def host(self, name: str) -> str:
-        """The address of a process: of its own, as everywhere in 127.0.0.0/8."""
+        """Return a process's own address in 127.0.0.0/8."""
         place = ("engine", "actuator", *AGENTS, *BUSES).index(name) + 1
         return f"127.{100 + os.getpid() % 100}.{os.getpid() // 100 % 250}.{place}"
 
     def paths(self, name: str) -> DataPaths:
-        """The run as the process ``name`` sees it."""
+        """Return the data directory as the process ``name`` sees it."""
         return DataPaths(self.shared, self.private(name))
 
     def private(self, name: str) -> Path:
@@ -115,7 +115,7 @@ class Machines:
         return (self.folder / f"{name}.log").read_text(errors="replace")
 
     def is_ready(self, bus: str, times: int) -> bool:
-        """Whether a server of the bus was started so many times."""
+        """Check whether a bus server has started ``times`` times."""
         return self.log(bus).count("Server is ready") >= times
 
     def stop(self) -> None:
@@ -125,21 +125,21 @@ class Machines:
         for process in self._processes.values():
             process.wait(20)
 
-    # --- what an operator does, and what can be seen ------------------------------------------------
+    # --- operator actions and observations --------------------------------------------------------
 
     def operator(self) -> Operator:
         paths = self.paths("engine")
         return Operator.load(paths.operator_key, paths.genesis)
 
     async def order(self, payload: bytes) -> None:
-        """Bring an operator's signed submission to the agents, as the engine does."""
+        """Send an operator's signed submission to the agents, as the engine does."""
         bus = await NatsBus.enter(self.servers, "engine", BusKey(self.paths("engine").bus_key))
         await bus.publish("submit.operator", payload)
         await bus.flush()
         await bus.close()
 
     async def decide(self, within_s: float = 30.0) -> None:
-        """Have one more operation ordered, and see it in the engine's verified copy of the log."""
+        """Commit one more operation and wait for it in the engine's verified copy of the log."""
         now_ms = time.time_ns() // 1_000_000
         note = self.operator().note(IncidentKey("nothing"), "is anybody there?", now_ms)
         counter = decode(decode(note.payload, Signed).payload, Submission).counter
@@ -150,7 +150,7 @@ class Machines:
             await asyncio.sleep(0.3)
 
     def ordered(self) -> set[int]:
-        """The counters of the operator's submissions in the engine's copy; none before it is begun."""
+        """Return the counters of the operator's submissions in the engine's copy, if it exists."""
         try:
             ledger = open_ledger(self.paths("engine").engine_ledger)
         except LedgerDamaged:

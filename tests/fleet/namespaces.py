@@ -1,6 +1,6 @@
-"""A process that is the first of its own namespaces: a small machine in this one, gone with it.
+"""A throwaway machine made of a process that runs as PID 1 in its own Linux namespaces.
 
-No network, cgroup or mount of the real machine is touched, and nothing is installed.
+The host's network, cgroups and mounts are not changed, and nothing is installed.
 """
 
 import os
@@ -17,7 +17,7 @@ KINDS = ("cgroup", "mount", "net", "uts", "ipc", "pid")
 
 
 def what_is_missing(*tools: str) -> str:
-    """Why no such machine can be made here; empty when it can."""
+    """Return why such a machine cannot be created here, or an empty string if it can."""
     if os.geteuid():
         return "needs root, for namespaces of its own"
     missing = [tool for tool in ("unshare", "nsenter", *tools) if shutil.which(tool) is None]
@@ -37,7 +37,7 @@ def _cgroup2() -> Path | None:
 def first_process(
     boot: str, *arguments: str, log: Path, kinds: Sequence[str] = KINDS
 ) -> Iterator[int]:
-    """Run the Bash script ``boot`` as process 1 of new namespaces of such ``kinds``; gives its id in ours."""
+    """Run the Bash script ``boot`` as PID 1 in new namespaces of ``kinds``. Yield its host PID."""
     top = _cgroup2()
     assert top is not None, "what_is_missing says so"
     group = top / f"test-{os.getpid()}-{log.parent.name}"
@@ -62,13 +62,13 @@ def first_process(
         assert keeper.poll() is None, log.read_text()
         yield int(children.read_text())
     finally:
-        keeper.kill()  # And with it, all in its namespaces.
+        keeper.kill()  # This kills everything in its namespaces.
         keeper.wait()
         wait_until(lambda: _removed(group))
 
 
 def _removed(group: Path) -> bool:
-    """Whether the cgroup and all below it are gone; they stay busy until the last process is."""
+    """Check whether the cgroup tree is removed. It stays busy until its last process exits."""
     try:
         for folder, _, _ in os.walk(group, topdown=False):
             Path(folder).rmdir()
@@ -78,7 +78,7 @@ def _removed(group: Path) -> bool:
 
 
 def tool_inside(init: int, tool: str, folder: Path, user: str = "root") -> None:
-    """Put a program ``tool`` into ``folder`` that runs the real one in the namespaces of ``init``."""
+    """Write a wrapper into ``folder`` that runs ``tool`` in the namespaces of ``init``."""
     path, real = folder / tool, shutil.which(tool, path="/usr/sbin:/usr/bin:/sbin:/bin")
     path.write_text(
         f'#!/bin/sh\nexec nsenter --target {init} --all -- runuser -u {user} -- {real} "$@"\n'

@@ -1,7 +1,7 @@
-"""An ordinary fleet that is not the demonstration shop: three services under supervisord, and their customers.
+"""An ordinary fleet, unlike the demo shop: three services under supervisord, with customers.
 
-``front`` and ``pricing`` are Python and tell of their requests by OpenTelemetry's own SDK, ``stock`` is
-JavaScript and tells nobody anything. Nothing in them knows of the product.
+``front`` and ``pricing`` are Python and trace their requests with the OpenTelemetry SDK. ``stock``
+is JavaScript and sends no telemetry. None of them is adapted to the product.
 """
 
 import asyncio
@@ -128,7 +128,7 @@ callee = "stock"
 
 
 def free_ports(count: int) -> int:
-    """The first of so many ports on end that nobody uses, below those that the kernel gives out."""
+    """Return the first of ``count`` consecutive free ports below the ephemeral range."""
     for first in range(12_000 + os.getpid() % 300 * 50, 32_000, count):
         with ExitStack() as held:
             try:
@@ -141,7 +141,7 @@ def free_ports(count: int) -> int:
 
 
 class OwnFleet:
-    """Services, supervisord and an engine that looks after them, in one folder."""
+    """The services, supervisord and an engine that monitors them, in one directory."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -166,10 +166,10 @@ class OwnFleet:
             "\n".join(['fleet = "fleet.toml"', doors, log, *bindings])
         )
 
-    # --- starting and ending ------------------------------------------------------------------------
+    # --- start and stop ---------------------------------------------------------------------------
 
     def start(self) -> None:
-        """The engine first, as its token must be there for who tells it anything."""
+        """Start the engine first, because the services need its ingest token."""
         config = str(self.folder / "tickets.toml")
         self._run(
             "engine", *command("engine", "--config", config, "--run-dir", str(self.paths.root))
@@ -224,20 +224,20 @@ class OwnFleet:
             )
 
     def stop(self) -> None:
-        """End everything, newest first."""
+        """Stop all processes, newest first."""
         for process in reversed(self._processes):
             assert process.stdin is not None
             process.stdin.close()
             process.terminate()
             process.wait(30)
 
-    # --- what is seen, and what is done to it -----------------------------------------------------------
+    # --- observations and faults ------------------------------------------------------------------
 
     def said(self, name: str = "story") -> str:
         return (self.folder / f"{name}.said").read_text(errors="replace")
 
     def wait_for(self, words: str, within_s: float, after: int = 0) -> int:
-        """Where the story goes on after it has said ``words``."""
+        """Wait for ``words`` in the timeline, and return the position after them."""
 
         def is_said() -> bool:
             return words in self.said()[after:]
@@ -248,7 +248,7 @@ class OwnFleet:
         return self.said().index(words, after) + len(words)
 
     def pid(self, program: str) -> int:
-        """The process that supervisord runs as ``program``."""
+        """Return the PID that supervisord runs as ``program``."""
         asked = subprocess.run(
             [*CONTROL, "-s", f"unix://{self.socket}", "pid", program],
             capture_output=True,
@@ -260,15 +260,15 @@ class OwnFleet:
         return pid
 
     def kill(self, program: str) -> None:
-        """End ``program`` as the kernel does when memory runs out."""
+        """Kill ``program`` as the OOM killer would."""
         os.kill(self.pid(program), signal.SIGKILL)
 
     def verify(self) -> str:
-        """What the offline verifier says of the run's ledger."""
+        """Return the offline verifier's output for the instance's ledger."""
         return self._said_by("verify", str(self.paths.engine_ledger))
 
     def replay(self) -> ReportedResult:
-        """What the run's recording shows to whoever evaluates it."""
+        """Evaluate the instance's recording and return the result."""
         recording, results = self.folder / "recording", self.folder / "results.jsonl"
         self._said_by("record", str(recording), "--run-dir", str(self.paths.root))
         self._said_by("evaluate", str(recording), "--out", str(results))
@@ -287,7 +287,7 @@ class OwnFleet:
         return done.stdout
 
     async def buy(self, times: int, per_second: float = 15.0) -> list[int]:
-        """What so many customers on end were answered."""
+        """Send ``times`` customer requests in a row, and return their status codes."""
         answers = []
         async with aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(total=3)) as session:
             for _ in itertools.repeat(None, times):
@@ -296,7 +296,7 @@ class OwnFleet:
         return answers
 
     async def spoil_prices(self) -> None:
-        """Have pricing answer 500 from now on, until it is started again."""
+        """Make pricing respond with 500 until it is restarted."""
         async with aiohttp.ClientSession() as session:
             assert await self._get(session, self.pricing, "/spoil") == 500
 

@@ -1,4 +1,4 @@
-"""A shop under test: started as the launcher starts it, looked at as everybody may."""
+"""The shop under test, started like the launcher does and observed through public interfaces."""
 
 import asyncio
 import shutil
@@ -40,7 +40,7 @@ class RunningShop:
     def __init__(self, folder: Path) -> None:
         self.paths = DataPaths(folder).make()
         shutil.copyfile(MANIFEST, self.paths.manifest)
-        # A killed orchestrator could not take its word back.
+        # A killed orchestrator leaves its endpoints file behind.
         self.paths.endpoints.unlink(missing_ok=True)
         self._errors = (folder / "fleet.err").open("ab")
         self.started_s = time.monotonic()
@@ -94,7 +94,7 @@ class RunningShop:
         return answer.integrity
 
     async def interventions(self) -> list[tuple[str, str]]:
-        """What the fleet's own responders have done, and to whom."""
+        """Return the actions of the fleet's own responders, with their targets."""
         done = (await self.door.say(FleetStateQuery())).interventions
         return [(step.action, step.service) for step in done]
 
@@ -115,7 +115,7 @@ class RunningShop:
 async def eventually(
     condition: Callable[[], Awaitable[object]], deadline_s: float = 15.0, every_s: float = 0.1
 ) -> None:
-    """Ask a condition in other processes again and again, until it holds or time is over."""
+    """Poll a condition in other processes until it holds or the timeout expires."""
     patience = Patience(deadline_s)
     while not await condition():
         assert not patience.is_over(), f"not within {deadline_s} s"

@@ -1,4 +1,4 @@
-"""The cluster that a former release stored, with an incident open, run by this one."""
+"""Helpers that run a cluster stored by an earlier release, with an incident open."""
 
 import json
 import os
@@ -20,12 +20,12 @@ AGENTS = 5
 
 
 def unpacked(archive: Path, folder: Path) -> Path:
-    """What a former release stored, in ``folder``.
+    """Unpack an earlier release's data into ``folder``.
 
-    Its bus gets a port of its own: on a common one, two copies would be one cluster with every key twice.
+    The bus gets its own port. On a shared port, two copies would form one cluster with duplicate keys.
     """
     with tarfile.open(archive) as stored:
-        # Debian 12's Python has no filters; without one, root would hand the files to their former owner.
+        # Debian 12's Python has no tar filters, so root would restore the files' original owner.
         for member in stored:
             member.uid, member.gid, member.uname, member.gname = os.getuid(), os.getgid(), "", ""
         stored.extraction_filter = lambda member, _: member
@@ -37,7 +37,7 @@ def unpacked(archive: Path, folder: Path) -> Path:
 
 
 def copy_of_the_program(folder: Path) -> Path:
-    """A release of its own, which a test can replace by another one."""
+    """Copy the program, so that a test can replace it with another release."""
     folder.mkdir()
     for part in ("engine", "controlroom", "chaos", "infra", "lab", "assets", "main.py"):
         whole = ROOT / part
@@ -65,12 +65,12 @@ def asked(folder: Path, *words: str, program: Path = ROOT) -> subprocess.Complet
 
 
 class GoingOn:
-    """The cluster in a run's folder beside ``mine.toml``."""
+    """A running cluster in the data directory next to ``mine.toml``."""
 
     def __init__(
         self, stored: Path, run_dir: str = "run", *words: str, program: Path = ROOT
     ) -> None:
-        """Start it with its settings, or as ``words`` say."""
+        """Start the cluster with its settings, or with the arguments ``words``."""
         self.folder = stored
         self._program = program
         self.paths = DataPaths(stored / run_dir)
@@ -102,7 +102,7 @@ class GoingOn:
         return (self.folder / "story.said").read_text()
 
     def page(self, status: str) -> None:
-        """Tell all agents how the alert is that the cluster was founded to hear."""
+        """Send all agents the status of the alert that the cluster is configured for."""
         token = self.paths.door_token.read_text().strip()
         alert = {
             "status": status,
@@ -125,7 +125,7 @@ class GoingOn:
             process.wait(20)
 
     def kill(self) -> None:
-        """End it as a machine without power does."""
+        """Kill the cluster as a power failure would."""
         for process in self._processes:
             assert process.stdin is not None
             process.kill()

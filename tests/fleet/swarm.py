@@ -1,4 +1,4 @@
-"""Five replicas in one process over a real NATS server: real keys, real files, real sockets."""
+"""Five replicas in one process, with a real NATS server and real keys, files and sockets."""
 
 import asyncio
 import signal
@@ -23,7 +23,7 @@ OPERATOR = AuthorId("operator")
 
 
 class Swarm:
-    """The parts of a swarm; agents are started and stopped one by one."""
+    """The components of a swarm. Agents can be started and stopped individually."""
 
     def __init__(self, folder: Path, n: int = 5, f: int = 1) -> None:
         self.paths = DataPaths(folder / "run").make()
@@ -89,7 +89,7 @@ class Swarm:
         return runtime
 
     async def stop(self, agent: AgentId) -> None:
-        """Stop an agent between two awaits; what it had not synced is lost."""
+        """Stop an agent between two awaits. Unsynced data is lost."""
         task = self._tasks.pop(agent)
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
@@ -116,7 +116,7 @@ class Swarm:
 
 @asynccontextmanager
 async def swarm(folder: Path) -> AsyncGenerator[Swarm]:
-    """A swarm with its server and all agents running."""
+    """Yield a swarm with its server and all agents running."""
     made = Swarm(folder)
     try:
         await made.start_nats()

@@ -1,4 +1,4 @@
-"""A real systemd with its journal, as process 1 over a copy-on-write view of this machine."""
+"""A real systemd with its journal, running as PID 1 on a copy-on-write view of this machine."""
 
 import os
 import subprocess
@@ -41,7 +41,7 @@ exec env -i container=test PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bi
 
 
 class SystemdMachine:
-    """Its tools are the real ones, found on ``PATH`` before those of this machine."""
+    """A systemd machine whose real tools come before the host's on ``PATH``."""
 
     def __init__(self, init: int, folder: Path) -> None:
         self._init = init
@@ -49,7 +49,7 @@ class SystemdMachine:
         self.tools = self.tools_of("root")
 
     def tools_of(self, user: str) -> Path:
-        """A folder with the tools as ``user`` has them there."""
+        """Return a directory of tools that run as ``user`` in the machine."""
         folder = self._folder / f"tools-{user}"
         folder.mkdir()
         for tool in ("systemctl", "journalctl"):
@@ -57,7 +57,7 @@ class SystemdMachine:
         return folder
 
     def run(self, *argv: str, given: str = "") -> str:
-        """What a command prints that a person gives there."""
+        """Run a command in the machine and return its output."""
         done = self._try(*argv, given=given)
         assert not done.returncode, f"{argv}: {done.stderr}"
         return done.stdout.strip()
@@ -74,22 +74,22 @@ class SystemdMachine:
         )
 
     def install(self, unit: str, text: str) -> None:
-        """Write a unit's file, and have systemd read it."""
+        """Write a unit file and reload systemd."""
         self.run("tee", f"/etc/systemd/system/{unit}", given=text)
         self.run("systemctl", "daemon-reload")
 
     def kill(self, unit: str) -> None:
-        """End the process of a unit as the kernel does when memory is out."""
+        """Kill a unit's process as the OOM killer would."""
         self.run("systemctl", "kill", "--kill-who=main", "--signal=KILL", unit)
 
     def is_up(self) -> bool:
-        """Whether it has started all that it starts."""
+        """Check whether systemd has finished booting."""
         return not self._try("systemctl", "is-active", "--quiet", "test.target").returncode
 
 
 @contextmanager
 def systemd_machine(folder: Path) -> Iterator[SystemdMachine]:
-    """A machine that sees ``folder`` at the same place as this one."""
+    """Yield a machine that has ``folder`` at the same path as the host."""
     (folder / "view").mkdir()
     with first_process(BOOT, str(folder), log=folder / "boot.log") as init:
         comm = Path(f"/proc/{init}/comm")

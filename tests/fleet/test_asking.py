@@ -1,4 +1,4 @@
-"""The teller has a question answered by the real command, which gets none of its tokens."""
+"""The notifier answers a question by running the real command, without passing on its tokens."""
 
 import os
 from pathlib import Path
@@ -21,7 +21,7 @@ async def test_a_question_is_answered_by_the_command(tmp_path: Path) -> None:
     reply = await asking("--payments crashed?")
 
     assert "payments" in " ".join(it.text for it in reply.lead)
-    # What looks like an option is a question, too.
+    # Text that looks like an option is also treated as a question.
     assert "--help" in " ".join(it.text for it in (await asking("--help")).lead)
     assert "SLACK_BOT_TOKEN" not in vars(asking)["_environment"]
     with pytest.raises(Malformed, match=r"^there is no incident #9 here"):

@@ -1,4 +1,4 @@
-"""MCP both ways, with the official client and the official server on the other side."""
+"""Our MCP server and client, tested against the official client and server."""
 
 import asyncio
 import socket
@@ -67,7 +67,7 @@ async def test_an_assistant_reads_everything_and_gets_commands_to_show(
 
 @asynccontextmanager
 async def by_http(calls: Path) -> AsyncGenerator[str]:
-    """The URL of somebody's server, once it answers."""
+    """Run a third-party server and yield its URL once it responds."""
     with socket.create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     server = await asyncio.create_subprocess_exec(*FOREIGN, str(calls), str(port))

@@ -1,6 +1,6 @@
-"""A run that is backed up at work, dies, and is restored: it goes on, and ends what was open.
+"""An instance is backed up while running, lost and restored, and then closes its open incident.
 
-It is itself restored from a backup that a former release made.
+The instance itself starts from a backup that an earlier release made.
 """
 
 from collections.abc import Iterator
@@ -18,7 +18,7 @@ pytestmark = [pytest.mark.fleet, pytest.mark.world]
 
 
 def is_open(cluster: GoingOn) -> bool:
-    """Whether an incident is open, as a console tells it."""
+    """Check whether the console shows an open incident."""
     return cluster.story.count("it is an incident") > cluster.story.count("closed        mine/")
 
 
@@ -42,7 +42,7 @@ def test_a_restored_run_goes_on_and_ends_the_incident_that_was_open(
 
     said = run(stored, "backup", "--run-dir", str(lost.paths.root), str(backup))
     found = usage_by_file(files_below(lost.paths.root))
-    # What is decided from here on is lost.
+    # Decisions after this point are lost.
     lost.page("resolved")
     by_hand(lambda: not is_open(lost), 60, lost.story)
     lost.kill()

@@ -1,4 +1,4 @@
-"""The servers of our wheels start on this machine, as the user who will run them."""
+"""The server binaries in our wheels start on this machine, as the user who will run them."""
 
 import subprocess
 import sys

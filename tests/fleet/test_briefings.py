@@ -1,4 +1,4 @@
-"""What foreign tools say of an incident is in a model's briefing, can be opened, and keeps nobody waiting."""
+"""Output of external tools reaches the LLM's briefing, can be viewed and delays nothing."""
 
 import asyncio
 import json
@@ -45,7 +45,7 @@ command = ["/no/such/server"]
 
 
 def quoting(prompt: str) -> Mapping[str, object]:
-    """Says what the foreign tool says of the pool, and what our own evidence says first."""
+    """Return a reply that quotes the external tool on the pool and our first piece of evidence."""
     name, _, _ = (
         prompt.partition("query_logs of cluster:")[0].rpartition("evidence ")[2].partition(",")
     )
@@ -55,7 +55,7 @@ def quoting(prompt: str) -> Mapping[str, object]:
 
 @asynccontextmanager
 async def a_scribe(paths: DataPaths, server: ModelServer) -> AsyncGenerator[None]:
-    """A scribe at the run's door."""
+    """Run an LLM worker on the instance's socket."""
     paths.make_private(paths.scribe_socket.parent)
     models = LlmConfig(url=server.url)
     with closing(LlmCostStore(paths.root / "accounts.sqlite")) as accounts:
@@ -73,7 +73,7 @@ async def test_tools_are_asked_after_our_own_words_and_their_answer_opens(
         monkeypatch.setenv(name, str(tmp_path / name))
     monkeypatch.setattr(
         external_context, "TOOL_TIMEOUT_S", 60.0
-    )  # A busy machine takes its time to start one.
+    )  # A busy machine is slow to start a tool.
     paths, calls = DataPaths(tmp_path / "run"), tmp_path / "calls"
     paths.engine.mkdir(parents=True)
     write_down(mended(), paths.engine)

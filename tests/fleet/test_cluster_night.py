@@ -1,4 +1,4 @@
-"""What most often keeps pods from working, in a real cluster: each is named, or the release that brought it is taken back."""
+"""Common pod failures in a real cluster: each cause is named, or its release is rolled back."""
 
 import json
 from collections.abc import Callable, Iterator
@@ -11,7 +11,7 @@ from tests.fleet.cluster import Thing, container, readiness, running_cluster, wo
 from tests.fleet.cluster_shop import ClusterShop
 
 WITHIN_S = 90
-"""Beside other work; on a quiet machine it is about a minute at most."""
+"""Timeout for a busy machine. An idle one needs about a minute at most."""
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.world,
@@ -24,23 +24,23 @@ WELL = container(readinessProbe=readiness())
 
 
 def deployed(name: str, first: Thing) -> Thing:
-    """A service of one pod: users feel at once what keeps the next from working."""
+    """Return a one-pod service, so that a failing replacement pod affects users at once."""
     return workload("Deployment", name, first, strategy={"type": "Recreate"})
 
 
 def gets(**fields: object) -> Callable[[ClusterShop, str], None]:
-    """A release whose container has other ``fields``."""
+    """Return a fault that releases a container with different ``fields``."""
     return lambda shop, name: shop.cluster.apply(shop.namespace, deployed(name, {**WELL, **fields}))
 
 
 def fill_quota(shop: ClusterShop, name: str) -> None:
-    """No pod may be made any more, and one is deleted."""
+    """Exhaust the pod quota and delete a pod."""
     shop.kubectl("create", "quota", "few", "--hard=pods=1")
     shop.kubectl("delete", "pods", f"--selector=app={name}", "--wait=false")
 
 
 def mislead(shop: ClusterShop, name: str) -> None:
-    """Its Service looks for pods that nobody has."""
+    """Give the Service a selector that matches no pods."""
     patch = json.dumps({"spec": {"selector": {"app": "nobody"}}})
     shop.kubectl("patch", "service", name, f"--patch={patch}")
 
@@ -55,7 +55,7 @@ def start_anew(shop: ClusterShop, name: str) -> None:
 
 
 class Fault(msgspec.Struct, frozen=True):
-    """What is done to a service, and the object that has to be named for it."""
+    """A fault and the object that must be named as its cause."""
 
     breaks: Callable[[ClusterShop, str], None]
     names: str
@@ -87,7 +87,7 @@ FAULTS = {
 
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterShop]:
-    """A service for each fault."""
+    """Yield a shop with one service for each fault."""
     folder = tmp_path_factory.mktemp("night")
     with running_cluster(folder) as cluster:
         shop = ClusterShop(cluster, folder)

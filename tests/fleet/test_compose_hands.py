@@ -1,4 +1,4 @@
-"""Hands on a real Compose project, whose owner goes on working with it."""
+"""The executor on a real Compose project that its owner keeps using."""
 
 import tempfile
 from collections.abc import Iterator
@@ -52,7 +52,7 @@ class Owner:
         (folder / "compose.yaml").write_text(PROJECT)
 
     def up(self, **environment: str) -> str:
-        """Write down the ``environment`` and put it live; what Compose says of that."""
+        """Save ``environment``, deploy it and return the output of Compose."""
         self.writes(**environment)
         return self._machine.run(*compose_tool(), "up", "--detach", cwd=self.folder)
 

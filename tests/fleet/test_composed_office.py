@@ -1,4 +1,4 @@
-"""The same faults in containers of a Compose project, found by ``main.py connect --yes`` alone."""
+"""The post office's faults in a Compose project, discovered only by ``main.py connect --yes``."""
 
 import tempfile
 import time

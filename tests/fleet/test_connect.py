@@ -1,4 +1,4 @@
-"""The first ten minutes: ``connect`` finds services that nobody has described, and watches them."""
+"""First use: ``connect`` discovers unconfigured services and monitors them."""
 
 import asyncio
 import signal
@@ -39,14 +39,14 @@ def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ConnectedFleet]:
 
 
 def _everything_said(folder: Path) -> Iterator[Path]:
-    """All files but those that the services and their supervisor were given."""
+    """Yield all files except the configuration of the services and their supervisor."""
     given = {"supervisord.conf"}
     return (it for it in folder.rglob("*") if it.is_file() and it.name not in given)
 
 
 def test_connect_finds_all_watches_and_mends_and_tells_no_password(fleet: ConnectedFleet) -> None:
     file, said = fleet.folder / "mine.toml", fleet.folder / "said"
-    # Nothing else of this machine is looked at.
+    # Limit discovery to this supervisord.
     look = ["--only", "supervisord", "--supervisord", str(fleet.socket)]
     with said.open("wb") as output:
         connect = subprocess.Popen(
@@ -70,12 +70,12 @@ def test_connect_finds_all_watches_and_mends_and_tells_no_password(fleet: Connec
         assert rules.in_words() == "low auto, medium auto, high auto"
 
         before = fleet.pids()
-        # Its agents have seen it alive before it dies.
+        # The agents must see the service alive before it is killed.
         paths = DataPaths(fleet.folder / "state/incident-commander/mine")
         by_hand(paths.engine_ledger.exists, 30, "no ledger")
         by_hand(lambda: _is_ready(fleet), 30, said.read_text())
         subprocess.run(["kill", "-9", str(before["OrderService"])], check=True)
-        # It may repair alone, but has never done so here: the first time it asks.
+        # The mode is automatic, but an untried fix needs approval the first time.
         by_hand(lambda: _asked(paths), 60, said.read_text())
         assert "OrderService" not in fleet.pids()
         _approve(paths)
@@ -121,7 +121,7 @@ def test_may_auto_given_again_keeps_what_was_ordered_since(fleet: ConnectedFleet
 
 
 def _said(fleet: ConnectedFleet, *words: str) -> str:
-    """What a command prints that ends well."""
+    """Run a command that must succeed, and return its output."""
     environs = environment(fleet.folder / "state")
     done = subprocess.run(
         command(*words), env=environs, capture_output=True, text=True, check=False, timeout=150
@@ -131,7 +131,7 @@ def _said(fleet: ConnectedFleet, *words: str) -> str:
 
 
 def _asked(paths: DataPaths) -> IncidentLifecycleState | None:
-    """The incident whose plan waits for a person."""
+    """Return the incident whose plan awaits approval."""
     genesis, entries = read_stamped(paths.engine_ledger)
     rules, manifest, _ = read_bootstrap_files(paths.engine_ledger, genesis)
     replay = Replay(IncidentStateMachine(genesis, rules, manifest, Ed25519Verifier()))
@@ -142,7 +142,7 @@ def _asked(paths: DataPaths) -> IncidentLifecycleState | None:
 
 
 def _approve(paths: DataPaths) -> None:
-    """What ``a`` does on a screen."""
+    """Approve the plan, as the key ``a`` does in the console."""
     incident = _asked(paths)
     plan = incident.attempt.live.plan
 
@@ -154,7 +154,7 @@ def _approve(paths: DataPaths) -> None:
 
 
 def _is_ready(fleet: ConnectedFleet) -> bool:
-    """Whether all agents say what they see."""
+    """Check whether all agents are reporting their observations."""
     told = subprocess.run(
         command("policy"),
         env=environment(fleet.folder / "state"),

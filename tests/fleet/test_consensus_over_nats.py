@@ -1,4 +1,4 @@
-"""Five real replicas over a real NATS server: ordering, a lost server, a lost primary, a late one."""
+"""Five real replicas over NATS: ordering, loss of the server or primary, and catching up."""
 
 import asyncio
 import itertools
@@ -24,7 +24,7 @@ _names = itertools.count()
 
 
 async def _order(submitter: Submitter, count: int) -> list[int]:
-    """Have ``count`` submissions ordered, all at once; their sequence numbers."""
+    """Commit ``count`` submissions concurrently and return their sequence numbers."""
     async with asyncio.timeout(20):
         return await asyncio.gather(
             *(
@@ -35,7 +35,7 @@ async def _order(submitter: Submitter, count: int) -> list[int]:
 
 
 async def _follower(made: Swarm, store: SqliteLedger) -> LedgerFollower:
-    """What the engine follows the log with, into ``store``."""
+    """Return the engine's log follower, writing to ``store``."""
     return LedgerFollower(
         await made.bus("engine"), made.genesis, made.verifier, store, made.clock,
         lambda _entry, _ns: None,
@@ -133,7 +133,8 @@ async def test_an_agent_may_not_speak_for_another(tmp_path: Path) -> None:
         agent = await made.bus("agent-1")
         await engine.subscribe("trace.*", hear)
         async with asyncio.timeout(10):
-            # Two connections: the server may take the first words before the subscription.
+            # With two connections, the server may receive the first messages before the
+            # subscription.
             while not heard:
                 await agent.publish("ledger.agent-2", b"forged")
                 await agent.publish("trace.agent-1", b"own")

@@ -1,7 +1,7 @@
-"""An ordinary fleet for a day: ``main.py connect`` found it, ``main.py day`` says how the swarm answers.
+"""The soak test (``main.py day``) on an ordinary fleet that ``main.py connect`` discovered.
 
-``make test-full`` has one quiet scene and one fault of each way in which trouble is noticed, all on one fleet;
-``make bench-night`` has the whole day.
+``make test-full`` runs one harmless scenario and one fault for each detection method, all on one
+fleet. ``make bench-night`` runs the whole soak test.
 """
 
 import json
@@ -29,7 +29,7 @@ pytestmark = [
 ]
 
 AFTER_S = 5
-"""An alarm in vain that comes later than this fails what follows: that expects one, about another service."""
+"""Quiet time. A later false alarm fails the next scenario, which expects a different service."""
 UNTIL_IT_IS_ENDED = """
 works = "! test -e under-way"
 [[scene]]
@@ -58,7 +58,7 @@ def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[PostOffice]:
 def day(
     office: PostOffice, file: str, *words: str
 ) -> Iterator[tuple[subprocess.Popen[bytes], Callable[[], str]]]:
-    """The command, as the post office's owner gives it, and what it has said; supervisorctl is on his path."""
+    """Run the command with supervisorctl on ``PATH``. Yield the process and an output reader."""
     path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
     output = office.folder / "day.said"
     with output.open("wb") as said:
@@ -74,7 +74,7 @@ def day(
     try:
         yield process, output.read_text
     finally:
-        process.terminate()  # It ends what is under way.
+        process.terminate()  # The command undoes the current fault.
         process.wait(60)
 
 
@@ -95,7 +95,7 @@ def test_a_day_tells_what_is_ordinary_from_a_fault(office: PostOffice) -> None:
 
 
 def test_ctrl_c_ends_the_fault_under_way(office: PostOffice) -> None:
-    """Before those faults whose incidents stay open for a minute: a day begins only when all is calm."""
+    """Runs before faults whose incidents stay open for a minute, as a soak test needs a calm start."""
     (office.folder / "long.toml").write_text(UNTIL_IT_IS_ENDED)
     under_way = office.folder / "under-way"
     with day(office, "long.toml", "--only", "long") as (it, said):

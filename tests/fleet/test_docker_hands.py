@@ -1,4 +1,4 @@
-"""Hands on a real Docker daemon: what it forgets, and what it does by itself."""
+"""The executor on a real Docker daemon, including lost state and automatic restarts."""
 
 import asyncio
 import tempfile
@@ -47,7 +47,7 @@ def hands(machine: DockerMachine, tmp_path: Path) -> Iterator[Hands]:
 def start(
     machine: DockerMachine, name: str, *command: str, network: str = "none", patience: str = "0"
 ) -> None:
-    """Run a container as a person would."""
+    """Run a container as a user would."""
     options = (
         f"--name={name}",
         "--restart=always",
@@ -78,7 +78,7 @@ async def test_a_restart_that_outlives_its_actuator_is_awaited_and_not_done_agai
     hands: Hands, machine: DockerMachine, tmp_path: Path
 ) -> None:
     machine.run("docker", "rm", "--force", "web")
-    start(machine, "web", patience="2")  # As process 1 it does not hear SIGTERM.
+    start(machine, "web", patience="2")  # As PID 1 the process ignores SIGTERM.
     first = await hands.run("web")
     action = RestartService(ServiceName("web"), first)
     doing = asyncio.create_task(hands.executor.perform(key(1), action))

@@ -1,4 +1,4 @@
-"""A real Prometheus and a real Alertmanager at our doors: scraped, asked, and paged by."""
+"""Scraping, queries and alert webhooks with a real Prometheus and a real Alertmanager."""
 
 import asyncio
 import itertools
@@ -66,7 +66,7 @@ async def _answers(session: aiohttp.ClientSession, url: str) -> bool:
 
 @asynccontextmanager
 async def _prometheus(folder: Path, target: int, manager: int) -> AsyncGenerator[str]:
-    """A server that scrapes ``target`` five times a second; yields its URL."""
+    """Run a Prometheus that scrapes ``target`` five times a second, and yield its URL."""
     port = _free_port()
     rules = folder / "rules.yml"
     rules.write_text(
@@ -103,7 +103,7 @@ scrape_configs:
 
 @asynccontextmanager
 async def _alertmanager(folder: Path, hook: str, token: Path) -> AsyncGenerator[int]:
-    """An Alertmanager that tells ``hook`` of every alert at once; yields its port."""
+    """Run an Alertmanager that sends every alert to ``hook`` at once, and yield its port."""
     port = _free_port()
     config = folder / "alertmanager.yml"
     config.write_text(
@@ -153,7 +153,7 @@ async def test_a_real_prometheus_answers_and_a_real_alertmanager_pages(tmp_path:
 
 
 async def _asks(url: str, intake: Intake, clock: SystemClock) -> None:
-    """Range queries bring every step once, in order, and a bad one an error with its reason."""
+    """Assert that range queries return each step once and in order, and a bad query its error."""
     wanted = (
         Query("queue", "queue_length"),
         Query("served", "served_total", kind=MetricKind.COUNTER),

@@ -1,4 +1,4 @@
-"""No fault outlives its drill, whatever becomes of the runner; and nobody can read what it does."""
+"""No fault outlives its drill, even if the runner dies, and other processes cannot see the fault."""
 
 import os
 import signal
@@ -65,7 +65,7 @@ async def test_a_drill_that_is_over_before_its_onset_breaks_nothing(shop: Runnin
 
 
 async def runs_of(shop: RunningShop) -> list[ServiceStatus]:
-    """What runs, without the files that it has open: customers come and go."""
+    """Return the service statuses without open files, which vary with customer traffic."""
     status = (await shop.door.say(FleetStateQuery())).status
     assert status is not None
     return [msgspec.structs.replace(service, uses=()) for service in status.services]

@@ -1,4 +1,4 @@
-"""A drill of each kind through the command line: what it says, what it proves, what it hides."""
+"""One drill of each kind through the command line: its output, its proofs and its secrecy."""
 
 import json
 import os
@@ -34,7 +34,7 @@ pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(520)]
 EXPERIMENTS = ("kill-payments", "bad-deploy", "quiet")
 SECRETS = (b"kill-payments", b"bad-deploy")
 SAID_BY_DIAGNOSES = b"bad-deploy"
-"""Also a kind of fault: what a diagnosis may come to, and so what agents keep and log."""
+"""A fault kind that is also a diagnosis, so agents may store and log it."""
 KNOWN_BY_DIAGNOSIS = ("agents", "actuator", "engine")
 LOOK_EVERY_S = 1.0
 NUMBER = (int, float)
@@ -66,7 +66,7 @@ FIELDS: Mapping[str, tuple[type, ...]] = {
 
 
 class Spy(threading.Thread):
-    """Reads what any process may read, while a drill goes on."""
+    """A thread that reads everything visible to other processes during a drill."""
 
     def __init__(self, pid: int) -> None:
         super().__init__()
@@ -97,9 +97,9 @@ class Spy(threading.Thread):
         return folders
 
     def _look_at_files(self, folder: Path) -> None:
-        # os.walk steps over a folder that goes while it looks; Path.rglob raises.
+        # os.walk skips a directory that is deleted during the walk, but Path.rglob raises.
         for parent, folders, files in os.walk(folder):
-            # PostgreSQL's pages hold orders; what the fleet logs and keeps otherwise is looked at.
+            # Skip PostgreSQL's data pages, which hold orders. All other logs and files are checked.
             folders[:] = [name for name in folders if name not in {"base", "pg_wal"}]
             self._look_at_names(folder, [Path(parent, name) for name in (*folders, *files)])
 
@@ -131,7 +131,7 @@ def _names(folder: Path) -> Iterator[bytes]:
 
 
 class Drills:
-    """The three drills that all tests here are about."""
+    """The three drills that all tests in this file share."""
 
     def __init__(self, folder: Path) -> None:
         self.state = folder / "state"
@@ -171,7 +171,7 @@ def drills(tmp_path_factory: pytest.TempPathFactory) -> Drills:
     return Drills(tmp_path_factory.mktemp("drills"))
 
 
-# --- what it says ---------------------------------------------------------------------------------
+# --- output ---------------------------------------------------------------------------------------
 
 
 def test_every_drill_passes_and_the_command_says_so(drills: Drills) -> None:
@@ -216,7 +216,7 @@ def test_where_nothing_is_broken_nothing_is_done(drills: Drills) -> None:
     assert quiet["impact_s"] is None
 
 
-# --- what it hides --------------------------------------------------------------------------------
+# --- secrecy --------------------------------------------------------------------------------------
 
 
 def test_no_process_and_no_file_shows_what_is_rehearsed(drills: Drills) -> None:
@@ -230,7 +230,7 @@ def test_nothing_of_it_is_left(drills: Drills) -> None:
         assert naming(str(folder)) == set()
 
 
-# --- what it proves -------------------------------------------------------------------------------
+# --- proofs ---------------------------------------------------------------------------------------
 
 
 def checks(path: Path, keys: Path) -> list[str]:
@@ -254,12 +254,12 @@ def test_every_ledger_verifies_and_so_does_its_canonical_export(drills: Drills) 
         assert export.read_bytes() == Path(f"{export}.2").read_bytes()
         found = re.search(r"(\d+) incidents, (\d+) certificates", exported.stdout)
         assert found is not None, exported.stdout
-        # Customers of a busy machine may suffer once more: then there is an incident, and nothing is done.
+        # On a busy machine, requests may fail again and open an extra incident without an action.
         assert int(found[1]) >= int(found[2]) == len(run["actions"])
 
 
 def attack(drills: Drills, name: str) -> tuple[Genesis, Sequence[LedgerEntry], Seal | None]:
-    """A real ledger as an attacker might change it, with every chain digest made to fit again."""
+    """Return a real ledger tampered with as an attacker might, with all chain digests recomputed."""
     found = read_any(drills.ledger("kill-payments"))
     other = read_any(drills.ledger("bad-deploy"))
     assert isinstance(found, Export)

@@ -20,7 +20,7 @@ STREAM = 8700
 
 
 class Deployment(Machines):
-    """Tasks whose engine can get more arguments, as it does from ``deploy apply``."""
+    """Tasks whose engine can be given extra arguments, as by ``deploy apply``."""
 
     engine_words: tuple[str, ...] = ()
 

@@ -1,4 +1,7 @@
-"""Five machines, an agent and a service on each, the bus on three: no loss of one keeps the others from being mended."""
+"""Five nodes, each with an agent and a service, keep fixing services when any one is lost.
+
+The bus runs on three of them.
+"""
 
 import contextlib
 import os
@@ -76,7 +79,7 @@ class Host:
         return self.said("does")[before:]
 
     def doctor(self) -> str:
-        """What it says; nobody is told of anything here, so it finds something missing."""
+        """Return the output of ``doctor``, which fails because no notifications are configured."""
         return self.does("doctor", codes=(0, 1))
 
     def said(self, name: str) -> str:
@@ -135,7 +138,7 @@ def test_a_service_on_a_third_machine_is_mended_whichever_is_lost(hosts: list[Ho
     first, *others = hosts
     first.does("connect", "fleet.toml", "--no-start", "--may", "auto", *looks(first))
     settings = first.folder / "fleet.toml"
-    # What has never helped would ask first.
+    # An untried fix would need approval.
     settings.write_text(re.sub("(?m)^earns_trust.*\n", "", settings.read_text()))
     first.start("engine", *command("engine", "--config", "fleet.toml"))
     first.wait_for("engine", "run folder")
@@ -152,10 +155,10 @@ def test_a_service_on_a_third_machine_is_mended_whichever_is_lost(hosts: list[Ho
         first.wait_for(name, "monitored from now on")
     assert "decisions go on without" not in first.doctor()
     first.does("place", "spread")
-    # Who has just moved is not well at once.
+    # An agent that has just moved takes a moment to become healthy.
     by_hand(lambda: "decisions go on without any one machine" in first.doctor(), 60, "")
 
-    # One agent is left there; the others know its services by the engine's word.
+    # One agent remains on that node. The others get its services' state from the engine.
     first.is_mended_after_a_kill(90, "story")
 
     _, _, third, fourth, fifth = hosts

@@ -1,4 +1,4 @@
-"""Two people: one has the engine, the other looks, approves and freezes from elsewhere, with a key of her own."""
+"""A second operator views, approves and freezes from another machine, with a separate key."""
 
 import asyncio
 import re
@@ -23,7 +23,7 @@ ASK = '\n[automation]\nlow = "ask"\nmedium = "ask"\nhigh = "ask"\n'
 
 
 class Machine:
-    """A person's own: nothing on it but what she has made there."""
+    """An operator's own machine, which has only the files created on it."""
 
     def __init__(self, home: Path) -> None:
         self.home = home

@@ -1,4 +1,4 @@
-"""Hands on an ordinary machine: a real supervisord, and a service with commands of its owner's."""
+"""Executors on a plain host: a real supervisord, and a service with user-defined commands."""
 
 import asyncio
 import json
@@ -100,7 +100,7 @@ def key(number: int, *, undo: bool = False) -> ActionKey:
 
 @dataclass
 class Machine:
-    """What the actuator's process has."""
+    """The executors and state reader of the actuator process."""
 
     folder: Path
     reader: ServiceStateReader
@@ -112,7 +112,7 @@ class Machine:
         return status
 
     async def run(self, service: str) -> InstanceId:
-        """The run that is live."""
+        """Return the service's live process instance."""
         status = await self.live(service)
         assert status.alive
         assert status.generation is not None
@@ -137,7 +137,7 @@ async def supervisord(tmp_path: Path) -> AsyncGenerator[None]:
     finally:
         process.terminate()
         await process.wait()
-        # Its program ends with it, and that program's worker does not.
+        # The program exits with supervisord, but the program's worker does not.
         if (worker := folder / "worker").exists():
             with suppress(ProcessLookupError):
                 os.kill(int(worker.read_text()), signal.SIGKILL)
@@ -246,7 +246,7 @@ async def test_a_release_is_rolled_back_by_its_owners_command_and_put_back(
     first = (await machine.executor.perform(key(1), RestartService(LEGACY, dead))).generation
     assert first is not None
     assert first.release == "1.4.1"
-    (machine.folder / "release").write_text("1.4.2")  # Its owner deploys.
+    (machine.folder / "release").write_text("1.4.2")  # The owner deploys a release.
     bad = await machine.run(LEGACY)
 
     back = await machine.executor.perform(key(2), RollBack(LEGACY, bad, "1.4.1"))

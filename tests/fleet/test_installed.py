@@ -1,4 +1,4 @@
-"""A wheel holds what runs and nothing else, and its command tells the story from any folder."""
+"""The wheel contains only runtime files, and its command runs the demo from any directory."""
 
 import os
 import re
@@ -19,7 +19,7 @@ from tests.fleet.commands import ROOT, Up
 SCRIPTS = Path(sysconfig.get_path("scripts"))
 PINS = tuple(f"requirements/{name}.txt" for name in ("aws", "base", "shop"))
 IMAGE = ("Dockerfile", ".dockerignore", *PINS)
-"""An image for containers is made with these, also from an installed copy."""
+"""Files needed to build the container image, also from an installed copy."""
 PACKED = ("assets", "chaos", "controlroom", "engine", "infra", "lab", "main.py", "py.typed", *IMAGE)
 STORY = [
     "automation: low auto, medium auto, high auto (auto for all risks: a drill)",
@@ -33,11 +33,11 @@ STORY = [
     "decided       ",
     "certificate   ",
     "acted         ",
-    "closed        shop/",  # Then payments or checkout, whichever was seen to suffer first.
+    "closed        shop/",  # Followed by payments or checkout, whichever was affected first.
     ": recovered, ",
     "drill over: ✓ passed",
 ]
-"""What is said, in this order."""
+"""The expected output, in order."""
 
 
 def said_by(*command: str | Path, **more: str) -> str:
@@ -82,7 +82,7 @@ def test_its_page_leads_to_the_files_of_its_version(wheel: Path) -> None:
 
 
 def lines_in_the_readme() -> dict[str, str]:
-    """How to have it, by what one needs for that."""
+    """Return the README's installation commands by the tool that each needs."""
     table = (
         (ROOT / "README.md").read_text().partition("| with | one line |\n")[2].partition("\n\n")[0]
     )
@@ -90,7 +90,7 @@ def lines_in_the_readme() -> dict[str, str]:
 
 
 def by_uvx(line: str, source: str) -> list[str]:
-    """The words of ``line`` up to our command, for ``source`` and with the Python that is here."""
+    """Return the words of ``line`` up to our command, using ``source`` and the local Python."""
     words = shlex.split(line.replace("git+ADDRESS", source))
     assert words[0] == "uvx"
     own = words.index("incident-commander") + 1
@@ -143,7 +143,7 @@ def test_one_line_tells_the_story_from_an_empty_folder(
         up.wait_for("drill over: ✓ passed", 90)
         up.wait_for("check it with: incident-commander verify ", 5)
     finally:
-        # uvx leaves Ctrl-C to the terminal, which tells both.
+        # uvx relies on the terminal to send Ctrl-C to both processes.
         code, left = up.end(signal.SIGTERM)
 
     story = up.output.read_text()

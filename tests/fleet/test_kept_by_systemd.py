@@ -1,4 +1,4 @@
-"""An engine that root has installed for good: who watches may change nothing, and repairs work."""
+"""An engine installed as a service by root: agents can change nothing, and fixes still work."""
 
 import sys
 import tempfile
@@ -31,7 +31,7 @@ KEEP = (
     "raise SystemExit(install_units(Path('/srv/ops/kept.toml'), TerminalPrompter(take_defaults=True)))"
 )
 HOME = "/srv/ops"
-"""Closed to others, as root's own is."""
+"""A home directory that other users cannot read, like root's."""
 RUN = "/srv/ops/.local/state/incident-commander/kept"
 
 

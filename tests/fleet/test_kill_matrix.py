@@ -1,6 +1,6 @@
-"""Each moment once, with a process drawn anew by each run: whatever is ended, nothing stays broken or is done twice.
+"""Kill a random process in each phase: nothing stays broken and no action runs twice.
 
-The whole matrix takes half an hour: `main.py drill --kill-matrix`.
+The full matrix takes half an hour: `main.py drill --kill-matrix`.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""The real kubectl against a double of the API: what goes over the wire, not that a cluster obeys."""
+"""The real kubectl against a fake API server. This tests the requests, not a real cluster."""
 
 import asyncio
 import json

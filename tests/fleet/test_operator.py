@@ -1,4 +1,4 @@
-"""A person's word: nothing is done without it under ``ask``, and nothing at all while frozen."""
+"""Operator control: no action runs without approval under ``ask``, and none while frozen."""
 
 import asyncio
 import os
@@ -37,7 +37,7 @@ pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(300)]
 ASK = Rules(automation=Automation(low=Policy.ASK, medium=Policy.ASK, high=Policy.ASK))
 EARLY_SEED = next(s for s in range(100) if plan_experiment("kill-payments", s).onset_ms < 3_200)
 STILL_S = 4.0
-"""Agents remind the actuator every second: four reminders that it does not obey are an answer."""
+"""Time to wait for no action. Agents resend each second, so this covers four ignored requests."""
 
 
 class Run:
@@ -75,7 +75,7 @@ class Run:
 
 
 class Console:
-    """What an operator sees, and the hand that he signs with."""
+    """An operator's view of the engine and signing key."""
 
     def __init__(self, run: Run) -> None:
         self.state = ScreenState()
@@ -123,7 +123,7 @@ class Console:
         return self.row
 
     def drilled(self) -> str:
-        """What came of the drill that was ordered; empty while it runs."""
+        """Return the result of the requested drill, or an empty string while it runs."""
         return self.state.drill.last if self.state.drill is not None else ""
 
     def said(self, kind: str) -> list[str]:
@@ -192,7 +192,7 @@ async def test_a_freeze_without_the_bus_stops_what_the_council_decides_until_tha
             os.kill(nats, signal.SIGCONT)
         assert frozen == (0, "frozen but unheard")
 
-        # The council has not heard of it: it decides, and the actuator still does not act.
+        # The agents do not know of the freeze and decide, but the actuator still does not act.
         assert (await seen.approve(seen.row)).accepted
         await until(lambda: seen.row.certificate, 60)
         end = time.monotonic() + STILL_S
@@ -232,4 +232,4 @@ async def test_a_drill_that_an_operator_orders_breaks_something_and_is_told_of(r
         assert again.reason == "a drill runs already"
         await until(lambda: seen.drilled() or not run.shop.status("payments").alive, 90)
         assert not seen.drilled(), "the drill is over, and nothing was broken"
-    # The engine ends with the fault still in: the drill takes it out (``Run.stop``).
+    # The engine stops while the fault is active, and the drill undoes it (``Run.stop``).

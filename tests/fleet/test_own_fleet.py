@@ -1,4 +1,4 @@
-"""The whole loop on an ordinary fleet: noticed, explained, mended and proved with a manifest and a settings file."""
+"""Detection, diagnosis, fix and proof on an ordinary fleet, from a manifest and a settings file."""
 
 import asyncio
 from collections.abc import Iterator
@@ -10,7 +10,7 @@ from tests.fleet.own_fleet import OwnFleet
 pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.slow]
 
 HABIT_S = 25
-"""Customers come for so long before anything breaks: less teaches no habit."""
+"""Traffic duration before the first fault. A shorter time gives no baseline."""
 
 
 @pytest.fixture
@@ -31,7 +31,7 @@ async def test_a_killed_and_a_failing_service_are_each_named_mended_and_certifie
     await asyncio.sleep(HABIT_S)
     assert "opened" not in fleet.said()
 
-    # JavaScript, and it tells nobody anything: supervisord knows.
+    # This JavaScript service sends no telemetry, so only supervisord shows the failure.
     before = fleet.pid("stock")
     fleet.kill("stock")
     told = await asyncio.to_thread(fleet.wait_for, "diagnosed     diagnosis-1: stock crash", 20)
@@ -40,7 +40,7 @@ async def test_a_killed_and_a_failing_service_are_each_named_mended_and_certifie
     )
     assert fleet.pid("stock") != before
 
-    # It runs, and answers 500 from now on: its callers' spans know.
+    # The service keeps running but returns 500, which shows in its callers' spans.
     before = fleet.pid("pricing")
     await fleet.spoil_prices()
     told = await asyncio.to_thread(
@@ -52,7 +52,7 @@ async def test_a_killed_and_a_failing_service_are_each_named_mended_and_certifie
     customers.cancel()
     assert (await fleet.buy(10)) == [200] * 10
     assert "2 certificates" in await asyncio.to_thread(fleet.verify)
-    # The same incidents to whoever looks at it later.
+    # A later replay finds the same incidents.
     replayed = await asyncio.to_thread(fleet.replay)
     assert len(replayed.alarms) == 2, replayed
     assert replayed.ranking[0].service == "stock"

@@ -1,4 +1,4 @@
-"""A service on another machine: one line joins it, and what breaks there is mended there."""
+"""Another machine joins with one command, and its failed services are fixed there."""
 
 import os
 import re
@@ -40,13 +40,13 @@ stdout_logfile={0}/ledger.log
 
 
 def unused_port() -> int:
-    """One that the kernel gives out: what starts later on this machine takes others."""
+    """Return an ephemeral port, which processes started later are unlikely to get."""
     with create_server(("127.0.0.1", 0)) as server:
         return int(server.getsockname()[1])
 
 
 class Elsewhere:
-    """Another machine, as far as its files and its programs tell."""
+    """A simulated second machine with its own files and programs."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder

@@ -1,7 +1,7 @@
-"""Faults of many kinds on a fleet that the product was not made with, from ``main.py connect --yes`` alone.
+"""Many faults on a fleet that was not used in development, set up by ``main.py connect --yes``.
 
-``make bench-night`` has all of them, one after another on one fleet; what has passed there is not repeated when
-a run that was cut off is given again. Some of them are in ``make test-full``: ``test_day.py``.
+``make bench-night`` runs all of them in sequence on one fleet, and skips those that passed when an
+interrupted run is repeated. ``make test-full`` runs some of them in the soak test.
 """
 
 import shutil
@@ -21,7 +21,7 @@ pytestmark = [
     pytest.mark.skipif(shutil.which("node") is None, reason="one service needs Node.js"),
 ]
 PASSED = "post-office/passed"
-"""Where pytest keeps the names of the faults that have passed."""
+"""The pytest cache key for the names of the faults that have passed."""
 
 
 @pytest.fixture(scope="module")

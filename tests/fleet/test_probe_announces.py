@@ -1,4 +1,4 @@
-"""The SLO probe's word is ordered by real replicas, under the probe's own key."""
+"""Real replicas commit the SLO probe's statements, signed with the probe's own key."""
 
 import asyncio
 from contextlib import suppress

@@ -1,6 +1,6 @@
-"""Hands, rights and a swarm on a real cluster: the one that ``TEST_CLUSTER`` brings, or your own.
+"""The executor, its permissions and a swarm on a real cluster (``TEST_CLUSTER`` or your own).
 
-With your own (``make test-kubernetes``) only the hands are tried, in a namespace that is made and taken away.
+On your own cluster (``make test-kubernetes``) only the executor is tested, in a temporary namespace.
 """
 
 import asyncio
@@ -30,7 +30,7 @@ NAMESPACE = "incident-commander-test"
 OWN = os.environ.get("IMAGES", "registry.k8s.io/pause:3.9 registry.k8s.io/pause:3.10").split()
 FAILS = "echo 'ERROR no column tariff'; sleep 1; exit 3"
 AWAY_S = 10
-"""Three times as long as it takes until a service that has died is an incident."""
+"""Three times the delay after which a dead service opens an incident."""
 pytestmark = [
     pytest.mark.fleet,
     pytest.mark.world,
@@ -47,7 +47,7 @@ needs_cluster = pytest.mark.skipif(not clusters.FOLDER, reason="needs TEST_CLUST
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    """One for all tests, which find ``kubectl`` as users do."""
+    """Yield one cluster for all tests, which find ``kubectl`` as users do."""
     folder = tmp_path_factory.mktemp("cluster")
     if not clusters.FOLDER:
         yield clusters.current(folder)
@@ -60,7 +60,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
 
 @pytest.fixture(scope="module")
 def namespace(cluster: Cluster) -> Iterator[str]:
-    """With two pods of one Deployment, of the first image."""
+    """Yield a namespace with a two-pod Deployment of the first image."""
     images = clusters.IMAGES if clusters.FOLDER else OWN
     cluster.kubectl("create", "namespace", NAMESPACE)
     try:
@@ -137,7 +137,7 @@ async def test_the_printed_rights_are_enough_for_each_kind_and_allow_nothing_els
     well = container(f"echo begins; {clusters.SERVES}", readinessProbe=readiness())
 
     def put(verb: str, first: dict[str, object]) -> None:
-        """By a verb that leaves no annotations: some of them have none at all then."""
+        """Write with a verb that adds no annotations, so that some objects have none."""
         made = [workload(kind, name, first) for kind, name in names.items()]
         listed = {"apiVersion": "v1", "kind": "List", "items": made}
         cluster.kubectl(verb, f"--namespace={namespace}", "--filename=-", given=listed)
@@ -177,7 +177,7 @@ async def test_the_printed_rights_are_enough_for_each_kind_and_allow_nothing_els
 
 
 async def _all_fail(hands: Hands, good: dict[str, str]) -> None:
-    """Wait until the newest release of each has ended at least once."""
+    """Wait until each service's newest release has exited at least once."""
     left = set(good)
     for _ in range(240):
         for name in tuple(left):
@@ -197,7 +197,7 @@ async def _all_fail(hands: Hands, good: dict[str, str]) -> None:
 
 
 async def _says(hands: Hands, binding: Kubernetes, words: bytes) -> bool:
-    """Whether the log of the pod that does not work has ``words``."""
+    """Check whether the failing pod's log contains ``words``."""
     pod = hands.reader.speaks(binding.deployment)
     assert pod
     _, argv = follow(binding, lambda: pod)

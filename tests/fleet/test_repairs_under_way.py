@@ -1,4 +1,4 @@
-"""Who asks in the middle of a repair learns what came of it, not that nobody knows."""
+"""A query during a fix returns the fix's outcome instead of "unknown"."""
 
 import asyncio
 import secrets

@@ -1,4 +1,7 @@
-"""Drills against a traitor, to their end: mended, convicted where there is proof, and replaced."""
+"""Drills with a Byzantine agent: the fault is fixed, and the agent is replaced.
+
+The agent is also quarantined if there is proof.
+"""
 
 import json
 import subprocess

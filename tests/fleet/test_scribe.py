@@ -1,4 +1,4 @@
-"""The scribe beside a real engine: it writes, it alone has the models' key, and it has none of the council's."""
+"""The LLM worker next to a real engine: only it has the LLM key, and it has no consensus key."""
 
 import asyncio
 import os
@@ -71,7 +71,7 @@ async def test_a_scribe_writes_and_can_do_nothing_else(tmp_path: Path) -> None:
             await until(lambda: paths.sightings.exists() and paths.engine_ledger.exists(), 90)
             first = read_states(paths.processes)["scribe"].pid
             os.kill(first, signal.SIGKILL)
-            # Nobody has asked it for anything yet.
+            # The worker has had no request yet.
             assert "how orders is" in await ask(tmp_path, "--no-model", "is orders well?")
             await until(lambda: read_states(paths.processes)["scribe"].pid not in (0, first), 30)
             await until(lambda: answers(paths.scribe_socket), 60)

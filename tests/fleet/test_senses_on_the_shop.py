@@ -1,4 +1,4 @@
-"""The senses on the real shop: silent while it is well, and right about a process that is killed."""
+"""The detectors raise no alarm on the healthy shop and identify a killed process."""
 
 import asyncio
 import shutil
@@ -32,8 +32,8 @@ LOOK_EVERY_S = 0.2
 
 @contextmanager
 def shop() -> Generator[DataPaths]:
-    """A running shop; it ends when its standard input closes, whatever happens here."""
-    # Short and crossable by others: socket paths are limited, and PostgreSQL may run as nobody.
+    """Yield a running shop, which always exits when its standard input closes."""
+    # A short, world-traversable path: socket paths are limited, and PostgreSQL may run as nobody.
     root = Path(tempfile.mkdtemp(prefix="ic-", dir="/tmp"))
     root.chmod(0o755)
     paths = DataPaths(root / "run").make()
@@ -57,7 +57,7 @@ def _wait(until: Callable[[], bool], within_s: float) -> None:
 
 
 class Agent:
-    """One agent's eyes: its own window, its own collector."""
+    """One agent's telemetry window and collector."""
 
     def __init__(self, paths: DataPaths) -> None:
         self.clock = SystemClock()
@@ -72,7 +72,7 @@ class Agent:
         return incident_subject(found, self.manifest)
 
     async def alarms_within(self, seconds: float) -> list[str]:
-        """What is alarmed about while some time passes."""
+        """Return the alarms raised during the next ``seconds``."""
         heard = []
         deadline = time.monotonic() + seconds
         async for _ in looks():
@@ -84,7 +84,7 @@ class Agent:
         return heard
 
     async def until(self, true: Callable[[], bool], within_s: float) -> float:
-        """Seconds until something is so."""
+        """Wait for a condition and return the seconds that it took."""
         began_s = time.monotonic()
         async with asyncio.timeout(within_s):
             async for _ in looks():

@@ -1,4 +1,4 @@
-"""A swarm over several machines: bus, actuator and founding elsewhere, and what a lost process costs."""
+"""A swarm with its bus, actuator and bootstrap on separate machines, and the loss of a process."""
 
 import asyncio
 import shutil
@@ -32,7 +32,7 @@ def machines() -> Iterator[Machines]:
 
 
 def freeze(machines: Machines, word: str) -> subprocess.CompletedProcess[str]:
-    """An operator's command, with no engine in between."""
+    """Run an operator's command without an engine."""
     at = ("--run-dir", str(machines.shared), "--actuator", f"{machines.host('actuator')}:{DOOR}")
     key = str(machines.paths("engine").operator_key)
     return subprocess.run(

@@ -1,4 +1,4 @@
-"""The shop of real processes: it comes up, breaks for real, is mended once, and loses no order."""
+"""The shop of real processes starts, fails, is fixed exactly once and loses no order."""
 
 import asyncio
 import os
@@ -95,9 +95,9 @@ def test_nothing_secret_is_open_to_others(shop: RunningShop) -> None:
 
 
 async def test_its_spans_tell_who_called_whom(shop: RunningShop) -> None:
-    """The services send OTLP to whoever has opened a door: here the engine's own."""
+    """The services send OTLP to any open ingest endpoint, in this case the engine's."""
     seen: list[TraceSpan] = []
-    # What waited since the shop came up may be cut at its beginning: only what is new is whole.
+    # Spans buffered since startup may be incomplete, so only new ones are used.
     began_s = time.time()
     async with serve_span_intake(shop.paths, lambda spans, _: seen.extend(spans), SystemClock()):
 
@@ -306,7 +306,7 @@ async def test_a_policy_restarts_what_died_and_only_while_it_is_on(
     await eventually(mended)
     await shop.door.say(SetResponder("off"))
 
-    # Of payments alone: a restart that an earlier test began may be told only now.
+    # Count only payments, because a restart from an earlier test may be reported late.
     assert (await shop.interventions()).count(restart) == before.count(restart) + 1
 
 
@@ -331,7 +331,7 @@ async def test_no_acknowledged_order_is_lost_when_something_is_killed_under_load
             return (await shop.integrity()).quiet
 
         await eventually(quiet, deadline_s=30)
-        # A request that was under way when traffic ended may still be answered: look twice.
+        # A request in flight when traffic stopped may still complete, so check twice.
         settled = await shop.integrity()
     finally:
         await shop.door.say(SetTraffic(True))
@@ -374,7 +374,7 @@ def test_when_the_orchestrator_is_killed_nothing_is_left_and_the_next_start_is_c
         assert len(members) > 12
         restart, used = RestartService(PAYMENTS, shop.generation(PAYMENTS)), key()
         asyncio.run(kill(shop, PAYMENTS))
-        # What a crash between intent and outcome leaves on the disk.
+        # This is what a crash between intent and outcome leaves on disk.
         RepairJournal(shop.paths.fleet / "repairs.jsonl").write(RepairJournalEntry(used, restart))
 
         os.kill(shop.process.pid, signal.SIGKILL)

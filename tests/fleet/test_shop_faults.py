@@ -1,4 +1,4 @@
-"""Faults on the shop of real processes: customers feel them, and nothing of them is left."""
+"""Faults on the real shop affect customers and can be undone completely."""
 
 import msgspec
 import pytest

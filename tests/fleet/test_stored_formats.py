@@ -1,4 +1,4 @@
-"""What users stored opens whole in every later release: clusters go on, ledgers verify and replay."""
+"""Stored data works in every later release: clusters resume, and ledgers verify and replay."""
 
 import json
 from collections.abc import Iterator
@@ -58,7 +58,7 @@ def test_a_cluster_that_was_killed_with_an_incident_open_goes_on_and_ends_it(
         cluster.folder / "run/engine/ledger.sqlite",
         cluster.folder / "run/genesis.json",
     )
-    # A quorum seals the end within seconds of its last entry.
+    # A quorum seals the ledger within seconds of its last entry.
     words = ("verify", "--trust", str(genesis), str(ledger))
     by_hand(lambda: not asked(cluster.folder, *words).returncode, 40, f"holds: {ledger}")
     proof = run(cluster.folder, *words)

@@ -1,4 +1,4 @@
-"""Hands on a real systemd: what it does behind one's back, too."""
+"""The executor on a real systemd, including what systemd does on its own."""
 
 import asyncio
 import os
@@ -40,7 +40,7 @@ Type=notify
 NotifyAccess=all
 ExecStart=/bin/sh -c 'systemd-notify --ready; systemd-notify STOPPING=1; sleep 0.2'
 """
-"""It fails as a .NET worker does: says that it stops, and returns 0."""
+"""A service that fails like a .NET worker: it logs that it is stopping and exits with 0."""
 NAMES = ("web", "stopped", "ended", "worker", "none")
 SUDO = """#!/bin/sh
 case "$*" in
@@ -54,7 +54,7 @@ exec {tools}/"$@"
 
 @pytest.fixture(scope="module")
 def shared() -> Iterator[Path]:
-    """A folder that the machine sees at the same place."""
+    """Yield a directory that has the same path in the machine."""
     with tempfile.TemporaryDirectory(prefix="systemd-") as folder:
         yield Path(folder)
 
@@ -134,7 +134,7 @@ async def test_a_release_link_leads_back_and_forth(
     with hands_on(tmp_path, {"web": Systemd(WEB, release_link=str(link))}) as hands:
         assert (await hands.run("web")).release == "1.0"
         link.unlink()
-        link.symlink_to("releases/1.1")  # A person deploys: first the link …
+        link.symlink_to("releases/1.1")  # An operator deploys: first the link …
         assert (await hands.run("web")).release == "1.0"
         machine.run("systemctl", "restart", WEB)  # … then the service.
 
@@ -151,7 +151,7 @@ async def test_a_release_link_leads_back_and_forth(
 
 
 def _folder_of(machine: SystemdMachine) -> Path:
-    """Where the service that runs has been started."""
+    """Return the working directory of the running service."""
     pid = machine.run("systemctl", "show", "--property=MainPID", "--value", WEB)
     return Path(machine.run("readlink", f"/proc/{pid}/cwd"))
 
@@ -162,7 +162,7 @@ async def test_all_units_are_read_at_once_and_what_somebody_stopped_is_no_fault(
     bindings = {name: Systemd(f"{name}.service") for name in NAMES}
     machine.install(WEB, FRAGILE)
     machine.install("stopped.service", FRAGILE)
-    # Something wants these: else systemd forgets at once how they ended.
+    # Another unit must want these, or systemd discards their exit status at once.
     machine.install("ended.service", "[Service]\nExecStart=/bin/true\n")
     machine.install("worker.service", ANNOUNCES)
     machine.install("wants.target", "[Unit]\nWants=stopped.service ended.service worker.service\n")
@@ -216,7 +216,7 @@ async def test_where_systemd_refuses_sudo_may_allow_it(
     machine.install(WEB, FRAGILE)
     machine.run("systemctl", "restart", "dbus.socket", WEB)
     tools = machine.tools_of("daemon")
-    sudo = tools / "sudo"  # It lets everybody do what the printed line allows.
+    sudo = tools / "sudo"  # This fake lets any user run what the printed rule allows.
     sudo.write_text(SUDO.format(unit=WEB, tools=machine.tools))
     sudo.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tools}:{os.environ['PATH']}")

@@ -1,4 +1,4 @@
-"""From a service that breaks to a page, an answer in Slack and its place in the log, with real processes."""
+"""With real processes, a failure leads to a page and a Slack reply that is recorded in the log."""
 
 import asyncio
 import os
@@ -19,11 +19,11 @@ from tests.fleet.commands import command, environment
 from tests.receivers.office import Office, open_office
 from tests.until import until
 
-# No `world`: its one service is a file, and its swarm mostly waits.
+# Not marked `world`: its only service is a file, and its swarm is mostly idle.
 pytestmark = [pytest.mark.fleet, pytest.mark.slow]
 
 HABIT_S = 15
-"""So long all is well before anything breaks."""
+"""Healthy time before the failure."""
 SETTINGS = """
 name = "tickets"
 [[service]]
@@ -42,7 +42,7 @@ STATUS = """#!/bin/sh
 
 
 class Service:
-    """Something that runs until somebody stops it, and that nobody but people can start."""
+    """A service that runs until it is stopped and can only be started manually."""
 
     def __init__(self, folder: Path) -> None:
         self._file = folder / "orders.pid"
@@ -113,7 +113,7 @@ async def test_a_page_an_answer_and_the_end_of_it(tmp_path: Path) -> None:
         assert "orders" in office.pagerduty.events[0]["payload"]["summary"]
         await until(lambda: in_the_log(paths, b"called"), 30)
 
-        # It dies and comes back: nobody is woken twice, and people are heard again.
+        # After the notifier restarts, nobody is paged twice and replies are received again.
         os.kill(read_states(paths.processes)["teller"].pid, signal.SIGKILL)
         await until(lambda: len(office.slack.sockets) > 1, 60)
         (message,) = office.slack.roots

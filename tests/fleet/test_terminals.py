@@ -1,4 +1,4 @@
-"""Whoever closes his terminal has not said that nobody shall watch; and two engines never watch one run."""
+"""Closing the terminal does not stop monitoring, and two engines never share a data directory."""
 
 import fcntl
 import os
@@ -62,7 +62,7 @@ class InTerminal:
                 self.said += said
 
     def close(self) -> None:
-        """What closing the window does: the kernel tells whoever is in front."""
+        """Close the terminal, so that the kernel sends SIGHUP to the foreground process."""
         os.close(self._ours)
         with suppress(ProcessLookupError):
             self.process.send_signal(signal.SIGHUP)

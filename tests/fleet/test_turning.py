@@ -1,4 +1,4 @@
-"""What can be changed inside of the running shop: each by its repair, and back again."""
+"""Each runtime parameter of the shop can be changed by its fix and changed back."""
 
 import os
 
@@ -85,7 +85,7 @@ async def test_settings_ways_runs_sessions_and_sizes_are_mended_by_name_and_only
     assert not await present(shop, hung)
     more = SetParameter(PAYMENTS, RuntimeParameterKind.REPLICAS, "2", "3")
     assert await outcome(shop, more) is OutcomeKind.DONE
-    assert await outcome(shop, more) is OutcomeKind.DONE  # It stands there already.
+    assert await outcome(shop, more) is OutcomeKind.DONE  # The value is already set.
 
     full = await put_in(shop, FillCache("redis"))
     assert (

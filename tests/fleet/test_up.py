@@ -1,4 +1,4 @@
-"""``main.py up`` leaves nothing behind, however it ends; its story is read in ``test_installed``."""
+"""``main.py up`` leaves nothing behind, however it ends. ``test_installed`` checks its output."""
 
 import asyncio
 import os
@@ -64,11 +64,11 @@ def test_in_the_middle_of_an_incident_it_ends_without_a_process_or_a_fault_left(
     assert number is signal.SIGKILL or not demo.paths.root.exists()
 
 
-# --- the parts come back --------------------------------------------------------------------------
+# --- process restarts -----------------------------------------------------------------------------
 
 
 class Listener:
-    """Hears what agents say of themselves."""
+    """A subscriber to the agents' status messages."""
 
     def __init__(self, paths: DataPaths) -> None:
         self.paths = paths
@@ -83,7 +83,7 @@ class Listener:
         try:
             vitals = decode(payload, Vitals)
         except Malformed:
-            return  # Its word on its release.
+            return  # This is the agent's release announcement.
         self.heard[vitals.agent] = (time.monotonic(), vitals)
 
     def all_ready_since(self, then_s: float) -> bool:
@@ -92,7 +92,7 @@ class Listener:
         )
 
     def state(self) -> str:
-        """Who said what when, and the end of every agent's log."""
+        """Return each agent's last status with its time, and the end of its log."""
         now_s = time.monotonic()
         heard = [f"{now_s - at_s:.1f} s ago: {vitals}" for at_s, vitals in self.heard.values()]
         logs = sorted(self.paths.agent(AGENTS[0]).parent.glob("*.err"))
@@ -104,7 +104,7 @@ class Listener:
 
 
 def heads(paths: DataPaths) -> list[list[tuple[int, bytes]]]:
-    """Number and chain of every entry, as each agent has it."""
+    """Return each agent's sequence number and chain digest for every entry."""
     ledgers = []
     for agent in AGENTS:
         path = paths.agent(agent) / "ledger.sqlite"
@@ -115,9 +115,9 @@ def heads(paths: DataPaths) -> list[list[tuple[int, bytes]]]:
 
 
 async def kill_and_wait(run: Listener, up: Up, name: str) -> float:
-    """SIGKILL one process; how long until it is another one and the whole swarm is ready."""
+    """Send SIGKILL to a process. Return the time until it is replaced and the swarm is ready."""
     pid = engine_pid(up) if name == "engine" else run.pid(name)
-    # Whatever was under way when it died must not count as a word of the new one.
+    # Messages in flight at the kill must not be attributed to the new process.
     os.kill(pid, signal.SIGKILL)
     killed_s = time.monotonic()
 
@@ -152,7 +152,7 @@ def engine_pid(up: Up) -> int:
 
 
 async def said_by(*words: str) -> str:
-    """What a command tells that succeeds."""
+    """Run a command that must succeed, and return its output."""
     done = await asyncio.to_thread(
         subprocess.run, command(*words), cwd=ROOT, check=False, capture_output=True, text=True,
         timeout=100,
@@ -164,7 +164,7 @@ async def said_by(*words: str) -> str:
 async def test_whatever_is_killed_while_all_is_calm_comes_back_and_the_ledgers_agree(
     calm: Up, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Under a policy that was ordered meanwhile, which whoever comes back must know."""
+    """The policy is changed first, and each restarted process must have the new one."""
     careful = tmp_path / "careful.toml"
     careful.write_text("[limits]\nattempts = 2\n[automation]\nmedium = 'auto'\nhigh = 'auto'\n")
     founded = (calm.paths.bus_credential("engine"), calm.paths.genesis)

@@ -1,1 +1,1 @@
-"""Tests of the repository itself: what loads what, and what must never be committed."""
+"""Tests of the repository itself: import rules and content that must never be committed."""

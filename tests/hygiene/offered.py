@@ -1,7 +1,7 @@
-"""What a program offers to others: modules, classes and functions, and what each of them takes.
+"""A program's public API: its modules, classes and functions with their signatures.
 
-The source is read and not imported: that is quicker, and needs no library that a release once had.
-What something takes is written ``(path, limit=, *, mode=)``, where ``=`` stands for a default.
+The source is parsed instead of imported, which is faster and does not need an old release's
+dependencies. A signature is written as ``(path, limit=, *, mode=)``, where ``=`` marks a default.
 """
 
 import ast
@@ -17,7 +17,7 @@ from typing import NamedTuple
 ROOT = Path(__file__).parents[2]
 PROGRAM = ("engine", "controlroom", "chaos", "infra", "lab", "main.py")
 ANYTHING = "(...)"
-"""Of a class that another library's constructor makes."""
+"""Signature of a class whose constructor comes from another library."""
 FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 ENUMS = {"Enum", "IntEnum", "StrEnum"}
 OF_FIELDS = {"Struct", "NamedTuple"}
@@ -26,28 +26,28 @@ Definition = ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef
 
 
 class Place(NamedTuple):
-    """Where something is defined."""
+    """The location of a definition."""
 
     module: str
     node: Definition
 
 
 class Module(NamedTuple):
-    """The names of one module."""
+    """The names in one module."""
 
     defined: dict[str, Definition]
     imported: dict[str, tuple[str, str]]
-    """Which module has it, by which name; by none where it is that module."""
+    """Source module and original name of each import. The name is empty for a module import."""
     exported: frozenset[str]
     beside: str
-    """The module whose names this one offers too, see ``engine._compat.import_hook.offering``."""
+    """The module whose names this one re-exports. See ``engine._compat.import_hook.offering``."""
 
 
 class Program:
-    """The source of a release, or of today."""
+    """The source code of a release or of the working tree."""
 
     def __init__(self, sources: Iterable[tuple[str, bytes]]) -> None:
-        # Half of the time would go into looking for garbage where there is none.
+        # Garbage collection would take half of the time and find nothing.
         gc.disable()
         try:
             self.modules = {
@@ -73,7 +73,7 @@ class Program:
         return cls((str(it.relative_to(ROOT)), it.read_bytes()) for it in paths)
 
     def find(self, module: str, name: str) -> Place | None:
-        """Where it is defined; None for what the module does not have, or has of another library."""
+        """Return where a name is defined, or None if it is missing or from another library."""
         there = self.modules.get(module)
         if there is None:
             return None
@@ -86,15 +86,15 @@ class Program:
         return self.find(there.beside, name)
 
     def taken(self, module: str, name: str) -> str | None:
-        """What something takes that ``offers`` names; None where the module has no such thing."""
+        """Return the signature of a name from ``offers``, or None if the module lacks it."""
         owner, _, member = name.partition(".")
         place = self.find(module, owner)
         return self.takes(place, member) if place is not None else None
 
     def offers(self, module: str) -> dict[str, str]:
-        """All that is public in a module, and what it takes; empty for what is not called.
+        """Return a module's public names with their signatures, which are empty for non-callables.
 
-        What a class has follows it, with a dot before its name.
+        A class's members follow the class, each prefixed with a dot.
         """
         there = self.modules[module]
         passed_on = there.exported & there.imported.keys()
@@ -107,7 +107,7 @@ class Program:
         return offered
 
     def takes(self, place: Place, member: str = "") -> str | None:
-        """What a function takes, a class, or what that has as ``member``; None where it has no such."""
+        """Return the signature of a function, a class or its ``member``, or None if it is missing."""
         node = place.node
         if not isinstance(node, ast.ClassDef):
             return _taken(node)
@@ -128,7 +128,7 @@ class Program:
         return ours[0] if ours else ANYTHING if bases.keys() - {"Generic"} else "()"
 
     def _shown(self, place: Place) -> Iterator[tuple[str, str]]:
-        """What a class has, but neither its constants nor again what its constructor takes."""
+        """Yield a class's members, except constants and constructor parameters."""
         if isinstance(place.node, ast.ClassDef):
             fields = self._fields(place) or {}
             is_enum = bool(self._bases(place).keys() & ENUMS)
@@ -142,7 +142,7 @@ class Program:
         return {it.rpartition(".")[2]: self.find(place.module, it) for it in names}
 
     def _fields(self, place: Place) -> dict[str, str] | None:
-        """Of a class whose constructor takes its fields: these, with a star where only by name."""
+        """Return the fields that a generated constructor takes, with a star if keyword-only."""
         node = place.node
         if not isinstance(node, ast.ClassDef):
             return None
@@ -185,7 +185,7 @@ def _read(source: bytes) -> Module:
 
 
 def _empty(node: ast.AST) -> None:
-    """Let go of what functions do, which is most of a program; a constructor says what an object has."""
+    """Drop function bodies to save memory. Keep constructors, which define the attributes."""
     if isinstance(node, FUNCTIONS) and node.name != "__init__":
         node.body.clear()
     elif isinstance(node, ast.ClassDef):
@@ -195,7 +195,7 @@ def _empty(node: ast.AST) -> None:
 
 @cache
 def _members(node: ast.ClassDef) -> dict[str, str]:
-    """What a class itself defines, and what that takes; empty for what is not called."""
+    """Return a class's own members with their signatures, which are empty for non-callables."""
     found = {}
     for it in node.body:
         if isinstance(it, FUNCTIONS):
@@ -220,7 +220,7 @@ def _kept_by(constructor: ast.AST) -> Iterator[str]:
 
 
 def _taken(node: ast.FunctionDef | ast.AsyncFunctionDef, *, after: bool = False) -> str:
-    """The arguments of a function, of a method ``after`` the first."""
+    """Return a function's signature, without the first parameter if ``after`` is set."""
     it = node.args
     by_place = [each.arg for each in (*it.posonlyargs, *it.args)]
     needed = len(by_place) - len(it.defaults)

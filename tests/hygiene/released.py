@@ -1,9 +1,9 @@
-"""The list of what releases offered, ``released_names.txt``, which ``test_former_names.py`` holds us to.
+"""Maintenance of ``released_names.txt``, the released API that ``test_former_names.py`` checks.
 
-``python -m tests.hygiene.released COMMIT`` adds the program at ``COMMIT`` to it. The list has each module
-with its functions, and its classes with their methods and attributes. ``=`` after an argument says that
-it is optional; after a module, where the next release had all that does not stand below. What two
-releases take in different ways stands there twice.
+``python -m tests.hygiene.released COMMIT`` adds the API at ``COMMIT``. The list has each module
+with its functions, and its classes with their methods and attributes. ``=`` after a parameter marks
+it as optional. After a module, ``=`` gives the next release's location of all names not listed
+below it. A name whose signature differs between two releases is listed twice.
 """
 
 import re
@@ -24,7 +24,7 @@ class Released:
     def __init__(self, moved_to: str = "") -> None:
         self.moved_to = moved_to
         self.names: dict[str, list[str]] = {}
-        """What each name takes, in every way that was released; that of a class begins with its name."""
+        """All released signatures of each name. A class's members are prefixed with the class name."""
 
 
 Listed = dict[str, Released]
@@ -61,7 +61,7 @@ def _lines(listed: Listed) -> Iterator[str]:
 
 
 def add(listed: Listed, release: Program) -> None:
-    """Add what ``release`` offers, which stands for all that it still takes as those before it did."""
+    """Add the API of ``release``. Its signatures replace earlier ones that they are compatible with."""
     for module, released in listed.items():
         there = module if module in release.modules else present_name(module)
         if there in release.modules:
@@ -88,7 +88,7 @@ def _left(names: dict[str, list[str]], module: str, release: Program) -> dict[st
 
 
 def _as_both_take(released: str, later: str) -> str:
-    """How something was called, and by name alone what the later release has in another place."""
+    """Return the released signature, with parameters that later moved made keyword-only."""
     places, places_later = _parts(released)[0], _parts(later)[0]
     same = next((i for i, it in enumerate(places) if places_later[i : i + 1] != [it]), None)
     if same is None:
@@ -98,7 +98,7 @@ def _as_both_take(released: str, later: str) -> str:
 
 
 def fits(released: str, today: str) -> bool:
-    """Whether every call that fitted what was released fits what there is today."""
+    """Check whether every call valid for the released signature is valid for the current one."""
     if released == today or not released or today == ANYTHING:
         return True
     places, names, needed = _parts(released)
@@ -107,7 +107,7 @@ def fits(released: str, today: str) -> bool:
 
 
 def _parts(taken: str) -> tuple[list[str], set[str], set[str]]:
-    """What can be given by its place, what by its name, and what has to be given."""
+    """Return a signature's positional, keyword and required parameters."""
     words = [it for it in taken.strip("()").split(", ") if it]
     by_place = next((i for i, it in enumerate(words) if it.startswith("*")), len(words))
     needed = {it for it in words if not it.startswith("*") and not it.endswith("=")}

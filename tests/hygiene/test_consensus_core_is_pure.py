@@ -1,4 +1,4 @@
-"""The consensus core imports nothing that knows of time, chance, network or other tasks."""
+"""The consensus core imports nothing for time, randomness, networking or concurrency."""
 
 import ast
 import configparser

@@ -1,4 +1,4 @@
-"""What the import contract of cores cannot say: that a core does not reach the world by a shell."""
+"""No I/O-free core imports a module that does I/O. The import contracts cannot express this."""
 
 import tomllib
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What documents show as printed about the recorded incident is what the commands print."""
+"""The documented output for the recorded incident matches what the commands print."""
 
 import shlex
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Every command, option, make target and settings file that a document names exists, by the real parsers."""
+"""The real parsers accept every command, option, make target and settings file in the docs."""
 
 import argparse
 import functools
@@ -33,7 +33,7 @@ DOCUMENTS = [
 FENCED = re.compile(r"^```(\w*)[^\n]*\n(.*?)^```", re.MULTILINE | re.DOTALL)
 SPAN = r"`[^`]+`"
 ROW = re.compile(rf"{SPAN}(?: · {SPAN})*")
-"""``main.py freeze`` · ``thaw``: those that follow leave the program's name out."""
+"""A row such as ``main.py freeze`` · ``thaw``, where later commands omit the program name."""
 PROGRAM = re.compile(
     r"(?:^|(?<=[\s/])(?<!--tag )(?<!charts/))(?:main\.py|incident-commander)(?=\s|$)"
 )
@@ -43,23 +43,23 @@ PLACEHOLDER = re.compile(r"[^a-z]*[A-Z][^a-z]*|…|\.\.\.")
 
 
 class Piece(NamedTuple):
-    """A stretch of code in a document."""
+    """A piece of code in a document."""
 
     line: int
     code: str
 
 
-# --- what a document holds ------------------------------------------------------------------------
+# --- parsing documents ----------------------------------------------------------------------------
 
 
 def pieces(text: str) -> Iterator[Piece]:
-    """Every line of its fenced blocks, and every span of code between them."""
+    """Yield each line of the fenced blocks and each inline code span."""
     for block in FENCED.finditer(text):
         first = text.count("\n", 0, block.start(2)) + 1
-        # A line that ends in a backslash goes on in the next one.
+        # A trailing backslash continues the line.
         for number, line in enumerate(block[2].replace("\\\n", " ").splitlines()):
             yield Piece(first + number, _without_remark(line))
-    # Blocks become empty lines, so that numbers stay right.
+    # Replace blocks with empty lines to preserve the line numbers.
     prose = FENCED.sub(lambda block: "\n" * block[0].count("\n"), text)
     for row in ROW.finditer(prose.replace("\\|", "|")):
         first = prose.count("\n", 0, row.start()) + 1
@@ -80,12 +80,12 @@ def pieces(text: str) -> Iterator[Piece]:
 
 
 def _without_remark(line: str) -> str:
-    """``line`` without what is said of it: behind a ``#``, or far to the right."""
+    """Strip a comment that follows a ``#`` or is far to the right."""
     return re.split(r"\s#\s|\s{3,}(?=[^-\s\[])", line.strip())[0]
 
 
 def commands(text: str) -> Iterator[tuple[Piece, list[str]]]:
-    """The words behind the program's name, wherever one is named with any."""
+    """Yield the arguments of each invocation of the program that has any."""
     for piece in pieces(text):
         for found in PROGRAM.finditer(piece.code):
             words = _words(piece.code[found.end() :])
@@ -94,7 +94,7 @@ def commands(text: str) -> Iterator[tuple[Piece, list[str]]]:
 
 
 def targets(text: str) -> Iterator[tuple[Piece, str]]:
-    """What ``make`` is asked for."""
+    """Yield the ``make`` targets in the text."""
     for piece in pieces(text):
         for found in MAKE.finditer(piece.code):
             for word in _words(piece.code[found.end() :]):
@@ -103,7 +103,7 @@ def targets(text: str) -> Iterator[tuple[Piece, str]]:
 
 
 def _words(code: str) -> list[str]:
-    """Words up to the end of the command; alternatives stay one word, ``[ ]`` is left out."""
+    """Split a command into words, keeping alternatives as one word and dropping ``[ ]``."""
     plain = re.sub(r"[\[\]]", " ", code)
     try:
         words = shlex.split(plain)
@@ -112,7 +112,7 @@ def _words(code: str) -> list[str]:
     found: list[str] = []
     for number, word in enumerate(words):
         if word == "|" and words[number + 1 : number + 2] and words[number + 1].startswith("-"):
-            continue  # ``EXPERIMENT… | --all``: another way to use the same command.
+            continue  # ``EXPERIMENT… | --all`` is an alternative form of the same command.
         if word in ENDS or word[0:1] in ("<", ">"):
             break
         if word not in ("…", "..."):
@@ -124,7 +124,7 @@ def _is_placeholder(word: str) -> bool:
     return PLACEHOLDER.fullmatch(word) is not None
 
 
-# --- against the parser ---------------------------------------------------------------------------
+# --- checking against the parser ------------------------------------------------------------------
 
 
 @functools.cache
@@ -135,12 +135,12 @@ def parser_of(command: main.Command) -> argparse.ArgumentParser:
 
 
 def _actions(parser: argparse.ArgumentParser) -> list[argparse.Action]:
-    # argparse has no public way to ask what a parser takes.
+    # argparse has no public API for listing a parser's arguments.
     return cast("list[argparse.Action]", vars(parser)["_actions"])
 
 
 def _below(parser: argparse.ArgumentParser) -> Mapping[str, argparse.ArgumentParser]:
-    """The parsers of its subcommands, by name."""
+    """Return the subcommand parsers by name."""
     for action in _actions(parser):
         if isinstance(action, argparse._SubParsersAction):
             return cast("Mapping[str, argparse.ArgumentParser]", action.choices)
@@ -148,7 +148,7 @@ def _below(parser: argparse.ArgumentParser) -> Mapping[str, argparse.ArgumentPar
 
 
 def objections(words: list[str]) -> Iterator[str]:
-    """What the parser does not know of a command and its options, as a document writes them."""
+    """Yield the parts of a documented command that the parser does not know."""
     if words[0].startswith("-"):
         parser = main.make_parser(None)
         yield from _unknown(parser, words)
@@ -183,7 +183,7 @@ def _unknown(parser: argparse.ArgumentParser, words: list[str]) -> Iterator[str]
             if name not in options:
                 yield f"{parser.prog} has no option {name}"
             elif options[name].nargs == argparse.REMAINDER:
-                yield from objections(rest)  # A whole command.
+                yield from objections(rest)  # The rest is a complete command.
                 return
             elif value or (options[name].nargs != 0 and rest and not rest[0].startswith("-")):
                 yield from _refused(parser, options[name], value or rest.pop(0))
@@ -204,7 +204,7 @@ def _unknown(parser: argparse.ArgumentParser, words: list[str]) -> Iterator[str]
 
 
 def _refused(parser: argparse.ArgumentParser, action: argparse.Action, word: str) -> Iterator[str]:
-    """Alternatives in ``word`` that are no choice of ``action``, where it has choices."""
+    """Yield the alternatives in ``word`` that are not among the choices of ``action``, if any."""
     for value in word.split("|") if action.choices is not None else ():
         # ``byzantine:KIND`` is a placeholder too.
         current = renamed_values(action.dest).get(value, value)
@@ -258,7 +258,7 @@ def test_every_whole_file_of_settings_in_a_document_can_be_read(
 
 
 def _objection_to_file(block: str, beside: list[str], folder: Path) -> str:
-    """What its reader says against a file of settings, a policy or a fleet; other blocks pass."""
+    """Return the error from reading a settings, policy or fleet file. Other blocks pass."""
     file = folder / "documented.toml"
     file.write_text(block)
     try:
@@ -281,7 +281,7 @@ def _objection_to_file(block: str, beside: list[str], folder: Path) -> str:
     return ""
 
 
-# --- the finding itself ---------------------------------------------------------------------------
+# --- tests of the checker -------------------------------------------------------------------------
 
 
 def _found(text: str) -> list[str]:

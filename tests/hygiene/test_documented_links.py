@@ -1,4 +1,4 @@
-"""Every link between documents, and every document that a message of the program names, leads somewhere."""
+"""All links between documents resolve, as do the documents that messages refer to."""
 
 import re
 from functools import cache
@@ -16,7 +16,7 @@ SOURCES = {".py", ".toml", ".yaml", ".yml"}
 
 
 def slug(heading: str) -> str:
-    """The anchor that a heading gets where the repository is shown."""
+    """Return the anchor that the repository's web view gives a heading."""
     words = re.sub(r"\[([^]]*)\]\([^)]*\)", r"\1", heading).strip().lower()
     return re.sub(r"[^\w\- ]", "", words).replace(" ", "-")
 

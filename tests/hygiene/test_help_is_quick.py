@@ -1,4 +1,4 @@
-"""``main.py --help`` answers at once and loads no screen."""
+"""``main.py --help`` responds at once and imports no UI library."""
 
 import resource
 import subprocess
@@ -7,7 +7,7 @@ from pathlib import Path
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 PROCESSOR_TIME_S = 0.5
-"""The promise; 0.05 s measured on two cores, 2026-11-23."""
+"""The CPU time limit. Measured: 0.05 s on two cores, 2026-11-23."""
 SCREENS = {"PySide6", "pyvista", "pyvistaqt", "textual", "vtk"}
 
 
@@ -27,7 +27,7 @@ def children_processor_time_s() -> float:
 
 
 def test_help_takes_little_processor_time() -> None:
-    ask_for_help()  # The first run compiles, and reads from the disk.
+    ask_for_help()  # The first run compiles and reads from disk.
 
     before_s = children_processor_time_s()
     answer = ask_for_help()

@@ -1,4 +1,4 @@
-"""The engine can be imported by anything, because it brings none of the heavy libraries along."""
+"""Importing the engine loads none of the heavy libraries."""
 
 import subprocess
 import sys
@@ -11,7 +11,7 @@ HEAVY = {"PySide6", "aiohttp", "boto3", "pyvista", "textual", "vtk"}
 
 
 def modules_after(statement: str) -> set[str]:
-    """The top-level names of all modules that a fresh interpreter has after ``statement``."""
+    """Return the top-level modules that a fresh interpreter has loaded after ``statement``."""
     answer = subprocess.run(
         [sys.executable, "-c", f"{statement}\nimport sys\nprint(*sys.modules)"],
         cwd=REPOSITORY,

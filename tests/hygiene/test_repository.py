@@ -1,4 +1,4 @@
-"""What must never be committed: registry addresses, one machine's paths, private keys."""
+"""Registry addresses, machine-specific paths and private keys are never committed."""
 
 import re
 import subprocess
@@ -8,7 +8,7 @@ import pytest
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 
-# Written so that this file does not contain what it looks for.
+# The patterns are written so that this file does not match them.
 FORBIDDEN = {
     "a registry's address": re.compile(r"\b(pypi[.]org|pythonhosted[.]org|npmjs[.](org|com))\b"),
     "an address with a password": re.compile(r"https?://[^\s/:@\"'{}<>]+:[^\s/@\"'{}<>]+@"),
@@ -26,7 +26,7 @@ def tracked_files() -> list[Path]:
 
 
 def text_of(path: Path) -> str:
-    """The file's text; empty for pictures and other binary files."""
+    """Return a file's text, or an empty string for a binary file."""
     content = path.read_bytes()
     return "" if b"\0" in content else content.decode("utf-8", errors="replace")
 

@@ -1,4 +1,4 @@
-"""Whoever installs the package gets wheels for all that it needs, whatever he sits at."""
+"""All dependencies have wheels on every supported platform."""
 
 import subprocess
 import sysconfig
@@ -27,7 +27,7 @@ def test_there_are_wheels_for_five_platforms_and_each_python(tmp_path: Path) -> 
     project += f"\n[tool.uv]\nenvironments = {each}\nrequired-environments = {each}\n"
     (tmp_path / "pyproject.toml").write_text(project)
 
-    # One resolution for all of them, from the oldest Python on.
+    # Resolve once for all platforms, starting from the oldest Python version.
     found = subprocess.run(
         (
             *(

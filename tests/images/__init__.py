@@ -1,1 +1,1 @@
-"""The image that people get, built and run as they would."""
+"""Tests of the container image, built and run as users would."""

@@ -1,4 +1,4 @@
-"""The base of our image, made of Debian's packages, for machines that reach them and no registry of images."""
+"""A base image built from Debian packages, for machines without access to an image registry."""
 
 import shutil
 from pathlib import Path
@@ -12,12 +12,12 @@ SEARCHED = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 def make_base(machine: DockerMachine, name: str, folder: Path) -> None:
-    """Import ``name``, with the certificates that this machine trusts, so that a build reaches what it reaches."""
+    """Import the image ``name`` with this machine's CA certificates, so builds reach the same hosts."""
     root = folder / SUITE
     machine.run("debootstrap", "--variant=minbase", f"--include={PACKAGES}", SUITE, str(root))
     for unneeded in UNNEEDED:
         shutil.rmtree(root / unneeded)
-    # As in the official image: pip installs beside the interpreter, which is called `python`.
+    # As in the official image, pip installs next to the interpreter, which is named `python`.
     for mark in root.glob("usr/lib/python3*/EXTERNALLY-MANAGED"):
         mark.unlink()
     (root / "usr/local/bin/python").symlink_to("/usr/bin/python3")

@@ -1,4 +1,4 @@
-"""What the image does without a network and on a root that nobody may write, and beside other containers."""
+"""The image without a network, with a read-only root, and next to other containers."""
 
 import os
 import subprocess
@@ -31,7 +31,7 @@ pytestmark = [
 
 @pytest.fixture(scope="module")
 def machine() -> Iterator[DockerMachine]:
-    """One whose containers reach each other and nobody else; the image was built where packages can be fetched."""
+    """Yield a daemon whose containers reach only each other. The image was built with network access."""
     with tempfile.TemporaryDirectory(prefix="images-") as name:
         folder = Path(name)
         with docker_machine(folder, shares_network=True) as builder:
@@ -79,7 +79,7 @@ def test_it_tells_the_story_without_a_network_and_on_a_root_that_is_read_only(
 
 @pytest.fixture
 def beside(machine: DockerMachine, tmp_path: Path) -> Iterator[tuple[str, ...]]:
-    """How the image is started beside a container that it shall watch, in a folder of the machine."""
+    """Yield the arguments that start the image in a host directory, next to a container to monitor."""
     machine.run("docker", "run", "--detach", "--name=orders", "--restart=always", "shop")
     yield (
         *("docker", "run", "--rm", "--network=host", "--user=0"),
@@ -129,7 +129,7 @@ def test_the_compose_file_watches_what_runs_beside_it(
 
 
 def _watches(machine: DockerMachine, part: str) -> None:
-    """Wait until the swarm can tell there how the container beside it is."""
+    """Wait until the swarm reports the state of the neighbouring container."""
     command = ("docker", "exec", f"incident-commander-{part}-1", "incident-commander")
 
     def says(*words: str) -> str:

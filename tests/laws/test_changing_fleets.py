@@ -1,4 +1,4 @@
-"""Whatever becomes of the fleet, nobody who looks after it stops: services go, come and get other names."""
+"""Agents and UI clients keep working when services are added, removed or renamed."""
 
 from random import Random
 
@@ -20,7 +20,7 @@ replace = msgspec.structs.replace
 
 
 def another(fleet: Manifest, rng: Random) -> Manifest:
-    """``fleet`` after a person's edit: a service renamed, removed or added, with its calls."""
+    """Return ``fleet`` with one service and its calls renamed, removed or added."""
     gone = rng.choice(fleet.service).name
     new = ServiceName(f"new-{rng.randrange(1_000)}")
     names = {it.name: it.name for it in fleet.service}
@@ -75,6 +75,8 @@ def test_agents_and_screens_go_on_while_the_fleet_changes_under_open_incidents(s
                 for operation in mind.step(Now(now_ms, now_ms)):
                     court.say(agent, operation)
             projection.state(now_ms)
-            if second == 2:  # The window learns of it a little later than the council.
+            if (
+                second == 2
+            ):  # The telemetry window gets the change slightly later than the state machine.
                 for window in windows:
                     window.follow(court.council.manifest)

@@ -1,4 +1,4 @@
-"""No bytes, however made, get more out of a replica than a refusal."""
+"""A replica rejects any invalid bytes, with no other effect."""
 
 from contextlib import suppress
 from typing import get_args
@@ -71,7 +71,7 @@ def test_one_changed_byte_never_changes_what_is_agreed(frame: bytes, at: int, by
     node.step(Tick(cluster.now_ms))
     node.step(Receive(cluster.members.ids[0], bytes(changed)))
 
-    # The checker inside ``step`` would raise; and nobody signed anything twice.
+    # The checker in ``step`` would raise on a violation. Also check that no replica signed twice.
     assert not cluster.checker.convicted
     assert node.head[0] == 0
 

@@ -1,7 +1,6 @@
-"""Four real replicas in hypothesis's hands: whatever it does to them, they agree, and go on after it.
+"""Four real replicas, driven by Hypothesis, always agree and then make progress.
 
-The checker of the simulator looks at every execution, at every frame said and at all evidence; what
-fails here shrinks to the few steps that it takes.
+The simulator's checker inspects every execution, frame and piece of evidence. Failures shrink to a few steps.
 """
 
 from dataclasses import dataclass, field
@@ -47,12 +46,12 @@ MOST_ON_THE_WIRE = 600
 CALM_TICKS = 400
 TICK_MS = 50
 LAST = 99
-"""Counter of the submission that must be decided in the calm."""
+"""Counter of the submission that must be decided after the faults end."""
 
 
 @dataclass
 class Wire:
-    """What machines need around them, and everything that is on its way between them."""
+    """The replicas' environment and all messages in flight."""
 
     members: Members = field(default_factory=lambda: Members(N, F))
     settings: ConsensusSettings = field(
@@ -82,7 +81,7 @@ class Wire:
 
 
 class FourReplicas(RuleBasedStateMachine):
-    """Rules are what a network, machines, authors and one traitor may do."""
+    """A state machine whose rules are actions of the network, hosts, authors and a Byzantine agent."""
 
     @initialize(traitor=PLACES)
     def begin(self, traitor: int) -> None:
@@ -146,7 +145,7 @@ class FourReplicas(RuleBasedStateMachine):
 
     @rule(place=PLACES, effects=st.integers(0, 4), tear=st.floats(0, 0.99), counter=COUNTERS)
     def crash(self, place: int, effects: int, tear: float, counter: int) -> None:
-        """It dies between two effects of a step, or within a write."""
+        """Crash a replica between two effects of a step, or during a write."""
         node = self.nodes.get(self.ids[place])
         if node is not None:
             event = Submit(self._submission(counter))
@@ -157,7 +156,7 @@ class FourReplicas(RuleBasedStateMachine):
         if (node := self.nodes.get(self.ids[place])) is not None:
             node.restart()
 
-    # --- the traitor ---------------------------------------------------------------------------
+    # --- the Byzantine agent ----------------------------------------------------------------------
 
     @rule(
         counter=COUNTERS, view=st.integers(0, 2), number=st.integers(1, 3), whom=GROUPS,
@@ -167,7 +166,7 @@ class FourReplicas(RuleBasedStateMachine):
         self, counter: int, view: int, number: int, whom: set[int],
         kind: type[PrePrepare] | type[Prepare] | type[Commit],
     ) -> None:  # fmt: skip
-        """The traitor votes for whatever it likes, or proposes it where it leads."""
+        """Have the Byzantine agent vote for an arbitrary value, or propose it if it is the leader."""
         it, batch = self.speaker, (self._submission(counter),)
         frame = it.sign(kind(*it.head, self.traitor, view, number, it.digest(batch)))
         packet: Packet = ProposalPacket(frame, batch) if kind is PrePrepare else Vote(frame)
@@ -180,7 +179,7 @@ class FourReplicas(RuleBasedStateMachine):
     @precondition(lambda self: self.wire.flying)
     @rule(data=st.data(), whose=PLACES, whom=GROUPS)
     def forge(self, data: st.DataObject, whose: int, whom: set[int]) -> None:
-        """The traitor repeats a vote in another's name with its own key, or in its own with none."""
+        """Resend a vote under another name with the Byzantine key, or under its own name unsigned."""
         packet = decode_packet(self.wire.flying[self._drawn(data)][2])
         if not isinstance(packet, Vote):
             return
@@ -190,7 +189,7 @@ class FourReplicas(RuleBasedStateMachine):
         signature = bytes(64) if whose == self.traitor else own
         self._say(Vote(encode(Signed(payload, signature))), whom)
 
-    # --- what must hold ------------------------------------------------------------------------
+    # --- invariants -------------------------------------------------------------------------------
 
     @invariant()
     def members_and_quorum_stay_as_they_are(self) -> None:
@@ -206,7 +205,7 @@ class FourReplicas(RuleBasedStateMachine):
         assert all(ledger == longest[: len(ledger)] for ledger in ledgers)
 
     def teardown(self) -> None:
-        """Heal everything: the honest are a quorum, so they decide; the traitor is silent."""
+        """End all faults. The honest replicas are a quorum and must decide without the Byzantine one."""
         if not hasattr(self, "nodes"):
             return
         self.mend()
@@ -247,7 +246,7 @@ class FourReplicas(RuleBasedStateMachine):
 
 
 SEARCH = settings(max_examples=25, stateful_step_count=40, deadline=None)
-"""About two seconds of processor time; whoever searches longer raises ``max_examples``."""
+"""About two seconds of CPU time. Raise ``max_examples`` for a longer search."""
 
 
 def test_nothing_that_happens_to_four_replicas_divides_or_stops_them() -> None:

@@ -1,4 +1,4 @@
-"""Laws of the council, for any log: whatever anyone says, in whatever order."""
+"""Properties of the state machine that hold for any operations in any order."""
 
 import os
 import subprocess
@@ -88,7 +88,7 @@ LAW = settings(max_examples=40, deadline=None)
 
 @cache
 def of_type(hint: Any) -> st.SearchStrategy[Any]:
-    """Anything that a field with this type hint can hold on the wire."""
+    """Return a strategy for all values that a field of this type can have on the wire."""
     plain: dict[Any, st.SearchStrategy[Any]] = {
         bool: st.booleans(),
         int: st.integers(min_value=-(1 << 63), max_value=(1 << 63) - 1),
@@ -102,7 +102,7 @@ def of_type(hint: Any) -> st.SearchStrategy[Any]:
         return plain[hint]
     if get_origin(hint) is tuple:
         return st.lists(of_type(get_args(hint)[0]), max_size=2).map(tuple)
-    # ``A | B`` over msgspec Structs is a ``types.UnionType``; ``typing`` makes its own of others.
+    # ``A | B`` of msgspec Structs is a ``types.UnionType``. Other unions are ``typing.Union``.
     if isinstance(hint, UnionType) or str(get_origin(hint)) == "typing.Union":
         return st.one_of(*(of_type(part) for part in get_args(hint)))
     if issubclass(hint, Enum):
@@ -128,11 +128,11 @@ def test_nothing_in_a_log_can_make_the_fold_raise(
     court.council.digest()
 
 
-# --- a play: operations that fit what the council has in hand, by authors honest and not ----------
+# --- scenarios: operations that fit the current state, from honest and dishonest authors ----------
 
 
 def plausible(rng: Random, court: Court, author: AuthorId) -> Operation:
-    """Something about what the council has in hand, right or slightly wrong."""
+    """Return an operation that fits the current state, either valid or slightly wrong."""
     incidents = court.council.open_incidents
     if rng.random() < 0.02:
         incidents = list(court.council.incidents.values())
@@ -206,7 +206,7 @@ WEIGHTED = (*AGENTS * 4, OPERATOR, ACTUATOR, PROBE)
 
 
 def play(seed: int, lines: int) -> Court:
-    """A court after that many lines that fit, among them wrong and repeated ones."""
+    """Return a harness after ``lines`` plausible operations, including wrong and repeated ones."""
     rng = Random(seed)
     court = Court(MIXED, probe=rng.random() < 0.5)
     court.open()
@@ -220,7 +220,7 @@ plays = st.builds(play, st.integers(0, 1 << 32), st.integers(0, 200))
 
 
 def test_plays_go_all_the_way() -> None:
-    """Laws about certificates would say nothing of plays that never reach one."""
+    """The certificate properties would be vacuous if no scenario reached a certificate."""
     told = Counter(
         happening.kind
         for seed in range(40)
@@ -301,7 +301,7 @@ def test_one_change_at_a_time(court: Court) -> None:
                 attempt.certificate is not incident.attempt.certificate for attempt in earlier
             )
         for incident in council.open_incidents:
-            # Only the newest attempt can be under way; whatever came before is over.
+            # Only the newest attempt can be in progress. All earlier ones have ended.
             if incident.status in under_way:
                 assert incident.attempt.certificate is not None
             assert incident.attempt.number >= len(incident.attempts) - 1
@@ -310,7 +310,7 @@ def test_one_change_at_a_time(court: Court) -> None:
 @LAW
 @given(st.data())
 def test_liar_alone_gets_no_plan_certified(data: st.DataObject) -> None:
-    """Whatever f agents say, a plan that no honest agent accepts is never certified."""
+    """Whatever f agents submit, a plan that no honest agent accepts is never certified."""
     court = Court(probe=False)
     court.open()
     liar, honest = COMMUNICATION, AGENTS[:4]

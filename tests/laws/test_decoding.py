@@ -1,4 +1,4 @@
-"""Whatever bytes come in, the only error that gets out is ``Malformed``, and it names the file."""
+"""For any input bytes, decoding raises only ``Malformed``, and the error names the file."""
 
 import base64
 import json
@@ -52,7 +52,7 @@ FRAMES: dict[Any, bytes] = {
 
 
 def damaged(data: bytes, seed: int) -> bytes:
-    """``data`` with a few bytes changed, removed, doubled or cut off."""
+    """Return ``data`` with a few bytes changed, removed, duplicated or truncated."""
     rng, bad = Random(seed), bytearray(data)
     for _ in range(rng.randint(1, 4)):
         place = rng.randrange(len(bad) + 1)
@@ -217,7 +217,7 @@ def test_rules_are_read_back_as_they_were_written(
     assert read_rules(path) == rules
 
 
-# --- what is well formed and makes no sense ------------------------------------------------------
+# --- well-formed but invalid input ----------------------------------------------------------------
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""What may not matter to a diagnosis does not: names, order, units, the time of day."""
+"""A diagnosis does not depend on names, order, units or the time of day."""
 
 import os
 import random
@@ -93,7 +93,7 @@ def test_where_an_undeclared_counter_began_and_begins_again_does_not_matter(
         def count(record: Record) -> Record:
             if not isinstance(record, MetricPoint) or record.metric != "requests_total":
                 return record
-            # A new process has counted what came since it began.
+            # A new process counts from its own start.
             if record.t // 15.0 == restarted:
                 counted[record.service] = 0.0
             counted[record.service] += round(record.value)
@@ -123,7 +123,7 @@ def test_the_order_of_rows_of_one_moment_and_of_services_does_not_matter(
 
 
 def moment(record: Record) -> float:
-    """Records of one moment have no order; log lines and spans come one by one."""
+    """Return the sort key. Simultaneous records have no order, but log lines and spans do."""
     return record.t if isinstance(record, MetricPoint) else -id(record)
 
 
@@ -145,7 +145,7 @@ def test_words_in_harmless_lines_do_not_choose_the_culprit(trouble: Trouble, tex
 
 
 def test_every_process_comes_to_the_same_diagnosis_to_the_last_digit() -> None:
-    """Agents compare what they found: sums must not depend on the order of a set."""
+    """Agents compare their results, so sums must not depend on set iteration order."""
     code = (
         "from tests.laws.test_diagnosis import *\n"
         "for kind in ('slow', 'way', 'failing', 'mute'):\n"

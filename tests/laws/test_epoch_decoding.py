@@ -1,4 +1,4 @@
-"""Whatever bytes stand where a charter, a claim or a wish is due: one clear error, or what was meant."""
+"""Any bytes given as an epoch configuration, claim or request decode or give one clear error."""
 
 from pathlib import Path
 
@@ -34,7 +34,7 @@ WISH = sign_operator_request(
 
 @st.composite
 def damaged(draw: st.DrawFn, whole: bytes) -> bytes:
-    """Any bytes, or ``whole`` with one place changed or its end cut off."""
+    """Draw arbitrary bytes, or ``whole`` with one byte changed or its end truncated."""
     match draw(st.integers(0, 2)):
         case 0:
             return draw(st.binary(max_size=200))

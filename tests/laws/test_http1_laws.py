@@ -1,4 +1,4 @@
-"""However bytes are cut up, the proxy reads the same messages; whatever they are, it never breaks."""
+"""The proxy parses the same messages however the bytes are split, and no input crashes it."""
 
 import itertools
 

@@ -1,4 +1,4 @@
-"""Parsers of what screens, tools, models and proxied clients say, at their stated limits."""
+"""Parsers of input from UI clients, tools, LLMs and proxied clients, at their stated limits."""
 
 from contextlib import suppress
 
@@ -79,7 +79,7 @@ def events(share: float) -> bytes:
 
 
 def later_columns(share: float) -> bytes:
-    """Of a timeline whose every row has one."""
+    """Return a timeline in which every row has an extension column."""
     count = int(share * 40_000)
     rows = [[1, "", "", "", "", ""]] * count
     body = {
@@ -103,7 +103,7 @@ def requests(share: float) -> bytes:
 
 def _quiet(read):
     def reading(given):
-        with suppress(Malformed):  # It may be refused, but not slowly.
+        with suppress(Malformed):  # The input may be rejected, but it must be rejected quickly.
             read(given)
 
     return reading

@@ -1,4 +1,4 @@
-"""Laws of the screens: panels never overlap, text always fits, and orders hit what was shown."""
+"""UI properties: panels never overlap, text always fits, and commands apply to what was shown."""
 
 import string
 from collections.abc import Callable
@@ -33,7 +33,7 @@ frames = st.sampled_from(story())
 widths = st.integers(MIN_WIDTH, 240)
 rows = st.integers(0, 40)
 
-# --- where panels lie ----------------------------------------------------------------------------
+# --- panel layout ---------------------------------------------------------------------------------
 
 
 @given(widths, st.integers(MIN_HEIGHT - 2, 90), rows, rows, rows)
@@ -57,7 +57,7 @@ def test_a_panel_is_kept_before_what_matters_less(width: int, height: int) -> No
         assert "slo" in boxes
 
 
-# --- what stands in them -------------------------------------------------------------------------
+# --- panel contents -------------------------------------------------------------------------------
 
 
 def _all_lines(state: ScreenState, width: int) -> list[StyledLine]:
@@ -167,7 +167,7 @@ def test_failures_begin_at_what_is_diagnosed_though_it_looks_well() -> None:
     assert causes_of(services, {}, "postgres") == {"orders": "orders"}
 
 
-# --- what may be ordered -------------------------------------------------------------------------
+# --- commands -------------------------------------------------------------------------------------
 
 CHANGES: list[Callable[[ScreenState], ScreenState]] = [
     lambda state: replace(state, incident=None),
@@ -225,7 +225,7 @@ def test_what_else_moves_on_the_screen_does_not_void_an_order(
 
 
 class StoreMachine(RuleBasedStateMachine):
-    """Anything may happen to a store in any order; what it shows stays explicable."""
+    """A state machine that applies any events to a store and checks that it stays consistent."""
 
     def __init__(self) -> None:
         super().__init__()

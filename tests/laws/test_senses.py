@@ -1,4 +1,4 @@
-"""Laws of the senses: what may not matter does not, and telemetry never names an action's target."""
+"""Detection ignores irrelevant changes, and telemetry never chooses an action's target."""
 
 import random
 
@@ -149,7 +149,7 @@ def test_no_telemetry_names_a_target_that_the_manifest_does_not_know(
 def test_no_log_line_changes_which_action_is_chosen(
     harm: str, target: str, lines: list[tuple[str, str]]
 ) -> None:
-    """Logs may weigh a little in the odds; what is done, and to whom, must not come from them."""
+    """Logs may slightly affect the scores, but must not determine the action or its target."""
     stream, window, plain = (
         SimulatedShop(seed=2, per_second=25),
         SlidingWindow(SHOP),

@@ -1,4 +1,4 @@
-"""Whoever starts from a snapshot knows what he would know had he folded the whole log."""
+"""Starting from a snapshot gives the same state as replaying the whole log."""
 
 import os
 import subprocess
@@ -19,7 +19,7 @@ from tests.unit.consensus.ledger.notary import Notary
 
 
 class Restarted:
-    """A fold that is put down and taken up again after each entry."""
+    """A replay that is saved and restored after each entry."""
 
     def __init__(self, court: Court) -> None:
         self.court = court

@@ -1,4 +1,4 @@
-"""Laws of the detectors: units, offsets and extremes must not matter."""
+"""Detector properties: units, offsets and extreme values must not matter."""
 
 import math
 

@@ -1,4 +1,4 @@
-"""Laws of the stream: what a screen folds is what the engine published, whatever the order of events."""
+"""A UI client rebuilds exactly the state that the engine published, in any order of events."""
 
 import math
 import random
@@ -68,7 +68,7 @@ from tests.story import story
 
 names = st.sampled_from(["gateway", "orders", "payments", "redis"])
 figures = st.floats(0, 1e6, allow_nan=False)
-# Two whole states take a while to draw on a busy machine: that says nothing about the law.
+# Generating two full states is slow on a busy machine, which is no reason to fail.
 patiently = settings(max_examples=50, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 small = st.integers(0, 5)
 COUNTS = ("epoch", "n", "f", "quorum", "view", "executed", "budget", "bus_dropped", "trace_dropped")
@@ -166,7 +166,7 @@ states = st.builds(
 
 
 def unframed(frame: bytes) -> bytes | str:
-    """The payload of one frame from a server, as the library hands it over."""
+    """Return the payload of a server frame, as the WebSocket library does."""
     start = {126: 4, 127: 10}.get(frame[1], 2)
     return frame[start:].decode() if frame[0] == 0x81 else frame[start:]
 
@@ -220,8 +220,8 @@ def test_a_delta_frame_folds_in_either_form(old: ScreenState, new: ScreenState, 
     assert (apply_delta(before, message) if isinstance(message, Delta) else message) == after
 
 
-# What the rows of the binary form had when the first screens came out. Those take no row that has more,
-# so this never changes: a new column is one of ``engine.stream.extension_columns``.
+# Row widths of the binary format in the first UI release. Those clients reject wider rows, so these
+# never change. New columns go into ``engine.stream.extension_columns``.
 FIRST_WIDTHS = {
     "swarm": 14, "slo": 5, "drill": 4, "incident": 18, "services": 9, "links": 6, "agents": 11,
     "deploys": 20, "timeline": 6, "ledger": 5, "sources": 6, "questions": 5, "beside": 18,

@@ -1,1 +1,1 @@
-"""Clusters that were made up for one cause each, of the same parts as ``tests/reported_clusters``."""
+"""Synthetic clusters with one cause each, built from the parts in ``tests/reported_clusters``."""

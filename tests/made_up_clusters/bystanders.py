@@ -1,4 +1,4 @@
-"""What stands beside a fault and has nothing to do with it; beside most, a like cluster in which it has."""
+"""Objects unrelated to a nearby fault, mostly paired with a cluster in which they cause it."""
 
 from tests.made_up_clusters.frequent_faults import port
 from tests.reported_clusters.objects import (
@@ -39,7 +39,7 @@ HELD = said("FailedAttachVolume", 'Multi-Attach error for volume "pv-data" Volum
 
 
 def unpulled(why: str) -> list[Thing]:
-    """A program whose image cannot be pulled, and which names a login that there is not."""
+    """Return a workload whose image cannot be pulled and whose pull secret does not exist."""
     no_login = (
         "Unable to retrieve some image pull secrets (old); attempting to pull may not succeed."
     )
@@ -51,14 +51,14 @@ def unpulled(why: str) -> list[Thing]:
 
 
 def pulled_from(*images: Thing) -> list[Thing]:
-    """A program whose image is to come from a registry in the same cluster."""
+    """Return a workload whose image comes from a registry in the same cluster."""
     why = said("Failed", f'Failed to pull image "{IN_CLUSTER}": connect: connection refused')
     web = told(workload("web", pod(container("ImagePullBackOff"), events=(why,))), image=IN_CLUSTER)
     return [*web, *workload("images", *images), *service("images", {"app": "images"})]
 
 
 def beside_names(**spec: bool) -> list[Thing]:
-    """What resolves names is not ready, and a helper of each node ends."""
+    """Return a cluster whose DNS is not ready and whose per-node helper crashes."""
     names = workload("names", *(pod(container(ready=False), node=f"node-{it}") for it in "ab"))
     helper = workload("helper", *(crashes(9, on=f"node-{it}") for it in "ab"), kind="DaemonSet")
     made = [*names, *port(service("names", {"app": "names"}), 53), *workload("web", crashes(5))]
@@ -71,7 +71,7 @@ def scaled(**status: object) -> list[Thing]:
 
 
 def by_hand(phase: str, claimed: str) -> list[Thing]:
-    """A claim of a class that is only a word, and a volume that somebody made for it."""
+    """Return a claim whose class has no provisioner, and a manually created volume for it."""
     asked = {"storageClassName": "manual"}
     text = 'storageclass.storage.k8s.io "manual" not found'
     owner = {"kind": "PersistentVolumeClaim", "name": claimed, "namespace": "shop"}
@@ -253,7 +253,7 @@ OF_OTHERS = {
 
 
 def with_noise(it: Report) -> Report:
-    """The same cluster with all the warnings that well ones have, too."""
+    """Add the warnings that healthy clusters also have."""
     events = [
         {
             "kind": "Event",

@@ -1,6 +1,6 @@
-"""Clusters in which a program suffers from what it calls or asks, or from who should have made that.
+"""Clusters in which a workload fails because of a dependency or the dependency's creator.
 
-Beside each stands a like one in which that is innocent.
+Each is paired with a similar cluster in which the dependency is not the cause.
 """
 
 from tests.made_up_clusters.silent_helpers import OPERATOR, WATCHES, acts_as
@@ -25,7 +25,7 @@ KEEPER = may("ClusterRole", "keeper", "", ["pods"], *WATCHES)
 
 
 def binds(**subject: str) -> list[Thing]:
-    """What gives somebody the role in the whole cluster."""
+    """Return a ClusterRoleBinding for ``subject``."""
     to = {"kind": "ClusterRole", "name": "keeper"}
     return other("ClusterRoleBinding", "keeper", roleRef=to, subjects=[subject])
 
@@ -56,7 +56,7 @@ NO_ACCOUNT = said(
 
 
 def asks(*gate: list[Thing]) -> tuple[list[Thing], ...]:
-    """A program of which no pod is made before a gate has answered."""
+    """Return a workload whose pods must pass an admission webhook."""
     hook = (*service("gate", {"app": "gate"}), *webhook("gate"))
     return (workload("orders", events=(UNANSWERED,)), list(hook), *gate)
 
@@ -81,20 +81,20 @@ WEBHOOKS = (
 
 
 def asks_rows() -> list[Thing]:
-    """A program that ends, and the name of its database."""
+    """Return a crashing workload that refers to its database by name."""
     variables = [{"name": "STORE", "value": "rows:5432"}]
     made = told(workload("orders", crashes(9)), env=variables)
     return [*made, *service("rows", {"app": "rows"}, 1)]
 
 
 def stores(*, lasts: bool, image: str = "postgres:16") -> list[Thing]:
-    """A database of the day before with a new pod."""
+    """Return a day-old database with a new pod."""
     made = standing(told(workload("rows", pod(container())), image=image))
     return [*keeps(made, "data"), *aged(bound("data"))] if lasts else made
 
 
 def installed_over(settings: list[Thing]) -> tuple[list[Thing], ...]:
-    """A program and its database made anew, over the data of the day before."""
+    """Return a workload and its database, reinstalled over the previous day's data."""
     made = keeps(workload("rows", pod(container()), kind="StatefulSet"), "data")
     word = {"name": "WORD", "valueFrom": {"secretKeyRef": {"name": "rows", "key": "word"}}}
     return asks_rows(), told(made, env=[word]), aged(bound("data")), settings
@@ -130,7 +130,7 @@ STORES = (
 
 
 def by_somebody_else(kind: str) -> list[Thing]:
-    """A pod that ends again and again, made by an object of a kind that only an operator knows."""
+    """Return a crash-looping pod that is owned by a custom resource."""
     made = workload("rows", crashes(9), kind=kind)
     return [it for it in made if it["kind"] == "Pod"]
 
@@ -158,7 +158,7 @@ FAILED = pod(container(ended=(1, "Error")), status={"phase": "Failed"})
 
 
 def long_ago(made: list[Thing]) -> list[Thing]:
-    """What was left of a Job that failed the day before."""
+    """Return the remains of a Job that failed the day before."""
     end = {"exitCode": 1, "reason": "Error", "startedAt": DAY_BEFORE, "finishedAt": DAY_BEFORE}
     gone = container() | {"state": {"terminated": end}, "ready": False}
     for it in aged(made):
@@ -193,7 +193,7 @@ JOBS = (
 
 
 def topics(status: str) -> list[Thing]:
-    """An object of a kind that only an operator knows."""
+    """Return a custom resource."""
     told_by = {"type": "NotReady", "status": status, "reason": "UnsupportedVersion"}
     return other("Kafka", "topics", status={"conditions": [told_by]})
 
@@ -250,4 +250,4 @@ CALM = report(
     workload("orders", pod(container())),
     calmly(other("Ingress", "orders", said("Sync", "Scheduled for sync", 5)), "Sync"),
 )
-"""What leads to its pods tells again and again that all goes as it should."""
+"""The object that routes to the pods repeatedly reports normal events."""

@@ -1,4 +1,4 @@
-"""Programs that fail for somebody else's fault, each beside a like cluster in which it is their own."""
+"""Workloads that fail because of another object, each paired with a case of their own fault."""
 
 from typing import Any
 
@@ -40,14 +40,14 @@ GATE = (
 
 
 def not_ready(kind: str, name: str, **spec: Any) -> list[Thing]:
-    """An operator's object that says it is not ready."""
+    """Return a custom resource that reports that it is not ready."""
     return other(
         kind, name, spec=spec, status={"conditions": [{"type": "Ready", "status": "False"}]}
     )
 
 
 def knows_gate(things: list[Thing]) -> list[Thing]:
-    """The same workload, which has asked for what the webhook adds."""
+    """Make the workload opt in to the webhook's injection."""
     for it in things:
         if "template" in it.get("spec", {}):
             it["spec"]["template"]["metadata"]["annotations"] = {"gate.example.com/inject": "true"}
@@ -55,7 +55,7 @@ def knows_gate(things: list[Thing]) -> list[Thing]:
 
 
 def with_certificate(renewed_at: str) -> list[Thing]:
-    """A webhook that runs since an hour ago, and whose certificate was renewed at some time."""
+    """Return a webhook that started an hour ago, with a certificate renewed at ``renewed_at``."""
     tls = {"name": "tls", "secret": {"secretName": "gate-tls"}}
     runs = placed(workload("gate", WORKS), volumes=[tls])
     secret = renewed(other("Secret", "gate-tls"), "cert-manager", DAY_BEFORE, renewed_at)

@@ -1,6 +1,6 @@
-"""Small clusters that fail as people's clusters often do: which object is named first.
+"""Small clusters with common failures, and the object that must be named first.
 
-They are made up, each after a kind of failure and not after one report.
+They are synthetic. Each models a kind of failure and not one report.
 """
 
 from typing import Any
@@ -28,7 +28,7 @@ WORKS = pod(container())
 
 
 def ends(node: str = "node-a", *, volumes: tuple[Thing, ...] = (), **settings: Any) -> Thing:
-    """A pod that ends again and again, with what its only container has beside its name."""
+    """Return a crash-looping pod whose only container has the given settings."""
     return having(pod(ENDS, node=node, volumes=volumes), **settings)
 
 
@@ -37,7 +37,7 @@ def having(made: Thing, **settings: Any) -> Thing:
 
 
 def old(things: list[Thing], changed: str = "", **fields: Any) -> list[Thing]:
-    """What was made long ago, and perhaps changed since."""
+    """Make the objects old, optionally with a later change."""
     by = [{"operation": "Update", "time": changed}] if changed else []
     things[0]["metadata"] |= {"creationTimestamp": LONG_AGO, "managedFields": by}
     things[0] |= fields
@@ -45,7 +45,7 @@ def old(things: list[Thing], changed: str = "", **fields: Any) -> list[Thing]:
 
 
 def port(made: list[Thing], number: int, target: int | str = 0, **spec: Any) -> list[Thing]:
-    """A Service with a port."""
+    """Add a port to a Service."""
     made[0]["spec"] |= {"ports": [{"port": number, "targetPort": target or number}], **spec}
     return made
 
@@ -55,7 +55,7 @@ def calls(url: str) -> Thing:
 
 
 def backend(name: str, number: int = 80) -> Thing:
-    """What an Ingress leads to."""
+    """Return an Ingress backend."""
     path = {"path": "/", "backend": {"service": {"name": name, "port": {"number": number}}}}
     return {"rules": [{"http": {"paths": [path]}}]}
 

@@ -1,4 +1,4 @@
-"""Causes that nothing complains of, each beside a like cluster in which the program itself is at fault."""
+"""Causes without any warning, each paired with a cluster in which the workload is at fault."""
 
 from typing import Any
 
@@ -25,7 +25,7 @@ RESIZES = other(
 
 
 def killed(of: str) -> list[Thing]:
-    """A Deployment that allows its pods 2 GiB, and a pod of it that is killed with less or as much."""
+    """Return a Deployment with a 2 GiB limit, and a pod that is OOM-killed at or below it."""
     found = workload("orders", pod(container(restarts=9, last=(137, "OOMKilled"))))
     for it in found:
         memory = of if it["kind"] == "Pod" else "2Gi"
@@ -35,7 +35,7 @@ def killed(of: str) -> list[Thing]:
 
 
 def changed(when: str) -> list[Thing]:
-    """A pod of long ago that works and one of today that ends, with settings that were changed at some time."""
+    """Return an old healthy pod and a new crashing one, with settings changed at ``when``."""
     found = placed(
         workload("orders", WORKS, crashes(9)), volumes=[from_object("ConfigMap", "rules")]
     )
@@ -46,14 +46,14 @@ def changed(when: str) -> list[Thing]:
 
 
 def part_of_cluster(name: str, made: Thing) -> list[Thing]:
-    """A program that the node runs by itself."""
+    """Return a static pod, which the node runs by itself."""
     owner = [{"kind": "Node", "name": "node-a", "uid": "Node/node-a"}]
     metadata: dict[str, Any] = {"name": f"{name}-node-a", "uid": name, "ownerReferences": owner}
     return [{key: it for key, it in made.items() if key != "said"} | {"metadata": metadata}]
 
 
 def source(name: str, is_default: str) -> list[Thing]:
-    """Settings that a helper collects by their label."""
+    """Return settings that a helper collects by label."""
     text = f"datasources:\n- name: {name}\n  isDefault: {is_default}\n"
     return marked(
         other("ConfigMap", name, data={"a.yaml": text}), labels={"panels_datasource": "1"}
@@ -61,7 +61,7 @@ def source(name: str, is_default: str) -> list[Thing]:
 
 
 def called(released: str) -> list[Thing]:
-    """A program that has ended for minutes, and another of long ago that it calls, with its newest release."""
+    """Return a workload that has crashed for minutes, and its older callee with its latest release."""
     found = [*workload("web", crashes(3)), *workload("auth", WORKS)]
     found = detailed(found, "web", env=[{"name": "AUTH", "value": "http://auth:80"}])
     found += service("auth", {"app": "auth"}, 1)
@@ -73,7 +73,7 @@ def called(released: str) -> list[Thing]:
 
 
 def crowded(**limits: str) -> list[Thing]:
-    """A node without memory, where one program is killed and another wants most of it."""
+    """Return a node out of memory, where one workload is killed and another requests most of it."""
     found = node("node-a", said("SystemOOM", "System OOM encountered, victim process: site", 9))
     killed_one = pod(container(restarts=12, last=(137, "OOMKilled")))
     for name, made, memory in (("site", killed_one, "64Mi"), ("search", WORKS, "8Gi")):

@@ -1,7 +1,7 @@
-"""Small clusters in which machines or volumes fail, by somebody's doing: which object is named first.
+"""Small clusters in which another object makes nodes or volumes fail, and must be named first.
 
-They are made up, each after a kind of failure and not after one report. Of most there is a second one that looks
-alike and has another cause.
+They are synthetic. Each models a kind of failure and not one report. Most are paired with a similar
+cluster that has a different cause.
 """
 
 from tests.made_up_clusters.frequent_faults import port
@@ -31,7 +31,7 @@ STORE = workload("rows", unplaced(UNBOUND, 9, DATA), kind="StatefulSet")
 
 
 def refused(why: str) -> list[Thing]:
-    """A claim for which a driver makes no volume, and its class."""
+    """Return a claim that its driver does not provision, and its storage class."""
     text = f'failed to provision volume with StorageClass "fast": rpc error: code = {why}'
     spec = {"storageClassName": "fast"}
     return [
@@ -41,7 +41,7 @@ def refused(why: str) -> list[Thing]:
 
 
 def acting_as(account: str, made: list[Thing]) -> list[Thing]:
-    """The same workload with a service account."""
+    """Give the workload a service account."""
     for it in made:
         if "template" in it.get("spec", {}):
             it["spec"]["template"]["spec"]["serviceAccountName"] = account
@@ -49,7 +49,7 @@ def acting_as(account: str, made: list[Thing]) -> list[Thing]:
 
 
 def on_ports(port: int, made: list[Thing]) -> list[Thing]:
-    """The same workload with a port of its node."""
+    """Give the workload a host port."""
     for it in made:
         if "template" in it.get("spec", {}):
             ports = [{"containerPort": port, "hostPort": port}]
@@ -58,14 +58,14 @@ def on_ports(port: int, made: list[Thing]) -> list[Thing]:
 
 
 def in_place(place: str) -> list[Thing]:
-    """A volume that only some nodes can have."""
+    """Return a volume that is restricted to some nodes."""
     asked = {"key": "blocks.example.com/place", "operator": "In", "values": [place]}
     terms = {"nodeSelectorTerms": [{"matchExpressions": [asked]}]}
     return other("PersistentVolume", "pv-data", spec={"nodeAffinity": {"required": terms}})
 
 
 def placed(name: str, place: str) -> list[Thing]:
-    """A node with the label of its place."""
+    """Return a node with a topology label."""
     made = node(name)
     made[0]["metadata"]["labels"] = {"blocks.example.com/place": place}
     return made
@@ -87,7 +87,7 @@ def thrown_out(resource: str, used: str, asked: str) -> Thing:
 
 
 def driven_by(driver: str) -> list[Thing]:
-    """The volume of the claim, and who mounts it."""
+    """Return the claim's volume and the driver that mounts it."""
     return other("PersistentVolume", "pv-data", spec={"csi": {"driver": driver}})
 
 

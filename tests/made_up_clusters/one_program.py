@@ -1,6 +1,6 @@
-"""Ordinary failures in the words of Kubernetes, each with what an engineer would repair.
+"""Ordinary failures as Kubernetes reports them, each with the object that needs fixing.
 
-All were written down with their answers, from knowledge of Kubernetes, before any rule was tried on them.
+All cases and answers were written from knowledge of Kubernetes, before any rule was run on them.
 """
 
 from tests.reported_clusters.objects import (
@@ -89,11 +89,11 @@ Deployment orders | FailedCreate | Error creating: Pod "orders-2-x" is invalid: 
 Deployment orders | FailedCreate | Error creating: pods "orders-2-x" is forbidden: violates PodSecurity "restricted:latest": allowPrivilegeEscalation != false
 Deployment orders | FailedCreate | Error creating: admission webhook "validation.gatekeeper.sh" denied the request: [must-have-owner] you must provide labels: {"owner"}
 """
-"""What is at fault, the reason that is told, and its message."""
+"""The cases, each with the faulty object, the event reason and its message."""
 
 
 def one_program(row: str) -> Report:
-    """A Deployment in this trouble, with three nodes that are well and a claim that has its volume."""
+    """Return a Deployment with this failure, three healthy nodes and a bound claim."""
     at_fault, reason, message = row.split(" | ")
     told = said(reason, message, 9)
     if reason == "FailedCreate":

@@ -1,4 +1,4 @@
-"""Clusters in which a node, a volume or settings are at fault, or who ought to provide them, or who asks for them."""
+"""Clusters whose fault is in a node, volume or configuration, or in its provider or consumer."""
 
 from tests.reported_clusters.objects import (
     Thing,
@@ -41,12 +41,12 @@ CONTROL_PLANE = "node-role.kubernetes.io/control-plane"
 
 
 def everywhere(name: str, *nodes: str) -> list[Thing]:
-    """A DaemonSet whose pods work."""
+    """Return a DaemonSet with healthy pods."""
     return workload(name, *(pod(container(), node=it) for it in nodes), kind="DaemonSet")
 
 
 def keeps_data(kept: bool) -> list[Thing]:
-    """A database made anew over old data, with its settings or with those from before."""
+    """Return a database reinstalled over old data, with new or previous settings."""
     settings = other("ConfigMap", "rows")
     made = placed(
         workload("rows", crashes(5), kind="StatefulSet"),
@@ -56,14 +56,14 @@ def keeps_data(kept: bool) -> list[Thing]:
 
 
 def made_by(driver: str) -> list[Thing]:
-    """A claim whose volume is of this driver."""
+    """Return a claim whose volume uses ``driver``."""
     found = bound("data")
     found[0]["metadata"]["annotations"] = {"volume.kubernetes.io/storage-provisioner": driver}
     return found
 
 
 def choosy(key: str, *, accepted: bool) -> list[Thing]:
-    """A program for which every node has a taint, beside one that runs there."""
+    """Return a workload blocked by a taint on every node, and another that runs there."""
     told = f"0/2 nodes are available: 2 node(s) had untolerated taint {{{key}: true}}."
     runs = workload("rows", pod(container()))
     return [

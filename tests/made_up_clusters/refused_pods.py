@@ -1,6 +1,6 @@
-"""Why the cluster or a node refuses a pod, in the words of Kubernetes, and who has to change something.
+"""Kubernetes messages for rejected pods, each with the object that needs changing.
 
-All rows were written down with their answers from Kubernetes' own messages before any rule was tried on them.
+All rows and answers were written from Kubernetes' own messages, before any rule was run on them.
 """
 
 from tests.reported_clusters.objects import (
@@ -78,7 +78,7 @@ MutatingWebhookConfiguration injector | FailedCreate | Error creating: admission
 MutatingWebhookConfiguration injector | FailedCreate | Error creating: Internal error occurred: jsonpatch replace operation does not apply: doc is missing key: /spec/containers/0/resources/limits: missing value
 Deployment orders | FailedCreate | Error creating: admission webhook "validate.kyverno.svc-fail" denied the request: resource Pod/shop/orders-2-x was blocked due to the following policies
 """
-"""What is at fault, the reason that is told, and its message."""
+"""The cases, each with the faulty object, the event reason and its message."""
 FROM_STORE = {
     "driver": "secrets-store.csi.k8s.io",
     "volumeAttributes": {"secretProviderClass": "vault"},
@@ -98,7 +98,7 @@ BESIDE = (
 
 
 def refused(row: str) -> Report:
-    """Pods in this trouble, beside a program that works and a webhook that does."""
+    """Return pods with this failure, a healthy workload and a healthy webhook."""
     at_fault, reason, message = row.split(" | ", 2)
     told = said(reason, message, 9)
     if reason in ("FailedCreate", "ReplicaSetCreateError"):

@@ -1,4 +1,4 @@
-"""Programs that end because they may not do what they have to; beside each a like one that may."""
+"""Workloads that crash for lack of a permission, each paired with one that has it."""
 
 from tests.made_up_clusters.silent_helpers import OPERATOR, WATCHES
 from tests.reported_clusters.objects import Thing, other
@@ -9,14 +9,14 @@ POD = may("Role", "keeper", "", ["pods"], *WATCHES)
 
 
 def acts_with(token: bool | None) -> list[Thing]:
-    """The same program, whose account gives its pods a token or none."""
+    """Return the workload with a service account that does or does not mount a token."""
     parts = [it for it in OPERATOR if it["kind"] != "ServiceAccount"]
     field = {} if token is None else {"automountServiceAccountToken": token}
     return [*parts, *other("ServiceAccount", "keeper", **field)]
 
 
 def under(name: str) -> list[Thing]:
-    """The same program, let in by one of two constraints of OpenShift."""
+    """Return the workload admitted under one of two OpenShift security context constraints."""
     made = OPERATOR[:]
     for number, it in enumerate(made):
         if it["kind"] == "Pod":
@@ -26,7 +26,7 @@ def under(name: str) -> list[Thing]:
 
 
 def _naming(role: list[Thing], *verbs: str) -> list[Thing]:
-    """The same role, with another rule for things of one name."""
+    """Add a rule for a single resource name to the role."""
     rule = {"apiGroups": [""], "resources": ["configmaps"], "resourceNames": ["a"]}
     return [role[0] | {"rules": [*role[0]["rules"], rule | {"verbs": list(verbs)}]}]
 

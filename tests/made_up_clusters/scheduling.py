@@ -1,7 +1,7 @@
-"""Small clusters in which pods find no place: who has it, or whom they ask for in vain.
+"""Small clusters with unschedulable pods, caused by a competing or a missing object.
 
-They are made up, each after a message of the scheduler or of a node. Of most there is a second one that looks alike and
-has another cause.
+They are synthetic. Each models a message of the scheduler or a node. Most are paired with a similar
+cluster that has a different cause.
 """
 
 from typing import Any
@@ -30,7 +30,7 @@ UNTOLERATED = "0/2 nodes are available: 2 node(s) had untolerated taint {%s}."
 
 
 def with_spec(made: list[Thing], **spec: Any) -> list[Thing]:
-    """The same workload, made from pods with this in their ``spec``."""
+    """Add fields to the ``spec`` of the workload's pods."""
     for it in made:
         if "template" in it.get("spec", {}):
             it["spec"]["template"]["spec"] |= spec
@@ -38,7 +38,7 @@ def with_spec(made: list[Thing], **spec: Any) -> list[Thing]:
 
 
 def asks(made: list[Thing], **wanted: str) -> list[Thing]:
-    """The same workload and its pods, which ask for so much: ``cpu``, ``card``."""
+    """Give the workload and its pods resource requests: ``cpu`` or ``card``."""
     requests = {{"card": "example.com/gpu"}.get(name, name): it for name, it in wanted.items()}
     containers = [{"name": "app", "resources": {"requests": requests}}]
     for it in made:
@@ -48,13 +48,13 @@ def asks(made: list[Thing], **wanted: str) -> list[Thing]:
 
 
 def near(how: str, app: str) -> Thing:
-    """That pods have to be beside those of a program, or apart from them."""
+    """Return a pod affinity or anti-affinity rule for ``app``."""
     term = {"labelSelector": {"matchLabels": {"app": app}}, "topologyKey": "kubernetes.io/hostname"}
     return {"affinity": {how: {"requiredDuringSchedulingIgnoredDuringExecution": [term]}}}
 
 
 def sized(**allocatable: str) -> list[Thing]:
-    """Three nodes, each with so much in all."""
+    """Return three nodes, each with the given allocatable resources."""
     made = [it for letter in "abc" for it in node(f"node-{letter}")]
     for it in made:
         it["status"]["allocatable"] = allocatable
@@ -75,7 +75,7 @@ def kind_of(name: str, system: str) -> list[Thing]:
 
 
 def preempted(pod: str, words: str) -> list[Thing]:
-    """What is told of a pod that is gone."""
+    """Return the event of a preempted pod."""
     return other("Pod", pod, said("Preempted", f"Preempted by {words} on node node-a"))[1:]
 
 

@@ -1,4 +1,4 @@
-"""Clusters in which who is at fault is not who complains, or there is somebody innocent who looks suspicious."""
+"""Clusters in which the cause is not the object with warnings, or a healthy one looks suspicious."""
 
 from tests.made_up_clusters.providers import PROVIDERS
 from tests.made_up_clusters.silent_helpers import HELPERS
@@ -48,7 +48,7 @@ def no_answer(name: str) -> tuple[Thing, ...]:
 
 
 def grown(*parts: Thing) -> list[Thing]:
-    """A release that wants four times the memory of the one before."""
+    """Return a release that requests four times the memory of the previous one."""
     found = detailed(workload("orders", *parts, old=(WORKS,)), "orders-1", **asks("2Gi"))
     return detailed(found, "orders", "orders-2", **asks("8Gi"))
 

@@ -1,4 +1,4 @@
-"""Clusters in which somebody lacks a right, or fails now and then; beside each a like one without that fault."""
+"""Clusters with a missing permission or intermittent failure, each paired with one without it."""
 
 from tests.reported_clusters.objects import (
     LATER,
@@ -21,12 +21,12 @@ FAILS = said("Unhealthy", "Readiness probe failed: context deadline exceeded", 1
 
 
 def acts_as(account: str, things: list[Thing]) -> list[Thing]:
-    """The same, with pods that act as this account."""
+    """Make the pods run as ``account``."""
     return [*placed(things, serviceAccountName=account), *other("ServiceAccount", account)]
 
 
 def ready_since(moment: str) -> list[Thing]:
-    """A program that works, and whose probe has failed for minutes."""
+    """Return a working workload whose probe has failed for minutes."""
     ready = {"type": "Ready", "status": "True", "lastTransitionTime": moment}
     return workload("orders", pod(container(), events=(FAILS,), status={"conditions": [ready]}))
 
@@ -94,7 +94,7 @@ PLAIN_WORDS = (
 
 
 def switched_off(name: str) -> list[Thing]:
-    """What has a Service, and was scaled to nothing."""
+    """Return a workload that has a Service and is scaled to zero."""
     made = workload(name)
     for it in made:
         it["spec"] = it["spec"] | {"replicas": 0}
@@ -123,7 +123,7 @@ SWITCHED_OFF = (
 
 
 def never_answers(name: str, since: str = MADE) -> list[Thing]:
-    """A program that runs and whose node waits in vain for an answer."""
+    """Return a running workload whose probes time out."""
     told = 'Readiness probe failed: Get "http://10.0.0.9/ready": context deadline exceeded'
     unready = {"type": "Ready", "status": "False", "lastTransitionTime": since}
     runs = pod(
@@ -156,4 +156,4 @@ SILENT = (
 )
 HELPERS = RIGHTS + PLAIN_WORDS + SWITCHED_OFF + SILENT
 SLOW_START = report("", "", ready_since(LATER))
-"""Its probe failed only until it was ready."""
+"""A workload whose probe failed only until it was ready."""

@@ -1,7 +1,7 @@
-"""Small clusters in which pods wait for volumes, images or addresses: who should have given them these.
+"""Small clusters in which pods wait for volumes, images or IPs, and the provider at fault.
 
-They are made up, each after a message of a node, a driver or a plugin. Of most there is a second one that looks alike and
-has another cause.
+They are synthetic. Each models a message of a node, driver or plugin. Most are paired with a
+similar cluster that has a different cause.
 """
 
 from tests.made_up_clusters.machines import (
@@ -46,13 +46,13 @@ SANDBOX = "Failed to create pod sandbox: rpc error: code = Unknown desc = "
 
 
 def for_nodes(mode: str) -> list[Thing]:
-    """A claim with its volume, and how many nodes may have that."""
+    """Return a bound claim with the access mode ``mode``."""
     spec = {"volumeName": "pv-data", "accessModes": [mode]}
     return [*other("PersistentVolumeClaim", "data", spec=spec), *driven_by("blocks.example.com")]
 
 
 def moved() -> list[Thing]:
-    """A new release on another node than the old one."""
+    """Return a new release on a different node than the old one."""
     new = waits(said("FailedMount", LATE, 9), node="node-b", volumes=DATA)
     return workload("api", new, old=(pod(container(), volumes=DATA),))
 

@@ -1,4 +1,4 @@
-"""Those who are told, on loopback: small services that keep the rules of the real ones.
+"""Fake notification services on loopback that enforce the rules of the real ones.
 
-``python -m tests.receivers`` starts them all, for a rehearsal (``docs/how-to/notifications.md``).
+``python -m tests.receivers`` starts them all for a trial run (``docs/how-to/notifications.md``).
 """

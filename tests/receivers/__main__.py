@@ -1,4 +1,4 @@
-"""Starts the receivers and shows what people would see; ends with Ctrl-C."""
+"""Start the fake receivers and print what users would see. Stop with Ctrl-C."""
 
 import asyncio
 import sys
@@ -12,7 +12,7 @@ SETTINGS = Path("tell.toml")
 
 
 async def ask_what_is_typed(office: Office) -> None:
-    """Ask each line of standard input in Slack, for ever."""
+    """Post each line of standard input as a question in Slack, indefinitely."""
     lines: asyncio.Queue[str] = asyncio.Queue()
     loop = asyncio.get_running_loop()
 
@@ -23,7 +23,7 @@ async def ask_what_is_typed(office: Office) -> None:
         else:
             loop.remove_reader(sys.stdin)
 
-    with suppress(PermissionError):  # A file or /dev/null cannot be waited for.
+    with suppress(PermissionError):  # A file or /dev/null cannot be polled.
         loop.add_reader(sys.stdin, typed)
     while True:
         line = await lines.get()
@@ -34,7 +34,7 @@ async def ask_what_is_typed(office: Office) -> None:
 
 
 async def main() -> None:
-    """Serve until somebody ends it."""
+    """Serve until interrupted."""
     with tempfile.TemporaryDirectory() as folder:
         async with open_office(Path(folder), lambda line: print(line, flush=True)) as office:
             ways = (

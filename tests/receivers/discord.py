@@ -1,4 +1,4 @@
-"""A Discord: one channel, the limits and errors of its API, and the gateway by which clicks come."""
+"""A fake Discord with one channel, the API's limits and errors, and the gateway for clicks."""
 
 import itertools
 import re
@@ -14,13 +14,13 @@ LIVE = re.compile(r"(?<!\\)(<[@#:t]|@everyone|@here|\[[^]]*\]\()|https?://")
 
 
 class Discord:
-    """What was posted, and who clicked."""
+    """The fake's posted messages and clicks."""
 
     def __init__(self, on_change: Callable[[str], None] = lambda _: None) -> None:
         self.messages: dict[str, dict[str, Any]] = {}
         self.faults = Faults()
         self.link = ""
-        """The only one that may stand there."""
+        """The only link allowed in a message."""
         self.sockets: list[web.WebSocketResponse] = []
         self.callbacks: list[dict[str, Any]] = []
         self.beats = 0
@@ -30,9 +30,9 @@ class Discord:
         self.not_taken = 0
         self.may_look = True
         self.mention = ""
-        """The only one that a message may begin with."""
+        """The only mention that a message may begin with."""
         self.may_mention = True
-        """Whether the bot has the permission. Without it a mention is accepted and ignored."""
+        """Whether the bot may mention users. If not, a mention is accepted and ignored."""
         self._nonces: dict[str, str] = {}
         self._numbers = itertools.count(1)
         self._on_change = on_change
@@ -94,7 +94,7 @@ class Discord:
         return {"mention_roles": roles, "mention_everyone": is_everyone}
 
     def forget_nonces(self) -> None:
-        """Discord knows them for some minutes."""
+        """Expire all nonces. Discord keeps them for a few minutes."""
         self._nonces.clear()
 
     async def _list(self, request: web.Request) -> web.Response:
@@ -152,7 +152,7 @@ class Discord:
         return web.Response(status=204)
 
     async def click(self, action: str, channel: str = CHANNEL, text: str = "") -> None:
-        """Have somebody press the button that begins with ``action``, or send its form with ``text``."""
+        """Click the button that starts with ``action``, or submit its form with ``text``."""
         (row,) = self.roots[-1]["components"]
         (custom,) = [
             it["custom_id"] for it in row["components"] if it["custom_id"].startswith(action)
@@ -176,7 +176,7 @@ def _error(status: int, code: int) -> web.Response:
 
 
 def _objection(given: dict[str, Any], link: str, mention: str = "") -> web.Response | None:
-    """What Discord's limits say against a message."""
+    """Return the error response if a message violates Discord's limits."""
     if not 0 < len(given["content"]) <= 2_000:
         return _error(400, 50_035)
     allowed, content = given["allowed_mentions"], given["content"]

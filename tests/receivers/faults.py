@@ -1,4 +1,4 @@
-"""What can go wrong between a letter and its receipt."""
+"""Delivery faults between sending a notification and its acknowledgement."""
 
 import asyncio
 from collections import deque
@@ -6,18 +6,18 @@ from collections import deque
 from aiohttp import web
 
 LOST = "lost"
-"""It is done, and the answer never arrives."""
+"""The request takes effect, but the response is lost."""
 
 
 class Faults:
-    """What happens to the next requests, one after the other; then all goes well."""
+    """Faults for the next requests, in order. Later requests succeed."""
 
     def __init__(self) -> None:
         self.waiting: deque[int | str] = deque()
         self.is_down = False
 
     def refused(self) -> web.Response | None:
-        """The answer to a request that is not taken; None where it is."""
+        """Return the error response for a rejected request, or None if it is accepted."""
         if self.is_down:
             return web.Response(status=503)
         if self.waiting and isinstance(self.waiting[0], int):
@@ -28,7 +28,7 @@ class Faults:
         return None
 
     async def lose(self, request: web.Request) -> None:
-        """Break the connection off where the answer is to be lost."""
+        """Close the connection if the response is to be lost."""
         if self.waiting and self.waiting[0] == LOST:
             self.waiting.popleft()
             assert request.transport is not None

@@ -1,4 +1,4 @@
-"""A mail server that wants STARTTLS and a full name, and takes everybody's mail but that of ``gone``."""
+"""A fake mail server that requires STARTTLS and an FQDN, and rejects the recipient ``gone``."""
 
 import email
 import email.policy
@@ -18,7 +18,7 @@ from tests.hurried import LISTENS
 
 
 class MailServer(socketserver.ThreadingTCPServer):
-    """What came in."""
+    """The server and the mail that it received."""
 
     allow_reuse_address = True
     daemon_threads = True
@@ -33,7 +33,7 @@ class MailServer(socketserver.ThreadingTCPServer):
         self.loses_answers = 0
         self.on_change = on_change
         self.greeted_by: list[str] = []
-        """What clients called themselves."""
+        """The host names that clients sent in their greeting."""
 
     @property
     def address(self) -> str:
@@ -41,9 +41,9 @@ class MailServer(socketserver.ThreadingTCPServer):
 
 
 class Conversation(socketserver.StreamRequestHandler):
-    """One client."""
+    """One client session."""
 
-    disable_nagle_algorithm = True  # Else each second line of an answer waits for 40 ms.
+    disable_nagle_algorithm = True  # Otherwise every second response line is delayed by 40 ms.
 
     def finish(self) -> None:
         super().finish()
@@ -73,7 +73,8 @@ class Conversation(socketserver.StreamRequestHandler):
             elif not secure and verb != "QUIT":
                 self._say("530 Must issue a STARTTLS command first")
             elif verb == "RCPT" and not is_full(me):
-                # Postfix with reject_non_fqdn_helo_hostname; it waits for the first recipient to say so.
+                # Like Postfix with reject_non_fqdn_helo_hostname, which reports this at the first
+                # recipient.
                 complaint = "Helo command rejected: need fully-qualified hostname"
                 self._say(f"504 5.5.2 <{me}>: {complaint}")
             elif verb == "RCPT":
@@ -106,7 +107,7 @@ class Conversation(socketserver.StreamRequestHandler):
 
 
 def is_full(name: str) -> bool:
-    """Whether RFC 5321 lets a client call itself ``name``: a full name, or an address in brackets."""
+    """Check whether RFC 5321 allows ``name`` in a greeting: an FQDN or a bracketed address."""
     if name.startswith("["):
         try:
             ipaddress.ip_address(name.strip("[]").removeprefix("IPv6:"))
@@ -123,7 +124,7 @@ def is_full(name: str) -> bool:
 def mail_server(
     folder: Path, on_change: Callable[[str], None] = lambda _: None, port: int = 0
 ) -> Generator[MailServer]:
-    """A server that is open, and ends with the block."""
+    """Run a mail server during the context."""
     server = MailServer(folder, on_change, port)
     thread = threading.Thread(target=server.serve_forever, args=(0.01,), name=LISTENS)
     thread.start()

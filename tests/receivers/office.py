@@ -1,4 +1,4 @@
-"""All receivers together, and the settings by which a teller finds them."""
+"""All fake receivers together, with the notifier settings that point to them."""
 
 from collections.abc import AsyncGenerator, Callable
 from contextlib import asynccontextmanager
@@ -25,7 +25,7 @@ class Office:
         self.url = ""
 
     def write_secrets(self) -> None:
-        """Put the secrets where a teller looks for them."""
+        """Write the secrets where the notifier reads them."""
         self.secrets.mkdir(mode=0o700, exist_ok=True)
         for name, value in {
             "slack-bot-token": slack.BOT,
@@ -43,7 +43,7 @@ class Office:
             path.write_text(value + "\n")
 
     def settings(self, *lines: str) -> str:
-        """``[tell]`` with ``lines``, and where everybody is."""
+        """Return a ``[tell]`` section with ``lines`` and the receivers' addresses."""
         return "\n".join(
             [
                 "[tell]",
@@ -68,7 +68,7 @@ class Office:
 async def open_office(
     folder: Path, on_change: Callable[[str], None] = lambda _: None, port: int = 0
 ) -> AsyncGenerator[Office]:
-    """Everybody at his desk until the block ends."""
+    """Run all receivers during the context."""
     with mail_server(folder, on_change) as mail:
         office, app = Office(folder, mail, on_change), web.Application()
         receivers = (office.slack, office.pagerduty, office.webhook)

@@ -1,4 +1,4 @@
-"""A PagerDuty: alerts by their key, and a new one where a trigger comes after a resolve."""
+"""A fake PagerDuty that deduplicates by key and opens a new alert after a resolve."""
 
 import itertools
 from collections.abc import Callable
@@ -13,7 +13,7 @@ SEVERITIES = ("critical", "error", "warning", "info")
 
 
 class PagerDuty:
-    """Every alert that was ever raised; each new one wakes somebody."""
+    """All alerts raised so far. Each new one pages someone."""
 
     def __init__(self, on_change: Callable[[str], None] = lambda _: None) -> None:
         self.alerts: list[dict[str, Any]] = []
@@ -29,7 +29,7 @@ class PagerDuty:
         app.router.add_get("/incidents/{id}/notes", self._notes)
 
     def open_alert(self, key: str) -> dict[str, Any] | None:
-        """The alert of this name that is not resolved."""
+        """Return the unresolved alert with this key."""
         return next(
             (it for it in self.alerts if it["incident_key"] == key and it["status"] != "resolved"),
             None,
@@ -60,7 +60,7 @@ class PagerDuty:
             self.alerts.append(alert)
             self._on_change(f"PAGED    {payload['summary']}")
         elif alert is not None and action == "acknowledge":
-            # Whoever was told by an event calls the service the one who acknowledged.
+            # An acknowledgement sent as an event is attributed to the service.
             self._acknowledge(alert, {"type": "service_reference", "summary": SERVICE})
         elif alert is not None and action == "resolve":
             alert["status"] = "resolved"
@@ -69,7 +69,7 @@ class PagerDuty:
         return web.json_response({"status": "success", "dedup_key": key}, status=202)
 
     def answer(self, key: str, person: str) -> None:
-        """Have somebody acknowledge in PagerDuty."""
+        """Acknowledge an alert as ``person``."""
         alert = self.open_alert(key)
         assert alert is not None
         self._acknowledge(alert, {"type": "user_reference", "summary": person})
@@ -80,7 +80,7 @@ class PagerDuty:
         alert["acknowledgements"].append(said)
 
     def note(self, key: str, person: str, text: str) -> None:
-        """Have somebody write a note there."""
+        """Add a note to an alert as ``person``."""
         alert = self.open_alert(key)
         assert alert is not None
         user = {"type": "user_reference", "summary": person} if person else None

@@ -1,4 +1,4 @@
-"""A Slack: one channel, its limits and errors, and the socket by which clicks come."""
+"""A fake Slack with one channel, the API's limits and errors, and the socket for clicks."""
 
 import itertools
 import json
@@ -27,7 +27,7 @@ SCOPES = {
 
 
 class Slack:
-    """What was posted, and who clicked."""
+    """The fake's posted messages and clicks."""
 
     def __init__(self, on_change: Callable[[str], None] = lambda _: None) -> None:
         self.messages: dict[str, dict[str, Any]] = {}
@@ -38,13 +38,13 @@ class Slack:
         self.views: list[dict[str, Any]] = []
         self.posts_a_second = 1000
         self.refusals: dict[str, str] = {}
-        """By method, the error that it answers with."""
+        """The error to return, by API method."""
         self.opened_s: list[float] = []
-        """When an address for a socket was asked for."""
+        """The times at which a socket URL was requested."""
         self.pauses_s: list[int] = []
-        """What the next ones who ask for one are told to wait."""
+        """The retry delays returned to the next requests for a socket URL."""
         self.ends_sockets = ""
-        """Why every new socket ends at once; empty where it does not."""
+        """The reason with which every new socket is closed at once, or empty."""
         self.members = ["U7", "U8"]
         self.channels = {NAME: CHANNEL}
         self._newest: list[float] = []
@@ -57,7 +57,7 @@ class Slack:
 
     @property
     def roots(self) -> list[dict[str, Any]]:
-        """The messages that stand in the channel itself."""
+        """Return the channel's top-level messages."""
         return [it for it in self.messages.values() if not it.get("thread_ts")]
 
     @property
@@ -117,7 +117,7 @@ class Slack:
         return web.json_response({"ok": True, "channel": given["channel"], "ts": given["ts"]})
 
     def _page(self, given: dict[str, Any], found: list[dict[str, Any]]) -> web.Response:
-        """One page of what stands there, as it was asked for."""
+        """Return the requested page of ``found``."""
         if given["channel"] != CHANNEL:
             return _error("channel_not_found")
         if given.get("include_all_metadata") != "true":
@@ -134,7 +134,7 @@ class Slack:
     def _conversations_replies(self, given: dict[str, Any], _: web.Request) -> web.Response:
         below = [it for it in self.replies if it["thread_ts"] == given["ts"]]
         root = self.messages.get(given["ts"])
-        # A thread begins with the message that it stands below, and goes on with the oldest reply.
+        # A thread starts with its parent message, followed by the oldest reply.
         return self._page(given, [root, *below]) if root else _error("thread_not_found")
 
     def _conversations_list(self, given: dict[str, Any], _: web.Request) -> web.Response:
@@ -142,7 +142,7 @@ class Slack:
             return web.json_response(
                 {"ok": False, "error": "missing_scope", "needed": "groups:read"}
             )
-        # Two pages, as a large team has them.
+        # Use two pages, as for a large workspace.
         if not given.get("cursor"):
             more = {"next_cursor": "2"}
             return web.json_response({"ok": True, "channels": [], "response_metadata": more})
@@ -151,7 +151,7 @@ class Slack:
     def _conversations_members(self, given: dict[str, Any], _: web.Request) -> web.Response:
         if given["channel"] != CHANNEL:
             return _error("channel_not_found")
-        # One a page, as a large channel has them.
+        # Return one member per page, to paginate like a large channel.
         at = int(given.get("cursor") or 0)
         more = {"next_cursor": str(at + 1) if at + 1 < len(self.members) else ""}
         page = self.members[at : at + 1]
@@ -184,7 +184,7 @@ class Slack:
         return socket
 
     async def click(self, envelope: str, action: str, value: str, person: str = "ana") -> None:
-        """Have somebody press a button."""
+        """Click a button as ``person``."""
         payload = {
             "type": "block_actions",
             "trigger_id": "t",
@@ -194,7 +194,7 @@ class Slack:
         await self._send(envelope, payload)
 
     async def write(self, envelope: str, text: str, person: str = "ana") -> None:
-        """Have somebody fill in the form that was opened last."""
+        """Submit the most recently opened form as ``person``."""
         view = self.views[-1]
         block = view["blocks"][0]
         filled = {block["block_id"]: {block["element"]["action_id"]: {"value": text}}}
@@ -206,7 +206,7 @@ class Slack:
         await self._send(envelope, payload)
 
     async def ask(self, text: str, person: str = "U7", thread: str = "", **more: Any) -> str:
-        """Have somebody write to the app in the channel; the time stamp of his message."""
+        """Send a message to the app in the channel, and return its timestamp."""
         stamp = f"1700000000.{next(self._numbers):06d}"
         event = {
             "type": "app_mention",
@@ -231,7 +231,7 @@ class Slack:
         return stamp
 
     def below(self, stamp: str) -> list[dict[str, Any]]:
-        """What the app has written below a message."""
+        """Return the app's replies to a message."""
         return [it for it in self.replies if it["thread_ts"] == stamp and "by" not in it]
 
     async def _send(self, envelope: str, payload: dict[str, Any]) -> None:
@@ -240,12 +240,12 @@ class Slack:
         )
 
     async def refresh(self) -> None:
-        """Slack renews the socket every few hours."""
+        """Renew the socket, as Slack does every few hours."""
         await self.sockets[-1].send_json({"type": "disconnect", "reason": "refresh_requested"})
 
 
 def words_of(element: dict[str, Any]) -> str:
-    """Rich text as people read it."""
+    """Convert rich text to plain text."""
     if element["type"] == "text":
         return str(element["text"])
     ends = "\n" if element["type"] == "rich_text_section" else ""
@@ -253,7 +253,7 @@ def words_of(element: dict[str, Any]) -> str:
 
 
 def _as_seen(given: dict[str, Any]) -> str:
-    """A message as people read it."""
+    """Return a message as plain text."""
     blocks = given.get("blocks", [])
     texts = [it["text"]["text"] for it in blocks if it["type"] == "section"]
     texts += [words_of(it) for it in blocks if it["type"] == "rich_text"]
@@ -265,7 +265,7 @@ def _error(code: str) -> web.Response:
 
 
 def _objection(given: dict[str, Any], longest: int) -> str:
-    """What Slack's limits say against a message."""
+    """Return the error if a message violates Slack's limits."""
     if len(given["text"]) > longest:
         return "msg_too_long"
     if re.search(r"<[!@#]", given["text"]):

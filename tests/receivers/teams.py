@@ -1,4 +1,4 @@
-"""A workflow of Microsoft Teams that posts each Adaptive Card it gets."""
+"""A fake Microsoft Teams workflow that posts each Adaptive Card that it receives."""
 
 from collections.abc import Callable
 from typing import Any
@@ -11,7 +11,7 @@ MAX_BYTES = 28 << 10
 
 
 class Teams:
-    """Every card that was posted."""
+    """The fake's posted cards."""
 
     def __init__(self, on_change: Callable[[str], None] = lambda _: None) -> None:
         self.cards: list[dict[str, Any]] = []
@@ -19,7 +19,7 @@ class Teams:
         self.posts = True
         """Whether the workflow's posting step works. The request is accepted either way."""
         self.connector_error = 0
-        """The HTTP error that an Office 365 connector names in an answer with status 200."""
+        """The HTTP error that an Office 365 connector reports in a response with status 200."""
         self._on_change = on_change
 
     def add_routes(self, app: web.Application) -> None:
@@ -27,7 +27,7 @@ class Teams:
 
     @property
     def texts(self) -> list[str]:
-        """The cards as people read them."""
+        """Return the cards as plain text."""
         return ["\n".join(map(_words, card["body"])) for card in self.cards]
 
     async def _take(self, request: web.Request) -> web.Response:
@@ -45,8 +45,8 @@ class Teams:
         good = said["type"] == "message" and card["type"] == "AdaptiveCard"
         good = good and attachment["contentType"] == "application/vnd.microsoft.card.adaptive"
         if not (good and self.posts) or card["version"] not in ("1.0", "1.2", "1.4", "1.5"):
-            return web.Response(status=202)  # The workflow fails later, and tells nobody.
-        # Everything else in a card is read as markup.
+            return web.Response(status=202)  # The workflow fails later and silently.
+        # All other card elements are parsed as markup.
         assert {it["type"] for it in card["body"]} == {"RichTextBlock"}
         self.cards.append(card)
         self._on_change(f"teams    {self.texts[-1]}")

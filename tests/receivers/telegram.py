@@ -1,4 +1,4 @@
-"""A Telegram: one group, the limits and errors of its Bot API, and the people who click there."""
+"""A fake Telegram with one group, the Bot API's limits and errors, and simulated users."""
 
 import asyncio
 import itertools
@@ -16,14 +16,14 @@ LIVE = re.compile(r"(?<!\w)@\w+|(?<!\w)/\w+|https?://\S+|\w+\.(com|py|example)\b
 
 
 class Telegram:
-    """What was posted, and what people said to it."""
+    """The fake's posted messages and the users' responses."""
 
     def __init__(self, on_change: Callable[[str], None] = lambda _: None) -> None:
         self.chat: int | str = CHAT
         self.messages: dict[int, dict[str, Any]] = {}
         self.members = {7: "member"}
         self.is_admin = True
-        """Whether the bot is one. If not, members are hidden from it."""
+        """Whether the bot is an administrator. If not, it cannot see the members."""
         self.is_public = False
         self.lookup_failures = 0
         """How many membership lookups fail with 502."""
@@ -32,7 +32,7 @@ class Telegram:
         self.answered: list[dict[str, Any]] = []
         self.faults = Faults()
         self.link = ""
-        """The only one that may stand there."""
+        """The only link allowed in a message."""
         self._numbers = itertools.count(1)
         self._on_change = on_change
 
@@ -56,7 +56,7 @@ class Telegram:
             if refused.status == 429:
                 return _error(429, "Too Many Requests: retry after 7", retry_after=7)
             return refused
-        # One that has a name has a number, too.
+        # A chat with a name also has a numeric ID.
         number = CHAT if str(self.chat).startswith("@") else self.chat
         if "chat_id" in given and given["chat_id"] not in (self.chat, str(self.chat), number):
             if self.chat == GROWN and str(given["chat_id"]) == str(CHAT):
@@ -122,7 +122,7 @@ class Telegram:
         return _good(True)
 
     async def _getUpdates(self, given: dict[str, Any]) -> web.Response:  # noqa: N802
-        # What is asked for from a number on confirms all before it.
+        # Requesting an offset confirms all earlier updates.
         self.updates = [it for it in self.updates if it["update_id"] >= given.get("offset", 0)]
         for _ in range(int(given.get("timeout", 0) * 20)):
             if self.updates:
@@ -133,10 +133,10 @@ class Telegram:
             self.updates = [it for it in self.updates if it.keys() & self._allowed]
         return _good(self.updates[:100])
 
-    # --- people ---------------------------------------------------------------------------------
+    # --- users ------------------------------------------------------------------------------------
 
     def click(self, number: int, action: str, person: int = 7, id_: str = "", **chat: Any) -> None:
-        """Have somebody press the button of a message that begins with ``action``."""
+        """Click the message's button that starts with ``action``."""
         (row,) = self.messages[number]["reply_markup"]["inline_keyboard"]
         (data,) = [it["callback_data"] for it in row if it["callback_data"].startswith(action)]
         update = next(self._numbers)
@@ -145,7 +145,7 @@ class Telegram:
         self.updates.append({"update_id": update, "callback_query": query})
 
     def reply(self, number: int, text: str, person: int = 7) -> None:
-        """Have somebody reply to a message."""
+        """Reply to a message as ``person``."""
         update = next(self._numbers)
         said = {
             "message_id": update,
@@ -157,7 +157,7 @@ class Telegram:
         self.updates.append({"update_id": update, "message": said})
 
     def post_in_channel(self, number: int, text: str, signature: str) -> None:
-        """Have an administrator reply in a channel: such a post names no user."""
+        """Reply in a channel as an administrator. Such a post has no user."""
         update, chat = next(self._numbers), {"id": self.chat, "type": "channel"}
         post = {"message_id": update, "chat": chat, "sender_chat": chat, "text": text}
         post |= {"author_signature": signature, "reply_to_message": {"message_id": number}}
@@ -178,7 +178,7 @@ def _error(status: int, said: str, **parameters: int) -> web.Response:
 
 
 def _objection(given: dict[str, Any], link: str) -> str:
-    """What Telegram's limits say against a message."""
+    """Return the error if a message violates Telegram's limits."""
     wide = given["text"].encode("utf-16-le")
     if not given["text"].strip():
         return "message text is empty"

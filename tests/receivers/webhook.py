@@ -1,4 +1,4 @@
-"""A receiver of Standard Webhooks, written from their specification and not from our sender."""
+"""A Standard Webhooks receiver, written from the specification and not from our sender."""
 
 import base64
 import hashlib
@@ -15,7 +15,7 @@ SECRET = "whsec_" + base64.b64encode(b"t" * 32).decode()
 
 
 class Webhook:
-    """Every event whose signature was right, each id once."""
+    """The received events with a valid signature, deduplicated by ID."""
 
     def __init__(self, on_change: Callable[[str], None] = lambda _: None) -> None:
         self.events: dict[str, dict[str, Any]] = {}

@@ -1,9 +1,9 @@
-"""What people have reported of clusters that failed, rebuilt from the facts that they gave.
+"""Cluster failures from public reports, rebuilt from the facts in each report.
 
-Each report has its link, the objects and events that it told of as ``kubectl get -o json`` prints them, and
-which object was at fault. Reasons, exit codes and counts are the reported ones; names are ours. Who was at
-fault is model-labelled, from what each report says.
+Each report has its link, its objects and events in the format of ``kubectl get -o json``, and the
+faulty object. Reasons, exit codes and counts are as reported, and the names are ours. The faulty
+object is model-labelled from the report's text.
 
-There is a file for each kind of fault. ``origins`` says how the reports were found, ``all_reports`` which of them the
-rules were written with, and ``parts/`` builds what several kinds need.
+There is one file for each kind of fault. ``origins`` describes how the reports were found,
+``all_reports`` lists those used to write the rules, and ``parts/`` has the shared builders.
 """

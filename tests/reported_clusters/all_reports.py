@@ -1,4 +1,4 @@
-"""All reports: those that the rules may have been written for, and those that judge them."""
+"""All reports, split into those that may have shaped the rules and those held out to test them."""
 
 from tests.reported_clusters import (
     capacity,
@@ -53,7 +53,7 @@ WORKLOADS = {"Deployment", "StatefulSet", "DaemonSet", "Job", "CronJob"}
 
 
 def _counts(it: Report) -> bool:
-    """Of the later ones, only those count that have a workload to watch."""
+    """Check whether a report is included. Later reports need a workload to monitor."""
     return it.collection != Collection.LATER or any(one["kind"] in WORKLOADS for one in it.things)
 
 

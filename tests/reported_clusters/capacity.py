@@ -1,4 +1,4 @@
-"""Pods that find no node with enough processors, memory or ports."""
+"""Pods that fit on no node for lack of CPU, memory or ports."""
 
 from tests.reported_clusters.objects import (
     Thing,
@@ -53,7 +53,7 @@ NO_CPU_ON_ANY = (
 
 
 def too_large(name: str) -> list[Thing]:
-    """A StatefulSet that asks for more processors than any node has left."""
+    """Return a StatefulSet that requests more CPU than any node has left."""
     seven = {"cpu": "7", "memory": "26Gi"}
     waiting = unplaced("0/3 nodes are available: 3 Insufficient cpu.", 8)
     made = told(
@@ -65,24 +65,24 @@ def too_large(name: str) -> list[Thing]:
 
 
 def sized(name: str, cpu: str, free: str) -> list[Thing]:
-    """A node with so many processors, of which pods may have this."""
+    """Return a node with ``cpu`` CPUs, of which ``free`` are allocatable."""
     return filled(node(name), "status", capacity={"cpu": cpu}, allocatable={"cpu": free})
 
 
 def by_limit_range(things: list[Thing], cpu: str) -> list[Thing]:
-    """The same workload, whose pods were given a request when they were made."""
+    """Give the workload's pods the CPU request that a LimitRange added at creation."""
     told([it for it in things if it["kind"] == "Pod"], resources={"requests": {"cpu": cpu}})
     return things
 
 
 def on_gpu(name: str, made: Thing) -> list[Thing]:
-    """A model that is served by a graphics processor."""
+    """Return a workload that serves a model on a GPU."""
     found = told(workload(name, made), resources={"limits": {GPU: "1"}, "requests": {GPU: "1"}})
     return found + service(name, {"app": name}, int("containerStatuses" in made["status"]))
 
 
 def with_gpus(name: str, count: int) -> list[Thing]:
-    """A node that has so many graphics processors."""
+    """Return a node with ``count`` GPUs."""
     has = {"cpu": "8", "memory": "30Gi", "pods": "110"} | ({GPU: str(count)} if count else {})
     return filled(node(name), "status", capacity=has, allocatable=has)
 
@@ -92,7 +92,7 @@ def requests(cpu: str, memory: str) -> Thing:
 
 
 def on_services(name: str, cpu: str, memory: str, *new: Thing) -> list[Thing]:
-    """A workload of the one node for services, which runs there, and perhaps a new release of it."""
+    """Return a workload on the only services node, optionally with a new release."""
     runs = pod(container(), node="services")
     made = workload(name, *(new or (runs,)), old=(runs,) if new else ())
     return placed(told(made, resources=requests(cpu, memory)), nodeSelector=SERVICES)

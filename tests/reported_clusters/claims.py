@@ -1,4 +1,4 @@
-"""Claims that get no volume, or one in the wrong place."""
+"""Claims that get no volume, or one in the wrong zone."""
 
 from typing import Any
 
@@ -49,7 +49,7 @@ LOCATION = "csi.example.com/location"
 
 
 def in_zone(things: list[Thing], zone: str) -> list[Thing]:
-    """The same, with the first of them, a node or a volume, in a zone of the cloud."""
+    """Put the first object, a node or a volume, into a cloud zone."""
     metadata = things[0]["metadata"]
     metadata["labels"] = metadata.get("labels", {}) | {
         "failure-domain.beta.kubernetes.io/zone": zone
@@ -58,18 +58,18 @@ def in_zone(things: list[Thing], zone: str) -> list[Thing]:
 
 
 def unbound(name: str, count: int, **spec: Any) -> list[Thing]:
-    """A claim for which there is neither a volume nor a class."""
+    """Return a claim that has neither a volume nor a storage class."""
     told = said("FailedBinding", NO_CLASS, count)
     return other("PersistentVolumeClaim", name, told, spec=spec or {}, status={"phase": "Pending"})
 
 
 def unclaimed(name: str, count: int) -> list[Thing]:
-    """A claim for which there is neither a volume nor a class, as the cluster tells it without a warning."""
+    """Return a claim without a volume or storage class, reported without a warning."""
     return calmly(unbound(name, count), "FailedBinding")
 
 
 def stores_all(things: list[Thing], *names: str) -> list[Thing]:
-    """The same StatefulSet, with several claims of its own for each of its pods."""
+    """Give each pod of the StatefulSet several claims of its own."""
     for name in names:
         stores(things, name)
     return filled(things, "spec", volumeClaimTemplates=[{"metadata": {"name": it}} for it in names])

@@ -61,12 +61,12 @@ LATEST = "policy.uses_image_tag_latest.rego"
 
 
 def source(name: str) -> str:
-    """A source of data that charts are drawn from by default."""
+    """Return the configuration of a default data source for dashboards."""
     return f"datasources:\n- name: {name}\n  type: prometheus\n  isDefault: true\n"
 
 
 def no_key(volume: str, key: str, count: int) -> Thing:
-    """What is said of a pod that asks for a file which the ConfigMap of a volume does not have."""
+    """Return the event for a volume that needs a key that its ConfigMap lacks."""
     told_of = (
         f'MountVolume.SetUp failed for volume "{volume}" : configmap references non-existent config '
         f"key: {key}"
@@ -75,7 +75,7 @@ def no_key(volume: str, key: str, count: int) -> Thing:
 
 
 def files(name: str, kind: str, of: str, *keys: str) -> Thing:
-    """A volume with these keys of a ConfigMap or a Secret as its files."""
+    """Return a volume with these keys of a ConfigMap or Secret as files."""
     items = [{"key": it, "path": it.removeprefix("policy.")} for it in keys]
     if kind == "Secret":
         return {"name": name, "secret": {"secretName": of, "items": items}}
@@ -83,7 +83,7 @@ def files(name: str, kind: str, of: str, *keys: str) -> Thing:
 
 
 def lacks(kind: str, name: str, message: str, count: int = 1) -> Thing:
-    """A pod whose containers are not made, because the object of a volume is missing."""
+    """Return a pod whose containers are not created, because a volume's source is missing."""
     volume = from_object(kind, name)
     return pod(
         container("ContainerCreating"),

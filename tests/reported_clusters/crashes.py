@@ -1,4 +1,4 @@
-"""Programs that end or cannot be started, by a fault of their own release or arguments."""
+"""Workloads that crash or cannot start because of their own release or arguments."""
 
 from typing import Any
 
@@ -68,7 +68,7 @@ NO_DIRECTORY = (
 
 
 def never_starts(why: str, exit_code: int, restarts: int) -> Thing:
-    """A pod whose container the runtime cannot start."""
+    """Return a pod whose container the runtime cannot start."""
     state = container(
         "CrashLoopBackOff", "back-off", restarts=restarts, last=(exit_code, "ContainerCannotRun")
     )
@@ -78,7 +78,7 @@ def never_starts(why: str, exit_code: int, restarts: int) -> Thing:
 
 
 def before(things: list[Thing], **container_fields: Any) -> list[Thing]:
-    """The same Deployment, with what its last release said otherwise of the container."""
+    """Set the container fields that differed in the Deployment's previous release."""
     name = things[0]["metadata"]["name"]
     last = [it for it in things if it["metadata"]["name"].startswith(f"{name}-1")]
     told([it for it in last if it["kind"] in {"ReplicaSet", "Pod"}], **container_fields)

@@ -1,4 +1,4 @@
-"""Name servers that loop or do not get ready."""
+"""DNS servers that loop or never become ready."""
 
 from tests.reported_clusters.objects import (
     Thing,
@@ -41,7 +41,7 @@ OLD_COREFILE = """.:53 {
 
 
 def name_server(count: int, image: str) -> list[Thing]:
-    """A name server whose pods run without being ready."""
+    """Return a DNS server whose pods run but are not ready."""
     refused = "Get http://10.0.0.7:8181/ready: dial tcp 10.0.0.7:8181: connect: connection refused"
     told = said("Unhealthy", f"Readiness probe failed: {refused}", count)
     made = (pod(container(ready=False), node=on, events=(told,)) for on in ("node-a", "node-b"))
@@ -58,7 +58,7 @@ def name_server(count: int, image: str) -> list[Thing]:
 
 
 def corefile(forward: str, hosts: str = "") -> str:
-    """What a name server is told: with ``loop`` it ends when it finds that it asks itself."""
+    """Return a CoreDNS configuration. With ``loop``, the server exits if it forwards to itself."""
     return f""".:53 {{
     errors
     health

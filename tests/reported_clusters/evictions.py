@@ -1,4 +1,4 @@
-"""Full disks of nodes, and pods that are evicted."""
+"""Full node disks and evicted pods."""
 
 from tests.reported_clusters.objects import (
     Thing,
@@ -49,24 +49,24 @@ LOW = "The node was low on resource: ephemeral-storage. Container app was using 
 
 
 def disk(size: str, free: str, things: list[Thing]) -> list[Thing]:
-    """The same node, with the size of its disk and how much of it pods may fill."""
+    """Set the node's disk capacity and its allocatable part."""
     sizes = {"capacity": size, "allocatable": free}
     return filled(things, "status", **{key: {"ephemeral-storage": it} for key, it in sizes.items()})
 
 
 def pulls(name: str, *pods: Thing) -> list[Thing]:
-    """A Deployment that gets its large image again for each pod."""
+    """Return a Deployment that pulls its large image again for each pod."""
     made = told(workload(name, *pods, replicas=1), image="swarm:latest", imagePullPolicy="Always")
     return keeps(made, name) + bound(name)
 
 
 def full(name: str) -> list[Thing]:
-    """A node whose disk is full."""
+    """Return a node whose disk is full."""
     return tainted(node(name, DiskPressure="True"), "node.kubernetes.io/disk-pressure")
 
 
 def uses_storage(amount: str) -> Thing:
-    """What is said of a container that may write so much to the disk of its node."""
+    """Return the container fields that allow ``amount`` of ephemeral storage."""
     return {"requests": {"ephemeral-storage": amount}, "limits": {"ephemeral-storage": amount}}
 
 

@@ -1,4 +1,4 @@
-"""Images that cannot be pulled: wrong names and tags, and registries that want a login."""
+"""Images that cannot be pulled: wrong names or tags, and registries that require a login."""
 
 from tests.reported_clusters.objects import (
     Thing,
@@ -71,7 +71,7 @@ PULL_REFUSED = (
 
 
 def unfetched(image: str, why: str, count: int, code: str = "Unknown") -> Thing:
-    """A pod that has just failed again to get its image."""
+    """Return a pod whose image pull has just failed again."""
     told = f'Failed to pull image "{image}": rpc error: code = {code} desc = {why}'
     return pod(
         container("ErrImagePull", f"rpc error: code = {code} desc = {why}"),
@@ -99,7 +99,7 @@ def missing_image(image: str) -> Thing:
 
 
 def unpulled(image: str, why: str, count: int = 4) -> Thing:
-    """A pod whose image the registry does not give out."""
+    """Return a pod whose image the registry refuses to serve."""
     return pod(
         container("ImagePullBackOff", f'Back-off pulling image "{image}"'),
         events=(
@@ -115,14 +115,14 @@ def unpulled(image: str, why: str, count: int = 4) -> Thing:
 
 
 def moved_away(name: str, image: str, claim_name: str) -> list[Thing]:
-    """A Deployment whose image is no longer where it was."""
+    """Return a Deployment whose image has moved."""
     at = f"docker.io/{image}"
     why = f'failed to pull and unpack image "{at}": failed to resolve reference "{at}": {at}: not found'
     return keeps(told(workload(name, unpulled(image, why)), image=image), claim_name)
 
 
 def unauthorized(name: str) -> Thing:
-    """A pod whose image the registry gives only to those who log in."""
+    """Return a pod whose image requires a registry login."""
     image = f"registry.example.com/{name}"
     return pod(
         container("ImagePullBackOff", f'Back-off pulling image "{image}"'),
@@ -135,13 +135,13 @@ def unauthorized(name: str) -> Thing:
 
 
 def private(name: str, kind: str = "Deployment", **spec: object) -> list[Thing]:
-    """A workload whose image is in the registry that asks for a login."""
+    """Return a workload whose image is in the private registry."""
     image = {"image": f"registry.example.com/{name}"}
     return equipped(workload(name, unauthorized(name), kind=kind), runs=image, **spec)
 
 
 def unpublished(image: str, count: int) -> Thing:
-    """A pod whose image its registry does not have."""
+    """Return a pod whose image is not in its registry."""
     missing = (
         f'Failed to pull image "{image}": rpc error: code = NotFound desc = failed to pull and unpack image "{image}": '
         f'failed to resolve reference "{image}": {image}: not found'
@@ -157,7 +157,7 @@ def unpublished(image: str, count: int) -> Thing:
 
 
 def missing(image: str) -> Thing:
-    """What is said of an image that the registry does not have."""
+    """Return the event for an image that is not in the registry."""
     told = (
         f'Failed to pull image "{image}": rpc error: code = NotFound desc = failed to pull and unpack image '
         f'"{image}": failed to resolve reference "{image}": {image}: not found'

@@ -34,7 +34,7 @@ WAITS_FOR_GATE = "until nc -z gate-admin.entry.svc.cluster.local 9180 ; do echo 
 
 
 def awaits_proxy(name: str, *secrets: str, beside: int = 1) -> list[Thing]:
-    """A part of a mesh whose proxy does not come up, so that the containers after it do not start."""
+    """Return a service mesh component whose proxy does not start and blocks later containers."""
     others = (STARTING | {"name": f"app-{number}"} for number in range(beside))
     made = workload(name, pod(STARTING | {"name": "proxy"}, *others, first=RULED))
     return acts_as(mounts(made, *(f"Secret {it}" for it in secrets)), name)

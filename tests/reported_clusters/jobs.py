@@ -39,19 +39,19 @@ PHASE_FAILED = {"phase": "Failed"}
 
 
 def gave_up(runs: int) -> list[Thing]:
-    """What a Job leaves when its container has failed this often."""
+    """Return the remains of a Job whose container failed ``runs`` times."""
     ended = container(ended=(1, "Error"))
     return [pod(ended, status={"phase": "Failed"}) for _ in range(runs)]
 
 
 def tables_missing(name: str) -> list[Thing]:
-    """A CronJob that cannot work with an empty database."""
+    """Return a CronJob that fails on an empty database."""
     runs = marked(scheduled(name, f"{name}-27745920", *gave_up(3)), creationTimestamp=DAY_BEFORE)
     return told(runs, envFrom=[{"secretRef": {"name": "cases"}}])
 
 
 def every_minute(*runs: list[Thing]) -> list[Thing]:
-    """A CronJob that has several runs at once."""
+    """Return a CronJob with several concurrent runs."""
     first, *rest = runs
     cron, *job = filled(first, "spec", schedule="*/1 * * * *")
     later = [thing for run in rest for thing in run if thing["kind"] != "CronJob"]
@@ -59,25 +59,25 @@ def every_minute(*runs: list[Thing]) -> list[Thing]:
 
 
 def job_with_proxy(name: str) -> list[Thing]:
-    """A Job that is done, but for a proxy that runs on."""
+    """Return a finished Job whose proxy sidecar keeps running."""
     done = container(ended=(0, "Completed")) | {"name": name}
     return workload(name, pod(done, container() | {"name": "proxy"}), kind="Job")
 
 
 def about(kind: str, name: str, *events: Thing) -> list[Thing]:
-    """Events about an object that is there already."""
+    """Return events about an existing object."""
     return other(kind, name, *events)[1:]
 
 
 def with_proxy() -> Thing:
-    """A pod whose own container is done, while the one that was added to it runs on."""
+    """Return a pod whose main container has finished while its injected sidecar keeps running."""
     made = pod(container(ended=(0, "Completed")), beside("proxy"))
     containers = [{"name": "app", "image": "app:2"}, {"name": "proxy", "image": "proxy:1"}]
     return made | {"spec": made["spec"] | {"containers": containers}}
 
 
 def adds_proxies() -> list[Thing]:
-    """What adds a container to every pod that is made."""
+    """Return the webhook that injects a sidecar into every new pod."""
     return aged(webhook("proxies") + service("proxies", {"app": "proxies"}, 1) + healthy("proxies"))
 
 

@@ -1,4 +1,4 @@
-"""Containers that are killed for their memory."""
+"""Containers that are OOM-killed."""
 
 from typing import Any
 
@@ -46,7 +46,7 @@ UNKNOWN_AUTHORITY = (
 
 
 def too_small(name: str) -> list[Thing]:
-    """A web server that has enough memory to start, and not enough for its work."""
+    """Return a web server with enough memory to start but not to do its work."""
     return told(
         workload(
             name,
@@ -59,12 +59,12 @@ def too_small(name: str) -> list[Thing]:
 
 
 def killed(restarts: int, on: str = "node-a") -> Thing:
-    """A pod that runs again after its container had more memory than it may have."""
+    """Return a pod that has restarted after an OOM kill."""
     return pod(container(restarts=restarts, last=(137, "OOMKilled")), node=on)
 
 
 def backups(restarts: int, limit: str) -> list[Thing]:
-    """What saves the objects and the volumes of the cluster, and has had more memory than it may have."""
+    """Return a cluster backup tool that has exceeded its memory limit."""
     made = mounts(
         acts_as(workload("backups", killed(restarts)), "backups"), "Secret cloud-credentials"
     )
@@ -79,19 +79,19 @@ def backups(restarts: int, limit: str) -> list[Thing]:
 
 
 def injector(restarts: int) -> list[Thing]:
-    """What writes certificates into other objects, and has too little memory for it."""
+    """Return a certificate injector whose memory limit is too low."""
     memory = {"memory": "128Mi"}
     made = acts_as(workload("injector", crashes(restarts, KILLED)), "injector")
     return told(made, resources={"requests": memory, "limits": memory})
 
 
 def limited(memory: str, requested: str) -> dict[str, Any]:
-    """What is said of a container that may use so much memory, and asks for less."""
+    """Return the container fields for a memory limit and a lower request."""
     return {"limits": {"memory": memory}, "requests": {"memory": requested}}
 
 
 def operator(name: str, memory: str, restarts: int, *others: Thing) -> list[Thing]:
-    """An operator that has been ended so often, because it had more memory than it may have."""
+    """Return an operator that has been OOM-killed ``restarts`` times."""
     made = workload(name, pod(container(restarts=restarts, last=KILLED), *others))
     return acts_as(told(made, resources=limited(memory, "20Mi")), name)
 

@@ -27,7 +27,7 @@ TIMED_OUT = "context deadline exceeded (Client.Timeout exceeded while awaiting h
 
 
 def unreached(name: str) -> list[Thing]:
-    """A controller whose probes do not get through to it."""
+    """Return a controller that its probes cannot reach."""
     failed = (
         f'{probe} probe failed: Get "http://10.0.0.9:9440/{path}": {TIMED_OUT}'
         for probe, path in (("Liveness", "healthz"), ("Readiness", "readyz"))
@@ -46,13 +46,13 @@ def no_network(pod_name: str, why: str, count: int) -> dict[str, object]:
 
 
 def no_sandbox(why: str, count: int) -> Thing:
-    """A pod that gets no network."""
+    """Return a pod whose network sandbox cannot be created."""
     told = f"Failed to create pod sandbox: rpc error: code = Unknown desc = {why}"
     return waits(said("FailedCreatePodSandBox", told, count))
 
 
 def no_nodename(name: str) -> Thing:
-    """A pod for whose network another plugin is asked than the one that the cluster has."""
+    """Return a pod whose network setup calls a plugin that the cluster does not use."""
     return no_sandbox(
         f'failed to set up sandbox container "9efe64985e3a" network for pod "{name}": networkPlugin cni failed to set '
         f'up pod "{name}_shop" network: stat /var/lib/calico/nodename: no such file or directory: check that the '
@@ -62,7 +62,7 @@ def no_nodename(name: str) -> Thing:
 
 
 def plugin_unauthorized(name: str, count: int) -> Thing:
-    """A pod whose network plugin is not let in by the API."""
+    """Return a pod whose network plugin is not authorised by the API server."""
     return no_sandbox(
         f"failed to create pod network sandbox k8s_{name}_shop_19f66e13_0(d62b74d28a2d): error adding pod "
         f'shop_{name} to CNI network "k8s-pod-network": plugin type="calico" failed (add): error getting '

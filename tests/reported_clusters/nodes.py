@@ -41,19 +41,19 @@ UNREACHABLE = (
 
 
 def given_up(on: str, name: str, *volumes: Thing) -> Thing:
-    """What older clusters tell of a pod whose node no longer answers."""
+    """Return a pod on an unreachable node, as older clusters report it."""
     held = stranded(on, *volumes)
     told = f"Node {on} which was running pod {name} is unresponsive"
     return held | {"status": held["status"] | {"reason": "NodeLost", "message": told}}
 
 
 def unreachable(name: str) -> list[Thing]:
-    """A node that has been turned off."""
+    """Return a node that is powered off."""
     return tainted(node(name, **LOST), "node.kubernetes.io/unreachable")
 
 
 def taken_disk(name: str, lost: str, on: str) -> list[Thing]:
-    """A Deployment whose disk stays with a node that no longer answers, and what is told of it."""
+    """Return a Deployment whose disk is still attached to an unreachable node, with its events."""
     used = (
         f'Failed to attach volume "pv-{name}" on node "{on}" with: googleapi: Error 400: The disk resource '
         f"'disks/pv-{name}' is already being used by 'instances/{lost}'"

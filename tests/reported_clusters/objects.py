@@ -1,4 +1,4 @@
-"""Builds objects and events in the API's own form."""
+"""Builders of objects and events in the Kubernetes API format."""
 
 from typing import Any, NamedTuple
 
@@ -9,13 +9,13 @@ GITHUB = "https://github.com/"
 
 
 class Report(NamedTuple):
-    """One report: where it stands, any of which objects was at fault, what the cluster told, and its collection."""
+    """One report: its link, the accepted root-cause objects, the cluster state and its collection."""
 
     link: str
     at_fault: tuple[str, ...]
     things: list[Thing]
     collection: str = ""
-    """One of ``origins.Collection``; empty for a cluster that nobody reported."""
+    """One of ``origins.Collection``, or empty for a synthetic cluster."""
 
 
 def report(path: str, at_fault: str | tuple[str, ...], *parts: list[Thing]) -> Report:
@@ -24,7 +24,7 @@ def report(path: str, at_fault: str | tuple[str, ...], *parts: list[Thing]) -> R
 
 
 def said(reason: str, message: str, count: int = 1) -> Thing:
-    """An event about whatever it is given to."""
+    """Return an event for the object that it is attached to."""
     return {"reason": reason, "message": message, "count": count}
 
 
@@ -37,7 +37,7 @@ def container(
     ended: tuple[int, str] | None = None,
     ready: bool | None = None,
 ) -> Thing:
-    """Running, unless it is said to wait or to have ended."""
+    """Return a container status, which is running unless specified as waiting or terminated."""
     state: Thing = {"running": {"startedAt": LATER}}
     if waiting:
         state = {"waiting": {"reason": waiting, "message": message}}
@@ -63,7 +63,7 @@ def pod(
     status: Thing | None = None,
     leaving: bool = False,
 ) -> Thing:
-    """A pod that waits for a place where ``node`` is empty; ``first`` is its init container."""
+    """Return a pod, unscheduled if ``node`` is empty. ``first`` is its init container."""
     phase = "Running" if any("running" in it["state"] for it in containers) else "Pending"
     placed = {"type": "PodScheduled", "status": "True" if node else "False"}
     ready = bool(containers) and all(it["ready"] for it in containers)
@@ -81,12 +81,12 @@ def pod(
 
 
 def waits(*events: Thing, node: str = "node-a", volumes: tuple[Thing, ...] = ()) -> Thing:
-    """A pod whose containers are not made yet."""
+    """Return a pod whose containers are not created yet."""
     return pod(container("ContainerCreating"), node=node, volumes=volumes, events=events)
 
 
 def unplaced(message: str, count: int = 1, volumes: tuple[Thing, ...] = ()) -> Thing:
-    """A pod for which the scheduler finds no node."""
+    """Return an unschedulable pod."""
     return pod(node="", volumes=volumes, events=(said("FailedScheduling", message, count),))
 
 
@@ -104,7 +104,7 @@ def workload(
     labels: dict[str, str] | None = None,
     replicas: int = 0,
 ) -> list[Thing]:
-    """What makes pods, with its pods; ``old`` are those of a Deployment's release before."""
+    """Return a workload and its pods. ``old`` are the pods of a Deployment's previous release."""
     labels = labels or {"app": name}
     replicas = replicas or max(len(pods), len(old), 1)
     template = {"metadata": {"labels": labels}, "spec": {"containers": [{"image": f"{name}:2"}]}}
@@ -131,12 +131,12 @@ def workload(
 
 
 def other(kind: str, name: str, *events: Thing, **fields: Any) -> list[Thing]:
-    """Any other object, with events about it."""
+    """Return an object of any other kind, with its events."""
     return [_thing(kind, name, {}, **fields), *_events(kind, name, events)]
 
 
 def node(name: str, *events: Thing, **conditions: str) -> list[Thing]:
-    """A node with its conditions, such as ``Ready="Unknown"``."""
+    """Return a node with conditions such as ``Ready="Unknown"``."""
     told = [
         {"type": kind, "status": status, "lastTransitionTime": MADE}
         for kind, status in ({"Ready": "True"} | conditions).items()
@@ -145,7 +145,7 @@ def node(name: str, *events: Thing, **conditions: str) -> list[Thing]:
 
 
 def service(name: str, selector: dict[str, str], addresses: int = 0) -> list[Thing]:
-    """A Service and its endpoints."""
+    """Return a Service and its endpoints."""
     listed = [{"ip": f"10.0.0.{number}"} for number in range(1, addresses + 1)]
     subsets = [{"addresses": listed}] if listed else []
     found = other("Service", name, spec={"selector": selector})
@@ -153,7 +153,7 @@ def service(name: str, selector: dict[str, str], addresses: int = 0) -> list[Thi
 
 
 def claim(name: str) -> Thing:
-    """A pod's volume that is a claim."""
+    """Return a pod volume that refers to a claim."""
     return {"name": f"{name}-volume", "persistentVolumeClaim": {"claimName": name}}
 
 

@@ -1,4 +1,4 @@
-"""Pods that a security policy, or their own security context, keeps from running."""
+"""Pods that are blocked by a security policy or by their own security context."""
 
 from tests.reported_clusters.objects import Thing, container, other, pod, said, service, workload
 from tests.reported_clusters.origins import Collection
@@ -38,7 +38,7 @@ NO_VOLUMES = (
 
 
 def admitted(things: list[Thing], constraint: str) -> list[Thing]:
-    """The same, with the security constraint under which OpenShift has let each pod in."""
+    """Record the security context constraint under which OpenShift admitted each pod."""
     for thing in things:
         if thing["kind"] == "Pod":
             thing["metadata"]["annotations"] = {"openshift.io/scc": constraint}
@@ -46,7 +46,7 @@ def admitted(things: list[Thing], constraint: str) -> list[Thing]:
 
 
 def unsafe(name: str) -> str:
-    """Why the namespace does not let a pod of this Deployment in."""
+    """Return the message with which the namespace rejects a pod of this Deployment."""
     return (
         f'pods "{name}-2-m7mh8" is forbidden: violates PodSecurity "restricted:latest": allowPrivilegeEscalation != '
         'false (container "app" must set securityContext.allowPrivilegeEscalation=false), unrestricted capabilities '
@@ -57,7 +57,7 @@ def unsafe(name: str) -> str:
 
 
 def insecure(pod_name: str, of: str) -> str:
-    """Why the namespace does not let a pod with this container in."""
+    """Return the message with which the namespace rejects a pod with this container."""
     named = f'container "{of}" must set securityContext'
     return (
         f'pods "{pod_name}" is forbidden: violates PodSecurity "restricted:latest": allowPrivilegeEscalation != false '

@@ -1,4 +1,4 @@
-"""Probes that fail: wrong paths and ports, too little time, programs that do not get ready."""
+"""Failing probes: wrong paths or ports, short timeouts, and programs that never become ready."""
 
 from tests.reported_clusters.objects import (
     Thing,
@@ -88,7 +88,7 @@ SYMLINK = (
 
 
 def visits() -> Thing:
-    """A web server that is ended again and again, beside two containers that run."""
+    """Return a pod whose web server is repeatedly killed while two other containers run."""
     state = container(restarts=4, last=(137, "Error"), ready=False)
     killed = said("Killing", "Container app failed liveness probe, will be restarted", 4)
     return pod(
@@ -100,13 +100,13 @@ def visits() -> Thing:
 
 
 def brokers(*pods: Thing) -> list[Thing]:
-    """A queue that keeps its messages on disk."""
+    """Return a message queue that stores its messages on disk."""
     made = acts_as(workload("messages", *pods, kind="StatefulSet"), "messages")
     return stores(mounts(made, "ConfigMap messages", "Secret messages-login"))
 
 
 def meter(made: Thing, port: int) -> list[Thing]:
-    """What measures how much the pods use."""
+    """Return a metrics server."""
     return told(
         acts_as(workload("meter", made), "meter"),
         args=[
@@ -123,7 +123,7 @@ def meter(made: Thing, port: int) -> list[Thing]:
 
 
 def served(name: str) -> list[Thing]:
-    """How the API's own server reaches what measures the pods, as long as none of it is ready."""
+    """Return the API server's route to the metrics server while none of its pods is ready."""
     why = f'endpoints for service/{name} in "shop" have no addresses with port name "https"'
     missing = {"type": "Available", "status": "False", "reason": "MissingEndpoints", "message": why}
     found = service(name, {"app": name})
@@ -137,7 +137,7 @@ def served(name: str) -> list[Thing]:
 
 
 def slow(restarts: int, *failed: str, beside: tuple[str, ...] = ()) -> Thing:
-    """A pod of which one container is ended again and again, because these probes of it fail; the others run."""
+    """Return a pod in which these failing probes repeatedly kill one container while the others run."""
     state = container(restarts=restarts, last=(137, "Error"), ready=False)
     killed = said("Killing", "Container app failed liveness probe, will be restarted", restarts)
     probes = (said("Unhealthy", it, 3 * restarts) for it in failed)
@@ -145,7 +145,7 @@ def slow(restarts: int, *failed: str, beside: tuple[str, ...] = ()) -> Thing:
 
 
 def too_late(restarts: int, failed: str) -> Thing:
-    """A pod that is ended again and again before it has started, and waits for the next time."""
+    """Return a pod that is repeatedly killed during startup and is now in back-off."""
     return pod(
         container("CrashLoopBackOff", "back-off", restarts=restarts, last=(137, "Error")),
         events=(
@@ -157,14 +157,14 @@ def too_late(restarts: int, failed: str) -> Thing:
 
 
 def sends_to(name: str, target: int | str) -> list[Thing]:
-    """A Service that listens at port 80 and has no pod that is ready."""
+    """Return a Service on port 80 without any ready pod."""
     found = service(name, {"app": name})
     found[0]["spec"]["ports"] = [{"port": 80, "targetPort": target, "protocol": "TCP"}]
     return found
 
 
 def checked_at_80(name: str, path: str, where: str, restarts: int) -> list[Thing]:
-    """A workload whose port is said to be 80, which its program does not listen at."""
+    """Return a workload that declares port 80 but does not listen on it."""
     refused = f"probe failed: Get {where}: dial tcp 10.0.0.9:80: connect: connection refused"
     failed = (f"Readiness {refused}", f"Liveness {refused}")
     return told(
@@ -176,7 +176,7 @@ def checked_at_80(name: str, path: str, where: str, restarts: int) -> list[Thing
 
 
 def answers_late(name: str, count: int) -> list[Thing]:
-    """A workload that runs, of which a probe fails now and then."""
+    """Return a running workload with a probe that fails intermittently."""
     made = workload(name, pod(container(), events=(said("Unhealthy", READY_LATE, count),)))
     probe = probed("/ready", 8080, initialDelaySeconds=10, periodSeconds=5, timeoutSeconds=1)
     told(made, readinessProbe=probe, envFrom=[{"configMapRef": {"name": "addresses"}}])
@@ -184,7 +184,7 @@ def answers_late(name: str, count: int) -> list[Thing]:
 
 
 def once_too_slow(message: str) -> Thing:
-    """A pod that was ended because it did not answer in time, and runs again."""
+    """Return a pod that has restarted after a probe timeout."""
     failed = said("Unhealthy", f"Liveness probe failed: {message}", 3)
     killed = said("Killing", "Container app failed liveness probe, will be restarted")
     return pod(container(restarts=1, last=(137, "Error")), events=(failed, killed))

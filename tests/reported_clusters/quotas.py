@@ -1,4 +1,4 @@
-"""Quotas and limit ranges that keep pods from being made."""
+"""Quotas and limit ranges that block the creation of pods."""
 
 from tests.reported_clusters.objects import (
     Thing,
@@ -29,7 +29,7 @@ USED = {"limits.cpu": "1", "limits.memory": "1Gi", "requests.cpu": "1", "request
 
 
 def beyond(name: str, asked: str, used: str, limited: str, count: int = 1) -> Thing:
-    """No pod is made, because the quota is used up."""
+    """Return the event for pods rejected because the quota is exhausted."""
     told = (
         f'Error creating: pods "{name}-2-w2tz8" is forbidden: exceeded quota: space, requested: {asked}, '
         f"used: {used}, limited: {limited}"
@@ -38,7 +38,7 @@ def beyond(name: str, asked: str, used: str, limited: str, count: int = 1) -> Th
 
 
 def crowded(name: str, *old: Thing) -> list[Thing]:
-    """A Deployment whose new release does not fit in the quota beside the old one."""
+    """Return a Deployment whose new release does not fit in the quota next to the old one."""
     asked = "limits.cpu=1,limits.memory=3840Mi"
     used = "limits.cpu=10300m,limits.memory=39552Mi"
     refused = beyond(name, asked, used, "limits.cpu=11,limits.memory=42240Mi", 15)
@@ -47,7 +47,7 @@ def crowded(name: str, *old: Thing) -> list[Thing]:
 
 
 def held_up(name: str, *old: Thing) -> list[Thing]:
-    """A Deployment that may not make the first pod of its new release, so that the old ones stay."""
+    """Return a Deployment whose first new pod is rejected, so the old pods stay."""
     refused = (
         f'Error creating: pods "{name}-2-x7k2p" is forbidden: exceeded quota: baseline, requested: pods=1, '
         "used: pods=12, limited: pods=12"

@@ -1,4 +1,4 @@
-"""Accounts that are missing or may not do their work."""
+"""Service accounts that are missing or lack permissions."""
 
 from tests.reported_clusters.objects import (
     Thing,
@@ -31,7 +31,7 @@ NO_ACCOUNT = 'pods "home-2-" is forbidden: error looking up service account shop
 
 
 def lost_account(name: str, count: int, space: str) -> list[Thing]:
-    """A Deployment whose account is in another namespace."""
+    """Return a Deployment whose service account is in another namespace."""
     why = (
         f'pods "{name}-2-" is forbidden: error looking up service account shop/{name}: serviceaccount '
         f'"{name}" not found'

@@ -1,4 +1,4 @@
-"""Pods that no node may take: selectors, affinities and taints."""
+"""Pods that are unschedulable because of selectors, affinities and taints."""
 
 from typing import Any
 
@@ -105,23 +105,23 @@ NOT_CHOSEN = (
 
 
 def master(name: str) -> list[Thing]:
-    """A node that takes only what the cluster itself needs."""
+    """Return a node that accepts only system pods."""
     return marked(tainted(node(name), MASTER), labels={MASTER: ""})
 
 
 def homeless(message: str, count: int, pods: int) -> list[Thing]:
-    """Pods for which the scheduler finds no node."""
+    """Return unschedulable pods."""
     return [unplaced(message, count) for _ in range(pods)]
 
 
 def control_plane(name: str) -> list[Thing]:
-    """A node that takes only the pods that tolerate what such nodes are marked with."""
+    """Return a node with the control plane taint."""
     taint = {"key": CONTROL_PLANE, "effect": "NoSchedule"}
     return filled(marked(node(name), labels=LINUX | {CONTROL_PLANE: ""}), "spec", taints=[taint])
 
 
 def of_core(name: str) -> list[Thing]:
-    """A workload that may only run on the nodes for what all users share."""
+    """Return a workload that is restricted to the nodes for shared services."""
     return placed(acts_as(workload(name, unplaced(NO_CORE, 30)), name), affinity=ON_CORE)
 
 
@@ -130,7 +130,7 @@ def _on_node(app: str) -> Thing:
 
 
 def near_to(things: list[Thing], *others: str) -> list[Thing]:
-    """A workload whose pods need a node each, and there a pod of each of these other apps."""
+    """Require each of the workload's pods to have its own node, with a pod of each of ``others``."""
     apart = [_on_node(things[0]["metadata"]["name"])]
     affinity: Thing = {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": apart}}
     if others:
@@ -140,7 +140,7 @@ def near_to(things: list[Thing], *others: str) -> list[Thing]:
 
 
 def on_cloud(name: str, **spec: Any) -> list[Thing]:
-    """A Deployment that may only run on the node for what controls the others."""
+    """Return a Deployment that is restricted to the controlling node."""
     made = acts_as(workload(name, unplaced(NO_CLOUD, 12)), name)
     return placed(made, nodeSelector={PART: "control-plane"}, **spec)
 

@@ -53,7 +53,7 @@ NO_KEY = "couldn't find key SECURE_DATA in Secret shop/parameters"
 
 
 def needs_login(things: list[Thing]) -> list[Thing]:
-    """The same workload, which has the password of the cache from a Secret."""
+    """Make the workload read the cache's password from a Secret."""
     login = variable("REDIS_PASSWORD", "secretKeyRef", "cache-login", "auth")
     return told(things, env=[login])
 
@@ -64,7 +64,7 @@ def no_login(name: str, kind: str = "Deployment") -> list[Thing]:
 
 
 def documents(part: str, *pods: Thing) -> list[Thing]:
-    """One of the three kinds of servers that keep documents together."""
+    """Return one of the three server roles of a document database."""
     made = workload(f"rows-{part}", *pods, kind="StatefulSet")
     login = variable("MONGODB_ROOT_PASSWORD", "secretKeyRef", "rows", "mongodb-root-password")
     mode = {"name": "MONGODB_REPLICA_SET_MODE", "value": part}
@@ -72,14 +72,14 @@ def documents(part: str, *pods: Thing) -> list[Thing]:
 
 
 def for_issues(name: str) -> list[Thing]:
-    """A part of the program that needs the password of its database."""
+    """Return a component that needs its database password."""
     password = variable("POSTGRES_PASSWORD", "secretKeyRef", "rows", "postgresql-password")
     made = told(workload(f"issues-{name}", unconfigured(NO_PASSWORD, 6)), env=[password])
     return placed(made, volumes=[{"name": "config", "configMap": {"name": "issues"}}])
 
 
 def earlier(things: list[Thing]) -> list[Thing]:
-    """The same, made a quarter of an hour before, when all that is told of it happened."""
+    """Move the objects and their events 15 minutes into the past."""
     for thing in things:
         thing["metadata"]["creationTimestamp"] = BEFORE
         if thing["kind"] == "Event":
@@ -88,7 +88,7 @@ def earlier(things: list[Thing]) -> list[Thing]:
 
 
 def came_late(name: str) -> list[Thing]:
-    """A part of the program whose variables were not there at first."""
+    """Return a component whose variables were missing at first."""
     late = said("Failed", 'Error: secret "issues-events" not found', 3)
     made = workload(f"issues-{name}", pod(container(), events=(late,)))
     return earlier(told(made, envFrom=[{"secretRef": {"name": "issues-events"}}]))
@@ -100,7 +100,7 @@ def secret_missing(volume: str, secret: str, count: int) -> dict[str, object]:
 
 
 def lacks_secret(name: str, volume: str, secret: str, count: int) -> list[Thing]:
-    """A Deployment whose containers are not made, because the Secret of a volume is missing."""
+    """Return a Deployment whose containers are not created, because a volume's Secret is missing."""
     told = f'MountVolume.SetUp failed for volume "{volume}" : secret "{secret}" not found'
     source = {"name": volume, "secret": {"secretName": secret}}
     return placed(workload(name, waits(said("FailedMount", told, count))), volumes=[source])

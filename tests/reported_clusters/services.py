@@ -10,7 +10,7 @@ GATE = "balancer.example.com/target-health"
 
 
 def sends_to_metrics(name: str, role: str, addresses: int) -> list[Thing]:
-    """A Service that sends to the port of the metrics."""
+    """Return a Service that targets the metrics port."""
     found = service(name, {"app": "rows"} | ({"role": role} if role else {}), addresses)
     found[0]["spec"]["ports"] = [{"name": "rows", "port": 6379, "targetPort": 9121}]
     found[1]["subsets"][0]["ports"] = [{"name": "rows", "port": 9121}]

@@ -92,14 +92,14 @@ ATTACHED_LATE = (
 
 
 def from_vault(provider: str) -> Thing:
-    """A volume whose content comes from outside of the cluster, as a SecretProviderClass says."""
+    """Return a volume whose content comes from outside the cluster through a SecretProviderClass."""
     attributes = {"secretProviderClass": provider}
     driver = "secrets-store.csi.k8s.io"
     return {"name": "vault", "csi": {"driver": driver, "volumeAttributes": attributes}}
 
 
 def no_driver(step: str, name: str, why: str, driver: str, count: int) -> Thing:
-    """What is said of a pod on a node that does not know the storage of its volume."""
+    """Return the event for a pod on a node that lacks its volume's storage driver."""
     told = (
         f'MountVolume.{step} failed for volume "pv-{name}" : kubernetes.io/csi: {why}: driver name {driver} not found '
         "in the list of registered CSI drivers"
@@ -108,26 +108,26 @@ def no_driver(step: str, name: str, why: str, driver: str, count: int) -> Thing:
 
 
 def held(name: str, by: str) -> Thing:
-    """What is said of a pod whose volume another pod still has."""
+    """Return the event for a pod whose volume is still attached to another pod."""
     told = f'Multi-Attach error for volume "pv-{name}" Volume is already used by pod(s) {by}'
     return said("FailedAttachVolume", told)
 
 
 def taking_over(name: str, disk: str = "") -> list[Thing]:
-    """A Deployment whose new pod waits on another node for the volume that its old pod still has."""
+    """Return a Deployment whose new pod waits on another node for the old pod's volume."""
     disk = disk or name
     waiting = waits(held(disk, f"{name}-1-0"), node="node-b")
     return replaces(keeps(workload(name, waiting, old=(pod(container()),)), disk))
 
 
 def on_nodes(name: str, letters: str, **status: Any) -> list[Thing]:
-    """A DaemonSet with a pod that runs on each of these nodes."""
+    """Return a DaemonSet with a running pod on each of these nodes."""
     made = (pod(container(), node=f"node-{it}") for it in letters)
     return filled(workload(name, *made, kind="DaemonSet"), "status", **status)
 
 
 def board(name: str, *events: Thing, containers: int) -> list[Thing]:
-    """Charts whose new pod waits on another node for the volume that the old one has."""
+    """Return a dashboard server whose new pod waits on another node for the old pod's volume."""
     new = pod(
         *(container("PodInitializing") for _ in range(containers)),
         first=container("PodInitializing"),
@@ -140,7 +140,7 @@ def board(name: str, *events: Thing, containers: int) -> list[Thing]:
 
 
 def refused_share(path: str, count: int = 1) -> Thing:
-    """A pod whose volume the file server does not give out."""
+    """Return a pod whose volume the file server refuses to export."""
     told = (
         'MountVolume.SetUp failed for volume "root" : mount failed: exit status 32\nMounting command: mount\n'
         f"Mounting arguments: -t nfs files:{path} /var/lib/kubelet/pods/c876/volumes/kubernetes.io~nfs/root\n"
@@ -151,7 +151,7 @@ def refused_share(path: str, count: int = 1) -> Thing:
 
 
 def stored_blocks(name: str, node_name: str, **status: str) -> list[Thing]:
-    """What a storage system of its own tells of a volume and of the node that should have it."""
+    """Return a storage system's own status objects for a volume and its target node."""
     kind = {"apiVersion": "longhorn.io/v1beta2"}
     return other("Volume", name, spec={"nodeID": node_name}, status=status, **kind)
 

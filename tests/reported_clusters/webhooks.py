@@ -1,4 +1,4 @@
-"""Admission webhooks that do not answer, or refuse pods."""
+"""Admission webhooks that do not respond, or that reject pods."""
 
 from tests.reported_clusters.objects import (
     Thing,
@@ -61,7 +61,7 @@ NO_BATCHES = (
 
 
 def unanswered(hook: str, count: int) -> Thing:
-    """No pod is made, because nothing answers what has to be asked before."""
+    """Return the event for pods not created because a webhook does not respond."""
     told = (
         f'Error creating: Internal error occurred: failed calling webhook "{hook}.example.com": Post '
         f'"https://{hook}.shop.svc:443/review?timeout=30s": dial tcp 10.0.0.9:443: connect: connection refused'
@@ -70,7 +70,7 @@ def unanswered(hook: str, count: int) -> Thing:
 
 
 def call_failed(hook: str, of: str, path: str, why: str) -> str:
-    """What the API says when it asks a Service before it makes a pod, and gets no answer."""
+    """Return the API server's message for an admission webhook that does not respond."""
     return (
         f'Internal error occurred: failed calling webhook "{hook}.example.com": failed to call webhook: Post '
         f'"https://{of}.shop.svc:443/{path}?timeout=10s": {why}'
@@ -78,12 +78,12 @@ def call_failed(hook: str, of: str, path: str, why: str) -> str:
 
 
 def refused_by_webhook(name: str) -> list[Thing]:
-    """A Deployment of which no pod is made."""
+    """Return a Deployment whose pods are blocked by a webhook."""
     return workload(name, events=(said("FailedCreate", f"Error creating: {UNANSWERED}", 13),))
 
 
 def unjudged(name: str, count: int) -> list[Thing]:
-    """A Deployment of which no pod is made."""
+    """Return a Deployment whose pods are blocked by a webhook."""
     return workload(name, events=(said("FailedCreate", f"Error creating: {NO_JUDGE}", count),))
 
 

@@ -1,7 +1,7 @@
-"""Drives replicas by hand, one command at a time: nothing moves that a transcript does not move.
+"""A driver that steps replicas one transcript command at a time. Nothing happens on its own.
 
-Messages wait on the wire until ``deliver`` or ``settle`` takes them or ``drop`` loses them; time
-passes only by ``tick``. The commands are the methods of ``Director`` that begin with ``do_``.
+Messages stay in flight until ``deliver`` or ``settle`` delivers them or ``drop`` discards them.
+Only ``tick`` advances time. The commands are the methods of ``Director`` that start with ``do_``.
 """
 
 from collections.abc import Callable, Iterable
@@ -51,11 +51,11 @@ MOST_ROUNDS = 40
 
 
 class BadCommand(ValueError):
-    """A line of a transcript that makes no sense."""
+    """An invalid line in a transcript."""
 
 
 class Posted(NamedTuple):
-    """A message on the wire."""
+    """A message in flight."""
 
     source: int
     target: int
@@ -63,7 +63,7 @@ class Posted(NamedTuple):
 
 
 class Machine:
-    """One replica with the disk that outlives it."""
+    """One replica and its disk, which survives crashes."""
 
     def __init__(self) -> None:
         self.records: list[AnyRecord] = []
@@ -72,14 +72,14 @@ class Machine:
 
 
 class Director:
-    """A cluster that moves only as it is told."""
+    """A cluster that advances only on command."""
 
     def __init__(self) -> None:
-        """Have no cluster yet; the first command makes it."""
+        """Start without a cluster. The first command creates it."""
         self.said: list[str] = []
 
     def run(self, line: str) -> str:
-        """The output of one command."""
+        """Run one command and return its output."""
         verb, *words = line.split()
         command: Callable[[list[str]], None] | None = getattr(self, f"do_{verb}", None)
         if command is None:
@@ -88,10 +88,10 @@ class Director:
         command(words)
         return "\n".join(self.said) or "nothing happens"
 
-    # --- making and breaking -----------------------------------------------------------------
+    # --- setup and crashes ------------------------------------------------------------------------
 
     def do_cluster(self, words: list[str]) -> None:
-        """``cluster n=4 f=1 [quorum=Q] [period=K]``: new replicas, all in view 0."""
+        """``cluster n=4 f=1 [quorum=Q] [period=K]``: create replicas, all in view 0."""
         given = {name: int(value) for name, _, value in (word.partition("=") for word in words)}
         n, f = given["n"], given["f"]
         self.speaker = Speaker(n, f)
@@ -122,18 +122,18 @@ class Director:
         self.said.clear()
 
     def do_crash(self, words: list[str]) -> None:
-        """``crash 0 ...``: these stop; what they wrote stays, what they said is on its way."""
+        """``crash 0 ...``: stop these replicas. Their disks and messages in flight remain."""
         for place in map(int, words):
             self.machines[place].replica = None
             self.said.append(f"{place} is down")
 
     def do_restart(self, words: list[str]) -> None:
-        """``restart 0 ...``: these start again from their vote log and ledger."""
+        """``restart 0 ...``: restart these replicas from their vote log and ledger."""
         for place in map(int, words):
             self._start(place)
         self.do_state(words)
 
-    # --- submissions and lies ----------------------------------------------------------------
+    # --- submissions and Byzantine messages -------------------------------------------------------
 
     def _batch(self, words: Iterable[str]) -> tuple[bytes, ...]:
         letters = "".join(words).strip("[]")
@@ -143,14 +143,14 @@ class Director:
         return batch
 
     def do_submit(self, words: list[str]) -> None:
-        """``submit a to 0 1``: the operator's submission ``a`` reaches these replicas."""
+        """``submit a to 0 1``: deliver the operator's submission ``a`` to these replicas."""
         what, where = _split(words, "to")
         for place in map(int, where):
             for frame in self._batch(what):
                 self._step(place, Submit(frame))
 
     def do_lie(self, words: list[str]) -> None:
-        """``lie by 0: pre-prepare v0 #1 [a] to 1 2``: a traitor signs and says this."""
+        """``lie by 0: pre-prepare v0 #1 [a] to 1 2``: sign and send this as a Byzantine replica."""
         (by,), words = (
             _split(words[1:], ":") if ":" in words else ([words[1].rstrip(":")], words[2:])
         )
@@ -171,18 +171,18 @@ class Director:
     # --- the wire ----------------------------------------------------------------------------
 
     def do_deliver(self, words: list[str]) -> None:
-        """``deliver [KIND] [from 0 1] [to 2 3]``: what waits on the wire now arrives, in order."""
+        """``deliver [KIND] [from 0 1] [to 2 3]``: deliver the messages now in flight, in order."""
         chosen, self.wire = self._choose(words)
         for posted in chosen:
             self._arrive(posted)
 
     def do_drop(self, words: list[str]) -> None:
-        """``drop [KIND] [from ...] [to ...]``: what waits on the wire now is lost."""
+        """``drop [KIND] [from ...] [to ...]``: discard the messages now in flight."""
         chosen, self.wire = self._choose(words)
         self.said.append(f"{len(chosen)} messages are lost")
 
     def do_settle(self, words: list[str]) -> None:
-        """``settle [from ...] [to ...]``: deliver again and again, until nothing is on its way."""
+        """``settle [from ...] [to ...]``: deliver repeatedly until no message is in flight."""
         for _ in range(MOST_ROUNDS):
             chosen, self.wire = self._choose(words)
             if not chosen:
@@ -215,7 +215,7 @@ class Director:
     # --- time --------------------------------------------------------------------------------
 
     def do_tick(self, words: list[str]) -> None:
-        """``tick 800 [at 0 1]``: so many milliseconds pass for all replicas, or for these."""
+        """``tick 800 [at 0 1]``: advance all replicas, or these, by that many milliseconds."""
         amount, places = _split(words, "at")
         chosen = [int(place) for place in places] or range(len(self.machines))
         for _ in range(0, int(amount[0]), STEP_MS):
@@ -224,7 +224,7 @@ class Director:
                 self._step(place, Tick(self.now_ms))
 
     def do_state(self, words: list[str]) -> None:
-        """``state [0 1]``: where these replicas, or all, are."""
+        """``state [0 1]``: print the state of these replicas, or of all."""
         for place in map(int, words or map(str, range(len(self.machines)))):
             machine = self.machines[place]
             ledger = " ".join(

@@ -1,9 +1,8 @@
-"""Transcripts: each says what a cluster does, command by command, and must stay true.
+"""Transcript tests, which record a cluster's behaviour command by command.
 
-A block is a command, ``----``, and what it prints, up to an empty line; ``#`` begins a remark. To
-write the outputs anew from what the replicas do now, and read the difference:
-
-    REWRITE_SCRIPTS=1 python -m pytest tests/scripts
+A block is a command, ``----``, and its output up to an empty line. ``#`` starts a comment. To
+regenerate the outputs and review the diff, run ``REWRITE_SCRIPTS=1 python -m pytest
+tests/scripts``.
 """
 
 import os
@@ -18,7 +17,7 @@ REWRITE = bool(os.environ.get("REWRITE_SCRIPTS"))
 
 
 def played(text: str) -> str:
-    """The transcript with the outputs that its commands give now."""
+    """Return the transcript with the outputs that its commands produce now."""
     director = Director()
     blocks = []
     for block in text.strip().split("\n\n"):

@@ -1,4 +1,4 @@
-"""How a transcript says a message: short, and with batches by the letters of their submissions."""
+"""The short notation of messages in transcripts. Batches are named by their submissions' letters."""
 
 from engine.consensus.committee import Committee
 from engine.consensus.evidence import ByzantineEvidence
@@ -29,7 +29,7 @@ FIRST = ord("a")
 
 
 class Wording:
-    """Puts messages of one committee into words."""
+    """A formatter for the messages of one committee."""
 
     def __init__(self, committee: Committee, null: bytes) -> None:
         """``null`` is the digest of the null batch."""
@@ -37,7 +37,7 @@ class Wording:
         self._batches = {null: "[]"}
 
     def learn(self, digest: bytes, batch: tuple[bytes, ...]) -> str:
-        """The words for a batch, and from now on for its digest."""
+        """Return the text for a batch, and remember it for the batch's digest."""
         letters = [
             chr(FIRST + decode(decode(frame, Signed).payload, Submission).counter)
             for frame in batch
@@ -46,11 +46,11 @@ class Wording:
         return self._batches[digest]
 
     def batch(self, digest: bytes) -> str:
-        """The words for a digest."""
+        """Return the text for a digest."""
         return self._batches.get(digest, "[?]")
 
     def packet(self, packet: Packet) -> str:
-        """One packet."""
+        """Format a packet."""
         match packet:
             case Vote() | ProposalPacket():
                 return self.message(self._committee.read(packet.frame))
@@ -69,7 +69,7 @@ class Wording:
                 return f"stable #{packet.checkpoint.sequence_number}"
 
     def message(self, message: AnyMessage) -> str:
-        """One signed message."""
+        """Format a signed message."""
         word = message.kind
         match message:
             case PrePrepare() | Prepare() | Commit():
@@ -94,5 +94,5 @@ class Wording:
         return f"#{header.sequence_number} {self.batch(header.digest)} of v{header.view}"
 
     def evidence(self, evidence: ByzantineEvidence) -> str:
-        """What somebody is accused of."""
+        """Format the evidence against a replica."""
         return f"evidence of {evidence.kind} against {evidence.culprit.removeprefix('agent-')}"

@@ -1,7 +1,7 @@
-"""Consensus broken on purpose, one line at a time, and what has to notice.
+"""Single-line mutations of the consensus code, and the test that must catch each one.
 
-A mutant rewrites the source of one function and gives the running function the new code, wherever
-it was imported. ``killer`` is a scenario by name, or a number of storms.
+A mutant rewrites the source of one function and replaces the code of the live function object, so
+it applies wherever the function was imported. ``killer`` is a named scenario or a number of storms.
 """
 
 import inspect
@@ -43,7 +43,7 @@ from tests.unit.consensus.cluster import test_epoch_changes as charters
 
 Killer = Callable[[], object]
 SEEDS = 40
-"""Most storms that may pass before a mutant that only they can find is found."""
+"""Maximum number of storms in which a mutant that only storms can catch must be caught."""
 
 
 class Mutant(msgspec.Struct, frozen=True):
@@ -58,7 +58,7 @@ class Mutant(msgspec.Struct, frozen=True):
 
 @contextmanager
 def applied(mutant: Mutant) -> Generator[None]:
-    """Have the mutant instead of the function while this lasts."""
+    """Replace the function with the mutant during the context."""
     function = mutant.target
     assert isinstance(function, FunctionType)
     source = textwrap.dedent(inspect.getsource(function)).removeprefix("@property\n")
@@ -74,17 +74,17 @@ def applied(mutant: Mutant) -> Generator[None]:
         function.__code__ = original
 
 
-# --- killers that are no scenario of their own ---------------------------------------------------
+# --- killers that are not scenarios ---------------------------------------------------------------
 
 
 def storms(n: int = 5, f: int = 1, first: int = 0) -> None:
-    """Up to ``SEEDS`` storms."""
+    """Run up to ``SEEDS`` storms."""
     for seed in range(first, first + SEEDS):
         FaultSimulation(n, f, seed).run()
 
 
 def unsigned_votes() -> None:
-    """Replica 4 votes as it should, with signatures that do not fit; replica 3 is away."""
+    """Have replica 4 vote correctly with invalid signatures while replica 3 is down."""
     stage = Stage(liars=[4])
     batch = stage.offer(1)
     digest = stage.speaker.digest(batch)
@@ -95,7 +95,7 @@ def unsigned_votes() -> None:
 
 
 def new_view_without_a_quorum() -> None:
-    """Replica 1 begins view 1 because it wants to."""
+    """Have replica 1 start view 1 without a quorum."""
     stage = Stage(liars=[1])
     own = stage.speaker.sign(stage.speaker.view_change(1, 1))
     stage.say(1, Vote(stage.speaker.sign(NewView(*stage.speaker.head, 1, 1, (own,), ()))))
@@ -104,7 +104,7 @@ def new_view_without_a_quorum() -> None:
 
 
 def checkpoints_and_a_view_change() -> None:
-    """What a checkpoint forgot is not asked for in the next view."""
+    """Check that the next view does not request what a checkpoint has pruned."""
     stage = Stage(4)
     for counter in range(1, 21):
         stage.at(30 * counter, partial(stage.ask, counter))
@@ -115,7 +115,7 @@ def checkpoints_and_a_view_change() -> None:
 
 
 def a_stable_checkpoint_that_is_none() -> None:
-    """Replica 4 shows a checkpoint of its own making before the others get there."""
+    """Have replica 4 present a forged checkpoint before the others reach it."""
     stage = Stage(liars=[4])
     stage.say(4, StableCheckpointPacket(stage.speaker.stable(8, bytes(32), voters=3)))
     for counter in range(1, 13):
@@ -132,7 +132,7 @@ OWN_KILLERS = (
 
 
 def forged_proof(why: str) -> Killer:
-    """Scenario 15 with one of its lies."""
+    """Return scenario 15 with one of its forgeries."""
     return partial(views.test_a_forged_or_stale_proof_in_a_view_change_is_refused, why)
 
 

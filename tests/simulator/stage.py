@@ -1,7 +1,7 @@
-"""A cluster whose wire, liars and machines a scenario directs: what to lose, delay, forge and say.
+"""A simulated cluster in which a scenario drops, delays, forges and sends messages.
 
-Replicas are named by their place (0 leads view 0). A liar's own replica is away unless the
-scenario keeps it, and the scenario speaks with its key.
+Replicas are identified by index (0 leads view 0). A Byzantine agent's own replica is down unless
+the scenario keeps it, and the scenario signs with its key.
 """
 
 from collections.abc import Callable, Sequence
@@ -38,15 +38,15 @@ from lab.simulator.members import OPERATOR, Members
 from tests.unit.consensus.speaking import Speaker
 
 Rule = Callable[[int, int, bytes], bytes | None]
-"""What becomes of a frame from one place to another: itself, another one, or nothing."""
+"""A rule that returns a frame between two replicas unchanged, replaces it, or drops it."""
 Lag = Callable[[int, int, bytes], int]
-"""Milliseconds that the wire keeps a frame back, beyond its usual delay."""
+"""The extra delay of a frame in milliseconds."""
 
 __all__ = ["Stage", "Violation", "message_in"]
 
 
 def message_in(frame: bytes, speaker: Speaker) -> AnyMessage | Packet | None:
-    """The signed message in a packet, or the packet itself; None for what is neither."""
+    """Return the signed message in a packet, or the packet itself, or None if it is neither."""
     try:
         packet = decode_packet(frame)
     except Malformed:
@@ -55,7 +55,7 @@ def message_in(frame: bytes, speaker: Speaker) -> AnyMessage | Packet | None:
         try:
             return speaker.committee.read(packet.frame)
         except FrameRejected:
-            return packet  # Of a later epoch than the one that the speaker speaks in.
+            return packet  # The packet is from a later epoch than the speaker's.
     return packet
 
 
@@ -70,19 +70,19 @@ class Court(Checker):
     def executed(
         self, agent: AgentId, entry: LedgerEntry, head: tuple[int, bytes], chain: bytes
     ) -> None:
-        """Keep the first entries and check all."""
+        """Keep the first entries and check all of them."""
         if entry.sequence_number == 1:
             self.first.append(entry)
         super().executed(agent, entry, head, chain)
 
     def accused(self, evidence: ByzantineEvidence) -> None:
-        """Check and keep it."""
+        """Check and keep the evidence."""
         super().accused(evidence)
         self.accusations.append(evidence)
 
 
 class Stage(SimulatedCluster):
-    """A cluster under direction."""
+    """A cluster that a scenario controls."""
 
     def __init__(
         self,
@@ -95,14 +95,14 @@ class Stage(SimulatedCluster):
         quorum: int | None = None,
         settings: ConsensusSettings = SETTINGS,
     ) -> None:
-        """``liars`` are places; with ``puppets`` the scenario plays them, else their replicas run."""
+        """``liars`` are indexes. With ``puppets`` the scenario acts for them, else their replicas run."""
         super().__init__(n, f, seed, quorum=quorum, settings=settings)
         self.checker = self._court = Court(self.members, settings, quorum)
         self.speaker = Speaker(n, f)
         self.rules: list[Rule] = []
         self.lag: Lag = lambda _sender, _receiver, _frame: 0
         self.posted: list[tuple[int, int, bytes]] = []
-        """Every frame that was said, before the wire did anything to it."""
+        """Every frame that was sent, before any rule was applied."""
         self.sides = dict.fromkeys(self.members.ids, 0)
         self.puppets: set[AgentId] = set()
         for place in liars:
@@ -112,23 +112,23 @@ class Stage(SimulatedCluster):
                 self.puppets.add(agent)
                 self.crash(self.node(place))
 
-    # --- who is who --------------------------------------------------------------------------
+    # --- lookups ----------------------------------------------------------------------------------
 
     def node(self, place: int) -> Node:
-        """The machine at a place."""
+        """Return the node at an index."""
         return self.nodes[self.members.ids[place]][0]
 
     def place(self, agent: AgentId) -> int:
-        """Where an agent stands."""
+        """Return an agent's index."""
         return self.members.ids.index(agent)
 
     @property
     def accusations(self) -> list[ByzantineEvidence]:
-        """Evidence that honest replicas reported."""
+        """Return the evidence that honest replicas reported."""
         return self._court.accusations
 
     def conviction(self, evidence: ByzantineEvidence, by: int) -> bytes:
-        """The submission by which an agent has evidence ordered."""
+        """Return the submission with which an agent commits evidence."""
         author = self.members.ids[by]
         operation = EquivocationProven(
             evidence.culprit, evidence.kind, evidence.first, evidence.second
@@ -139,32 +139,32 @@ class Stage(SimulatedCluster):
         return encode(Signed(payload, signature))
 
     def places_of(self, submission: bytes) -> Callable[[Node], tuple[int, ...]]:
-        """At which sequence numbers a ledger has it, as a function."""
+        """Return a function that gives the submission's sequence numbers in a node's ledger."""
         return lambda node: tuple(
             entry.sequence_number for entry in node.entries if submission in entry.batch
         )
 
     def culprits(self) -> set[int]:
-        """Places against which the honest hold evidence that verifies."""
+        """Return the indexes against which honest replicas hold valid evidence."""
         return {self.place(agent) for agent in self.checker.convicted}
 
     def views(self) -> list[int]:
-        """The views of the honest replicas that run."""
+        """Return the views of the running honest replicas."""
         return [node.replica.view for node in self.honest() if node.replica is not None]
 
     def diverging(self) -> list[LedgerEntry]:
-        """What honest replicas committed first, the one that broke agreement included."""
+        """Return the first entries that honest replicas committed, including any conflicting one."""
         return self._court.first
 
     def proves(self, evidence: ByzantineEvidence) -> bool:
-        """Whether anyone with the genesis alone is convinced."""
+        """Check whether the evidence verifies with only the genesis."""
         members = self.members
         return verify_evidence(evidence, members.genesis, members.verifier, self.settings.window)
 
     # --- the wire ----------------------------------------------------------------------------
 
     def post(self, sender: Node, receiver: AgentId, frame: bytes) -> None:
-        """Put a frame on the wire, through the rules of the scenario."""
+        """Send a frame through the scenario's rules."""
         source, target = self.place(sender.agent), self.place(receiver)
         self.posted.append((source, target, frame))
         changed: bytes | None = frame
@@ -182,7 +182,7 @@ class Stage(SimulatedCluster):
     def lose(
         self, *kinds: type[object], of: Sequence[int] | None = None, to: Sequence[int] | None = None
     ) -> Rule:
-        """Lose all frames of these kinds (of all kinds when none is named) on these links."""
+        """Drop all frames of these kinds, or of all kinds if none is given, on these links."""
 
         def rule(source: int, target: int, frame: bytes) -> bytes | None:
             on_link = (of is None or source in of) and (to is None or target in to)
@@ -196,12 +196,12 @@ class Stage(SimulatedCluster):
         return rule
 
     def say(self, by: int, packet: Packet, *to: int) -> None:
-        """A liar says something to these, or to everyone."""
+        """Send a packet from a Byzantine replica to these replicas, or to all."""
         for place in to or range(len(self.members.ids)):
             self.post(self.node(by), self.members.ids[place], encode_packet(packet))
 
     def view_changes_to(self, view: int) -> dict[int, bytes]:
-        """The VIEW-CHANGE of each replica to ``view`` that was said so far."""
+        """Return each replica's VIEW-CHANGE to ``view`` sent so far."""
         found: dict[int, bytes] = {}
         for source, _, frame in self.posted:
             packet = decode_packet(frame)
@@ -212,43 +212,43 @@ class Stage(SimulatedCluster):
         return found
 
     def whisper(self, by: int, frame: bytes) -> None:
-        """A liar puts these bytes on the wire to everyone, whatever they are."""
+        """Send raw bytes from a Byzantine replica to all replicas."""
         for peer in self.members.ids:
             self.post(self.node(by), peer, frame)
 
-    # --- what liars say ----------------------------------------------------------------------
+    # --- Byzantine messages -----------------------------------------------------------------------
 
     def offer(self, *counters: int) -> tuple[bytes, ...]:
-        """A batch of genuine submissions that nobody has been given yet."""
+        """Return a batch of valid submissions that no replica has received yet."""
         batch = tuple(self.members.submission(counter) for counter in counters)
         self.checker.submitted.update(batch)
         return batch
 
     def proposal(self, batch: tuple[bytes, ...], number: int = 1, view: int = 0) -> ProposalPacket:
-        """What the primary of ``view`` says to put a batch at a number."""
+        """Return the proposal with which the primary of ``view`` assigns a batch to a number."""
         digest = self.speaker.digest(batch)
         return ProposalPacket(self.speaker.pre_prepare(view, number, digest), batch)
 
     def commit(self, by: int, batch: tuple[bytes, ...], number: int = 1, view: int = 0) -> Vote:
-        """A COMMIT for a batch."""
+        """Return a COMMIT for a batch."""
         speaker = self.speaker
         return Vote(speaker.sign(Commit(*speaker.head, by, view, number, speaker.digest(batch))))
 
     # --- submissions and progress ------------------------------------------------------------
 
     def ask(self, *counters: int, at: Sequence[int] | None = None) -> None:
-        """Hand the operator's submissions to the replicas at these places, or to all."""
+        """Send the operator's submissions to the replicas at these indexes, or to all."""
         nodes = None if at is None else [self.node(place) for place in at]
         for counter in counters:
             self.submit(self.members.submission(counter, epoch=self.epoch), nodes)
 
     @property
     def epoch(self) -> int:
-        """The epoch that the log has come to."""
+        """The current epoch of the log."""
         return self.checker.law.council.genesis.epoch
 
     def replace(self, place: int, counter: int = 500) -> Node:
-        """Have a new machine made for a place, and the operator's order for its key submitted."""
+        """Create a new node for an index, and submit the operator's command to use its key."""
         agent = self.members.ids[place]
         successor = self.succeed(agent)
         claimed = claim(agent, self.checker.law.council.genesis, successor.signer)
@@ -259,7 +259,7 @@ class Stage(SimulatedCluster):
         return successor
 
     def reaches(self, epoch: int, within_ms: int = 20_000) -> bool:
-        """Let time pass until every honest replica that runs votes in ``epoch``."""
+        """Run until every running honest replica votes in ``epoch``."""
         return self.run(
             within_ms,
             until=lambda: (
@@ -269,13 +269,13 @@ class Stage(SimulatedCluster):
         )
 
     def orders(self, node: Node) -> list[tuple[str, int]]:
-        """(author, counter) in the order of one ledger, repetitions included."""
+        """Return the (author, counter) pairs in one ledger's order, including duplicates."""
         frames = [frame for entry in node.entries for frame in entry.batch]
         read = [decode(decode(frame, Signed).payload, Submission) for frame in frames]
         return [(it.author, it.counter) for it in read]
 
     def decided(self, *counters: int) -> bool:
-        """Whether every honest replica that runs has executed these, with equal ledgers."""
+        """Check whether all running honest replicas have executed these and have equal ledgers."""
         running = [node for node in self.honest() if node.replica is not None]
         wanted = {(OPERATOR, counter) for counter in counters}
         return len({node.head for node in running}) == 1 and all(
@@ -283,11 +283,11 @@ class Stage(SimulatedCluster):
         )
 
     def decides(self, *counters: int, within_ms: int = 20_000) -> bool:
-        """Let time pass until ``decided``."""
+        """Run until ``decided`` is true."""
         return self.run(within_ms, until=lambda: self.decided(*counters))
 
     def heal(self) -> None:
-        """End all faults; puppets stay puppets."""
+        """End all faults. The scenario keeps control of its puppets."""
         self.rules.clear()
         self.lag = lambda _sender, _receiver, _frame: 0
         super().heal()

@@ -1,4 +1,4 @@
-"""The attacks that consensus exists for, one by one, in the simulator."""
+"""The attacks that consensus must withstand, each run in the simulator."""
 
 from functools import partial
 
@@ -25,7 +25,7 @@ CUT = [frozenset((f"agent-{a}", f"agent-{b}")) for a in (1, 2) for b in (3, 4)]
 
 
 def _split_brain(quorum: int | None) -> tuple[SimulatedCluster, Node]:
-    """Replica 0 leads and signs two histories: one for agents 1 and 2, one for 3 and 4."""
+    """Have leader 0 sign two histories: one for agents 1 and 2, and one for 3 and 4."""
     cluster = SimulatedCluster(5, 1, seed=1, quorum=quorum)
     liar = cluster.nodes[cluster.members.ids[0]][0]
     liar.replica = None

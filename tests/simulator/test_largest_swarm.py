@@ -1,4 +1,4 @@
-"""The largest swarm that is allowed decides, and changes its primary when that one dies."""
+"""The largest allowed swarm decides, and replaces its primary after a crash."""
 
 from engine.consensus.cluster.quorum import MAX_AGENTS
 from engine.consensus.settings import settings_for

@@ -1,4 +1,4 @@
-"""Five replicas on five continents: 200 ms there and back, and 2 % of all messages lost."""
+"""Five replicas on five continents, with a 200 ms round trip and 2 % message loss."""
 
 import pytest
 

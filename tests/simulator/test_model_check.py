@@ -1,4 +1,4 @@
-"""Every state that four replicas can reach within bounds: nothing breaks, and what is broken is found."""
+"""Bounded model checking of four replicas finds no violation, but does find injected bugs."""
 
 import pytest
 
@@ -17,7 +17,7 @@ def test_no_order_of_messages_in_a_view_breaks_anything(traitor: int) -> None:
     found = ModelChecker(traitor, views=1).run(MOST)
 
     assert (found.violation, found.left) == ("", 0)
-    # A traitor that leads may have either decided, a backup cannot change what is.
+    # A Byzantine leader can get either value decided. A Byzantine backup cannot change the value.
     assert found.outcomes.keys() == {"undecided", "a", "b"} - ({"b"} if traitor else set())
 
 

@@ -1,4 +1,4 @@
-"""The simulator is worth something only if it catches a consensus that is broken on purpose."""
+"""The simulator catches deliberately broken versions of the consensus code."""
 
 import pytest
 
@@ -34,7 +34,7 @@ def test_there_are_mutants_enough() -> None:
 
 
 def _caught(first: int, quorum: int | None = None) -> str:
-    """What storms say, from the seed on where the mutant was caught when this was made."""
+    """Return the result of storms, starting at the seed that originally caught the mutant."""
     for seed in range(first, first + SEEDS):
         try:
             FaultSimulation(5, 1, seed, quorum=quorum).run()

@@ -1,4 +1,4 @@
-"""Scenarios 22-26: what is said twice, said elsewhere, half signed, or no message at all."""
+"""Scenarios 22-26: duplicated, replayed, partly signed and malformed messages."""
 
 import random
 
@@ -16,7 +16,7 @@ from tests.unit.consensus.speaking import Speaker
 
 
 def test_what_was_said_in_another_view_or_cluster_is_dropped() -> None:
-    """Scenario 22: a recorded conversation, said again to a later view and to another cluster."""
+    """Scenario 22: recorded messages are replayed to a later view and to another cluster."""
     stage = Stage()
     stage.ask(1)
     assert stage.decides(1)
@@ -48,7 +48,7 @@ def test_what_was_said_in_another_view_or_cluster_is_dropped() -> None:
 
 
 def test_a_submission_said_to_many_and_again_after_a_view_change_is_executed_once() -> None:
-    """Scenario 23: whoever asks again is told where it stands."""
+    """Scenario 23: a client that resubmits gets the submission's position."""
     stage = Stage()
     stage.ask(1)
     assert stage.decides(1)
@@ -76,7 +76,7 @@ def _second_meaning(stage: Stage, counter: int) -> bytes:
 
 
 def test_of_two_submissions_with_one_counter_the_same_one_counts_everywhere() -> None:
-    """Scenario 24: an author tells some replicas one thing and the others another."""
+    """Scenario 24: an author sends different submissions to different replicas."""
     stage = Stage()
     stage.ask(1, at=[0, 1])
     stage.submit(_second_meaning(stage, 1), [stage.node(place) for place in (2, 3, 4)])
@@ -108,7 +108,7 @@ def test_a_signature_is_good_for_all_replicas_or_for_none() -> None:
 
 
 def _spoken() -> list[bytes]:
-    """Frames of every kind, as a cluster with a view change says them."""
+    """Return frames of every kind, from a cluster that goes through a view change."""
     stage = Stage(4)
     stage.ask(*range(1, 40))
     stage.run(300)
@@ -147,7 +147,7 @@ def test_no_bytes_make_a_replica_fail(data: st.DataObject) -> None:
 
 
 def test_a_frame_beyond_the_limit_is_refused_unread() -> None:
-    """Scenario 26: 2 MiB of nesting cost nothing but their reading."""
+    """Scenario 26: 2 MiB of nesting cost only the time to receive them."""
     stage = Stage(4)
     replica = stage.node(1).replica
     assert replica is not None

@@ -1,4 +1,4 @@
-"""Membership changes: the boundary, what crosses it and what may not, and who comes back."""
+"""Membership changes: the epoch boundary, what may cross it, and replicas that return."""
 
 from functools import partial
 
@@ -15,14 +15,14 @@ from tests.simulator.stage import Stage, message_in
 
 
 def last_refusal(node: Node, peer: int, frame: bytes, stage: Stage) -> str:
-    """Why a replica takes a frame from ``peer`` for nothing; empty when it takes it."""
+    """Return why a replica rejects a frame from ``peer``, or an empty string if it accepts it."""
     assert node.replica is not None
     effects = node.replica.step(Receive(stage.members.ids[peer], frame))
     return next(it.refused for it in effects if isinstance(it, PacketTrace) and it.refused)
 
 
 def refusal_of(began: EpochStartProof, committee: Committee) -> str:
-    """Why a charter is not believed; empty when it is."""
+    """Return why an epoch configuration is rejected, or an empty string if it is accepted."""
     try:
         next_committee(began, committee)
     except FrameRejected as error:
@@ -31,7 +31,7 @@ def refusal_of(began: EpochStartProof, committee: Committee) -> str:
 
 
 def convicted_stage() -> Stage:
-    """Replica 4 has voted for two batches, and the log convicts it."""
+    """Return a cluster in which replica 4 is quarantined for voting for two batches."""
     stage = Stage(liars=[4])
     for counter in (1, 2):
         digest = stage.speaker.digest(stage.offer(counter))
@@ -44,7 +44,7 @@ def convicted_stage() -> Stage:
 
 
 def test_a_new_key_for_the_convicted_restores_the_fault_budget() -> None:
-    """Scenario 35, and after it: four are left without slack; with the fifth back one may crash."""
+    """Scenario 35, continued: four replicas tolerate no crash, and with the fifth back one may."""
     stage = convicted_stage()
     council = stage.checker.law.council
     assert council.convicted == {"agent-4"}
@@ -60,7 +60,7 @@ def test_a_new_key_for_the_convicted_restores_the_fault_budget() -> None:
 
 
 def test_an_epoch_ends_without_any_traffic_but_null_batches() -> None:
-    """The primary fills up to the boundary, which is a whole window above the order."""
+    """The primary fills the log up to the boundary, which is a whole window after the command."""
     stage = Stage()
     stage.replace(2)
 
@@ -85,7 +85,7 @@ def test_an_epoch_ends_although_its_primary_dies_while_filling_it() -> None:
 
 
 def test_what_was_said_in_an_older_epoch_is_dropped_and_accuses_nobody() -> None:
-    """Scenario 22, the other epoch: everything that was said before the boundary, said again."""
+    """Scenario 22 across epochs: all messages from before the boundary are replayed."""
     stage = Stage()
     stage.ask(1)
     stage.replace(4)
@@ -139,7 +139,7 @@ def test_the_replaced_machine_learns_it_and_takes_no_further_part() -> None:
 
 @pytest.mark.parametrize("signers", [1, 2, 3])
 def test_a_hand_over_that_too_few_signed_moves_nobody(signers: int) -> None:
-    """f liars, and even all who are short of a quorum, cannot begin an epoch."""
+    """Neither f Byzantine replicas nor any set smaller than a quorum can start an epoch."""
     stage = Stage(liars=[4])
     stage.replace(2)
     epochs = stage.checker.law.epochs
@@ -189,7 +189,7 @@ def test_a_charter_is_believed_with_a_quorum_of_the_old_epoch_and_nothing_less()
 
 
 def test_who_was_away_for_two_epochs_catches_up_through_both() -> None:
-    """Its peers have forgotten the first hand-over; the entries themselves carry it across."""
+    """Its peers have discarded the first handover, so it must cross using the log entries."""
     stage = Stage()
     stage.ask(1)
     assert stage.decides(1)
@@ -203,11 +203,11 @@ def test_who_was_away_for_two_epochs_catches_up_through_both() -> None:
     assert stage.decides(2)
     for node in stage.honest():
         if node is not away:
-            # From disk each of them knows the newest hand-over only.
+            # After a restart from disk, each replica has only the newest handover.
             stage.crash(node)
             stage.restart(node)
     for replaced in stage.ghosts:
-        # Whoever keeps them running ends them once their successors are in office.
+        # The supervisor stops replaced replicas once their successors are active.
         stage.crash(replaced)
 
     stage.restart(away)
@@ -218,7 +218,7 @@ def test_who_was_away_for_two_epochs_catches_up_through_both() -> None:
 
 @pytest.mark.parametrize("crash_after", range(10))
 def test_a_crash_anywhere_at_the_boundary_leaves_a_replica_that_goes_on(crash_after: int) -> None:
-    """Between execution, checkpoint, hand-over and the new vote log: each leaves a stated state."""
+    """A crash between execution, checkpoint, handover and new vote log leaves a defined state."""
     stage = Stage()
     victim = stage.node(1)
     step = victim.step
@@ -276,7 +276,7 @@ def test_two_agents_are_replaced_by_one_epoch() -> None:
 
 
 def test_no_replica_leaves_an_epoch_that_no_quorum_has_settled() -> None:
-    """While CHECKPOINTs are lost, all wait at the boundary; then the epoch goes on."""
+    """While CHECKPOINTs are lost, all replicas wait at the boundary. Afterwards the epoch starts."""
     stage = Stage()
 
     def settling(_source: int, _target: int, frame: bytes) -> bytes | None:
@@ -298,7 +298,7 @@ def test_no_replica_leaves_an_epoch_that_no_quorum_has_settled() -> None:
 
 
 def test_an_epoch_ends_for_all_although_the_last_vote_of_the_replaced_was_lost() -> None:
-    """It alone sees its checkpoint settled and leaves; without it the others are no quorum."""
+    """Only the replaced replica sees a stable checkpoint and leaves. The rest are not a quorum."""
     stage = Stage()
     old = stage.node(4)
     stage.crash(stage.node(3))

@@ -1,4 +1,4 @@
-"""Scenarios 27-36: crashes, lost logs, bad networks, lying helpers, and one traitor too many."""
+"""Scenarios 27-36: crashes, lost logs, bad networks, false state and too many Byzantine agents."""
 
 from functools import partial
 from itertools import combinations
@@ -26,7 +26,7 @@ LIE = bytes([9] * 32)
 
 @pytest.mark.parametrize("seed", range(6))
 def test_a_replica_that_crashes_anywhere_and_keeps_its_log_never_signs_twice(seed: int) -> None:
-    """Scenario 27: killed between two effects, again and again; the checker compares all votes."""
+    """Scenario 27: a replica is repeatedly killed between two effects, and all votes are compared."""
     stage = Stage(4, seed=seed)
     for round_ in range(20):
         node = stage.random.choice(stage.all_nodes())
@@ -42,7 +42,7 @@ def test_a_replica_that_crashes_anywhere_and_keeps_its_log_never_signs_twice(see
 
 
 def test_a_torn_last_record_is_as_if_it_had_never_been_written(tmp_path: Path) -> None:
-    """Scenario 27: cut at any byte of its last group, the log gives all groups before it."""
+    """Scenario 27: a log truncated anywhere in its last group still yields all earlier groups."""
     stage = Stage(4)
     stage.ask(1)
     stage.run(300)
@@ -66,7 +66,7 @@ def test_a_torn_last_record_is_as_if_it_had_never_been_written(tmp_path: Path) -
 
 @pytest.mark.parametrize("seed", range(6))
 def test_a_replica_that_lost_its_log_counts_as_the_faulty_one(seed: int) -> None:
-    """Scenario 28: it may contradict itself; the other four agree and go on all the same."""
+    """Scenario 28: the replica may contradict itself, but the other four agree and continue."""
     stage = Stage(seed=seed, liars=[3], puppets=False)
     forgetful = stage.node(3)
     for round_ in range(20):
@@ -97,7 +97,7 @@ def test_crashes_that_roll_through_the_cluster_stop_nothing() -> None:
 
 @pytest.mark.parametrize("direction", ["can only send", "can only hear"])
 def test_a_leader_cut_off_in_one_direction_is_replaced(direction: str) -> None:
-    """Scenario 30: whichever half of its link is dead."""
+    """Scenario 30: either direction of the leader's link is down."""
     stage = Stage()
     if direction == "can only send":
         stage.lose(to=[0])
@@ -116,7 +116,7 @@ def test_a_leader_cut_off_in_one_direction_is_replaced(direction: str) -> None:
 
 
 def test_links_that_flap_delay_but_do_not_divide() -> None:
-    """Scenario 30: every 150 ms other links are down, in one direction each."""
+    """Scenario 30: every 150 ms different links are down, each in one direction."""
     stage = Stage(seed=30)
     down: set[tuple[int, int]] = set()
     stage.rules.append(lambda source, target, frame: None if (source, target) in down else frame)
@@ -132,7 +132,7 @@ def test_links_that_flap_delay_but_do_not_divide() -> None:
 
 
 def test_an_adversary_that_always_delays_the_leader_breaks_nothing_and_stops_progress() -> None:
-    """Scenario 31 (HoneyBadger): the limit of PBFT. Safe for ever, live after it ends."""
+    """Scenario 31 (HoneyBadger), the limit of PBFT: always safe, and live once the attack ends."""
     stage = Stage()
 
     def hold(source: int, _target: int, _frame: bytes) -> int:
@@ -150,7 +150,7 @@ def test_an_adversary_that_always_delays_the_leader_breaks_nothing_and_stops_pro
 
 
 def test_a_replica_that_was_away_takes_no_state_from_a_liar() -> None:
-    """Scenario 32: it asks the liar too, refuses what that has, and asks the next."""
+    """Scenario 32: the replica rejects the Byzantine peer's state and asks the next peer."""
     stage = Stage(7, 2, liars=[6])
     late = stage.node(3)
     stage.crash(late)
@@ -201,7 +201,7 @@ def test_a_wrong_checkpoint_stops_no_other_and_two_are_proof() -> None:
 
 
 def test_one_traitor_too_many_is_noticed_and_two_are_named() -> None:
-    """Scenario 34: beyond the model; the ledgers themselves convict f + 1."""
+    """Scenario 34: beyond the fault model, the ledgers prove f + 1 replicas Byzantine."""
     stage = Stage(4, 1, liars=[0, 1])
     batches = {2: stage.offer(1), 3: stage.offer(2)}
     for honest, batch in batches.items():
@@ -227,7 +227,7 @@ def test_one_traitor_too_many_is_noticed_and_two_are_named() -> None:
 
 @pytest.mark.parametrize("quorum", [3, 4])
 def test_a_quorum_of_three_of_five_is_broken_by_one_traitor(quorum: int) -> None:
-    """Scenario 36: three splits here, four does not; the other mutants have a file of their own."""
+    """Scenario 36: a quorum of three splits, and four does not. Other mutants have their own file."""
     stage = Stage(liars=[0], quorum=quorum)
     ids = stage.members.ids
     stage.network.cut = {frozenset((ids[a], ids[b])) for a in (1, 2) for b in (3, 4)}
@@ -247,7 +247,7 @@ def test_a_quorum_of_three_of_five_is_broken_by_one_traitor(quorum: int) -> None
 
 
 def test_four_of_five_go_on_after_a_conviction_and_stop_without_one_more() -> None:
-    """Scenario 35: a conviction shrinks no quorum: the fifth crash halts safely, until its return."""
+    """Scenario 35: quarantine does not shrink the quorum, so one more crash halts safely."""
     stage = Stage(liars=[4])
     for counter in (1, 2):
         digest = stage.speaker.digest(stage.offer(counter))

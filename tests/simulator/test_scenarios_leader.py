@@ -1,4 +1,4 @@
-"""Scenarios 1-13: traitors on the wire and in the lead. Safety is checked at every execution."""
+"""Scenarios 1-13: Byzantine networks and leaders. Safety is checked at every execution."""
 
 import random
 from collections.abc import Callable, Sequence
@@ -36,7 +36,7 @@ def test_conflicting_votes_neither_split_nor_stop_the_others() -> None:
 
 
 def test_conflicting_votes_to_one_replica_convict_at_one_place_in_every_ledger() -> None:
-    """Scenario 1: the proof is ordered like anything else, so all convict at one number."""
+    """Scenario 1: the proof is committed like any entry, so all quarantine at the same number."""
     stage = Stage(liars=[4])
     digests = [stage.speaker.digest(stage.offer(counter)) for counter in (1, 2)]
     for digest in digests:
@@ -54,7 +54,7 @@ def test_conflicting_votes_to_one_replica_convict_at_one_place_in_every_ledger()
 
 
 def test_message_tampering_is_dropped_and_accuses_nobody() -> None:
-    """Scenario 2: the wire flips a bit in every fifth frame, in whatever field it falls."""
+    """Scenario 2: the network flips a bit in every fifth frame, in any field."""
     stage = Stage()
     flips = random.Random(2)
     tampered = 0
@@ -83,7 +83,7 @@ def test_message_tampering_is_dropped_and_accuses_nobody() -> None:
 def test_strategic_delay_is_answered_by_progress_or_a_new_view_never_by_blame(
     delay_ms: int,
 ) -> None:
-    """Scenario 3: the primary says everything just before, or just after, its time is over."""
+    """Scenario 3: the primary sends everything just before, or just after, its timeout."""
     stage = Stage(liars=[0], puppets=False)
     stage.lag = lambda source, _target, _frame: delay_ms if source == 0 else 0
 
@@ -112,7 +112,7 @@ def test_forged_signatures_cost_the_victim_nothing() -> None:
 
 
 class Busy(Stage):
-    """Replicas that need a tenth of a millisecond for a message, behind the inbox of the real process."""
+    """Replicas that take 0.1 ms per message and use the real process's inbox."""
 
     def __init__(self, *, liars: Sequence[int] = ()) -> None:
         super().__init__(liars=liars)
@@ -139,7 +139,7 @@ class Busy(Stage):
             self.at(-(-len(taken) // 10), partial(self._round, node, inbox))
 
     def latencies_ms(self, decisions: int) -> list[int]:
-        """How long each of so many took, one after the other, until all honest had executed it."""
+        """Run ``decisions`` in sequence, and return each one's time until all honest replicas ran it."""
         found: list[int] = []
         for counter in range(1, decisions + 1):
             asked_ms = self.now_ms
@@ -152,7 +152,7 @@ class Busy(Stage):
 
 
 def test_a_flood_of_forged_signatures_is_throttled_and_hardly_felt() -> None:
-    """Scenario 4: ten a millisecond for as long as a hundred decisions take; their 99th percentile."""
+    """Scenario 4: ten forgeries a millisecond during 100 decisions, measured at the 99th percentile."""
     calm = Busy().latencies_ms(100)
     stage = Busy(liars=[4])
     forged = stage.speaker.prepare(2, 0, 1, LIE)[:-1] + b"?"
@@ -187,7 +187,7 @@ def _equivocate(stage: Stage, sides: dict[tuple[int, ...], int]) -> None:
 
 
 def test_an_equivocating_leader_split_two_and_two_decides_nothing_and_is_convicted() -> None:
-    """Scenario 5: no decision in view 0; both batches are decided in view 1; proof."""
+    """Scenario 5: view 0 decides nothing, view 1 decides both batches, and there is proof."""
     stage = Stage(liars=[0])
     _equivocate(stage, {(1, 2): 1, (3, 4): 2})
     stage.run(400)
@@ -211,7 +211,7 @@ def test_an_equivocating_leader_split_three_and_one_commits_and_the_laggard_conv
 
 
 def test_a_silent_leader_is_replaced_within_one_timeout() -> None:
-    """Scenario 7: nobody hears of view 0 again; nobody is accused of silence."""
+    """Scenario 7: view 0 is abandoned, and no replica is accused of silence."""
     stage = Stage(liars=[0])
     stage.ask(1)
 
@@ -249,7 +249,7 @@ def test_a_leader_that_works_just_fast_enough_is_replaced() -> None:
 
 
 def test_a_leader_that_starves_one_author_is_replaced() -> None:
-    """Scenario 9: replica 0 serves all but submission 99, which the others relay in vain."""
+    """Scenario 9: replica 0 serves all but submission 99, which the others relay without effect."""
     stage = Stage(liars=[0], puppets=False)
     starved = stage.members.submission(99)
     stage.rules.append(
@@ -286,7 +286,7 @@ def _of_another_batch(stage: Stage) -> ProposalPacket:
 def test_a_leader_that_proposes_what_nobody_asked_for_gets_no_vote(
     lie: Callable[[Stage], ProposalPacket],
 ) -> None:
-    """Scenario 10: it is refused, and the next leader serves the author."""
+    """Scenario 10: the proposal is rejected, and the next leader serves the author."""
     stage = Stage(liars=[0])
     stage.say(0, lie(stage), 1, 2, 3, 4)
     stage.ask(7)
@@ -315,7 +315,7 @@ def test_a_leader_cannot_use_up_sequence_numbers() -> None:
 
 
 def test_a_backup_that_the_leader_omits_catches_up_from_the_others() -> None:
-    """Scenario 12: replica 0 never says a word to replica 4."""
+    """Scenario 12: replica 0 never sends anything to replica 4."""
     stage = Stage(liars=[0], puppets=False)
     stage.lose(of=[0], to=[4])
 
@@ -327,7 +327,7 @@ def test_a_backup_that_the_leader_omits_catches_up_from_the_others() -> None:
 
 @pytest.mark.parametrize(("n", "f"), [(7, 2), (13, 4)])
 def test_as_many_faulty_leaders_in_a_row_as_there_can_be_cost_as_many_views(n: int, f: int) -> None:
-    """Scenario 13: decided in view f, and the pauses between are bounded."""
+    """Scenario 13: the decision is made in view f, with bounded pauses between views."""
     settings = ConsensusSettings(checkpoint_period=4, in_flight=4)
     stage = Stage(n, f, liars=range(f), settings=settings)
     stage.ask(1)

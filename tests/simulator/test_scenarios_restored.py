@@ -1,4 +1,4 @@
-"""Agents restored from a backup: what they signed after it is lost, and they contradict none of it."""
+"""Agents restored from a backup never contradict the lost votes that they signed after it."""
 
 from copy import deepcopy
 from typing import NamedTuple
@@ -27,7 +27,7 @@ VOTES = (PrePrepare, Prepare, Commit, ViewChange, NewView)
 
 
 class Disk(NamedTuple):
-    """What a backup holds of one machine."""
+    """The backup of one node."""
 
     records: list[AnyRecord]
     entries: list[LedgerEntry]
@@ -39,7 +39,7 @@ def backed_up(node: Node) -> Disk:
 
 
 def restore(node: Node, disk: Disk, view: int = NEW_VIEW) -> None:
-    """Have a dead machine begin with the disk of a backup."""
+    """Restart a crashed node from a backup's disk."""
     node.die()
     node.records = [*disk.records, MinViewRecord(view)]
     node.entries, node.head = list(disk.entries), disk.head
@@ -52,7 +52,7 @@ def ordered(stage: Stage, *counters: int) -> None:
 
 
 def signed_votes(stage: Stage) -> dict[tuple[object, ...], set[bytes]]:
-    """The frames of all votes that were said, by who may speak of what only once."""
+    """Return all sent vote frames, grouped by signer and the subject it may vote on only once."""
     found: dict[tuple[object, ...], set[bytes]] = {}
     for _, _, frame in stage.posted:
         packet = decode_packet(frame)
@@ -81,7 +81,7 @@ def test_one_that_is_restored_into_a_living_swarm_contradicts_nobody(place: int,
     disk = backed_up(stage.node(place))
     for counter in range(3, 30):
         ordered(stage, counter)
-    # It also voted in a later epoch, of which its backup knows nothing.
+    # The replica also voted in a later epoch, which is not in its backup.
     stage.replace(1)
     assert stage.reaches(1)
     ordered(stage, 30, 31)
@@ -107,7 +107,7 @@ def test_one_that_is_restored_into_a_living_swarm_contradicts_nobody(place: int,
 def test_a_swarm_that_is_restored_whole_goes_on_and_votes_on_nothing_twice(seed: int) -> None:
     lost = Stage(seed=seed)
     ordered(lost, 1, 2)
-    lost.ask(3)  # Under way in the backup.
+    lost.ask(3)  # In progress at the time of the backup.
     lost.run(seed * 3)
     disks = [backed_up(lost.node(place)) for place in range(5)]
     lost.crash(lost.node(0))
@@ -141,7 +141,7 @@ def test_a_swarm_that_is_restored_whole_goes_on_and_votes_on_nothing_twice(seed:
 
 
 def test_without_leaving_its_views_a_restored_replica_would_contradict_itself() -> None:
-    """What the two tests above prove is not true of itself."""
+    """This control shows that the two tests above do not pass trivially."""
     lost = Stage()
     ordered(lost, 1)
     disks = [backed_up(lost.node(place)) for place in range(5)]

@@ -1,4 +1,4 @@
-"""Scenarios 14-21: what a change of view must keep, and what it must not believe."""
+"""Scenarios 14-21: what a view change must preserve and what it must reject."""
 
 from functools import partial
 
@@ -23,9 +23,9 @@ LIE = bytes([9] * 32)
 
 @pytest.mark.parametrize("n", [4, 5])
 def test_a_value_that_one_replica_committed_survives_its_leader(n: int) -> None:
-    """Scenario 14: COMMITs reach replica 2 alone, which dies; then the leader is given up.
+    """Scenario 14: COMMITs reach only replica 2, which crashes. Then the leader is replaced.
 
-    Nobody but the leader was asked for the value, so that only proofs can bring it back.
+    Only the leader received the submission, so only the proofs can recover it.
     """
     stage = Stage(n)
     others = [place for place in range(n) if place != 2]
@@ -76,7 +76,7 @@ def _lies_about_what_was_prepared(stage: Stage) -> dict[str, ViewChange]:
 
 @pytest.mark.parametrize("why", _lies_about_what_was_prepared(Stage()))
 def test_a_forged_or_stale_proof_in_a_view_change_is_refused(why: str) -> None:
-    """Scenario 15: the lie counts for nothing; the change of view goes on without its teller."""
+    """Scenario 15: the forgery is ignored, and the view change continues without its sender."""
     stage = Stage(liars=[4])
     lie = Vote(stage.speaker.sign(_lies_about_what_was_prepared(stage)[why]))
     replica = stage.node(1).replica
@@ -113,9 +113,9 @@ def test_a_new_view_that_drops_what_was_prepared_is_refused_and_proves_the_lie()
 
 
 def test_the_proof_of_the_higher_view_wins_over_an_older_one() -> None:
-    """Scenario 17: A prepared at 3 in view 0, B committed at 2 alone in view 1: B it is.
+    """Scenario 17: replica 3 prepared A in view 0 and only 2 committed B in view 1, so B wins.
 
-    The script that broke Zyzzyva's view change, for four replicas.
+    This is the attack that broke Zyzzyva's view change, for four replicas.
     """
     stage = Stage(4)
 
@@ -137,7 +137,7 @@ def test_the_proof_of_the_higher_view_wins_over_an_older_one() -> None:
     assert stage.run(5000, until=lambda: stage.node(2).head[0] == 1)
     assert stage.node(2).entries[0].view == 1
     assert stage.node(2).entries[0].batch == (*stage.offer(1), *stage.offer(2))
-    # Now 3, with A of view 0, is heard again, and the leader of view 1 is not.
+    # Now replica 3, with A from view 0, is reconnected, and the leader of view 1 is cut off.
     stage.rules.clear()
     stage.crash(stage.node(1))
     stage.ask(3, at=[0, 2, 3])
@@ -171,7 +171,7 @@ def test_two_new_views_of_one_view_convict_their_maker_and_split_nobody() -> Non
 
 
 def test_one_replica_that_spams_view_changes_moves_nobody() -> None:
-    """Scenario 19: views far ahead, every 10 ms; without f + 1 nobody joins."""
+    """Scenario 19: a replica requests distant views every 10 ms. Without f + 1, nobody joins."""
     stage = Stage(liars=[4])
     for round_ in range(200):
         message = stage.speaker.view_change(4, 100 + round_)
@@ -203,7 +203,7 @@ def test_views_that_duel_across_partitions_end_when_the_network_heals() -> None:
 
 
 def test_a_new_leader_that_withholds_the_new_view_is_passed_over() -> None:
-    """Scenario 21: with two of seven faulty, view 2 begins when view 1's doubled time is over."""
+    """Scenario 21: with two of seven faulty, view 2 starts after view 1's doubled timeout."""
     stage = Stage(7, 2, liars=[0, 1])
     stage.ask(1)
     assert stage.run(2000, until=lambda: set(stage.views()) == {1})

@@ -1,4 +1,4 @@
-"""The simulator itself: one seed decides everything, failures shrink, too little is noticed."""
+"""The simulator itself: it is deterministic, shrinks failures and reports low coverage."""
 
 import os
 import subprocess

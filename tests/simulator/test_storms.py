@@ -6,9 +6,9 @@ from lab.simulator.coverage import SimulationCoverage
 from lab.simulator.seed_runner import play, size_of
 
 SEEDS = 1000
-"""`main.py simulate --seeds 0..100000` plays more."""
+"""Number of seeds. `main.py simulate --seeds 0..100000` runs more."""
 CHUNK = 100
-"""So that the workers of the test run share them."""
+"""Seeds per test, so that the test workers can share them."""
 
 
 @pytest.mark.slow
@@ -28,7 +28,7 @@ def test_no_storm_breaks_agreement_or_stops_progress_and_every_chunk_visits_enou
 
 
 def test_an_epoch_ends_though_it_needs_the_voice_of_whoever_is_replaced() -> None:
-    """One lies and is silent; whoever is replaced leaves, and its last vote was lost."""
+    """One Byzantine replica is silent, and the replaced replica leaves after its last vote is lost."""
     played = play(12856, 4)
 
     assert not played.violation
@@ -36,7 +36,7 @@ def test_an_epoch_ends_though_it_needs_the_voice_of_whoever_is_replaced() -> Non
 
 
 def test_a_proof_too_long_to_be_ordered_stops_nobody() -> None:
-    """Twins begin one view twice, with the same batches: 79 KB of evidence of two NEW-VIEWs."""
+    """Twins start one view twice with the same batches, giving 79 KB of NEW-VIEW evidence."""
     played = play(5851, 7)
 
     assert not played.violation
@@ -44,7 +44,7 @@ def test_a_proof_too_long_to_be_ordered_stops_nobody() -> None:
 
 
 def test_a_certificate_of_the_last_entry_of_an_epoch_counts_whoever_is_replaced() -> None:
-    """Its third accept is of the agent whose successor takes office with the next entry."""
+    """The third accept is from the agent whose successor becomes active with the next entry."""
     played = play(108337, 5)
 
     assert not played.violation
@@ -52,7 +52,7 @@ def test_a_certificate_of_the_last_entry_of_an_epoch_counts_whoever_is_replaced(
 
 
 def test_a_primary_that_restarts_behind_its_own_new_view_puts_nothing_else_there() -> None:
-    """Its window, from a checkpoint long ago, ended below what its view had begun with."""
+    """The primary's window, based on an old checkpoint, ended before the start of its view."""
     played = play(151340, 4)
 
     assert not played.violation

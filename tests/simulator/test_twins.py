@@ -1,4 +1,4 @@
-"""One replica twice under one key, through every sequence of partitions: nothing breaks."""
+"""Two replicas that share one key cause no violation in any sequence of partitions."""
 
 import pytest
 
@@ -15,7 +15,7 @@ def test_five_instances_are_divided_in_every_way_into_one_or_two_groups() -> Non
 
 @pytest.mark.parametrize("twin", [0, 2])
 def test_no_two_rounds_of_partitions_divide_the_honest(twin: int) -> None:
-    """Twin 0 leads the first view against itself; twin 2 leads none that is reached."""
+    """Twin 0 leads the first view against itself. Twin 2 leads no view that is reached."""
     tried = Twins(twin).run(rounds=2)
 
     assert not tried.violation

@@ -1,1 +1,1 @@
-"""Tests of single modules: values in, values out."""
+"""Unit tests of single modules."""

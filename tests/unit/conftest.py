@@ -1,4 +1,4 @@
-"""What any of these tests may ask for."""
+"""Fixtures for all unit tests."""
 
 from tests.hurried import hurried
 

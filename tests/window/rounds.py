@@ -1,4 +1,4 @@
-"""Consensus rounds as a trace would hold them: made from times alone, for scenes."""
+"""Synthetic traces of consensus rounds for scene tests, built only from timestamps."""
 
 import random
 from collections.abc import Iterator, Sequence
@@ -12,7 +12,7 @@ OTHER_DIGEST = bytes.fromhex("c0ffee11d00dfeed")
 
 
 class Writer:
-    """Numbers records as a timeline does."""
+    """A builder that numbers records as a timeline does."""
 
     def __init__(self, seed: int = 1) -> None:
         self.records: list[TimedMessage] = []
@@ -22,7 +22,7 @@ class Writer:
         self, sender: str, receiver: str, kind: str, sent_s: float, received_s: float,
         at: tuple[int, int] = (0, 1), digest: bytes = DIGEST, refused: str = "",
     ) -> None:  # fmt: skip
-        """One record; ``at`` is view and sequence number."""
+        """Add one record. ``at`` is the view and the sequence number."""
         event = TraceEvent(
             AgentId(AuthorId(sender)), AgentId(AuthorId(receiver)), kind, *at, digest,
             int(sent_s * 1e9), int(received_s * 1e9), refused,
@@ -33,7 +33,7 @@ class Writer:
         self, t_s: float, sequence_number: int, primary: str, view: int = 0,
         agents: Sequence[str] = FIVE,
     ) -> None:  # fmt: skip
-        """One whole round in the normal case: a few milliseconds a phase."""
+        """Add a complete normal round with a few milliseconds per phase."""
         at = (view, sequence_number)
         hop = self._hops()
         for receiver in agents:
@@ -55,7 +55,7 @@ class Writer:
     def lie(
         self, t_s: float, sequence_number: int, liar: str, agents: Sequence[str] = FIVE
     ) -> None:
-        """``liar`` leads and tells one half this and the other half that."""
+        """Add a round in which the leader ``liar`` sends different proposals to two halves."""
         others = [agent for agent in agents if agent != liar]
         for place, receiver in enumerate(others):
             digest = DIGEST if place < len(others) // 2 else OTHER_DIGEST

@@ -1,8 +1,8 @@
-"""A second fleet, with nothing of the demonstration shop in it: a post office under supervisord.
+"""A second test fleet, unrelated to the demo shop: a post office under supervisord.
 
-``counter`` (Python) takes parcels in, ``rates`` (Node.js) prices them with a bank outside of the
-fleet, ``sorter`` (a shell script) carries them away, and ``scale`` tells nothing to anybody. ``closing`` is
-a job: it ends. They log each in its usual way and know nothing of the product.
+``counter`` (Python) accepts parcels, ``rates`` (Node.js) prices them using an external bank,
+``sorter`` (a shell script) takes them away, and ``scale`` emits no telemetry. ``closing`` is a job
+that exits. Each logs in its language's usual format, and none is adapted to the product.
 """
 
 import http.server
@@ -23,16 +23,16 @@ from tests.until import Patience
 
 HERE = Path(__file__).parent
 MEMORY_KB = 1_500_000
-"""What ``counter`` may take of addresses: a leak ends there instead of in the machine's memory."""
+"""Address space limit of ``counter``, so that a leak does not exhaust the machine's memory."""
 
 
 def _listed(told: dict[str, str]) -> str:
-    """An environment as supervisord reads it."""
+    """Format environment variables for supervisord."""
     return ",".join(f'{name}="{value}"' for name, value in told.items())
 
 
 class Bank:
-    """Somebody else's service: it tells a rate, or what it is told to answer, here or in the file ``told``."""
+    """An external service that returns a rate, or a response set here or in the file ``told``."""
 
     def __init__(self, told: Path) -> None:
         self.answer = (200, "100")
@@ -55,7 +55,7 @@ class Bank:
         threading.Thread(target=self._server.serve_forever, daemon=True).start()
 
     def says(self, code: int, text: str) -> None:
-        """Answer so from now on."""
+        """Set the response to all further requests."""
         self.answer = code, text
 
     def close(self) -> None:
@@ -64,10 +64,10 @@ class Bank:
 
 
 class PostOffice:
-    """The services, their customers, and ``main.py connect`` beside them, in one folder."""
+    """The services, their customers and ``main.py connect``, in one directory."""
 
     inside: tuple[str, ...] = ()
-    """What comes before a command that has to be started where the services are."""
+    """Prefix for commands that must run in the services' namespaces."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -89,10 +89,10 @@ class PostOffice:
             shutil.copy(HERE / source, folder)
         (folder / "address").write_text(f"http://127.0.0.1:{self._ports}")
 
-    # --- starting and ending ------------------------------------------------------------------------
+    # --- start and stop ---------------------------------------------------------------------------
 
     def start(self, *words: str) -> None:
-        """Services first, then ``connect`` with nothing but ``words``, as somebody would who has them."""
+        """Start the services, then run ``connect`` with only ``words``, as their owner would."""
         look = self.open()
         threading.Thread(target=self._customers, daemon=True).start()
         by_hand(lambda: any(self.served), 20, "nobody is served")
@@ -106,7 +106,7 @@ class PostOffice:
             check=True,
             timeout=60,
         )
-        # Its own edit: repairs that are new here need not be asked about.
+        # Edit the settings so that untried fixes need no approval.
         kept = [it for it in file.read_text().splitlines(True) if "earns_trust" not in it]
         file.write_text("".join(kept))
         self._run("connect", *connect)
@@ -115,7 +115,7 @@ class PostOffice:
         self.wait_for(("ready",), 60)
 
     def open(self) -> list[str]:
-        """Start the services; where ``connect`` shall look for them."""
+        """Start the services, and return the arguments with which ``connect`` finds them."""
         self._run(
             "supervisord", sys.executable, "-m", "supervisor.supervisord", "-n", "-c", self._conf()
         )
@@ -127,7 +127,7 @@ class PostOffice:
         return self.folder / "state/incident-commander/post"
 
     def programs(self) -> dict[str, tuple[str, dict[str, str]]]:
-        """By service, its command and its environment."""
+        """Return each service's command and environment."""
         counter, rates, scale = range(self._ports, self._ports + 3)
         limited = f"sh -c 'ulimit -v {MEMORY_KB}; exec {sys.executable} counter.py {counter}'"
         urls = {"RATES_URL": f"http://127.0.0.1:{rates}", "SCALE_PORT": f"{scale}"}
@@ -177,7 +177,7 @@ class PostOffice:
             )
 
     def stop(self) -> None:
-        """End everything, newest first."""
+        """Stop all processes, newest first."""
         self._customers_leave.set()
         for process in reversed(self._processes):
             assert process.stdin is not None
@@ -186,10 +186,10 @@ class PostOffice:
             process.wait(40)
         self.bank.close()
 
-    # --- what is seen -------------------------------------------------------------------------------
+    # --- observations -----------------------------------------------------------------------------
 
     def _customers(self) -> None:
-        """Five parcels a second, whatever becomes of them."""
+        """Send five parcels per second, regardless of the results."""
         while not self._customers_leave.wait(0.2):
             try:
                 with urllib.request.urlopen(f"http://127.0.0.1:{self._ports}/parcel", timeout=2):
@@ -201,7 +201,7 @@ class PostOffice:
         return (self.folder / f"{name}.said").read_text(errors="replace")
 
     def wait_for(self, words: tuple[str, ...], within_s: float, after: int = 0) -> str:
-        """The line of the story that is the first to have all ``words``."""
+        """Wait for the first timeline line that contains all ``words``."""
 
         def found() -> str:
             lines = self.said()[after:].splitlines()
@@ -222,15 +222,15 @@ class PostOffice:
         return asked.stdout
 
     def pids(self) -> dict[str, int]:
-        """By service, the process that runs now."""
+        """Return each service's current PID."""
         rows = [line.replace(",", "").split() for line in self.control("status").splitlines()]
         return {row[0]: int(row[3]) for row in rows if row[1:2] == ["RUNNING"]}
 
     def is_hurt(self) -> bool:
-        """Whether the last customer went away with nothing, or something does not run that should."""
+        """Check whether the last customer request failed or a service is down."""
         return not self.served[-1] or bool(self.programs().keys() - self.pids().keys())
 
-    # --- what is done to it -------------------------------------------------------------------------
+    # --- faults -----------------------------------------------------------------------------------
 
     def restart(self, program: str) -> None:
         self.control("restart", program)
@@ -245,7 +245,7 @@ class PostOffice:
         self.signal(program, signal.SIGSTOP)
 
     def release(self) -> None:
-        """Put a release live that cannot work, as people do: the file, then a restart."""
+        """Deploy a broken release by hand: replace the file, then restart."""
         (self.folder / "release-2").touch()
         self.restart("counter")
 
@@ -254,11 +254,11 @@ class PostOffice:
         self.restart("counter")
 
     def leak(self) -> None:
-        """Every parcel is kept in memory, until the next start."""
+        """Keep every parcel in memory until the next restart."""
         (self.folder / "leak").touch()
 
     def fill_disk(self) -> None:
-        """The kernel answers each write to the receipts as on a full disk."""
+        """Make every write to the receipts fail as on a full disk."""
         (self.folder / "receipts.txt").unlink(missing_ok=True)
         (self.folder / "receipts.txt").symlink_to("/dev/full")
 
@@ -266,7 +266,7 @@ class PostOffice:
         (self.folder / "receipts.txt").unlink()
 
     def fail_job(self) -> None:
-        """Have the job begin where it cannot do its work."""
+        """Start the job in conditions where it fails."""
         (self.folder / "till-open").touch()
         self.control("start", "closing")
 
@@ -275,7 +275,7 @@ class PostOffice:
         self.control("start", "closing")
 
     def lock_book(self) -> None:
-        """A forgotten session of somebody who looked into the book."""
+        """Lock the parcel database, as a forgotten session would."""
         self._session = sqlite3.connect(self.folder / "book.sqlite", check_same_thread=False)
         self._session.execute("begin exclusive")
 
@@ -283,7 +283,7 @@ class PostOffice:
         self._session.close()
 
     def verify(self) -> str:
-        """What the offline verifier says of the run's ledger."""
+        """Return the offline verifier's output for the instance's ledger."""
         patience = Patience(60)
         while True:
             proof = subprocess.run(
@@ -293,7 +293,7 @@ class PostOffice:
                 text=True,
                 check=False,
             )
-            # While the swarm runs, its newest entries are sealed some seconds later.
+            # A running swarm seals its newest entries after a few seconds.
             if "run this again" not in proof.stdout + proof.stderr or patience.is_over():
                 break
         assert proof.returncode == 0, proof.stdout + proof.stderr

@@ -1,4 +1,4 @@
-"""Takes parcels in: weighs and prices each, and writes it into the book. Logs as Python's ``logging`` does."""
+"""A service that weighs, prices and records parcels. It logs in Python's ``logging`` format."""
 
 import http.server
 import logging
@@ -49,7 +49,7 @@ class Counter(http.server.BaseHTTPRequestHandler):
 
 if Path("slow-start").exists():
     Path("slow-start").unlink()
-    time.sleep(12)  # As one does that reads its tables first.
+    time.sleep(12)  # Like a service that loads its tables at startup.
 with sqlite3.connect("book.sqlite") as book:
     book.execute("create table if not exists parcel (grams int, cents int)")
 log.info("%s listens", RELEASE)

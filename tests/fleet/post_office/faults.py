@@ -1,4 +1,4 @@
-"""What may break in the post office, and what a good answer to each is."""
+"""The post office's faults and the expected response to each."""
 
 import re
 import time
@@ -15,20 +15,20 @@ QUIET_S = 15
 
 
 class Fault(msgspec.Struct, frozen=True):
-    """Something that breaks, and what a good answer to it is."""
+    """A fault and the expected response."""
 
     breaks: Callable[[PostOffice], object]
     service: str
-    """Who is to be named, and restarted where ``says`` is empty."""
+    """The service to be named as the cause, and to be restarted if ``says`` is empty."""
     says: str = ""
-    """What people are told, where only they can mend it."""
+    """The expected escalation text, if only a person can fix the fault."""
     mends: Callable[[PostOffice], object] = lambda _: None
     restarts: bool = False
-    """Whether a restart is worth a try although only people can mend it."""
+    """Whether a restart may be tried although only a person can fix the fault."""
     within_s: int = NOTICED_WITHIN_S
-    """A leak hurts nobody until memory is used up."""
+    """Time allowed for detection. A leak has no effect until memory runs out."""
     hurts: Callable[[PostOffice], object] = PostOffice.is_hurt
-    """Whether it has taken effect, by what somebody else sees than the swarm."""
+    """A check, independent of the swarm, of whether the fault has taken effect."""
 
 
 FAULTS = {
@@ -41,7 +41,9 @@ FAULTS = {
         PostOffice.leak,
         "counter",
         within_s=90,
-        hurts=lambda it: not (it.folder / "leak").exists(),  # It takes that away as it begins.
+        hurts=lambda it: (
+            not (it.folder / "leak").exists()
+        ),  # The service deletes this file at startup.
     ),
     "release": Fault(
         PostOffice.release,
@@ -69,21 +71,21 @@ FAULTS = {
 JOB = Fault(
     PostOffice.fail_job,
     "closing",
-    "nobody was paged",  # As nobody is named who could be.
+    "nobody was paged",  # No paging target is configured.
     PostOffice.do_job,
     hurts=lambda it: "the till is open" in (it.folder / "closing.log").read_text(),
 )
-"""Of supervisord alone: a Compose project has no jobs that are begun by hand."""
+"""Faults for supervisord only. A Compose project has no manually started jobs."""
 
 
 def suffer(office: PostOffice, fault: Fault) -> None:
-    """Have ``fault`` happen; it must be noticed, named, and mended or handed over, and nothing else done."""
+    """Inject ``fault``. Assert that it is detected, diagnosed and only fixed or escalated."""
     by_hand(lambda: not office.is_hurt(), 20, "customers are not served before it")
     before, after = office.pids(), len(office.said())
     fault.breaks(office)
     by_hand(lambda: fault.hurts(office), 20, "it has hurt nobody")
     office.wait_for(("opened",), fault.within_s, after)
-    # That nobody is suspected yet is an honest word, too; whoever is named first is to be the right one.
+    # A diagnosis without a suspect is acceptable, but the first suspect named must be correct.
     diagnosed = office.wait_for(("diagnosed", "diagnosis-", " ("), 60, after)
     assert re.search(rf"diagnosis-\d: {fault.service} ", diagnosed), diagnosed
     if fault.says:
@@ -100,7 +102,7 @@ def suffer(office: PostOffice, fault: Fault) -> None:
 
 
 def suffer_at_night(office: PostOffice, name: str, cache: pytest.Cache, passed_at: str) -> None:
-    """The same for the fault ``name``, unless it has passed in a run that was cut off; then all is quiet."""
+    """Test the fault ``name`` unless it passed in an interrupted run, then expect no incident."""
     passed = cache.get(passed_at, [])
     if name in passed:
         pytest.skip("it passed in the run that was cut off")
@@ -108,7 +110,7 @@ def suffer_at_night(office: PostOffice, name: str, cache: pytest.Cache, passed_a
     suffer(office, FAULTS[name])
     if FAULTS[name].says:
         office.wait_for(("closed",), 100, after)
-    # A repair begins a habit anew, and quiet minutes stay quiet.
+    # A fix resets the baseline, and that must cause no false alarm.
     after = len(office.said())
     time.sleep(QUIET_S)
     assert "opened" not in office.said()[after:]

@@ -1,4 +1,4 @@
-"""Says a weight to whoever connects, and nothing to anybody else: no log, no page, no protocol."""
+"""A service that sends a weight on each connection. It has no log, health check or protocol."""
 
 import socketserver
 import sys

@@ -1,4 +1,4 @@
-"""The same post office, with each service in a container of a Compose project."""
+"""The post office with each service in a container of a Compose project."""
 
 import signal
 import sys
@@ -12,11 +12,11 @@ from tests.fleet.post_office import PostOffice
 
 IMAGE = "post:1"
 LENT = ("/usr", "/lib", "/lib64", "/bin", "/etc", "/opt", sys.prefix, sys.base_prefix)
-"""Of this machine, so that no image with Python and Node.js has to come over a network."""
+"""Host paths mounted into the containers, so that no Python or Node.js image is downloaded."""
 
 
 class ComposedOffice(PostOffice):
-    """Its commands run in the process namespace of the daemon, whose ids they are told."""
+    """The post office under Compose. Commands run in the daemon's PID namespace to match its PIDs."""
 
     def __init__(self, folder: Path, machine: DockerMachine) -> None:
         super().__init__(folder)
@@ -61,7 +61,7 @@ class ComposedOffice(PostOffice):
 
     def signal(self, program: str, number: signal.Signals) -> None:
         if number is signal.SIGSTOP:
-            # Its first process alone only passes signals on.
+            # The container's PID 1 only forwards signals.
             self._machine.run("docker", "exec", f"post-{program}-1", "sh", "-c", "kill -STOP -1")
         else:
             self._machine.run("docker", "kill", f"--signal={number.name}", f"post-{program}-1")

@@ -1,1 +1,1 @@
-"""Parts of clusters that several kinds of fault need. What only one needs is in the file of that kind."""
+"""Builders that several kinds of fault share. The others are in the file of their kind."""

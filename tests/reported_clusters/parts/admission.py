@@ -1,4 +1,4 @@
-"""Roles, policies, quotas and webhooks, and what is said when they refuse a pod."""
+"""Roles, policies, quotas and webhooks, and their messages when they reject a pod."""
 
 from typing import Any
 
@@ -6,14 +6,14 @@ from tests.reported_clusters.objects import Thing, other, said, workload
 
 
 def constraint(name: str, who: str, *groups: str) -> list[Thing]:
-    """What OpenShift lets pods of these groups do: ``who`` says as which user they may run."""
+    """Return an OpenShift security context constraint for ``groups``. ``who`` is its user rule."""
     return other(
         "SecurityContextConstraints", name, runAsUser={"type": who}, groups=list(groups), users=[]
     )
 
 
 def refused(name: str, why: str, count: int, *old: Thing) -> list[Thing]:
-    """A Deployment whose new pods may not be made; ``old`` are those of its release before."""
+    """Return a Deployment whose new pods are rejected. ``old`` are the previous release's pods."""
     found = workload(name, old=old, events=(said("FailedCreate", f"Error creating: {why}", count),))
     failure = {"type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": why}
     for thing in found:
@@ -28,20 +28,20 @@ def refused(name: str, why: str, count: int, *old: Thing) -> list[Thing]:
 def grants(
     kind: str, name: str, role: str, *accounts: str, to: str = "", space: str = "shop"
 ) -> list[Thing]:
-    """What gives accounts of a namespace a role, which is of the kind ``to`` or of its own scope."""
+    """Return a binding of a namespace's accounts to a role of kind ``to`` or of its own scope."""
     subjects = [{"kind": "ServiceAccount", "name": it, "namespace": space} for it in accounts]
     role_kind = to or kind.removesuffix("Binding")
     return other(kind, name, roleRef={"kind": role_kind, "name": role}, subjects=subjects)
 
 
 def may(kind: str, name: str, group: str, resources: list[str], *verbs: str) -> list[Thing]:
-    """A role with one rule."""
+    """Return a role with one rule."""
     rule = {"apiGroups": [group], "resources": resources, "verbs": list(verbs)}
     return other(kind, name, rules=[rule])
 
 
 def lets_in(name: str, selector: dict[str, str], source: Thing, *ports: int) -> list[Thing]:
-    """A NetworkPolicy: the chosen pods are reached from this source, at these ports or at all."""
+    """Return a NetworkPolicy that admits ``source`` to the selected pods on ``ports``, or on all."""
     rule: Thing = {"from": [source]}
     if ports:
         rule["ports"] = [{"port": port, "protocol": "TCP"} for port in ports]
@@ -54,18 +54,18 @@ def lets_in(name: str, selector: dict[str, str], source: Thing, *ports: int) -> 
 
 
 def no_policy(name: str, count: int) -> Thing:
-    """No pod is made, because its account may use no security policy."""
+    """Return the event for pods rejected because their account may use no security policy."""
     told = "is forbidden: unable to validate against any pod security policy: []"
     return said("FailedCreate", f'Error creating: pods "{name}-" {told}', count)
 
 
 def not_created(message: str, count: int = 1) -> tuple[Thing, ...]:
-    """What is said of a workload whose pods may not be made."""
+    """Return the events of a workload whose pods are rejected."""
     return (said("FailedCreate", message, count),)
 
 
 def bound_role(name: str, rules: list[Thing]) -> list[Thing]:
-    """An account, and what it may do in the whole cluster."""
+    """Return a service account and its cluster-wide permissions."""
     return [
         *other("ServiceAccount", name),
         *other("ClusterRole", name, rules=rules),
@@ -83,7 +83,7 @@ def quota(name: str, hard: dict[str, str], used: dict[str, str]) -> list[Thing]:
 
 
 def webhook(name: str, group: str = "", resource: str = "pods") -> list[Thing]:
-    """What has a Service of the same name asked before such an object is made."""
+    """Return an admission webhook for ``resource`` that calls the Service of the same name."""
     rule = {"apiGroups": [group], "operations": ["CREATE"], "resources": [resource]}
     asked = {"service": {"name": name, "namespace": "shop", "path": "/review"}}
     hook = {"name": f"{name}.example.com", "clientConfig": asked, "rules": [rule]}
@@ -93,7 +93,7 @@ def webhook(name: str, group: str = "", resource: str = "pods") -> list[Thing]:
 def admission_hook(
     kind: str, name: str, of: str, path: str, port: int = 443, **more: Any
 ) -> list[Thing]:
-    """What has a Service asked before any pod is made."""
+    """Return an admission webhook that calls a Service for every new pod."""
     rule = {"apiGroups": [""], "operations": ["CREATE"], "resources": ["pods"]}
     asked = {"service": {"name": of, "namespace": "shop", "path": path, "port": port}}
     hook = {"name": f"{name}.example.com", "clientConfig": asked, "rules": [rule]}

@@ -1,4 +1,4 @@
-"""Any objects, made older, changed later, or told of without a warning."""
+"""Helpers that make objects older, change them later, or turn their warnings into normal events."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ DAY_BEFORE = "2026-12-19T07:00:00Z"
 
 
 def since(things: list[Thing], when: str) -> list[Thing]:
-    """The same, there and running since then."""
+    """Make the objects exist and run since ``when``."""
     for thing in things:
         thing["metadata"]["creationTimestamp"] = when
         for made in thing.get("status", {}).get("containerStatuses", ()):
@@ -17,14 +17,14 @@ def since(things: list[Thing], when: str) -> list[Thing]:
 
 
 def renewed(things: list[Thing], manager: str, made: str, when: str) -> list[Thing]:
-    """The same, with the first of them there for longer and changed since by this manager."""
+    """Make the first object older, with a later change by ``manager``."""
     by = {"manager": manager, "operation": "Update", "time": when}
     things[0]["metadata"] |= {"creationTimestamp": made, "managedFields": [by]}
     return things
 
 
 def calmly(things: list[Thing], *reasons: str) -> list[Thing]:
-    """The same, with events for these reasons that are no warnings."""
+    """Turn the events with these reasons into normal events."""
     for thing in things:
         if thing["kind"] == "Event" and thing["reason"] in reasons:
             thing["type"] = "Normal"
@@ -32,44 +32,44 @@ def calmly(things: list[Thing], *reasons: str) -> list[Thing]:
 
 
 def marked(things: list[Thing], **metadata: Any) -> list[Thing]:
-    """The same, with more metadata on the first of them."""
+    """Add metadata to the first object."""
     things[0]["metadata"] |= metadata
     return things
 
 
 def changed(kind: str, name: str, **fields: Any) -> list[Thing]:
-    """An object of the day before that was changed when the trouble began."""
+    """Return a day-old object that was changed when the failure began."""
     by = {"manager": "kubectl", "operation": "Update", "time": MADE}
     return marked(other(kind, name, **fields), creationTimestamp=DAY_BEFORE, managedFields=[by])
 
 
 def aged(things: list[Thing]) -> list[Thing]:
-    """The same, there since the day before."""
+    """Make the objects one day old."""
     for thing in things:
         thing["metadata"] |= {"creationTimestamp": DAY_BEFORE}
     return things
 
 
 def upgraded(things: list[Thing]) -> list[Thing]:
-    """The same, with the first of them there for longer and changed when the trouble began."""
+    """Make the first object older, with a change at the start of the failure."""
     by = {"manager": "helm", "operation": "Update", "time": MADE}
     return marked(things, creationTimestamp=DAY_BEFORE, managedFields=[by])
 
 
 def filled(things: list[Thing], part: str, **fields: Any) -> list[Thing]:
-    """The same, with more in the ``spec`` or the ``status`` of the first of them."""
+    """Add fields to the ``spec`` or ``status`` of the first object."""
     things[0][part] = things[0].get(part, {}) | fields
     return things
 
 
 def standing(things: list[Thing]) -> list[Thing]:
-    """The same, there since the day before, except for the pods and what is told of them."""
+    """Make the objects one day old, except for the pods and their events."""
     aged([it for it in things if it["kind"] not in {"Pod", "Event"}])
     return things
 
 
 def no_warning(things: list[Thing]) -> list[Thing]:
-    """The same, with events that only inform."""
+    """Turn all events into normal events."""
     for thing in things:
         if thing["kind"] == "Event":
             thing["type"] = "Normal"

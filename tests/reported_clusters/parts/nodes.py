@@ -1,4 +1,4 @@
-"""Nodes with labels, taints and ailments, and what the scheduler says of them."""
+"""Nodes with labels, taints and failures, and the scheduler's messages about them."""
 
 from tests.reported_clusters.objects import Thing, node
 from tests.reported_clusters.parts.changes import filled, marked
@@ -17,24 +17,24 @@ NO_NETWORK = (
 
 
 def labelled(name: str, **labels: str) -> list[Thing]:
-    """A node with these labels, and its own name as one."""
+    """Return a node with these labels and a label for its own name."""
     return marked(node(name), labels={"kubernetes.io/hostname": name} | labels)
 
 
 def tainted_node(name: str, key: str) -> list[Thing]:
-    """A node that takes only the pods that tolerate its taint."""
+    """Return a node with a taint."""
     found = node(name)
     found[0]["spec"] = {"taints": [{"key": key, "value": "true", "effect": "NoSchedule"}]}
     return found
 
 
 def tainted(things: list[Thing], key: str, **more: str) -> list[Thing]:
-    """The same node, for only the pods that tolerate this."""
+    """Add a taint to the node."""
     return filled(things, "spec", taints=[{"key": key, "effect": "NoSchedule"} | more])
 
 
 def without_network(name: str) -> list[Thing]:
-    """A node on which no network plugin has been set up."""
+    """Return a node without a network plugin."""
     found = tainted(node(name, Ready="False"), "node.kubernetes.io/not-ready")
     found[0]["status"]["conditions"][0] |= {"reason": "KubeletNotReady", "message": NO_NETWORK}
     return found

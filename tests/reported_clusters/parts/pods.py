@@ -1,4 +1,4 @@
-"""Pods in the states that people see: crashing, not ready, waiting, left on a lost node."""
+"""Pods in common failure states: crashing, not ready, waiting, or left on a lost node."""
 
 from tests.reported_clusters.objects import LATER, Thing, container, pod, said
 
@@ -17,14 +17,14 @@ def crashes(
     volumes: tuple[Thing, ...] = (),
     on: str = "node-a",
 ) -> Thing:
-    """A pod whose container ends again and again."""
+    """Return a crash-looping pod."""
     state = container("CrashLoopBackOff", "back-off", restarts=restarts, last=last)
     event = said("BackOff", BACK_OFF, backs_off or restarts)
     return pod(state, node=on, volumes=volumes, events=(event,))
 
 
 def too_slow(restarts: int, *failed: str, volumes: tuple[Thing, ...] = ()) -> Thing:
-    """A pod that is ended again and again, because these probes of it fail."""
+    """Return a pod that is repeatedly restarted because these probes fail."""
     probes = (said("Unhealthy", it, 3 * restarts) for it in failed)
     killed = said("Killing", "Container app failed liveness probe, will be restarted", restarts)
     state = container(restarts=restarts, last=(137, "Error"), ready=False)
@@ -32,7 +32,7 @@ def too_slow(restarts: int, *failed: str, volumes: tuple[Thing, ...] = ()) -> Th
 
 
 def begins(first: str, restarts: int, exit_code: int = 1) -> Thing:
-    """A pod whose init container of this name ends again and again."""
+    """Return a pod whose init container ``first`` is crash-looping."""
     state = container("CrashLoopBackOff", "back-off", restarts=restarts, last=(exit_code, "Error"))
     return pod(
         container("PodInitializing"),
@@ -42,13 +42,13 @@ def begins(first: str, restarts: int, exit_code: int = 1) -> Thing:
 
 
 def on_lost_node(on: str) -> Thing:
-    """What is still said of a pod when its node no longer answers."""
+    """Return the last reported state of a pod on an unreachable node."""
     conditions = [{"type": "PodScheduled", "status": "True"}, {"type": "Ready", "status": "False"}]
     return pod(container(), node=on, status={"conditions": conditions})
 
 
 def stranded(on: str, *volumes: Thing) -> Thing:
-    """A pod that should leave a node which no longer answers."""
+    """Return a pod that is being evicted from an unreachable node."""
     held = on_lost_node(on)
     spec = held["spec"] | {"volumes": list(volumes)}
     return held | {"metadata": {"deletionTimestamp": LATER}, "spec": spec}
@@ -62,13 +62,13 @@ def long_looping(
 
 
 def not_ready(message: str, count: int, on: str = "node-a") -> Thing:
-    """A pod that runs, but fails its readiness probe."""
+    """Return a running pod that fails its readiness probe."""
     told = said("Unhealthy", f"Readiness probe failed: {message}", count)
     return pod(container(ready=False), node=on, events=(told,))
 
 
 def unconfigured(why: str, count: int) -> Thing:
-    """A pod whose container cannot be made, because a variable of it has no source."""
+    """Return a pod whose container cannot be created, because a variable's source is missing."""
     return pod(
         container("CreateContainerConfigError", why),
         events=(said("Failed", f"Error: {why}", count),),
@@ -76,7 +76,7 @@ def unconfigured(why: str, count: int) -> Thing:
 
 
 def unready(count: int, *failed: str, restarts: int = 0) -> Thing:
-    """A pod that runs without being ready, because these probes of it fail."""
+    """Return a running pod that is not ready because these probes fail."""
     last = (137, "Error") if restarts else None
     return pod(
         container(ready=False, restarts=restarts, last=last),
@@ -85,22 +85,22 @@ def unready(count: int, *failed: str, restarts: int = 0) -> Thing:
 
 
 def beside(name: str) -> Thing:
-    """A second container that runs."""
+    """Return a running sidecar container."""
     return container() | {"name": name}
 
 
 def left_behind(on: str, containers: int = 1) -> Thing:
-    """A pod that should leave a node which no longer answers."""
+    """Return a pod that is being evicted from an unreachable node."""
     conditions = [PLACED, {"type": "Ready", "status": "False"}]
     running = (container() for _ in range(containers))
     return pod(*running, node=on, leaving=True, status={"conditions": conditions})
 
 
 def starting(first: Thing, *events: Thing, volumes: tuple[Thing, ...] = ()) -> Thing:
-    """A pod that waits for its init container."""
+    """Return a pod that waits for its init container."""
     return pod(container("PodInitializing"), first=first, volumes=volumes, events=events)
 
 
 def unplugged(*events: Thing, volume: Thing) -> Thing:
-    """A pod on another node than the others, which waits for its volume."""
+    """Return a pod that waits for its volume on a different node than the other pods."""
     return pod(container("ContainerCreating"), node="node-b", volumes=(volume,), events=events)

@@ -8,7 +8,7 @@ from tests.reported_clusters.parts.workloads import existing, from_object, pod_s
 
 
 def mounts(made: list[Thing], *named: str) -> list[Thing]:
-    """The same workload, with volumes from objects such as ``ConfigMap site``, and these objects."""
+    """Add volumes from objects such as ``ConfigMap site`` to the workload, and those objects."""
     for spec in pod_specs(made):
         volumes = [from_object(*it.split()) for it in named]
         spec["volumes"] = [*spec.get("volumes", []), *volumes]
@@ -16,20 +16,20 @@ def mounts(made: list[Thing], *named: str) -> list[Thing]:
 
 
 def keeps(made: list[Thing], claim_name: str) -> list[Thing]:
-    """The same workload, with a claim as a volume of its pods."""
+    """Add a claim as a volume of the workload's pods."""
     for spec in pod_specs(made):
         spec["volumes"] = [*spec.get("volumes", []), claim(claim_name)]
     return made
 
 
 def volume_of(name: str, **source: Thing) -> list[Thing]:
-    """The volume that a claim of this name has."""
+    """Return the volume of the claim ``name``."""
     spec: Thing = {"claimRef": {"kind": "PersistentVolumeClaim", "name": name}} | source
     return other("PersistentVolume", f"pv-{name}", spec=spec, status={"phase": "Bound"})
 
 
 def bound(name: str) -> list[Thing]:
-    """A claim that has its volume."""
+    """Return a bound claim."""
     return other(
         "PersistentVolumeClaim",
         name,
@@ -39,13 +39,13 @@ def bound(name: str) -> list[Thing]:
 
 
 def pending(name: str, reason: str, message: str) -> list[Thing]:
-    """A claim that waits for its volume."""
+    """Return a pending claim."""
     told = said(reason, message)
     return other("PersistentVolumeClaim", name, told, status={"phase": "Pending"})
 
 
 def stores(things: list[Thing], name: str = "data") -> list[Thing]:
-    """The same StatefulSet, with a claim of its own for each of its pods."""
+    """Give each pod of the StatefulSet its own claim."""
     filled(things, "spec", volumeClaimTemplates=[{"metadata": {"name": name}}])
     for thing in things:
         if thing["kind"] == "Pod":
@@ -56,13 +56,13 @@ def stores(things: list[Thing], name: str = "data") -> list[Thing]:
 
 
 def volume(name: str, **spec: Any) -> list[Thing]:
-    """The volume of the claim of that name."""
+    """Return the volume of the claim ``name``."""
     claimed = {"claimRef": {"kind": "PersistentVolumeClaim", "name": name, "namespace": "shop"}}
     return other("PersistentVolume", f"pv-{name}", spec=claimed | spec, status={"phase": "Bound"})
 
 
 def for_one_node(name: str) -> list[Thing]:
-    """A claim with a volume that one node at a time can have."""
+    """Return a claim with a ReadWriteOnce volume."""
     found = bound(name)
     found[0]["spec"]["accessModes"] = ["ReadWriteOnce"]
     return found

@@ -1,4 +1,4 @@
-"""Workloads, and what their templates say of containers, variables and accounts."""
+"""Workloads, and the containers, variables and accounts in their templates."""
 
 from collections.abc import Iterator
 from copy import deepcopy
@@ -9,17 +9,17 @@ from tests.reported_clusters.parts.changes import marked
 
 
 def run_by(name: str, **fields: Any) -> list[Thing]:
-    """The container of a pod, with more of its spec."""
+    """Return a pod's container with extra spec fields."""
     return [{"name": "app", "image": f"{name}:2"} | fields]
 
 
 def with_limit(memory: str) -> Thing:
-    """What is said of a container for which only a limit was given: it asks for as much."""
+    """Return the resources of a container with only a limit, which also becomes its request."""
     return {"limits": {"memory": memory}, "requests": {"memory": memory}}
 
 
 def pod_specs(made: list[Thing]) -> Iterator[Thing]:
-    """What is said of the pods, by each of them and by what makes them."""
+    """Yield the pod specs of the pods and of their controllers' templates."""
     for thing in made:
         if thing["kind"] == "Pod":
             yield thing["spec"]
@@ -32,7 +32,7 @@ def pod_specs(made: list[Thing]) -> Iterator[Thing]:
 
 
 def told(made: list[Thing], **container_fields: Any) -> list[Thing]:
-    """The same workload, with more said of the container of its pods."""
+    """Add fields to the container of the workload's pods."""
     for spec in pod_specs(made):
         first, *rest = spec.get("containers", [{"name": "app"}])
         spec["containers"] = [first | container_fields, *rest]
@@ -40,7 +40,7 @@ def told(made: list[Thing], **container_fields: Any) -> list[Thing]:
 
 
 def placed(made: list[Thing], **spec_fields: Any) -> list[Thing]:
-    """The same workload, with more said of its pods as a whole."""
+    """Add fields to the workload's pod spec."""
     for spec in pod_specs(made):
         spec |= spec_fields
     return made
@@ -51,7 +51,7 @@ def existing(named: tuple[str, ...]) -> list[Thing]:
 
 
 def reads(made: list[Thing], *named: str) -> list[Thing]:
-    """The same workload, with variables from objects such as ``Secret site``, and these objects."""
+    """Add variables from objects such as ``Secret site`` to the workload, and those objects."""
     sources = {"Secret": "secretRef", "ConfigMap": "configMapRef"}
     pairs = [it.split() for it in named]
     told(made, envFrom=[{sources[kind]: {"name": name}} for kind, name in pairs])
@@ -59,12 +59,12 @@ def reads(made: list[Thing], *named: str) -> list[Thing]:
 
 
 def acts_as(made: list[Thing], account: str) -> list[Thing]:
-    """The same workload under an account of its own, and this account."""
+    """Run the workload under its own service account, and add that account."""
     return placed(made, serviceAccountName=account) + other("ServiceAccount", account)
 
 
 def configured(made: list[Thing], name: str, **data: str) -> list[Thing]:
-    """The same, with this in the ConfigMap of that name."""
+    """Put ``data`` into the ConfigMap ``name``."""
     for thing in made:
         if (thing["kind"], thing["metadata"]["name"]) == ("ConfigMap", name):
             thing["data"] = data
@@ -72,14 +72,14 @@ def configured(made: list[Thing], name: str, **data: str) -> list[Thing]:
 
 
 def from_object(kind: str, name: str) -> Thing:
-    """A pod's volume that is a Secret or a ConfigMap."""
+    """Return a pod volume from a Secret or ConfigMap."""
     if kind == "Secret":
         return {"name": name, "secret": {"secretName": name}}
     return {"name": name, "configMap": {"name": name}}
 
 
 def by_default(things: list[Thing]) -> list[Thing]:
-    """The same workload, which names no account, so that its pods have the one that every namespace has."""
+    """Make the workload use the namespace's default service account."""
     for thing in things:
         if thing["kind"] == "Pod":
             thing["spec"] = thing["spec"] | {"serviceAccountName": "default"}
@@ -87,17 +87,17 @@ def by_default(things: list[Thing]) -> list[Thing]:
 
 
 def from_node(**paths: str) -> list[Thing]:
-    """Volumes that are directories of the node."""
+    """Return hostPath volumes."""
     return [{"name": name, "hostPath": {"path": path}} for name, path in paths.items()]
 
 
 def mounted(**paths: str) -> list[Thing]:
-    """Where a container has its volumes."""
+    """Return a container's volume mounts."""
     return [{"name": name.replace("_", "-"), "mountPath": path} for name, path in paths.items()]
 
 
 def collector(*pods: Thing, **paths: str) -> list[Thing]:
-    """What reads the logs of each node."""
+    """Return a log collector that runs on each node."""
     made = told(
         workload("collector", *pods, kind="DaemonSet"),
         resources={"limits": {"memory": "200Mi"}, "requests": {"cpu": "100m", "memory": "200Mi"}},
@@ -108,7 +108,7 @@ def collector(*pods: Thing, **paths: str) -> list[Thing]:
 
 
 def login(*variables: str, of: str) -> list[Thing]:
-    """Variables of a container, each from a key of this Secret."""
+    """Return container variables, each from a key of the Secret ``of``."""
     return [
         {
             "name": it.upper().replace("-", "_"),
@@ -119,14 +119,14 @@ def login(*variables: str, of: str) -> list[Thing]:
 
 
 def named(**values: str) -> Thing:
-    """A container's variables with these values."""
+    """Return container variables with these values."""
     return {"env": [{"name": name, "value": value} for name, value in values.items()]}
 
 
 def equipped(
     things: list[Thing], *beside: Thing, runs: Thing | None = None, **spec: Any
 ) -> list[Thing]:
-    """The same workload, with what its template and its pods say of their containers, volumes and else."""
+    """Add containers, volumes and other spec fields to the workload's template and pods."""
     first = {"name": "app"} | things[0]["spec"]["template"]["spec"]["containers"][0]
     told = {"containers": [first | (runs or {}), *beside]} | spec
     for thing in things:
@@ -139,7 +139,7 @@ def equipped(
 
 
 def healthy(*names: str, kind: str = "Deployment", pods: int = 1) -> list[Thing]:
-    """Workloads of which every pod runs."""
+    """Return workloads whose pods are all running."""
     return [
         thing
         for name in names
@@ -148,12 +148,12 @@ def healthy(*names: str, kind: str = "Deployment", pods: int = 1) -> list[Thing]
 
 
 def variable(name: str, source: str, of: str, key: str) -> Thing:
-    """A variable from a key of an object: ``source`` is ``secretKeyRef`` or ``configMapKeyRef``."""
+    """Return a variable from an object's key. ``source`` is ``secretKeyRef`` or ``configMapKeyRef``."""
     return {"name": name, "valueFrom": {source: {"name": of, "key": key}}}
 
 
 def overdue(things: list[Thing]) -> list[Thing]:
-    """A Deployment that has given up waiting for the pods of its new release."""
+    """Mark the Deployment as having exceeded its progress deadline."""
     name = things[0]["metadata"]["name"]
     late = {
         "type": "Progressing",
@@ -170,18 +170,18 @@ def registry_login(name: str) -> list[Thing]:
 
 
 def completed(name: str) -> list[Thing]:
-    """A Job that is done."""
+    """Return a completed Job."""
     done = pod(container(ended=(0, "Completed")), status={"phase": "Succeeded"})
     return workload(name, done, kind="Job")
 
 
 def reading(image: str, source: str, name: str) -> list[Thing]:
-    """The container of a pod that has its variables from a ``secretRef`` or a ``configMapRef``."""
+    """Return a container that gets its variables from a ``secretRef`` or ``configMapRef``."""
     return [{"name": "app", "image": image, "envFrom": [{source: {"name": name}}]}]
 
 
 def newly(made: list[Thing], **container_fields: Any) -> list[Thing]:
-    """The same Deployment, with more said of the container of its new release only."""
+    """Add container fields to the Deployment's new release only."""
     old = f"{made[0]['metadata']['name']}-1"
     told([it for it in made if not it["metadata"]["name"].startswith(old)], **container_fields)
     return made
@@ -194,7 +194,7 @@ def probed(path: str, port: int | str, **timing: int) -> Thing:
 def detailed(
     things: list[Thing], *names: str, template: Thing | None = None, **fields: object
 ) -> list[Thing]:
-    """The same, with more said of the container, or of the whole pod, in the templates of these names, or of all."""
+    """Add container or pod fields to the named templates, or to all of them."""
     for thing in things:
         if "template" not in thing.get("spec", {}) or (
             names and thing["metadata"]["name"] not in names
@@ -210,7 +210,7 @@ def detailed(
 def replaces(
     things: list[Thing], surge: int | str = "25%", unavailable: int | str = "25%"
 ) -> list[Thing]:
-    """A Deployment that starts new pods before it ends old ones, with how far it may go."""
+    """Return a Deployment with a rolling update strategy and its limits."""
     how = {"maxSurge": surge, "maxUnavailable": unavailable}
     things[0]["spec"] = things[0]["spec"] | {
         "strategy": {"type": "RollingUpdate", "rollingUpdate": how}
@@ -221,7 +221,7 @@ def replaces(
 def scheduled(
     name: str, run: str, *pods: Thing, events: tuple[Thing, ...] = (), **fields: object
 ) -> list[Thing]:
-    """A CronJob with one run of it."""
+    """Return a CronJob with one run."""
     job = detailed(workload(run, *pods, kind="Job", events=events), **fields)
     owner = {"kind": "CronJob", "name": name, "uid": f"CronJob/{name}"}
     made = {"spec": {"template": job[0]["spec"]["template"]}}
@@ -230,7 +230,7 @@ def scheduled(
 
 
 def ported(name: str, port: int, addresses: int) -> list[Thing]:
-    """A Service that listens at the port to which it sends."""
+    """Return a Service whose port equals its target port."""
     found = service(name, {"app": name}, addresses)
     found[0]["spec"]["ports"] = [{"port": port, "targetPort": port}]
     for subset in found[1]["subsets"]:
@@ -239,7 +239,7 @@ def ported(name: str, port: int, addresses: int) -> list[Thing]:
 
 
 def stopped(name: str) -> list[Thing]:
-    """A Deployment that is to have no pods."""
+    """Return a Deployment that is scaled to zero."""
     made = workload(name)
     for it in made:
         it["spec"]["replicas"] = 0

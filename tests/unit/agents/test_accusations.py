@@ -1,4 +1,4 @@
-"""Proof against an agent is pressed while the council would convict by it, and not once more."""
+"""Proof of equivocation is submitted only while it can still get an agent quarantined."""
 
 from pathlib import Path
 
@@ -15,7 +15,7 @@ from tests.unit.consensus.ledger.chronicle import Chronicle
 
 
 class Pressing:
-    """One agent's charges, and the log of two epochs that it follows."""
+    """One agent's pending accusations, and the two-epoch log that the agent follows."""
 
     def __init__(self, folder: Path) -> None:
         self.chronicle = Chronicle(folder)
@@ -27,13 +27,13 @@ class Pressing:
         self.charges = Accusations(self.replay)
 
     def begin_epoch(self) -> None:
-        """Follow the log until the fifth agent has another key."""
+        """Apply the log up to the epoch in which the fifth agent has a new key."""
         for entry in self.chronicle.entries:
             self.replay.apply(entry)
         self.charges.begin_epoch()
 
     def two_commits(self, culprit: AgentId, epoch: int = 0) -> EquivocationProven:
-        """Two votes of ``culprit``, with the key that it had in ``epoch``, for one place."""
+        """Return two conflicting votes for one log position, signed by ``culprit`` in ``epoch``."""
         cluster, place = self.chronicle.genesis.cluster, AGENTS.index(culprit)
         votes = (Commit(cluster, epoch, place, 0, 1, digest * 32) for digest in (b"a", b"b"))
         return EquivocationProven(culprit, "double-commit", *sorted(map(self._signed, votes)))
@@ -70,7 +70,7 @@ def test_proof_by_a_key_that_is_gone_is_dropped_when_the_epoch_begins(pressing: 
 
 
 def test_proof_that_comes_after_its_key_is_gone_is_never_pressed(pressing: Pressing) -> None:
-    """What a step found is told only after the entries of that step have taken effect."""
+    """The findings of a step are reported only after its log entries have been applied."""
     pressing.begin_epoch()
 
     pressing.charges.bring(pressing.two_commits(COMMUNICATION))

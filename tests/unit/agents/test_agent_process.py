@@ -1,4 +1,4 @@
-"""What an agent's process says of itself, and from when on it is silent."""
+"""The status that an agent process publishes, and when it stops publishing."""
 
 import asyncio
 from pathlib import Path
@@ -23,7 +23,7 @@ from tests.until import until
 
 
 def begun(agent: AgentId, chronicle: Chronicle, paths: DataPaths, bus: MemoryBus) -> Agent:
-    """An agent that has the whole log."""
+    """Return an agent that has the whole log."""
     folder = paths.successor(agent, 0)
     paths.make_private(folder)
     ledger = SqliteLedger(folder / "ledger.sqlite", chronicle.genesis)

@@ -1,4 +1,4 @@
-"""Each role checks a plan by a method of its own: it accepts, rejects with reasons, or abstains."""
+"""Each role assesses a plan with its own method and accepts, rejects with reasons, or abstains."""
 
 from collections.abc import Callable
 
@@ -39,7 +39,7 @@ PAYMENTS, CATALOG = ServiceName("payments"), ServiceName("catalog")
 def incident(
     harm: Callable[[SimulatedShop], None], seconds: int = 6
 ) -> tuple[SlidingWindow, int, RemediationPlan]:
-    """A window that has seen ``harm``, and the plan that resolution makes of the diagnosis."""
+    """Return a window that observed ``harm``, the time, and the plan for the diagnosed fault."""
     stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
     stream.live(60, window)
     harm(stream)
@@ -88,7 +88,7 @@ def test_every_brain_abstains_when_its_telemetry_is_stale(brain: str) -> None:
 
 
 def wrong_target(window: SlidingWindow, plan: RemediationPlan) -> RemediationPlan:
-    """The same story told of a service on no failing path."""
+    """Return the same plan and hypothesis, aimed at a service that is on no failing path."""
     hypothesis = msgspec.structs.replace(plan.hypothesis, service=CATALOG)
     restart = RestartService(CATALOG, run_of(window, CATALOG))
     return action_catalogue.plan((restart,), hypothesis, SHOP, plan.not_after_ms)
@@ -96,7 +96,7 @@ def wrong_target(window: SlidingWindow, plan: RemediationPlan) -> RemediationPla
 
 @pytest.mark.parametrize("brain", ["detection", "diagnosis", "resolution", "communication"])
 def test_a_plan_against_the_wrong_service_is_rejected(brain: str) -> None:
-    """Even though catalog's caller, the gateway, suffers."""
+    """The plan is rejected although the gateway, which calls catalog, is affected."""
     window, now_ms, plan = incident(killed)
 
     judgement = BRAINS[brain](window, SHOP, wrong_target(window, plan), now_ms)
@@ -117,7 +117,7 @@ def test_detection_rejects_when_nothing_is_wrong() -> None:
 
 
 def test_detection_rejects_a_change_off_the_failing_paths() -> None:
-    """A cache that is gone, and an incident so young that no customer has suffered yet."""
+    """The cache is down, and the incident is so new that no customer is affected yet."""
     stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
     stream.live(60, window)
     stream.per_second = 0.0

@@ -1,4 +1,7 @@
-"""What an agent says beside incidents: a service is new, a time is over; each once, and not in format 1."""
+"""Operations that an agent submits outside incidents, such as a new service or an expiry.
+
+Each is submitted once, and none in format 1.
+"""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""A queue that only grows is an incident for people; one that is worked off is none, however long it gets."""
+"""A queue that only grows is escalated. A queue that drains is no incident, however long it gets."""
 
 from engine.agents.backlogs import growing_queue
 from engine.consensus.state_machine import IncidentStatus
@@ -10,7 +10,7 @@ from tests.unit.agents.test_exception_surges import CATALOG, LoggedFleet
 
 
 def window_with(lengths: list[float], metric: str = "queue_depth") -> SlidingWindow:
-    """A queue's lengths, one every fifteen seconds."""
+    """Return a window with the given queue lengths, one sample every 15 seconds."""
     window = SlidingWindow(MANIFEST, awaits_all=False)
     for place, length in enumerate(lengths):
         window.remember(MetricPoint(15.0 * place, CATALOG, metric, length))

@@ -1,4 +1,4 @@
-"""Agents that do not hear from an orchestrator for some seconds, in the midst of an incident."""
+"""Agents receive no orchestrator status for a few seconds during an incident."""
 
 from engine.agents.planner import AgentPlanner, Now
 from engine.consensus.cluster.fleet_manifest import (

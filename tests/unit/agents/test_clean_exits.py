@@ -1,4 +1,4 @@
-"""A database that was sent SIGTERM ends with 0: five agents have it started again, and nobody else."""
+"""A database exits with code 0 after SIGTERM. Five agents restart it and no other service."""
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState
@@ -20,7 +20,7 @@ POSTGRES = ServiceName("postgres")
 
 
 class Site(Fleet):
-    """Pages that need the database; every agent asks for one each second."""
+    """A site whose pages need the database. Each agent requests one page per second."""
 
     failed = ended_ms = 0
 
@@ -35,7 +35,7 @@ class Site(Fleet):
         return said
 
     def tell(self, *seen) -> None:
-        """All run, but for the database once it has ended."""
+        """Report all services as running, except the database after it has exited."""
         super().tell(
             *(self._with_end(it) if isinstance(it, StatusObservation) else it for it in seen)
         )

@@ -1,4 +1,4 @@
-"""More trouble than incidents may be open: one stands for it, and is over only when all of it is."""
+"""Failures beyond the open-incident limit join one incident, which stays open until all end."""
 
 from engine.agents.planner import AgentPlanner, Now
 from engine.agents.scope import joined_subjects
@@ -29,7 +29,7 @@ FLEET = Manifest("many", MANIFEST.objective, tuple(ServiceSpec(name, "http", "1"
 
 
 class Crowd:
-    """Sixteen incidents about alerts, and agents that see each of these."""
+    """Sixteen incidents opened by alerts, and agents that observe all of these alerts."""
 
     def __init__(self) -> None:
         self.court, self.now_ms = Court(), BEGAN_MS

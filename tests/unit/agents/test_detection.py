@@ -1,4 +1,4 @@
-"""Detection speaks within seconds of an impact and holds its tongue otherwise."""
+"""Detection raises an alarm within seconds of an impact, and at no other time."""
 
 import pytest
 
@@ -37,7 +37,7 @@ def seconds_to_alarm(stream: SimulatedShop, window: SlidingWindow, cap: int = 15
 
 @pytest.mark.parametrize("seed", range(4))
 def test_is_silent_on_a_healthy_noisy_machine(seed: int) -> None:
-    """Single slow and failed requests, lost scrapes, and the machine standing still now and then."""
+    """The noise is isolated slow or failed requests, lost scrapes and occasional machine stalls."""
     stream, window = SimulatedShop(seed=seed), SlidingWindow(SHOP)
     alarms = []
     for second in range(240):
@@ -223,7 +223,7 @@ def test_is_worse_when_a_service_has_gone_since() -> None:
 
 
 def test_lateness_needs_more_than_the_two_worst_scrapes() -> None:
-    """What taught this: a stall of the machine made single slow requests look like a trend."""
+    """Regression test: a machine stall made isolated slow requests look like a trend."""
     stream, window = watched(11)
     for _ in range(2):
         stream.stall(1_500)

@@ -1,4 +1,4 @@
-"""Diagnosis blames the service whose trouble no call of its own explains."""
+"""Diagnosis blames the service whose failure is not explained by any of its outgoing calls."""
 
 import pytest
 
@@ -28,7 +28,7 @@ WITH_RELEASES = [spec.name for spec in SHOP.service if spec.kind == "http"]
 
 
 def after(seed: int, **harm: ServiceImpairment) -> tuple[SimulatedShop, SlidingWindow]:
-    """A window that has watched a healthy minute; then ``harm`` begins."""
+    """Return a shop and a window with one healthy minute of data, after which ``harm`` begins."""
     stream, window = SimulatedShop(seed=seed), SlidingWindow(SHOP)
     stream.live(60, window)
     stream.harm.update(harm)
@@ -64,7 +64,7 @@ def test_a_process_that_was_seen_gone_once_already_leads_as_a_crash(seed: int) -
 
 @pytest.mark.parametrize("seed", range(3))
 def test_who_is_back_by_itself_was_gone_all_the_same(seed: int) -> None:
-    """Its callers' failures are in the window still, and it answers again."""
+    """The service responds again, but its callers' failures are still in the window."""
     stream, window = after(seed)
     stream.kill("payments")
     stream.live(2, window)
@@ -76,7 +76,7 @@ def test_who_is_back_by_itself_was_gone_all_the_same(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", range(3))
 def test_who_was_gone_explains_callers_whose_calls_nobody_counts(seed: int) -> None:
-    """It tells nothing itself, so its caller's failures look like the caller's own."""
+    """The service emits no telemetry, so its caller's failures look like the caller's own."""
     stream, window = SimulatedShop(seed=seed), SlidingWindow(SHOP, awaits_all=False)
 
     def live(seconds: int) -> None:

@@ -1,4 +1,4 @@
-"""Where nobody counts requests, a log that cries out is an incident for people; ordinary noise is none."""
+"""Without request metrics, an error-log spike is escalated. Ordinary log noise is no incident."""
 
 import pytest
 
@@ -20,7 +20,7 @@ TIMEOUT = "WORKER TIMEOUT (pid:4711)"
 
 
 class LoggedFleet(ActingSwarm):
-    """A fleet of which only its orchestrator and its logs tell."""
+    """A fleet whose only telemetry is orchestrator status and logs."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -55,7 +55,7 @@ def after_a_calm_while() -> SlidingWindow:
 
 
 def is_outcry(window: SlidingWindow, second: int, level: str, line: str) -> bool:
-    """Whether the service cries out once it has said ``line`` in that second, too."""
+    """Log ``line`` at ``second`` and check whether the service now has an error-log spike."""
     window.add(LogObservation(1_000 * second, CATALOG, level, template_of(level, line), 2))
     return own_error_spike(window, CATALOG, 1_000 * second) is not None
 

@@ -1,4 +1,4 @@
-"""What agents conclude from the reason of a failed check, and from failures with good answers between them."""
+"""How agents use the reason for a failed check, and how they handle intermittent failures."""
 
 from random import Random
 from statistics import median
@@ -119,7 +119,10 @@ def test_only_intermittent_failures_outlast_a_good_answer(results: str, is_outag
 
 
 def _seconds_to_incident(seed: int, failing: float, hangs: bool, for_s: int = 120) -> float | None:
-    """Run five agents in virtual time. One that is sure opens a claim, and a second that agrees confirms it."""
+    """Run five agents in virtual time and return the seconds until an incident opens, or None.
+
+    An agent that is sure reports the incident, and a second agent that agrees confirms it.
+    """
     rng, agents = Random(seed), [Eyes() for _ in range(5)]
     visits = [
         CheckScheduler("127.0.0.1:80", [PAGE], RotationSlot(it, 5), of_users=True)

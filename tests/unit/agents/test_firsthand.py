@@ -1,4 +1,4 @@
-"""What only the relay tells moves nobody to act: whoever forges it would be believed by all."""
+"""Relayed telemetry alone triggers no action, because forging it would mislead all agents."""
 
 from engine.agents.firsthand import RELAYED_ONLY, has_direct_evidence, is_relayed_only
 from engine.consensus.cluster.policy import Rules
@@ -22,7 +22,7 @@ from tests.unit.agents.test_several_incidents import ActingSwarm
 
 
 class ToldByRelay(SimulatedShop):
-    """A shop whose calls and logs come through the relay alone; it is asked for its health."""
+    """A shop whose call metrics and logs arrive only by relay. Agents check its health directly."""
 
     def observe(self) -> list[Observation]:
         seen: list[Observation] = []
@@ -37,7 +37,7 @@ class ToldByRelay(SimulatedShop):
                 isinstance(it, HealthObservation)
                 and self.harm.get(it.service, ServiceImpairment()).error_share
             ):
-                # Of the forged failures a health page knows nothing.
+                # The forged failures do not affect the health check.
                 seen.append(HealthObservation(it.at_ms, it.service, self.page))
             else:
                 seen.append(it)

@@ -1,4 +1,4 @@
-"""A worker that nobody asks anything, and that a signal has stopped."""
+"""A worker that receives no requests and was suspended by a signal."""
 
 from engine.agents.planner import AgentPlanner, Now
 from engine.agents.recovery import has_recovered
@@ -22,7 +22,7 @@ FLEET = Manifest("tiny", MANIFEST.objective, tuple(ServiceSpec(it, "http", "1") 
 
 
 class Fleet:
-    """Two services of which only their orchestrator tells, and what five agents say."""
+    """Two services whose only telemetry is orchestrator status, and the five agents that monitor them."""
 
     def __init__(self) -> None:
         self.now_ms, self.halted = BEGAN_MS, False

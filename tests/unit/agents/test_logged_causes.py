@@ -1,4 +1,4 @@
-"""What no repair can mend goes to people at once, with the log line that says so."""
+"""A fault that no action can fix is escalated at once, with the log line that shows the cause."""
 
 import msgspec
 import pytest
@@ -17,7 +17,7 @@ LINE = "write failed: No space left on device"
 
 
 def fill_the_disk(swarm: ActingSwarm, seconds: int) -> int:
-    """Payments fails and says why; the seconds until people have it."""
+    """Make payments fail and log the cause. Return the seconds until the incident is escalated."""
     swarm.stream.harm["payments"] = ServiceImpairment(error_share=0.8)
     for second in range(seconds):
         for window in swarm.windows.values():
@@ -242,7 +242,8 @@ def test_people_are_told_what_was_tried_in_vain_and_where_to_look_next() -> None
     nothing_left = msgspec.structs.replace(incident.last_diagnosis, hypotheses=())
     incident.attempt.diagnoses["later"] = nothing_left
     assert escalation_alarms(swarm.court.council, swarm.windows[DETECTION]) == [alarm]
-    # An old word of what a restart mends is no reason: one was tried.
+    # An old log line with a cause that a restart fixes is ignored, because a restart was already
+    # tried.
     said = LogObservation(
         swarm.stream.now_ms, "orders", "error", "MemoryError", 5, "memory-used-up"
     )

@@ -1,4 +1,4 @@
-"""A plan that a freeze outlasts is made anew: nobody failed, so nobody is blamed and no attempt is used up."""
+"""A plan that expires during a freeze is planned again, with no blame and no attempt used up."""
 
 import pytest
 
@@ -18,7 +18,7 @@ LATE_MS = NOT_AFTER_MS + 3_600_000
 
 
 class Waiting:
-    """A council that has a single attempt, and its five agents, who speak of time alone."""
+    """A state machine limited to one attempt, and five agents that submit only timeouts and expiries."""
 
     def __init__(self, policy: Policy, *, frozen: bool, from_ms: int = IN_TIME_MS) -> None:
         automation = Automation(policy, policy, policy)

@@ -1,4 +1,4 @@
-"""What agents notice of a fleet while it runs, its recording shows too: the same judge hears both."""
+"""Live monitoring and the replay of its recording use the same detector and give the same results."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""What an orchestrator says is at fault decides whether the swarm acts or people are called."""
+"""The orchestrator's findings determine whether the swarm acts or escalates."""
 
 from msgspec.structs import replace
 
@@ -28,7 +28,7 @@ def complain(swarm: ActingSwarm, *complaints: OrchestratorFinding, ago_ms: int =
 
 
 def until_people_have_it(swarm: ActingSwarm, within: int) -> str:
-    """What they are told."""
+    """Run until the incident is escalated and return the notification text."""
     for _ in range(within):
         swarm.live(1)
         assert swarm.act() == [], "nothing may be changed"

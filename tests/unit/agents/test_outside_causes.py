@@ -1,4 +1,4 @@
-"""What no new run mends is named by its cause, and handed to people without a restart."""
+"""A fault that a restart cannot fix is diagnosed by its cause and escalated without a restart."""
 
 import pytest
 
@@ -21,7 +21,7 @@ from tests.shop_stream import SHOP, LinkImpairment, ServiceImpairment, Simulated
 
 LINKS = [(call.caller, call.callee) for call in SHOP.call if SHOP.spec(call.caller) is not None]
 WITH_OTHERS = [link for link in LINKS if link[1] != "redis"]
-"""Links to a callee that somebody else reaches, or that answers questions itself."""
+"""Links whose callee has another working caller or responds to health checks itself."""
 HTTP = [
     (it.caller, it.callee) for it in SHOP.call if it.protocol == "http" and SHOP.spec(it.caller)
 ]
@@ -41,7 +41,7 @@ def answer(window: SlidingWindow, now_ms: int) -> tuple[str, FaultKind, bool]:
 def restarted(
     service: str, kind: FaultKind, window: SlidingWindow, now_ms: int
 ) -> set[AssessmentVerdict]:
-    """What those say of a restart who judge by the cause and by the state of the service."""
+    """Return the verdicts on a restart from the roles that assess the cause and the service's state."""
     run = window.status(service)
     assert run is not None
     assert run.generation is not None

@@ -1,4 +1,4 @@
-"""What earlier attempts teach: an action is spent only while the run that it left behind is there."""
+"""An earlier action is not repeated while the process instance that it started is still running."""
 
 import pytest
 from msgspec.structs import replace
@@ -32,7 +32,7 @@ NEXT = InstanceId(pid=6000, started_ms=2_000, release="1.0.0")
 
 
 def acted_on(court: Court) -> None:
-    """The plan was carried out and left ``LEFT`` behind."""
+    """Record that the plan was executed and started the process instance ``LEFT``."""
     court.say(ACTUATOR, StepExecuted(court.certificate_name, 0, OutcomeKind.DONE, LEFT))
 
 
@@ -104,7 +104,7 @@ def test_a_mind_ends_an_attempt_whose_restart_did_not_hold_at_once() -> None:
     mind = AgentPlanner(DETECTION, signer_of(DETECTION), court.council, window, Memory())
     worse = IncidentWorsened(court.incident.key, 1)
 
-    # Until it was done, the new run was only starting.
+    # Until the action finished, the new process instance counted as starting.
     assert worse not in mind.step(Now(3_000, 3_000))
     gone = ServiceStatus(PAYMENTS, alive=False, generation=LEFT)
     window.add(StatusObservation(4_000, FleetStatus((gone,))))
@@ -125,11 +125,11 @@ def test_a_roll_back_whose_run_died_is_not_undone_into_the_bad_release() -> None
     assert not any(isinstance(operation, IncidentWorsened) for operation in said)
 
 
-# --- requests that are turned away on purpose ---------------------------------------------------
+# --- load shedding --------------------------------------------------------------------------------
 
 
 class Shedding:
-    """A flooded service that was told to turn most requests away for ten seconds."""
+    """An overloaded service that was set to reject most requests for ten seconds."""
 
     def __init__(self) -> None:
         self.stream, self.window = SimulatedShop(seed=3), SlidingWindow(MANIFEST)
@@ -159,12 +159,12 @@ class Shedding:
         )
 
     def let_in(self, harm: ServiceImpairment) -> None:
-        """Everybody is let in again, and it is as ``harm`` says."""
+        """End load shedding and apply ``harm`` to the service."""
         self._admit("1000", "150")
         self.stream.harm["payments"] = harm
 
     def said_in(self, seconds: int) -> list[Operation]:
-        """What the mind says of the repair meanwhile."""
+        """Run for ``seconds`` and return the planner's operations about the repair."""
         said: list[Operation] = []
         for _ in range(seconds):
             self.stream.live(1, self.window)

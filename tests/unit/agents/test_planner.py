@@ -1,4 +1,4 @@
-"""What a mind says: each duty once, in time, and never two things where it may say only one."""
+"""The planner submits each operation once and on time, and never two that conflict."""
 
 from dataclasses import dataclass, field
 
@@ -67,7 +67,7 @@ IN_TIME_MS = NOT_AFTER_MS - 30_000
 
 @dataclass
 class Memory:
-    """What was said, in memory."""
+    """An in-memory statement log."""
 
     said: dict[str, Operation] = field(default_factory=dict)
 
@@ -79,14 +79,14 @@ class Memory:
 
 
 def mind_of(court: Court, agent: AgentId = DETECTION, memory: Memory | None = None) -> AgentPlanner:
-    """A mind that sees nothing: its window is empty."""
+    """Return a planner with an empty telemetry window."""
     return AgentPlanner(
         agent, signer_of(agent), court.council, SlidingWindow(MANIFEST), memory or Memory()
     )
 
 
 def at(unix_ms: int) -> Now:
-    """One time, by both clocks."""
+    """Return a time at which both clocks have the same value."""
     return Now(unix_ms, unix_ms)
 
 
@@ -122,7 +122,7 @@ def test_no_plan_is_missed_while_an_orchestrator_starts_the_suspect_again() -> N
         return [it for it in mind.step(at(at_ms)) if isinstance(it, StepTimedOut)]
 
     assert not any(said_at(second) for second in range(1, 30))
-    # After half a minute of tries in vain people have to know.
+    # After 30 seconds of unsuccessful restarts, the incident must be escalated.
     told = [it.step for second in range(30, 60) for it in said_at(second)]
     assert told == [IncidentStep.PROPOSE, IncidentStep.PLAN]
 
@@ -171,7 +171,7 @@ def test_nor_sooner_when_a_signature_is_kept_back() -> None:
     assert mind.step(at(NOT_AFTER_MS + 1_000)) == [StepTimedOut(CHECKOUT, 1, IncidentStep.CERTIFY)]
 
 
-# --- judging --------------------------------------------------------------------------------------
+# --- assessing ------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("now_ms", [NOT_AFTER_MS, NOT_AFTER_MS - SPAN_MS - 1])
@@ -197,7 +197,7 @@ def test_says_the_same_again_after_a_crash_and_is_not_convicted() -> None:
     court, memory = proposed(), Memory()
     (first,) = mind_of(court, memory=memory).step(at(NOT_AFTER_MS))
 
-    # It judges differently now, but it has spoken.
+    # The agent would now assess the plan differently, but it has already voted.
     (second,) = mind_of(court, memory=memory).step(at(IN_TIME_MS))
     court.say(DETECTION, first)
     court.say(DETECTION, second)
@@ -233,7 +233,7 @@ def restart_digest() -> Digest:
     return court.proposal.digest
 
 
-# --- time -----------------------------------------------------------------------------------------
+# --- timeouts -------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("status", IncidentStatus)
@@ -401,11 +401,11 @@ def test_what_was_over_before_the_clock_was_set_back_hides_nothing_new() -> None
     assert any(isinstance(it, IncidentOpened) for it in said)
 
 
-# --- a plan that waits, and a fleet that does not --------------------------------------------------
+# --- the fleet changes while a plan waits ---------------------------------------------------------
 
 
 def told_of(run: InstanceId, now_ms: int) -> SlidingWindow:
-    """A window that has just been told which run of payments is there."""
+    """Return a window that has just received the current process instance of payments."""
     window = SlidingWindow(MANIFEST, awaits_all=False)
     status = ServiceStatus(PAYMENTS, True, run)
     window.add(StatusObservation(now_ms, FleetStatus((status,))))

@@ -1,4 +1,4 @@
-"""Prediction says when something will be used up, only when it is clear, and what heals by itself."""
+"""Prediction forecasts resource exhaustion, only on clear trends, and recovery without action."""
 
 from engine.agents.prediction import LimitForecast, expects_recovery, forecasts
 from engine.core.types import ServiceName, SignalId, SignalKind
@@ -7,7 +7,7 @@ from tests.shop_stream import CATALOG, SHOP, ServiceImpairment, SimulatedShop
 
 
 def leaking(seconds: int, files_a_second: int = 5) -> tuple[SimulatedShop, SlidingWindow]:
-    """A minute at some thirty open files of 256; then a release of catalog closes none."""
+    """Simulate a minute at about 30 of 256 open files, then a catalog release that leaks files."""
     stream, window = SimulatedShop(seed=3), SlidingWindow(SHOP)
     stream.live(60, window)
     stream.release("catalog", "1.3.0", ServiceImpairment(leaked_files=files_a_second))
@@ -62,7 +62,7 @@ def test_is_calm_on_a_healthy_machine_and_when_files_come_and_go() -> None:
     stream, window = SimulatedShop(seed=3), SlidingWindow(SHOP)
     said: list[LimitForecast] = []
     for second in range(240):
-        # A busy hour opens connections, and closes them: a swing of fifty files.
+        # Peak traffic opens and closes connections, so the count varies by 50 files.
         stream.harm["gateway"] = ServiceImpairment(leaked_files=5 if second % 40 < 10 else 0)
         if second % 40 == 20:
             stream.restart("gateway")

@@ -1,4 +1,4 @@
-"""On a fleet of one's own an agent has few answers, and each says more."""
+"""On a user's own fleet an agent has few probe results, so each one carries more weight."""
 
 import pytest
 from msgspec.structs import replace
@@ -70,19 +70,19 @@ SITE = Manifest(
 )
 BEGAN_MS = 1_800_000_000_000
 EVERY_MS = 30_000
-"""Between two turns of one agent while all is well."""
+"""Interval between two probes by the same agent while the fleet is healthy."""
 LATENCY, ERRORS = SignalKind.LATENCY, SignalKind.ERRORS
 
 
 class Eyes:
-    """One agent's window; the orchestrator says every second that all run."""
+    """One agent's window. The orchestrator reports every second that all services are running."""
 
     def __init__(self, started_ms: int = BEGAN_MS - 3_600_000, site: Manifest = SITE) -> None:
         self.window, self.now_ms = SlidingWindow(site, awaits_all=False), BEGAN_MS
         self.started_ms = dict.fromkeys((FRONT, APP, STORE), started_ms)
         self.asked = self.failed = self.late = self.busy_ms = 0
         self.waiting = dict.fromkeys(self.started_ms, 0)
-        """Connections that wait for an answer of each service."""
+        """Number of connections waiting for a response, per service."""
         self.halted: ServiceName | None = None
         self.waits_for: dict[ServiceName, tuple[ServiceName, ...]] = {}
 
@@ -103,7 +103,7 @@ class Eyes:
             self.window.add(StatusObservation(self.now_ms, FleetStatus(tuple(runs))))
 
     def page(self, *answers: str) -> None:
-        """What users got, ``EVERY_MS`` apart."""
+        """Add results of the user-facing probe, ``EVERY_MS`` apart."""
         for answer in answers:
             self.wait(EVERY_MS)
             self.count(answer)
@@ -305,7 +305,7 @@ def test_where_users_suffer_all_below_whom_they_ask_are_in_question() -> None:
 def test_the_page_of_users_is_in_question_where_it_may_need_who_is_ill(
     ill: ServiceName | None, calls: tuple[CallSpec, ...], *, is_asked: bool
 ) -> None:
-    """Where nobody knows whom the one calls that answers them, it may need anybody."""
+    """If the dependencies of the user-facing service are unknown, it may depend on any service."""
     site = replace(SITE, service=(*SITE.service, ServiceSpec(MAILER, "http", "1")), call=calls)
     incidents = [claimed(seen(ill, SignalKind.LIVENESS))] if ill else []
     promise = SyntheticProbe(
@@ -362,7 +362,7 @@ def test_where_users_wait_the_last_who_keeps_others_waiting_is_named_and_left_to
     waited_for: tuple[ServiceName, ...], answer: str, named: ServiceName | None
 ) -> None:
     eyes = Eyes()
-    eyes.waiting[STORE] = 2  # A worker that waits for its next job always does.
+    eyes.waiting[STORE] = 2  # An idle worker always waits like this for its next job.
     eyes.page("good", "good", "good")
     eyes.waiting |= dict.fromkeys(waited_for, 5)
     eyes.page(answer, answer)
@@ -488,7 +488,7 @@ def test_how_users_are_served_is_told_though_somebodys_work_excuses_it() -> None
 
 
 def waited_for_by_front(halted: ServiceName | None) -> Eyes:
-    """Only the front tells of its requests, and of late each waits two seconds in vain."""
+    """Return a window in which only the front has request metrics and recent requests time out after 2 s."""
     eyes = Eyes()
     for second in range(72):
         fails = second >= 60
@@ -516,7 +516,8 @@ def test_who_waits_for_a_service_that_is_seen_to_stand_still_is_not_to_blame() -
     eyes = waited_for_by_front(APP)
     eyes.window.add(AlertObservation(eyes.now_ms, FRONT, "5xx", firing=True))
     assert suspected(eyes) == APP
-    # What has an incident of its own excuses nobody: it may have been so for days.
+    # A service with its own incident does not explain its callers' failures: it may have been down
+    # for days.
     assert suspected(eyes, FRONT, STORE) == FRONT
 
 

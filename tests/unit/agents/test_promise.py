@@ -1,4 +1,4 @@
-"""A fleet that tells nothing but who runs: the page that users see opens an incident, and ends it."""
+"""With only process status as telemetry, the user-facing probe opens and resolves incidents."""
 
 import pytest
 from msgspec.structs import replace
@@ -16,7 +16,7 @@ EVERY_S = 2
 
 
 class OnlyAPage(SimulatedShop):
-    """Each agent asks one page every two seconds; nobody else tells anything."""
+    """A shop in which each agent probes one URL every two seconds. There are no metrics or logs."""
 
     asked = refused = 0
 

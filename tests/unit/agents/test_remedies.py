@@ -1,4 +1,4 @@
-"""What breaks inside of a service is diagnosed by its kind, and mended by the repair of that kind."""
+"""A fault inside a service is diagnosed by kind and fixed by the action for that kind."""
 
 from collections.abc import Callable
 

@@ -1,4 +1,4 @@
-"""Resolution names the run it saw, goes back to what really ran, and repeats nothing."""
+"""Plans target the observed process instance, roll back only to releases that ran, and never repeat."""
 
 from msgspec.structs import replace
 

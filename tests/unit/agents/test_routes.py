@@ -1,4 +1,4 @@
-"""Who does not get through to a service that is well takes the other way, and nobody else does."""
+"""Only a caller that cannot reach a healthy service is switched to the alternative route."""
 
 import pytest
 from msgspec.structs import replace
@@ -25,7 +25,7 @@ ORDERS, PAYMENTS, POSTGRES = map(ServiceName, ("orders", "payments", "postgres")
 
 
 class SpoiltLink(SimulatedShop):
-    """A shop with two ways on each link, of which one caller's may swallow everything."""
+    """A shop with two routes per link, where one caller's route can drop all traffic."""
 
     spoilt = ("", "")
 

@@ -1,4 +1,4 @@
-"""A deployment gets its whole allowance, whatever happened to the service shortly before."""
+"""A deployment gets its full grace period, whatever happened to the service shortly before."""
 
 import pytest
 

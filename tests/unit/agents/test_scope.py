@@ -1,4 +1,4 @@
-"""Who may be the cause of an incident, by who calls whom."""
+"""Which services can be the cause of an incident, according to the call graph."""
 
 from engine.agents.scope import suspects
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
@@ -20,7 +20,8 @@ PAYMENTS, ORDERS, CART = map(ServiceName, ("payments", "orders", "cart"))
 
 
 def test_whoever_is_down_is_down_by_himself_or_by_what_he_calls() -> None:
-    # All of them were down when the first look was taken, so each incident began with all.
+    # All of these services were down at the first check, so each incident started with all their
+    # anomalies.
     down = tuple(
         Anomaly(SignalId(it, SignalKind.LIVENESS), 1_000, 0, 2, 970)
         for it in (PAYMENTS, ORDERS, CART)
@@ -37,7 +38,7 @@ def test_whoever_is_down_is_down_by_himself_or_by_what_he_calls() -> None:
     assert {ORDERS, PAYMENTS, "postgres"} <= suspects(incident(ORDERS), [], MANIFEST)
     assert CART not in suspects(incident(ORDERS), [], MANIFEST)
 
-    # Another incident suspects it, too: it is down all the same, and nobody else is put in its place.
+    # Another incident also suspects the service. It is still down, so no other suspect replaces it.
     other = incident(ORDERS)
     blamed = IncidentDiagnosed(other.key, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900, ()),))
     other.attempts.append(Attempt(1, {AgentId("diagnosis-1"): blamed}))

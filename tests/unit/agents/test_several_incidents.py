@@ -1,4 +1,4 @@
-"""Several incidents at once: each is mended and judged by what it is about alone."""
+"""Concurrent incidents: each is fixed and verified using only the services in its own scope."""
 
 import pytest
 
@@ -27,10 +27,10 @@ PAYMENTS, CATALOG, REDIS = map(ServiceName, ("payments", "catalog", "redis"))
 
 
 class ActingSwarm(Swarm):
-    """Five minds, and an actuator that does what they have certified."""
+    """Five planners, and an actuator that executes the plans they certify."""
 
     def act(self) -> list[str]:
-        """Carry out what is certified now; the services that were acted on."""
+        """Execute the currently certified plans and return the services acted on."""
         done = []
         for incident in self.court.council.open_incidents:
             if incident.status is not IncidentStatus.CERTIFIED:
@@ -138,7 +138,7 @@ ASKS = Rules(automation=Automation(Policy.ASK, Policy.ASK, Policy.ASK))
 
 
 def waiting_for_a_word(service: str) -> ActingSwarm:
-    """A swarm that asks whether it may restart ``service``, and has asked for half a minute."""
+    """Return a swarm that has waited 30 seconds for approval to restart ``service``."""
     swarm = ActingSwarm(ASKS)
     swarm.live(30)
     swarm.stream.kill(service)

@@ -1,4 +1,4 @@
-"""When most of a fleet stops answering at once, people are told of it, and nothing is restarted in vain."""
+"""When most of a fleet stops responding at once, the incident is escalated without restarts."""
 
 import pytest
 
@@ -12,7 +12,7 @@ CALM_S, TURN_S = 150, 2
 
 
 class AskedFleet(LoggedFleet):
-    """Agents ask all health pages in turn; whose that hang are silent, and are asked twice."""
+    """A fleet whose health checks the agents run in rotation. A hung service times out and is checked twice."""
 
     hanging: tuple[str, ...] = ()
 

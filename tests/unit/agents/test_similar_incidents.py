@@ -1,4 +1,4 @@
-"""What earlier incidents add to a suspicion: a little, the same for every agent, and never the verdict."""
+"""Similar past incidents adjust a hypothesis slightly and equally on all agents, but never decide it."""
 
 from math import exp
 
@@ -34,7 +34,7 @@ ORDERS = ServiceName("orders")
 
 
 def opened(court: Court) -> IncidentLifecycleState:
-    """The same is seen again."""
+    """Open another incident with the same symptoms."""
     key = court.council.next_key("checkout")
     court.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
     return court.council.incidents[key]
@@ -170,7 +170,7 @@ def test_a_swarm_that_had_it_before_is_surer_than_one_that_forgot() -> None:
             swarm.until_acted(25)
             swarm.until_all_closed(60)
             swarm.live(20)
-        # What passes by itself, soon after a repair, has no diagnosis.
+        # An incident that resolves by itself soon after a repair has no diagnosis.
         told = [it.last_diagnosis for it in swarm.incidents if it.last_diagnosis is not None]
         assert len(told) == 2
         return told[-1].hypotheses[0]

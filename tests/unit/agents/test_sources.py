@@ -1,4 +1,7 @@
-"""Whoever starts anew has seen nothing ill, and calls nothing well before what opened an incident says so."""
+"""A restarted agent reports recovery only after the signal that opened the incident is healthy.
+
+Such an agent never observed the failure, so the absence of anomalies proves nothing.
+"""
 
 import pytest
 
@@ -37,7 +40,7 @@ LONG_AGO_MS = BEGAN_MS - 3_600_000
 
 
 class Fleet:
-    """A fleet of one's own, of which agents come and go."""
+    """A user's own fleet, whose agents can be restarted."""
 
     def __init__(self) -> None:
         self.court, self.now_ms = Court(), BEGAN_MS
@@ -58,7 +61,7 @@ class Fleet:
     def pass_s(
         self, seconds: int, answer: HealthCheckResult | None = None, life=None
     ) -> list[Operation]:
-        """What is said meanwhile, and counts."""
+        """Let time pass and return the operations that were submitted and took effect."""
         said = []
         for _ in range(seconds):
             self.now_ms += 1_000
@@ -130,7 +133,7 @@ def test_an_alert_that_nobody_repeats_is_over_after_its_time() -> None:
 
 
 def test_how_long_its_sender_takes_to_say_it_again_is_learnt_from_an_alert() -> None:
-    """As of kube-prometheus, which repeats after twelve hours."""
+    """For example, kube-prometheus repeats an alert only after twelve hours."""
     fleet, open_after = Fleet(), []
     fleet.pass_s(12)
     began_ms = fleet.now_ms
@@ -165,7 +168,7 @@ def test_a_health_page_that_fails_must_answer_well_to_whoever_says_so() -> None:
 
 
 def test_who_has_not_asked_since_does_not_call_it_over() -> None:
-    """The agents ask in turn: what most of them heard last was good, and from before."""
+    """Agents check in rotation, so most of them last saw a good result from before the failure."""
     fleet, orders = Fleet(), ServiceName("orders")
     fleet.tell(HealthObservation(BEGAN_MS, orders, HealthCheckResult.WELL))
     fleet.pass_s(12, HealthCheckResult.WELL)

@@ -1,4 +1,4 @@
-"""What an agent has said is never forgotten for something else, whatever happens to the file."""
+"""An agent's recorded statement is never replaced by a different one, whatever happens to the file."""
 
 import resource
 from pathlib import Path

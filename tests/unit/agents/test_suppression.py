@@ -1,4 +1,4 @@
-"""Who works on a service is left in peace, and what breaks is noticed as quickly as ever."""
+"""Manual restarts and deployments are suppressed, and real failures are detected as fast as before."""
 
 import pytest
 from msgspec.structs import replace
@@ -55,7 +55,7 @@ CRASHED = Hypothesis(STORE, FaultKind.CRASH, 900, (SEEN,))
 
 
 class Site:
-    """A site whose pages need a store, second by second."""
+    """A site whose pages depend on a datastore, simulated second by second."""
 
     def __init__(self, *, has_health: bool = True) -> None:
         self.has_health = has_health
@@ -73,7 +73,7 @@ class Site:
         alive: bool = True,
         answer: HealthCheckResult = HealthCheckResult.WELL,
     ) -> None:
-        """Let time pass; while the store does not answer, all pages fail."""
+        """Let time pass. All pages fail while the datastore does not respond."""
         for _ in range(seconds):
             self.now_ms += 1_000
             run = InstanceId(self.run, life.since_ms, "")
@@ -319,7 +319,7 @@ def test_a_job_that_has_done_its_work_is_not_run_again() -> None:
     assert restart_block_reason(window, job, now_ms) == "it has done its work"
 
 
-# --- a server that ends with 0 ----------------------------------------------------------------------
+# --- a server that exits with code 0 --------------------------------------------------------------
 
 
 @pytest.mark.parametrize("has_health", [False, True])
@@ -383,7 +383,7 @@ def test_who_answered_before_his_run_was_told_of_is_not_starting() -> None:
     assert restart_block_reason(window, STORE, T + 6_000) == ""
 
 
-# --- what ends well, again and again ----------------------------------------------------------------
+# --- repeated clean exits -------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("up_s", [2, 6, 15])
@@ -430,7 +430,9 @@ def test_a_job_that_is_always_starting_excuses_nobody_else(state: ProcessLifecyc
         run = InstanceId(1, began_ms, "")
         told = ServiceStatus(job, into_s < 3, run, life=life)
         window.add(StatusObservation(now_ms, FleetStatus((told,))))
-        if second % 20 == 19:  # Whoever asks in turn has one answer between two runs of it.
+        if (
+            second % 20 == 19
+        ):  # An agent that probes in rotation gets one result between two runs of the job.
             answer = HealthCheckResult.WELL if second < 40 else HealthCheckResult.REFUSED
             window.add(HealthObservation(now_ms, WEB, answer, 5))
 
@@ -441,7 +443,7 @@ def test_a_job_that_is_always_starting_excuses_nobody_else(state: ProcessLifecyc
 @pytest.mark.parametrize("every_s", [40, 60, 150])
 @pytest.mark.parametrize("stops", [False, True])
 def test_who_is_restarted_again_and_again_in_vain_hides_nothing(every_s: int, stops: bool) -> None:
-    """A watchman of somebody's own restarts what hangs, for ever."""
+    """The user's own watchdog keeps restarting the hung service."""
     site = Site()
     for _ in range(4):
         if stops:

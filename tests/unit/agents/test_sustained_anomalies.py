@@ -1,4 +1,4 @@
-"""What lasts opens an incident where it hurts, and keeps it open until it is over."""
+"""A sustained anomaly with user impact opens an incident and keeps it open until the anomaly ends."""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -23,7 +23,7 @@ SINCE_S = NOW_S - 120.0
 
 
 class Told(NamedTuple):
-    """A watch that was told what to say."""
+    """A stub detector that returns preset anomalies."""
 
     signs: Sequence[ActiveAnomaly]
 
@@ -36,7 +36,7 @@ class Told(NamedTuple):
 
 
 def window(kind: SignalKind, metric: str = "") -> SlidingWindow:
-    """A fleet of which metrics and spans alone are heard, with one sign that is believed."""
+    """Return a window that has only metrics and spans, with one confirmed anomaly."""
     found = SlidingWindow(
         FLEET, awaits_all=False, watch=Told([ActiveAnomaly(PAY, kind, metric, 0.98, SINCE_S)])
     )

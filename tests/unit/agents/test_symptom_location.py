@@ -1,4 +1,4 @@
-"""Judges look at the service that a plan would change: that others suffer says nothing for it."""
+"""Agents assess a plan by the service it would change. Failures elsewhere do not justify it."""
 
 import pytest
 
@@ -38,7 +38,7 @@ def watched(stream: SimulatedShop, seconds: int = 45) -> SlidingWindow:
 def wanted(
     stream: SimulatedShop, service: ServiceName, kind: FaultKind, back: str = ""
 ) -> RemediationPlan:
-    """What somebody would have done who looks at nothing but the alert of ``service``."""
+    """Return the plan that a person would make from the alert for ``service`` alone."""
     run = stream.status[service].generation
     assert run is not None
     action: Repair = RollBack(service, run, back) if back else RestartService(service, run)

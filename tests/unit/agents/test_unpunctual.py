@@ -1,4 +1,4 @@
-"""While the machine has too little processor time, nothing is opened or mended for lateness alone."""
+"""While the machine is short of CPU, latency alone opens no incident and triggers no repair."""
 
 import pytest
 
@@ -20,7 +20,7 @@ PUNCTUAL_MS, SHORT_MS = 20.0, 150.0
 
 
 class Machine:
-    """A shop, and an agent that waits for a processor as long as everybody on its machine."""
+    """A shop, and an agent that waits for the CPU as long as every other process on its machine."""
 
     def __init__(self, seed: int = 3) -> None:
         self.stream, self.window = SimulatedShop(seed=seed), SlidingWindow(SHOP)
@@ -37,7 +37,7 @@ class Machine:
 
 
 def overloaded(waited_ms: float) -> Machine:
-    """Every second request to the catalog is late, and the gateway gives some up."""
+    """Return a machine where every second catalog request is slow and some time out at the gateway."""
     machine = Machine()
     machine.stream.slow_share = 0.25
     machine.live(12, waited_ms)

@@ -1,4 +1,4 @@
-"""Agents that ask in turn vote on what they have seen themselves, and a plan waits until they have."""
+"""Agents that probe in rotation vote on their own results, and a plan waits until they have some."""
 
 import pytest
 
@@ -32,7 +32,7 @@ REFUSED, SILENT, WELL = HealthCheckResult.REFUSED, HealthCheckResult.SILENT, Hea
 
 
 class OnlyWhoRuns(SimulatedShop):
-    """An orchestrator says that all run, and nobody counts calls or writes logs."""
+    """A shop without call metrics or logs, whose orchestrator reports all services as running."""
 
     def observe(self) -> list[Observation]:
         return [it for it in super().observe() if isinstance(it, StatusObservation)]
@@ -42,14 +42,14 @@ class OnlyWhoRuns(SimulatedShop):
 
 
 class AskingSwarm(ActingSwarm):
-    """Each agent asks the page of users, and the port of their database, when it is its turn."""
+    """A swarm whose agents probe the user-facing URL and the database port in rotation."""
 
     def __init__(self, rules: Rules = DRILL_RULES, began_s: int = 0) -> None:
         super().__init__(rules)
         self.stream = OnlyWhoRuns(seed=3, manifest=MANIFEST)
         self.stream.now_ms += 1_000 * began_s
         self.answer = WELL
-        """Of the database; the page needs it."""
+        """The database's health check result. The user-facing page depends on the database."""
         self.visits = {
             (agent, service): CheckScheduler(str(service), [str(service)], RotationSlot(place, 5))
             for place, agent in enumerate(AGENTS)

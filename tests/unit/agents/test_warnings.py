@@ -1,4 +1,4 @@
-"""Warnings: what several agents foresee is mended before anybody notices; what one says is not."""
+"""A failure that several agents forecast is fixed before it has impact. One agent's forecast is not enough."""
 
 import pytest
 
@@ -32,7 +32,7 @@ FILES = SignalId(CATALOG, SignalKind.FILES)
 
 
 class Swarm:
-    """Five minds with windows of their own over one leaking shop."""
+    """Five planners, each with its own window, monitoring one shop that has a leak."""
 
     def __init__(self, rules: Rules = DRILL_RULES) -> None:
         self.court = Court(rules)
@@ -156,7 +156,7 @@ def test_what_began_to_hurt_before_the_repair_is_not_held_against_it() -> None:
     body = incident.attempt.body
     assert body is not None
     court.say(ACTUATOR, StepExecuted(certificate_digest(body), 0, OutcomeKind.DONE))
-    # Requests that were under way fail for some seconds more, a little less than before.
+    # In-flight requests keep failing for a few seconds, at a slightly lower rate than before.
     stream.harm[CATALOG] = ServiceImpairment(error_share=0.5)
     swarm.live(6)
 

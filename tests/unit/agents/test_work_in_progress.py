@@ -72,7 +72,7 @@ class Site:
         hold: ActionHold = ActionHold.NONE,
         error_line: str = "",
     ) -> None:
-        """Let time pass; without ``payments`` the orchestrator reports nothing."""
+        """Let time pass. If ``payments`` is not given, the orchestrator reports nothing."""
         for _ in range(seconds):
             self.now_ms += 1_000
             seen: list[Observation] = []

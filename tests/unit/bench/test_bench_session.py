@@ -1,4 +1,4 @@
-"""A bench takes fewer rounds where time is short, and keeps what was complete when it is interrupted."""
+"""A benchmark runs fewer rounds when time is short, and keeps finished results if interrupted."""
 
 from collections.abc import Iterator
 
@@ -8,7 +8,7 @@ from lab.bench.reference_work import REFERENCE_MS
 
 
 class Clock:
-    """A clock that others turn."""
+    """A manually advanced clock."""
 
     def __init__(self) -> None:
         self.now_s = 0.0

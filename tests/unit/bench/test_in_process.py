@@ -1,4 +1,4 @@
-"""The bench counts what a decision signs and checks; the figures follow from the count."""
+"""The benchmark counts a decision's signatures and verifications, and derives its figures."""
 
 from lab.bench.figure import Figure, table
 from lab.bench.in_process import ConsensusWorkload, InProcessCommittee
@@ -7,9 +7,10 @@ from lab.bench.in_process import ConsensusWorkload, InProcessCommittee
 def test_a_decision_of_four_signs_and_checks_what_the_protocol_says() -> None:
     cost = InProcessCommittee(ConsensusWorkload(4, 1, 10)).measure(2)
 
-    # The submission, a PRE-PREPARE, three PREPAREs, four COMMITs, four answers to the author.
+    # The submission, a PRE-PREPARE, three PREPAREs, four COMMITs and four replies to the author.
     assert cost.signed == 1 + 1 + 3 + 4 + 4
-    # The submission at each, the PRE-PREPARE at each backup, PREPAREs and COMMITs of the others.
+    # Each replica verifies the submission and the others' PREPAREs and COMMITs, and each backup the
+    # PRE-PREPARE.
     assert 4 + 3 + 5 + 8 <= cost.checked <= 4 + 3 + 9 + 12
     assert cost.operations == 10
     assert cost.floor_ms > 0

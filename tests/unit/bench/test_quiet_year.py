@@ -1,4 +1,4 @@
-"""What grows in a year, and what does not: counted, not timed."""
+"""Growth of the ledger and of startup work over a year, measured by counts instead of time."""
 
 from pathlib import Path
 

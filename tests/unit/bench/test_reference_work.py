@@ -1,4 +1,4 @@
-"""An aim beside the reference work holds wherever it held in milliseconds, and on slower machines too."""
+"""A target relative to the reference work gives the same verdict on slower machines."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The comparison of responders is fair: one shop, one pair of hands, and truth that nobody's judgement makes."""
+"""The responder comparison is fair: one shop, one executor and an independent ground truth."""
 
 import random
 
@@ -47,7 +47,7 @@ def case(kind: str, seed: int = 3) -> ResponderScenario:
 
 
 def after(shop: RepairableShop, seconds: int) -> float:
-    """The share of customers' requests that went wrong in the last ``seconds``."""
+    """Return the share of customer requests that failed in the last ``seconds``."""
     for _ in range(seconds):
         shop.pass_second([])
     span = shop.bad[-seconds:]

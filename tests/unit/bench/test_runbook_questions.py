@@ -1,4 +1,4 @@
-"""Questions in an engineer's words look for the alerts that they are about."""
+"""Questions in an engineer's own words find the alerts that they are about."""
 
 from pathlib import Path
 

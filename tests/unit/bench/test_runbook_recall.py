@@ -1,4 +1,4 @@
-"""The public task is read as its repositories lie there, without names that would give the answer away."""
+"""The public task is read from its repositories, without names that would reveal the answer."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""What `bench stream` compares: every server delivers, and what is measured is there."""
+"""Every server that `bench stream` compares delivers messages and produces measurements."""
 
 from contextlib import ExitStack
 

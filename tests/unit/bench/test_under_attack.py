@@ -1,4 +1,4 @@
-"""What is measured under attack is measured on a swarm that bears it, and convicts by proof alone."""
+"""The swarm that is benchmarked under attack keeps deciding, and quarantines only with proof."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Records of drills as they might have been, for tests of what is made of them."""
+"""Synthetic drill records, for tests of the code that processes them."""
 
 import msgspec
 
@@ -15,9 +15,9 @@ def _releases_in(experiment: str) -> dict[str, str]:
 BAD_RELEASES = _releases_in("bad-deploy")
 """The release of each service that fails a third of its requests."""
 HOGGING_RELEASES = _releases_in("processor-hog")
-"""Releases that work for a tenth of a second and more on each request."""
+"""Releases that use 0.1 s or more of CPU time per request."""
 HOARDING_RELEASES = _releases_in("memory-used-up")
-"""Releases that keep half a megabyte of each request."""
+"""Releases that retain half a megabyte per request."""
 LEAKING_RELEASES = _releases_in("leak")
 """Releases that open some five files a second and close none."""
 
@@ -25,7 +25,7 @@ LEAKING_RELEASES = _releases_in("leak")
 def drilled(
     policy: str = "swarm", seed: int = 1, experiment: str = "kill-payments", **changes: object
 ) -> RunRecord:
-    """A run in which all went well, but for ``changes``."""
+    """Return the record of a successful drill, with ``changes`` applied."""
     well: dict[str, object] = {
         "took_effect": True,
         "undone": True,
@@ -44,12 +44,12 @@ def drilled(
 
 
 def never_recovered(policy: str = "off", seed: int = 1, **changes: object) -> RunRecord:
-    """The same, but customers suffered to the end."""
+    """Return the record of a drill in which customers were affected until the end."""
     return drilled(policy, seed, **{"recover_s": None, "recovered": False, **changes})
 
 
 def quiet(policy: str = "swarm", seed: int = 1, **changes: object) -> RunRecord:
-    """Nothing was broken, and nothing was done."""
+    """Return the record of a drill without a fault or an action."""
     nothing = dict.fromkeys(
         ("target", "impact_s", "detect_s", "diagnose_s", "decide_s", "act_s", "recover_s")
     )
@@ -58,5 +58,5 @@ def quiet(policy: str = "swarm", seed: int = 1, **changes: object) -> RunRecord:
 
 
 def kept(record: RunRecord) -> StoredRun:
-    """``record`` as a comparison keeps it."""
+    """Return ``record`` as a comparison stores it."""
     return StoredRun(record, took_s=40.0, load=1.0)

@@ -1,4 +1,4 @@
-"""Who is parted from whom, and what the bus is told of it."""
+"""How agents are partitioned, and the resulting bus configuration."""
 
 import asyncio
 import json
@@ -19,7 +19,7 @@ AGENTS = [f"agent-{place}" for place in range(5)]
 
 
 def heard(configuration: str, listener: str, subject: str) -> bool:
-    """Whether the bus passes ``subject`` on to ``listener``."""
+    """Check whether the bus delivers ``subject`` to ``listener``."""
     users = {user["user"]: user for user in json.loads(configuration)["authorization"]["users"]}
     allowed = users[listener]["permissions"]["subscribe"]
     return any(matches(it, subject) for it in allowed["allow"]) and not any(

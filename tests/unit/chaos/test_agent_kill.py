@@ -1,4 +1,4 @@
-"""Whom a drill kills, and when it takes them for back."""
+"""Which agents a drill kills, and when they count as recovered."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""What each kind of traitor sends in place of an honest message: with its own key, and no other's."""
+"""What each kind of Byzantine agent sends instead of an honest message, using only its own key."""
 
 import asyncio
 import random
@@ -42,7 +42,7 @@ A = bytes([1] * 32)
 
 
 class Turned:
-    """One traitor of a court, and what it sends."""
+    """One Byzantine agent of a test cluster, and the messages that it sends."""
 
     def __init__(self, kind: str, place: int = 4) -> None:
         self.court = Court()

@@ -1,4 +1,4 @@
-"""What customers do is drawn from the seed and nothing else."""
+"""Customer behaviour depends only on the seed."""
 
 from itertools import islice
 

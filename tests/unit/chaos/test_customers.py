@@ -1,4 +1,4 @@
-"""Customers who ask again about unsure orders do not bring the shop down once more."""
+"""Customers who retry orders with an unknown outcome do not overload the shop again."""
 
 from chaos.fleet.customers import MAX_SETTLE_BATCH, SLOW_S, next_batch_size
 

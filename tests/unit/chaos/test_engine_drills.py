@@ -1,4 +1,4 @@
-"""The engine's drills: what is offered, what is refused, and that a drill ends with its engine."""
+"""The drills that the engine offers and rejects. A drill ends with its engine."""
 
 import asyncio
 import signal
@@ -16,7 +16,7 @@ from tests.fleet.shop import MANIFEST
 
 
 def run_at(folder: Path, *, drillable: bool = True) -> DataPaths:
-    """The files of a run that was prepared and never started."""
+    """Return a data directory that was prepared but never started."""
     paths = DataPaths(folder).make()
     words = MANIFEST.read_text()
     paths.manifest.write_text(words if drillable else words.replace("drillable = true", ""))
@@ -52,7 +52,7 @@ async def test_one_drill_at_a_time_and_none_outlives_its_engine(tmp_path: Path) 
     assert during.running
     assert "payments" not in during.text
     assert await drills.order(order("quiet")) == "a drill runs already"
-    # There is no fleet to become green: it would wait for a minute.
+    # No fleet exists to become healthy, so the drill would wait for a minute.
     await drills.close()
 
     after = drills.row

@@ -1,4 +1,4 @@
-"""The experiments' files: Chaos Toolkit accepts them all, and a mistake in one is said with its place."""
+"""Chaos Toolkit accepts all experiment files, and errors are reported with their location."""
 
 import logging
 from pathlib import Path

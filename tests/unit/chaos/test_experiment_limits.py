@@ -1,4 +1,4 @@
-"""An experiment is short, and means no more than it says."""
+"""Experiment files are limited in size and cannot expand through YAML aliases."""
 
 from pathlib import Path
 
@@ -12,7 +12,7 @@ GOOD = (EXPERIMENTS_DIR / "leak.yaml").read_bytes()
 
 
 def aliases(form: str) -> bytes:
-    """Nine levels, each of which names the one before ten times."""
+    """Return YAML with nine levels of aliases, each referring to the previous one ten times."""
     names = [
         f"a{level}: &a{level} {form.format(', '.join([f'*a{level - 1}'] * 10))}"
         for level in range(1, 10)

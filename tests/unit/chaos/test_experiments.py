@@ -1,4 +1,4 @@
-"""What a seed draws: the same plan every time, within what the experiment's file says."""
+"""A seed always gives the same plan, within the ranges in the experiment's file."""
 
 import hashlib
 
@@ -16,7 +16,7 @@ RELEASED = {
     "leak": "a09938dc",
     "quiet": "7a72fe7b",
 }
-"""Of the first hundred seeds: fault, onset and truth. Whoever names a seed gets what it always gave."""
+"""Digests of the fault, onset and expected result for the first 100 seeds. They never change."""
 
 
 @pytest.mark.parametrize("name", experiment_files_by_name())

@@ -1,4 +1,4 @@
-"""Faults on a shop without processes: each has an effect that it measures, and leaves nothing behind."""
+"""On a simulated shop, each fault measures its own effect and can be undone completely."""
 
 import copy
 
@@ -66,7 +66,7 @@ def shop() -> VirtualGround:
 
 
 def state(ground: VirtualGround) -> object:
-    """All but what an undo may change: which run it is, and what time it is."""
+    """Return the state without what an undo may change: the process instance and the time."""
     services = {
         name: (it.run.release, it.alive, it.halted, it.percent, it.files, it.named, it.runs)
         for name, it in ground.services.items()
@@ -121,7 +121,7 @@ async def test_a_fault_proves_its_effect_and_goes_back_twice_without_harm(fault:
 async def test_what_was_written_down_before_it_went_in_is_enough_to_undo_it(fault: Fault) -> None:
     ground = shop()
     before = state(ground)
-    # Whoever put it in has died since, and his successor reads this from the disk.
+    # The injecting process has died, and its successor reads this from disk.
     kept = msgspec.json.decode(
         msgspec.json.encode(injector_for(fault).mark(ground)), type=InjectionState
     )
@@ -200,6 +200,6 @@ async def test_lines_are_written_evenly_and_hurt_nobody() -> None:
 def test_the_name_of_an_experiment_never_reaches_the_shop() -> None:
     for name in experiment_files_by_name():
         assert name not in str(msgspec.json.encode(plan_experiment(name, 1).fault)) or name in {
-            "hang",  # Also the word for the fault itself, which the shop's own door has to know.
+            "hang",  # Also the fault's own name, which the shop's endpoint needs.
             "leak",
         }

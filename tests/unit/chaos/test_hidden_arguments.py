@@ -1,4 +1,4 @@
-"""What is rehearsed stands in no process's arguments, environment or open files."""
+"""A drill's fault does not appear in any process's arguments, environment or open files."""
 
 import json
 import subprocess

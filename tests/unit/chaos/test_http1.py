@@ -1,4 +1,4 @@
-"""The proxy's reading of HTTP/1.1: where messages begin and end, and what is refused."""
+"""The proxy's HTTP/1.1 parser: message boundaries and rejected input."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What is kept of drills does not grow without end."""
+"""The number of stored drills is bounded."""
 
 import os
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The policy of the kill matrix is one that every process of a run accepts."""
+"""Every process accepts the policy of the kill matrix."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""The kill matrix's cells: who is ended when, and what counts as a repetition."""
+"""The kill matrix's cells: which process is killed in which phase, and what counts as a repeat."""
 
 import pytest
 from hypothesis import given

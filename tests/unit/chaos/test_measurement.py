@@ -1,4 +1,4 @@
-"""What a drill measured comes from those who saw it, and nothing that is missing flatters."""
+"""Drill measurements come from observations, and missing data never improves them."""
 
 import msgspec
 from hypothesis import given

@@ -1,4 +1,4 @@
-"""Where memory can be bounded, and what a bound leaves behind, on a folder that looks like the kernel's."""
+"""Detection and cleanup of memory limits, on a fake cgroup directory."""
 
 import os
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What lies around the shop's services: names that resolve or not, and what is mounted in its folder."""
+"""The shop's name resolution, and the mounts in its directory."""
 
 from pathlib import Path
 

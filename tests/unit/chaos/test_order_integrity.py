@@ -1,4 +1,4 @@
-"""What customers were told, against what the database holds."""
+"""Orders acknowledged to customers, compared with the database."""
 
 import msgspec
 

@@ -1,4 +1,4 @@
-"""The probe's word reaches the council in order, as soon as there is one, and is never piled up."""
+"""The probe's results reach the swarm in order once it is available, with a bounded backlog."""
 
 import asyncio
 from collections.abc import Sequence
@@ -15,7 +15,7 @@ from tests.until import until
 
 
 class Council:
-    """A council that may be away, and keeps what it is told."""
+    """A fake swarm that can be unavailable and records what it receives."""
 
     def __init__(self) -> None:
         self.here = False

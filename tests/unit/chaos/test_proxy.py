@@ -1,4 +1,4 @@
-"""The proxy over real sockets: it passes bytes on unchanged, and counts what went wrong."""
+"""Over real sockets, the proxy forwards bytes unchanged and counts failures."""
 
 import asyncio
 import functools
@@ -38,7 +38,7 @@ async def abrupt(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> 
 async def proxied(
     callee: Callee | None, *, http: bool = True
 ) -> AsyncGenerator[tuple[ProxiedLink, int, set[CallerConnection]]]:
-    """A link to ``callee``, or to a port where nobody listens."""
+    """Yield a proxied link to ``callee``, or to a closed port."""
     ports = ReservedPorts()
     port = ports.take()
 

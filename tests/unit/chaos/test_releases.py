@@ -1,4 +1,4 @@
-"""What releases do to requests: one of each service fails a third of them, the others none."""
+"""One release of each service fails a third of the requests, and the others fail none."""
 
 import random
 import time
@@ -18,7 +18,7 @@ from tests.unit.chaos.drilled import (
 
 REQUESTS = 3_000
 FEW_REQUESTS = 300
-"""Of a release that leaks: a process may have a thousand files open on many a machine."""
+"""Request count for a leaking release. Many machines limit a process to 1,000 open files."""
 EVERY = [
     (service, release)
     for service, known in RELEASES.items()
@@ -30,7 +30,7 @@ EVERY = [
 
 @pytest.fixture
 def leaked(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """What a release leaks in a test is given back after it."""
+    """Close the files that a release leaked during the test."""
     trails: list[IO[bytes]] = []
     monkeypatch.setattr("chaos.fleet.releases._TRAILS", trails)
     yield

@@ -1,4 +1,4 @@
-"""Which keys were used survives a crash, half lines and all."""
+"""The record of used action keys survives a crash, even with partial lines."""
 
 from pathlib import Path
 

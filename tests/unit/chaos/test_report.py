@@ -1,4 +1,4 @@
-"""A run that failed counts at the cap, and says why it failed."""
+"""A failed drill counts at the time cap and reports why it failed."""
 
 import msgspec
 import pytest

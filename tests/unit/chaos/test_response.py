@@ -1,4 +1,4 @@
-"""What the responders did, told from the log alone and judged by the truth of the drill."""
+"""The responders' actions, read from the log and evaluated against the drill's ground truth."""
 
 from msgspec.structs import replace
 
@@ -29,7 +29,7 @@ WRONG = (Hypothesis(ServiceName("catalog"), FaultKind.CRASH, 900),)
 
 
 class StampedCourt(Court):
-    """A court whose every word is stamped a second after the last one."""
+    """A test cluster that timestamps each submission one second after the previous one."""
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -146,7 +146,7 @@ def test_of_two_causes_each_has_its_own_repair_and_both_have_to_be_found() -> No
     court.open()
     court.diagnose(RIGHT)
     assert swarm_timeline(court.stamped, court.council, TRUTH, 0, (other,)).diagnosis_right is False
-    # The second one is found in an attempt of its own.
+    # The second cause is found in a separate attempt.
     first = next(it for it in court.stamped if it.happening.kind == "diagnosed")
     told = IncidentDiagnosed(CHECKOUT, 2, (Hypothesis(other.service, other.kind, 900),))
     later = ReceivedStateEvent(9 * 10**9, replace(first.happening, operation=told))

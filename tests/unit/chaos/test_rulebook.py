@@ -1,4 +1,4 @@
-"""The rulebook: which repair each symptom gets, one at a time, and none while all is well."""
+"""The rulebook applies one fix at a time for each symptom, and none while the shop is healthy."""
 
 from itertools import pairwise
 

@@ -1,4 +1,4 @@
-"""The scripted runbook: what it does when it is paged, in which order, and when it keeps still."""
+"""The scripted runbook's steps after a page, their order, and when it does nothing."""
 
 from pathlib import Path
 
@@ -24,7 +24,7 @@ SERVICES = [ServiceName(name) for name in ("inventory", "orders", "gateway")]
 
 
 def seconds(colours: str, first: int = 0) -> list[SloProbeSecond]:
-    """One second a letter: ``r`` red, ``g`` green."""
+    """Return one probe second per letter: ``r`` for red, ``g`` for green."""
     return [
         SloProbeSecond((first + i + 1) * SECOND_NS, 0, 0, 0, colour == "g", None)
         for i, colour in enumerate(colours)
@@ -32,7 +32,7 @@ def seconds(colours: str, first: int = 0) -> list[SloProbeSecond]:
 
 
 def status(*deployed: tuple[str, int]) -> FleetStatus:
-    """All services on 1.0.0, and those ``deployed`` on 1.1.0 since so many milliseconds."""
+    """Return a fleet on 1.0.0, with the ``deployed`` services on 1.1.0 for the given milliseconds."""
     live = dict(deployed)
     return FleetStatus(
         tuple(

@@ -1,4 +1,4 @@
-"""A running drill is known to run, by nothing but that."""
+"""The marker of a running drill reveals only that it is running."""
 
 import json
 from pathlib import Path

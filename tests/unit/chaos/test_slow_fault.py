@@ -1,4 +1,4 @@
-"""A slow fault has not hurt anybody just because a request failed for another reason."""
+"""An unrelated failed request does not count as the impact of a slow fault."""
 
 import time
 from pathlib import Path
@@ -18,7 +18,7 @@ pytestmark = pytest.mark.usefixtures("hurried")
 
 
 class Faults:
-    """Of a fleet whose own responders have done ``steps``."""
+    """A fake fault client for a fleet whose own responders have taken ``steps``."""
 
     def __init__(self, *steps: Intervention) -> None:
         self.steps = steps
@@ -28,7 +28,7 @@ class Faults:
 
 
 class Runner:
-    """Of a fault that is still in, unless the swarm has taken it out."""
+    """A fake runner whose fault stays active unless the swarm has fixed it."""
 
     def __init__(self, *, is_in: bool) -> None:
         self.is_in = is_in
@@ -45,9 +45,9 @@ async def felt(
     swarm_acted: bool = False,
     is_in: bool = True,
 ) -> tuple[bool, float | None]:
-    """Whether a drill saw a recovery, and when it says that customers first suffered.
+    """Return whether the drill saw a recovery, and its time of first customer impact.
 
-    The probe saw failures ``red_s`` seconds after the fault went in, and 30 seconds in all.
+    The probe covers 30 seconds, with failures at ``red_s`` seconds after the injection.
     """
     began_ns = time.monotonic_ns()
     paths = DataPaths(folder).make()
@@ -84,7 +84,7 @@ async def test_what_fails_later_and_stays_so_is(tmp_path: Path) -> None:
 async def test_it_leaves_as_much_time_to_mend_it_as_any_other(tmp_path: Path) -> None:
     began_s = time.monotonic()
 
-    # The log holds all its seconds at once: the first failure comes after 1 s, the cap is 0.4 s.
+    # The log has all its seconds from the start. The first failure is at 1 s, and the cap is 0.4 s.
     await felt(tmp_path, *range(1, 30))
 
     assert time.monotonic() - began_s > 1.4

@@ -1,4 +1,4 @@
-"""A service's spans are OTLP that our own door reads, with the caller's span as the parent."""
+"""A service's spans are OTLP that our receiver accepts, with the caller's span as parent."""
 
 import random
 

@@ -1,4 +1,4 @@
-"""What each toxic does to bytes on their way: times go in, times come out."""
+"""The effect of each toxic on bytes in transit, tested with explicit timestamps."""
 
 import random
 

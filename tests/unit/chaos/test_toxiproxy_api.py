@@ -1,4 +1,4 @@
-"""The proxies under the hands of Toxiproxy's own client, with real connections through them."""
+"""The proxies, controlled by Toxiproxy's own client, with real connections through them."""
 
 import asyncio
 import socket
@@ -30,11 +30,11 @@ class Served:
         self.client.update_api_consumer(LOOPBACK, control)
 
     async def do(self, what: Callable[[], Any]) -> Any:
-        """The client has no event loop: it works in a thread, while ours serves it."""
+        """Run the blocking client in a thread while our event loop serves it."""
         return await asyncio.to_thread(what)
 
     async def ask(self) -> tuple[bytes, float]:
-        """An answer through the proxy, and how long it took."""
+        """Send a request through the proxy, and return the response and its duration."""
         began_s = time.monotonic()
         reader, writer = await asyncio.open_connection(LOOPBACK, self.front.port)
         writer.write(GET)
@@ -160,7 +160,7 @@ async def test_what_cannot_be_is_answered_as_toxiproxy_does(
 
 
 async def test_it_proxies_to_its_own_address_only(served: Served) -> None:
-    # A server of this test's, at an address of this machine that the shop does not use.
+    # The test's own server, on a local address that the shop does not use.
     with socket.create_server(("127.0.0.2", 0)) as apart:
         upstream = f"127.0.0.2:{apart.getsockname()[1]}"
 

@@ -1,4 +1,4 @@
-"""The undo ledger survives what a crash leaves behind."""
+"""The undo ledger stays readable after a crash."""
 
 from pathlib import Path
 

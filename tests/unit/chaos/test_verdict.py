@@ -1,4 +1,4 @@
-"""When a run has passed: what was to be mended is, what was not to be touched is not."""
+"""A drill passes if the fault was fixed and nothing else was changed."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A shop without processes, in which time passes when somebody waits: a ``Ground`` for faults."""
+"""A simulated shop to inject faults into, whose time advances only when a caller waits."""
 
 from dataclasses import dataclass, field, replace
 
@@ -39,7 +39,7 @@ class VirtualGround:
         self.flooded: set[str] = set()
         self.halted_runs: set[tuple[str, int]] = set()
 
-    # --- what runs ------------------------------------------------------------------------------
+    # --- processes --------------------------------------------------------------------------------
 
     def generation(self, service: str) -> InstanceId | None:
         return self.services[service].run
@@ -88,7 +88,7 @@ class VirtualGround:
     def monotonic_ns(self) -> int:
         return int(self.now_s * 1e9)
 
-    # --- around it ------------------------------------------------------------------------------
+    # --- environment ------------------------------------------------------------------------------
 
     def halt(self, service: str, *, on: bool) -> None:
         self.services[service].halted = on
@@ -166,7 +166,7 @@ class VirtualGround:
     def crowding(self) -> int:
         return self.rate
 
-    # --- inside of it ---------------------------------------------------------------------------
+    # --- service internals ------------------------------------------------------------------------
 
     def configuration(self, service: str) -> str:
         return self.settings[service]

@@ -1,1 +1,1 @@
-"""Tests of the commands: what they refuse, order and say."""
+"""Tests of the CLI commands: what they reject, apply and print."""

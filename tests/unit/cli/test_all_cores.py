@@ -1,4 +1,4 @@
-"""Work for all cores: everything comes back, nothing is asked for early, no worker is left behind."""
+"""Parallel work returns every result, reads its input lazily and leaves no worker behind."""
 
 import asyncio
 import os

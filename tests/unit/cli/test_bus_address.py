@@ -1,4 +1,4 @@
-"""Where a process finds the bus that others run: named in full, or not at all, and never with a password."""
+"""The address of an external bus must be complete and must not contain a password."""
 
 import argparse
 from pathlib import Path

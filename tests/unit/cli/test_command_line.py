@@ -1,4 +1,4 @@
-"""The command line: one clear line for each way to fail."""
+"""The command line prints one clear line for each kind of failure."""
 
 import argparse
 import sys
@@ -15,7 +15,7 @@ from engine.incidents.ask import flow
 
 
 def install_command(monkeypatch: pytest.MonkeyPatch, failure: BaseException | None) -> None:
-    """A command named ``try`` that fails with ``failure``, or returns 3."""
+    """Register a command ``try`` that raises ``failure``, or returns 3."""
     module = ModuleType("command_under_test")
 
     def add_arguments(parser: argparse.ArgumentParser) -> None:

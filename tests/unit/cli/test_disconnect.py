@@ -1,4 +1,4 @@
-"""What ``main.py disconnect`` says of what people have done by hand."""
+"""The output of ``main.py disconnect`` about changes that users made by hand."""
 
 from pathlib import Path
 

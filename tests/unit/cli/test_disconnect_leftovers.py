@@ -1,4 +1,4 @@
-"""``main.py disconnect`` names everything of a fleet that is left, with one line that removes it."""
+"""``main.py disconnect`` lists a fleet's leftovers and prints one command that removes them."""
 
 import shlex
 import subprocess

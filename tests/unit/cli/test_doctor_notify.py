@@ -1,4 +1,4 @@
-"""The doctor says what a way of telling people lacks, and sends nothing."""
+"""``doctor`` reports what a notification channel lacks, and sends nothing."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""What ``main.py doctor`` says of services that do not run."""
+"""The output of ``main.py doctor`` for services that are not running."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""An installed copy names the command that completes the environment in which it is."""
+"""An installed copy prints the command that installs missing extras into its environment."""
 
 import importlib.util
 import json
@@ -16,7 +16,7 @@ from engine.cli.extras import ensure, install_command, installer, missing
 
 @pytest.fixture
 def installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """What an installer leaves of a package that its publisher calls in his own way."""
+    """Create the metadata of a package that was installed under a different distribution name."""
     facts = tmp_path / "somebodys_name-1.dist-info"
     facts.mkdir()
     (facts / "METADATA").write_text("Metadata-Version: 2.1\nName: somebodys-name\nVersion: 1\n")
@@ -78,7 +78,7 @@ def test_an_environment_of_a_cache_is_not_changed_but_another_asked_for(
 
 @pytest.fixture
 def pinned(installed: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """An installed copy whose extra ``shop`` needs one little package beside the base; its index is a folder."""
+    """Create an installed copy whose extra ``shop`` needs one small package from a local index."""
     wheel = tmp_path / "index" / "little_thing-1-py3-none-any.whl"
     wheel.parent.mkdir()
     facts = "little_thing-1.dist-info"
@@ -113,7 +113,7 @@ def test_an_installed_copy_fetches_what_is_missing_once_and_leaves_its_environme
     ensure(["shop"], ["little_thing"], install=True)
 
     assert "little_thing missing (extra shop): fetching them into" in capfd.readouterr().out
-    # Those that it starts find it too.
+    # Child processes find the package too.
     place = subprocess.run(
         [sys.executable, "-c", "import little_thing; print(little_thing.__file__)"],
         capture_output=True,

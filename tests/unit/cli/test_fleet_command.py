@@ -1,4 +1,4 @@
-"""``main.py fleet alias``: one command says by which name a service's traces come."""
+"""``main.py fleet alias`` maps the name in a service's traces to that service."""
 
 from pathlib import Path
 
@@ -102,9 +102,9 @@ def test_the_settings_of_a_run_are_found_from_any_folder(
     prepare(config, paths)
     monkeypatch.chdir(tmp_path_factory.mktemp("elsewhere"))
 
-    # No engine answers there: it is written all the same, and counts from the next start on.
+    # No engine is running. The alias is still written and takes effect at the next start.
     assert main.main(["fleet", "alias", "orders", "sales", "--run-dir", str(paths.root)]) == 1
 
     assert ServiceNames.of(read_settings(config)[1].service).match("sales") == "orders"
-    # Said again, it is ordered, and not refused as known.
+    # Repeating the command applies the alias instead of rejecting it as a duplicate.
     assert main.main(["fleet", "alias", "orders", "sales", "--run-dir", str(paths.root)]) == 1

@@ -1,4 +1,4 @@
-"""What ``join`` and ``operator invite`` print is for people."""
+"""The output of ``join`` and ``operator invite`` is readable by users."""
 
 import contextvars
 import json

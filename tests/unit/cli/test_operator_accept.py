@@ -1,4 +1,4 @@
-"""``main.py operator accept``: whoever was invited gets a key that counts, or one line that says why not."""
+"""``main.py operator accept`` gives the invitee a valid key, or one line with the reason."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable
@@ -38,11 +38,11 @@ from tests.until import until
 
 ANA = AuthorId("ana")
 SEED = b"test/once".ljust(32, b".")
-"""Of the key that the court knows as that of ``once``."""
+"""Seed of the key that the test cluster uses for ``once``."""
 
 
 class Inviting:
-    """An engine whose log takes at once what it is given, and begins an epoch for it."""
+    """A fake engine that commits each submission at once and starts an epoch for it."""
 
     def __init__(self, folder: Path) -> None:
         self.court = Court()
@@ -73,7 +73,7 @@ class Inviting:
 
     @asynccontextmanager
     async def open(self) -> AsyncGenerator[OperatorInvitation]:
-        """Let others in, as with the invitation that is yielded."""
+        """Accept remote connections, and yield the invitation."""
         genesis = lambda: self.court.council.genesis  # noqa: E731 -- as the engine hands it in
         async with open_hub(self.paths, epoch=1, on_command=self.take, constitution=genesis):
             request_remote_listener(self.paths, "127.0.0.2:0")
@@ -92,7 +92,7 @@ def inviting(tmp_path: Path) -> Inviting:
 
 @pytest.fixture
 def engines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> SavedEngines:
-    """Ana's own machine."""
+    """Return the saved engines on Ana's machine."""
     engines = SavedEngines(tmp_path / "engines")
     monkeypatch.setattr(accept_invitation, "SavedEngines", lambda: engines)
     monkeypatch.setattr(accept_invitation, "POLL_INTERVAL_S", 0.05)
@@ -177,7 +177,7 @@ async def test_an_invitation_that_is_no_good_leaves_nothing_and_tells_nobody(
 async def test_who_was_interrupted_after_his_key_was_ordered_in_pastes_the_line_again(
     inviting: Inviting, engines: SavedEngines, monkeypatch: pytest.MonkeyPatch, *, begun: bool
 ) -> None:
-    """Whether the epoch in which it counts has begun meanwhile or not."""
+    """This works whether or not the key's epoch has started in the meantime."""
     say, begin = RemoteEngine.say, inviting.court.begin_epoch
 
     async def interrupted(afar: RemoteEngine, make: Callable[[], SignedCommand]) -> CommandReply:

@@ -1,4 +1,4 @@
-"""``main.py operator invite``: what it refuses before it opens the engine to a network."""
+"""The checks that ``main.py operator invite`` makes before it exposes the engine."""
 
 import re
 from pathlib import Path

@@ -31,7 +31,7 @@ def invite(instance: Instance, author: AuthorId, name: str) -> None:
 
 
 def with_guests(folder: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue) -> Instance:
-    """The other admin has invited Ben, who accepted, and Cem. The owner has invited Dora."""
+    """Return an instance where the other admin invited Ben (accepted) and Cem, and the owner Dora."""
     instance = Instance(folder, monkeypatch, catalogue)
     invite(instance, OTHER_OPERATOR, "ben")
     invite(instance, OTHER_OPERATOR, "cem")

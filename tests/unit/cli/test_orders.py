@@ -1,4 +1,4 @@
-"""Having something ordered in the log, and waiting until it counts."""
+"""Committing a command to the log and waiting until it takes effect."""
 
 from pathlib import Path
 
@@ -50,7 +50,7 @@ async def test_an_order_that_comes_as_an_epoch_ends_is_given_again_in_the_next(
     monkeypatch.setattr(submit, "RESUBMIT_AFTER_S", 0.1)
     run = Run(tmp_path, Run.begin)
     run.another_says(run.court.replaced(COMMUNICATION))
-    run.number = 40  # Too near to the end of the epoch.
+    run.number = 40  # Too close to the end of the epoch.
 
     standing = await _order(run, within_s=0)
 

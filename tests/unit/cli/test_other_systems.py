@@ -1,4 +1,4 @@
-"""The screens on macOS and Windows: here with what only Linux has taken away."""
+"""The UI clients on macOS and Windows, simulated by removing Linux-only features."""
 
 import asyncio
 import os

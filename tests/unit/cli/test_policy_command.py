@@ -1,4 +1,4 @@
-"""``main.py policy``: what it shows of a run, what it orders, and what it says when that does not count."""
+"""``main.py policy``: what it shows, what it applies, and its errors if a change has no effect."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -39,7 +39,7 @@ CHANGES = "limits.attempts 2 (was 4)"
 
 
 class Run:
-    """An engine's door and the log behind it; what is ordered is applied at ``number``."""
+    """A fake engine endpoint and its log. Commands are applied at entry ``number``."""
 
     def __init__(self, folder: Path, after: Callable[["Run"], None] = lambda _: None) -> None:
         self.court = Court()
@@ -64,16 +64,16 @@ class Run:
         return ""
 
     def another_says(self, operation: Operation) -> None:
-        """Have the other operator's order applied."""
+        """Apply a command from the other operator."""
         submission, signed = self.court.sign(OTHER_OPERATOR, operation)
         self.replacements.followed(self.court.council.apply(self.number, submission, signed))
 
     def begin(self) -> None:
-        """End the epoch."""
+        """End the current epoch."""
         self.court.council.begin(self.court.council.changes.charter(bytes(32)))
 
     async def order(self, wanted: Rules = WANTED, within_s: float = 5) -> PolicyStatus:
-        """Run the command before the door."""
+        """Run the command against the endpoint."""
         async with serve_freeze_socket(self.paths.swarm_socket, self.replacements.answer):
             return await PolicyChangeRequest(self.paths, wanted, self.told.append).carry_out(
                 within_s
@@ -132,7 +132,7 @@ async def test_an_order_that_waits_says_what_it_waits_for(tmp_path: Path) -> Non
 
     with pytest.raises(CommandError, match="in time: the order is not in the log yet"):
         await run.order(within_s=0)
-    # It is now, and the same command goes on from there.
+    # The change is now committed, and the same command resumes from there.
     with pytest.raises(CommandError, match="in time: it is ordered and takes its course"):
         await run.order(within_s=0)
     assert run.told[-1] == "ordered by entry 0; epoch 0 ends with entry 0"

@@ -1,4 +1,4 @@
-"""What the program says names the command that its user can call."""
+"""Messages use the command name that the user can actually run."""
 
 import io
 import sys

@@ -1,4 +1,4 @@
-"""Questions to people: a default for Enter, short answers, and none where nobody can answer."""
+"""Prompts accept Enter for the default and short answers, and are skipped without a user."""
 
 import sys
 
@@ -8,7 +8,7 @@ from engine.cli.prompts import TerminalPrompter
 
 
 class Terminal:
-    """Standard input and output of somebody who types ``lines``."""
+    """Fake standard input and output for a user who types ``lines``."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, *lines: str) -> None:
         typed = iter(lines)

@@ -1,4 +1,4 @@
-"""Who looks how good in a comparison, and that nothing missing flatters anybody."""
+"""The figures of a responder comparison. Missing data never improves a responder's result."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The page of a comparison says what is there, what is missing, and nothing else as markup."""
+"""The comparison report shows present and missing results, and escapes all other text."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""The score is 100 only when everything was run and held, and it says what cost the most."""
+"""The score is 100 only if every drill ran and passed, and the largest losses are listed."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""A comparison goes on where it was broken off, and no single run ends it."""
+"""A comparison resumes after an interruption, and no single drill can abort it."""
 
 import asyncio
 import shutil

@@ -1,4 +1,4 @@
-"""The statistics of a comparison, against answers that are known."""
+"""The comparison's statistics, checked against known results."""
 
 from statistics import fmean
 
@@ -22,7 +22,7 @@ REMISSION = [
         for weeks in (6, 9, 10, 11, 17, 19, 20, 25, 32, 32, 34, 35)
     ),
 ]
-"""Weeks of remission under 6-MP (Freireich et al. 1963), the example of most textbooks."""
+"""Weeks of remission under 6-MP (Freireich et al. 1963), the standard textbook example."""
 
 
 def test_the_textbook_example_has_the_textbook_s_curve() -> None:
@@ -38,7 +38,7 @@ def test_the_textbook_example_has_the_textbook_s_curve() -> None:
 
 
 def test_the_textbook_example_has_its_restricted_mean() -> None:
-    # The area by hand, from the published shares.
+    # The area, calculated by hand from the published shares.
     area = 6 + 0.857 * 1 + 0.807 * 3 + 0.753 * 3 + 0.690 * 3 + 0.627 * 6 + 0.538 * 1 + 0.448 * 12
 
     assert restricted_mean(kaplan_meier(REMISSION), 35) == pytest.approx(area, abs=0.02)

@@ -1,1 +1,1 @@
-"""Tests of the files that people write."""
+"""Tests of the configuration files."""

@@ -1,4 +1,4 @@
-"""The settings file: what it may say, and one clear error for everything else."""
+"""The settings file: valid content is read, and anything else gives one clear error."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Edited settings are taken up by a run that goes on, and what needs a new start is named."""
+"""A running instance reloads edited settings and reports those that need a restart."""
 
 import asyncio
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Files that people write: in which encodings they are read, and how much of them."""
+"""Encodings and size limits of user-written TOML files."""
 
 from pathlib import Path
 

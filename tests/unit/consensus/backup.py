@@ -1,4 +1,4 @@
-"""One replica of five, in view 0, with everyone else played by the test."""
+"""Test harness for one replica of five in view 0. The test plays the other replicas."""
 
 from collections.abc import Sequence
 
@@ -11,7 +11,7 @@ from tests.unit.consensus.speaking import Speaker
 
 
 class Backup:
-    """Replica ``place`` of five, begun anew or from what ``resume`` holds."""
+    """The replica at index ``place`` of five, started fresh or from the state in ``resume``."""
 
     def __init__(
         self,
@@ -30,7 +30,7 @@ class Backup:
         )
         self.now_ms = 0
         self.first = self.replica.step(Tick(0))
-        """What it does first of all."""
+        """The effects of the replica's first step."""
 
     def hear(self, by: int, packet: Packet) -> Sequence[Effect]:
         return self.replica.step(Receive(self.speaker.members.ids[by], encode_packet(packet)))

@@ -1,4 +1,4 @@
-"""One replica in its shell, to be talked to over the bus."""
+"""Test harness for one replica with its runtime, reachable over the bus."""
 
 import asyncio
 from collections.abc import Collection
@@ -13,7 +13,7 @@ from tests.unit.consensus.speaking import Speaker
 
 
 class One:
-    """Replica 1 of five over the bus in memory; the test plays the others."""
+    """Replica 1 of five on the in-memory bus. The test plays the other replicas."""
 
     def __init__(self, folder: Path, convicted: Collection[AgentId] = ()) -> None:
         self.speaker = Speaker()
@@ -46,7 +46,7 @@ class One:
         await self.bus.publish(f"pbft.{self.speaker.members.ids[by]}", bytes(8) + frame)
 
     async def listening(self) -> None:
-        """Wait until it has said where it is: by then it listens too."""
+        """Wait until the replica has published its status, by which time it has also subscribed."""
         said = asyncio.Event()
 
         def heard(_subject: str, _payload: bytes) -> None:

@@ -1,4 +1,4 @@
-"""Any message any replica of a test committee could sign."""
+"""Builds any message that any replica of a test committee could sign."""
 
 from collections.abc import Sequence
 
@@ -21,7 +21,7 @@ from lab.simulator.members import Members
 
 
 class Speaker:
-    """Signs as whoever is asked for: what a simulation of liars needs."""
+    """A message builder that signs as any replica, to simulate Byzantine behaviour."""
 
     def __init__(self, n: int = 5, f: int = 1, name: str = "sim") -> None:
         self.members = Members(n, f, name)

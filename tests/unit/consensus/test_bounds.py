@@ -1,4 +1,4 @@
-"""Nothing that others send makes a replica keep, read or answer more than it may."""
+"""No incoming message makes a replica store, read or send more than its limits allow."""
 
 from collections.abc import Sequence
 
@@ -144,7 +144,7 @@ def test_no_honest_replica_says_more_of_a_view_than_others_take(n: int) -> None:
 
 
 def test_a_padded_checkpoint_makes_no_view_change_longer() -> None:
-    """A liar that pads what honest replicas repeat would make theirs too long to be taken."""
+    """A Byzantine replica could pad a message that honest replicas repeat, pushing theirs over the size limit."""
     backup = Backup(ConsensusSettings(checkpoint_period=1))
     committed = backup.speaker.entry(1, backup.submission(1))
     backup.hear(3, Entries((committed,)))
@@ -181,7 +181,7 @@ def test_what_says_more_of_a_view_is_refused_unchecked_and_is_no_evidence() -> N
 
 
 class Shelf:
-    """A ledger of entries so long that two of them fit one answer."""
+    """A ledger with entries so large that only two fit in one response."""
 
     def __init__(self, length: int) -> None:
         self.entries = [
@@ -197,7 +197,7 @@ class Shelf:
         self.entries += entries
 
     def sync(self) -> None:
-        """On this shelf everything stays."""
+        """Do nothing, because this stub loses no entries."""
 
     def read(self, first: int, limit: int) -> list[LedgerEntry]:
         return self.entries[first - 1 : first - 1 + limit]

@@ -1,4 +1,4 @@
-"""What proves an entry and the end of a ledger, and what only looks like it."""
+"""Valid and invalid proofs of an entry and of the end of a ledger."""
 
 from functools import reduce
 
@@ -56,7 +56,7 @@ def test_an_entry_is_proved_by_commits_for_it_and_by_nothing_else(speaker: Speak
 
 
 def test_an_entry_that_shows_more_votes_than_it_needs_is_refused(speaker: Speaker) -> None:
-    """Whoever took it would hand all of it on, until it fits no frame."""
+    """A replica that accepted the extra votes would forward them all, until the entry no longer fits in a frame."""
     for padding in (speaker.commit(4, 0, 5, speaker.digest((b"x",))), bytes(1000)):
         good = speaker.entry(5, b"x")
         padded = msgspec.structs.replace(good, commits=(*good.commits, padding))

@@ -1,4 +1,4 @@
-"""What was read and found good is remembered within bounds, and nothing else ever is."""
+"""The cache of verified frames is bounded and never holds an unverified frame."""
 
 from typing import Any
 
@@ -79,6 +79,6 @@ def test_what_one_epoch_found_good_says_nothing_in_the_next() -> None:
 
 
 def _after(genesis: Genesis) -> EpochConfig:
-    """The charter of the next epoch, in which nobody has another key."""
+    """Return the next epoch's configuration, with all keys unchanged."""
     fields: dict[str, Any] = {**msgspec.structs.asdict(genesis), "epoch": 1}
     return EpochConfig(**fields, founded=genesis.cluster, after=8, begins=genesis.cluster)

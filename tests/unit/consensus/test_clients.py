@@ -1,4 +1,4 @@
-"""A submission counts once, however often it is ordered."""
+"""A submission is applied once, however often it is ordered."""
 
 from hypothesis import given
 from hypothesis import strategies as st

@@ -1,4 +1,4 @@
-"""Whose frame it is, and what is refused before or after its signature is looked at."""
+"""Authentication of frames, and what is rejected before or after the signature check."""
 
 import pytest
 
@@ -48,7 +48,7 @@ def test_a_submission_with_a_counter_that_nobody_can_reach_is_refused(
 
 
 class Counting:
-    """The verifier of a committee, with a count of what it was asked."""
+    """A verifier that counts its calls."""
 
     def __init__(self, speaker: Speaker) -> None:
         self.asked = 0

@@ -1,4 +1,4 @@
-"""What of a log founds an epoch: an operator's signed order for this cluster, and nothing else."""
+"""Only an operator's signed command for this cluster starts a new epoch."""
 
 import pytest
 
@@ -19,7 +19,7 @@ PERIOD = 4
 
 
 class Log:
-    """The succession of charters in a log that a test writes."""
+    """The sequence of epoch configurations in a log written by the test."""
 
     def __init__(self, key: str = "successor") -> None:
         self.speaker = Speaker()
@@ -28,7 +28,7 @@ class Log:
         self.signer = HashSigner(key.encode())
 
     def order(self) -> AgentKeyReplaced:
-        """The operator's order for another key of agent 2."""
+        """Return the operator's command to replace the key of agent 2."""
         claimed = claim(self.agent, self.speaker.genesis, self.signer)
         return AgentKeyReplaced(CommandId("replace"), self.agent, self.signer.public_key, claimed)
 
@@ -141,7 +141,7 @@ def test_the_chain_of_a_log_leads_through_its_charters() -> None:
     assert not log.epochs.follows(bytes(32), entries[-1], chains[-1])
 
 
-# --- in which epoch a replica begins --------------------------------------------------------------
+# --- the epoch in which a replica starts ----------------------------------------------------------
 
 
 def test_votes_of_an_epoch_that_the_ledger_lost_are_kept_in_that_epoch() -> None:
@@ -175,5 +175,5 @@ def test_a_key_votes_from_the_first_epoch_on_that_names_it() -> None:
 
     assert first_committee_with_key(first.public_key, log.agent, log.epochs).epoch == 0
     assert first_committee_with_key(log.signer.public_key, log.agent, log.epochs).epoch == 1
-    # A key that never counted: the votes made with it count nowhere.
+    # Votes signed with a key that was never valid count in no epoch.
     assert first_committee_with_key(bytes(32), log.agent, log.epochs).epoch == 0

@@ -1,4 +1,4 @@
-"""Two conflicting signatures convict whoever made them; nothing convicts anyone else."""
+"""Two conflicting signatures are evidence against their signer and against no other replica."""
 
 import pytest
 
@@ -62,7 +62,7 @@ def test_two_conflicting_messages_convict_their_signer_for_anyone(kind: str) -> 
 
 
 def _new_views(it: Speaker, *digests: bytes) -> list[bytes]:
-    """A NEW-VIEW of replica 1 for each digest, which puts it at 1; each holds another quorum."""
+    """Return one NEW-VIEW from replica 1 per digest, each with that digest at number 1 and a different quorum."""
     return [
         it.sign(
             it.new_view(
@@ -78,7 +78,7 @@ def _new_views(it: Speaker, *digests: bytes) -> list[bytes]:
 
 
 def test_two_new_views_that_begin_with_different_batches_convict_by_two_short_frames() -> None:
-    """So that a long view change does not make its proof too long to be ordered."""
+    """This keeps the proof small enough to be ordered even after a large view change."""
     speaker = Speaker()
 
     first, second = _new_views(speaker, A, B)
@@ -196,11 +196,11 @@ def test_an_honest_new_view_convicts_nobody() -> None:
     assert bad_new_view(b"garbage", speaker.committee, WINDOW) is None
 
 
-# --- what the application calls a contradiction ---------------------------------------------------
+# --- contradictions defined by the application ----------------------------------------------------
 
 
 def _two_tales(first: Submission, second: Submission) -> str:
-    """An application in which nobody may ever say two things."""
+    """Treat any two submissions as a contradiction."""
     return "two-tales" if first.operations != second.operations else ""
 
 

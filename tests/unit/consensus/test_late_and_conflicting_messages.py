@@ -1,4 +1,4 @@
-"""What a replica makes of words that come late, twice, or against what it knows."""
+"""How a replica handles late, duplicate and conflicting messages."""
 
 import pytest
 
@@ -26,7 +26,7 @@ def backup() -> Backup:
 
 
 def _executed(backup: Backup, count: int) -> bytes:
-    """Have it fetch so many entries; the chain digest after them."""
+    """Make the replica fetch ``count`` entries and return the resulting chain digest."""
     entries = [
         backup.speaker.entry(number, backup.submission(number)) for number in range(1, count + 1)
     ]
@@ -54,7 +54,7 @@ def test_a_header_shown_for_a_place_that_nothing_was_proposed_for_changes_nothin
 
     assert backup.refusal(3, shown) == ""
     assert backup.replica.holdings["slots"] <= 1
-    # Nothing was taken from it: the primary's own proposal is voted on.
+    # The forwarded header was ignored, so the replica votes on the primary's own proposal.
     effects = backup.hear(0, backup.proposal(1, backup.submission(1)))
     assert any(isinstance(effect, Broadcast) for effect in effects)
 

@@ -1,4 +1,4 @@
-"""What a conviction changes in a replica, and what it never changes."""
+"""What quarantining a peer changes in a replica, and what it never changes."""
 
 from collections.abc import Collection, Sequence
 
@@ -37,7 +37,7 @@ A, B = bytes([1] * 32), bytes([2] * 32)
 
 
 class Member:
-    """One replica of five; the log convicts whom the test says, at the entry that it says."""
+    """One replica of five. The test chooses which peers the log quarantines, and at which entry."""
 
     def __init__(self, me: int = 1, resume: ReplicaStartState | None = None) -> None:
         self.speaker = it = Speaker()
@@ -67,7 +67,7 @@ class Member:
         return self.speaker.members.ids[place]
 
     def convict(self, *places: int) -> Sequence[Effect]:
-        """Have the next entry convict them."""
+        """Make the next entry quarantine the replicas at ``places``."""
         number = self.replica.executed + 1
         self.convicted[number] = [self.id(place) for place in places]
         batch = (self.speaker.members.submission(1000 + number),)
@@ -92,7 +92,7 @@ class Member:
         return [self.speaker.committee.read(frame) for frame in frames]
 
     def propose(self, number: int, primary: int, view: int) -> bytes:
-        """Have the primary propose; the digest."""
+        """Make the primary propose a batch and return its digest."""
         batch = (self.speaker.members.submission(number),)
         digest = self.speaker.digest(batch)
         self.hear(primary, ProposalPacket(self.speaker.pre_prepare(view, number, digest), batch))

@@ -1,4 +1,4 @@
-"""Quorums, checked by brute force: any two meet in an honest replica, and one is always alive."""
+"""Brute-force checks that any two quorums share an honest replica and that one is always available."""
 
 from itertools import combinations
 

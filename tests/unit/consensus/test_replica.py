@@ -1,4 +1,4 @@
-"""One replica, event by event: what it takes, what it refuses and why, what it reports."""
+"""One replica, event by event: what it accepts, what it rejects and why, and what it reports."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What a replica remembers of its vote log, and what it does then: it never says another thing."""
+"""A restarted replica recovers from its vote log and never contradicts its earlier votes."""
 
 from collections.abc import Sequence
 
@@ -39,7 +39,7 @@ SETTINGS = ConsensusSettings(checkpoint_period=2)
 
 
 def written(effects: Sequence[Effect]) -> list[AnyRecord]:
-    """What the vote log holds after these effects on an empty one."""
+    """Return the contents of an initially empty vote log after ``effects``."""
     records: list[AnyRecord] = []
     for effect in effects:
         if isinstance(effect, Persist):
@@ -50,7 +50,7 @@ def written(effects: Sequence[Effect]) -> list[AnyRecord]:
 
 
 def said(backup: Backup, effects: Sequence[Effect]) -> list[AnyMessage]:
-    """The votes and proposals that went to everyone."""
+    """Return the votes and proposals that were broadcast."""
     packets = [decode_packet(it.frame) for it in effects if isinstance(it, Broadcast)]
     frames = [it.frame for it in packets if isinstance(it, (Vote, ProposalPacket))]
     return [backup.speaker.committee.read(frame) for frame in frames]
@@ -61,7 +61,7 @@ def restarted(records: Sequence[AnyRecord], head: tuple[int, bytes] | None = Non
 
 
 def settled(backup: Backup) -> tuple[list[Effect], bytes]:
-    """Have it fetch two entries and hear that they are stable; the chain digest there."""
+    """Make the replica fetch two entries and see them become stable. Return its effects and the chain digest."""
     entries = [backup.speaker.entry(number, backup.submission(number)) for number in (1, 2)]
     effects = list(backup.hear(3, Entries(tuple(entries))))
     chain = next(it.chain for it in effects[::-1] if isinstance(it, Execute))
@@ -110,7 +110,7 @@ def test_a_view_is_entered_again_without_what_was_settled_meanwhile() -> None:
     more, chain = settled(backup)
 
     again = restarted(written([*effects, *more]), (2, chain))
-    # The batch at 3 is known to nobody here yet: the header alone came with the view.
+    # The batch at 3 is not known locally yet, because the new view carried only its header.
     told = again.hear(3, Batches(((backup.submission(3),),)))
 
     assert (again.replica.view, again.replica.entered) == (2, True)
@@ -141,7 +141,7 @@ def _digest(proposal: ProposalPacket) -> bytes:
 
 
 def _prepared(backup: Backup) -> list[Effect]:
-    """Have it take a batch and see it prepared."""
+    """Make the replica accept a batch and see it prepared."""
     proposal = backup.proposal(1, backup.submission(1))
     effects = list(backup.hear(0, proposal))
     for by in (2, 3):

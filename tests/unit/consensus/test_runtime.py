@@ -1,4 +1,4 @@
-"""Replicas, submitter and follower at work over the bus in memory, with real keys and files."""
+"""Replicas, a submitter and a follower on the in-memory bus, with real keys and files."""
 
 import asyncio
 import errno
@@ -283,7 +283,7 @@ async def test_an_author_speaks_in_the_new_epoch_once_a_quorum_of_the_old_one_pr
 
 
 class Diary(SqliteLedger):
-    """A ledger that notes how far it was synced, beside how far it was appended."""
+    """A ledger that records how far it was synced and how far it was appended."""
 
     def __init__(self, path: Path, genesis: Genesis) -> None:
         super().__init__(path, genesis)
@@ -297,7 +297,7 @@ class Diary(SqliteLedger):
 async def test_votes_are_forgotten_only_once_the_ledger_holds_what_they_were_for(
     tmp_path: Path,
 ) -> None:
-    """Without a sync of its own an entry may be lost with the power; its votes are not."""
+    """An unsynced entry can be lost in a power failure, but its votes cannot."""
     members, clock, bus = Members(4, 1), SystemClock(), MemoryBus()
     diaries, tasks = list[Diary](), list[asyncio.Task[None]]()
     for agent in members.ids:
@@ -325,7 +325,7 @@ async def test_votes_are_forgotten_only_once_the_ledger_holds_what_they_were_for
 async def test_a_vote_is_on_disk_before_an_entry_that_rests_on_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """In one round an older entry is decided, then a vote is cast, then a younger one is decided."""
+    """In one round, an older entry is decided, then a vote is cast, then a newer entry is decided."""
     one = One(tmp_path)
     it, append = one.speaker, one.store.append
     batches = [(it.members.submission(number),) for number in (1, 2)]
@@ -366,7 +366,7 @@ async def test_a_vote_is_on_disk_before_an_entry_that_rests_on_it(
 
 
 class Counting:
-    """A verifier that counts what it is asked."""
+    """A verifier that counts its calls."""
 
     def __init__(self, verifier: Verifier) -> None:
         self._verifier = verifier
@@ -393,7 +393,7 @@ async def test_an_author_checks_no_more_notices_than_it_takes_to_believe_them(fo
 async def test_votes_stop_while_the_disk_is_full_and_go_on_when_it_is_not(
     four: Four, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Nothing of what could not be written is left behind, and nobody has to start anything again."""
+    """The failed write leaves no partial data, and no restart is needed."""
     free = [0]
     monkeypatch.setattr("engine.core.process.disk_space.POLL_INTERVAL_S", 0.01)
     for runtime in four.runtimes.values():
@@ -412,7 +412,7 @@ async def test_votes_stop_while_the_disk_is_full_and_go_on_when_it_is_not(
 async def test_a_vote_that_hits_the_end_of_the_disk_is_written_once_there_is_room(
     four: Four, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A quota says nothing before it is reached: the write itself fails, in the middle."""
+    """A quota gives no advance warning, so the write itself fails partway through."""
     fails = [3]
     write = os.write
 

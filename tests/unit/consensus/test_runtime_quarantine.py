@@ -1,4 +1,4 @@
-"""What the shell around a replica does with convictions: the log's, and those of its own eyes."""
+"""How the replica runtime handles quarantines from the log and evidence that it observes itself."""
 
 from pathlib import Path
 

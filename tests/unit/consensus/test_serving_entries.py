@@ -1,4 +1,4 @@
-"""What a replica gives others of its ledger."""
+"""How a replica serves ledger entries to its peers."""
 
 from collections.abc import Sequence
 
@@ -10,7 +10,7 @@ from engine.core.types import AgentId, AuthorId, LedgerEntry
 
 
 class Gone:
-    """A ledger whose archives were taken away."""
+    """A ledger whose archives were removed."""
 
     head = (9, b"")
 

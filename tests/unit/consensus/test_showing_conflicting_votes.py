@@ -1,4 +1,4 @@
-"""A vote for another batch is shown to everyone, so that votes told differently meet."""
+"""A vote for a different batch is forwarded to all replicas so that equivocation is detected."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""A primary that is slow but never silent is given up, and honest slowness does not rotate for ever."""
+"""A slow but responsive primary is replaced, and honest slowness does not cause endless view changes."""
 
 from engine.consensus.effects import Broadcast, Effect, Receive, Submit, Tick
 from engine.consensus.messages import Entries, ViewChange, Vote, decode_packet
@@ -13,7 +13,7 @@ SETTINGS = ConsensusSettings(checkpoint_period=64)
 
 
 class Backup:
-    """Replica 1, for whom the test orders one batch whenever it likes."""
+    """Replica 1. The test decides when each batch is ordered."""
 
     def __init__(self) -> None:
         self.speaker = Speaker()
@@ -27,7 +27,7 @@ class Backup:
         self.left: list[int] = []
 
     def order(self, waiting_ms: int) -> None:
-        """Have a submission wait for so long, then see it ordered."""
+        """Let a submission wait for ``waiting_ms``, then order it."""
         number = self.replica.executed + 1
         submission = self.speaker.members.submission(number)
         self.take(*self.replica.step(Submit(submission)))

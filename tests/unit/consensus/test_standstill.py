@@ -1,4 +1,4 @@
-"""Two ways to stand still for ever that the simulator found, event by event."""
+"""Step-by-step regression tests for two deadlocks that the simulator found."""
 
 from engine.consensus.effects import Persist, PrePrepareRecord
 from engine.consensus.messages import ProposalPacket, Vote
@@ -20,8 +20,9 @@ def test_a_spoiled_copy_of_a_header_that_was_checked_does_not_get_into_a_proof()
 
 
 def test_replicas_that_are_further_count_as_leaving_the_view_that_waits_for_a_quorum() -> None:
-    # Replica 1 is in the change to view 1; 2 and 0 want it too, 3 has given it up for view 2 and
-    # says nothing of view 1 any more. Were 3 not counted, nobody would ever move again.
+    # Replica 1 is changing to view 1, as are replicas 0 and 2. Replica 3 has moved on to view 2 and
+    # no longer sends messages for view 1. If replica 3 were not counted, the cluster would
+    # deadlock.
     backup = Backup()
     it = backup.speaker
     for by in (0, 2):

@@ -1,4 +1,4 @@
-"""A vote is checked once it can prove something; unchecked, it still convicts who takes it back."""
+"""Votes are verified only when needed for a proof. An unverified vote still exposes equivocation."""
 
 from collections.abc import Sequence
 
@@ -17,11 +17,11 @@ from tests.unit.consensus.speaking import Speaker
 
 OTHER = bytes([2] * 32)
 LATE = 4
-"""Whose votes come when four of five have spoken."""
+"""The replica whose votes arrive after the other four have voted."""
 
 
 class Counting(HashVerifier):
-    """A verifier that counts what it is asked."""
+    """A verifier that counts its calls."""
 
     def __init__(self) -> None:
         self.asked = 0
@@ -32,9 +32,9 @@ class Counting(HashVerifier):
 
 
 class Backup:
-    """Replica 1 of five, in view 0, with a batch that is prepared or committed without ``LATE``.
+    """Replica 1 of five in view 0, with a batch that was prepared or committed without ``LATE``.
 
-    If ``but`` has not voted either, one vote is missing.
+    If ``but`` is given, that replica has not voted either, so the quorum is one vote short.
     """
 
     def __init__(self, kind: type[Prepare] | type[Commit], but: int | None = None) -> None:

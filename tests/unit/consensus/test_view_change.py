@@ -1,4 +1,4 @@
-"""What a new view begins with follows from its view-changes, and from nothing else."""
+"""The initial slots of a new view are determined solely by its view-change messages."""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,4 @@
-"""A vote that was written is there after any crash; damage is an error, never a lost vote."""
+"""A written vote survives any crash. Corruption raises an error and never silently loses a vote."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Whoever's engine is killed gets his terminal back, and one sentence."""
+"""When the engine is killed, the console restores the terminal and prints one sentence."""
 
 import asyncio
 import os

@@ -1,4 +1,4 @@
-"""Which of several fleets is looked at first, how that is drawn, and which fleets there are."""
+"""The ordering, rendering and discovery of several fleets."""
 
 import asyncio
 import os
@@ -38,7 +38,7 @@ GONE = EngineReachability(story.START_MS, "the engine is silent")
 
 
 def incident(**changes: object) -> IncidentRow:
-    """One that the swarm works on, and that hurts nobody."""
+    """Return an incident that the swarm is handling and that has no user impact."""
     row = waiting_plan().incident
     assert row is not None
     calm = {"needs_approval": False, "hurts_users": False, "status": "diagnosed"}
@@ -59,7 +59,7 @@ def frozen() -> ScreenState:
     return replace(state, swarm=replace(state.swarm, frozen=True))
 
 
-# --- the order ------------------------------------------------------------------------------------
+# --- ordering -------------------------------------------------------------------------------------
 
 
 def test_the_worst_comes_first() -> None:
@@ -125,7 +125,7 @@ def test_a_fleet_that_nobody_tells_of_or_mends_is_not_calm() -> None:
 
     assert fleet("blind", replace(state, services=blind)).standing is FleetUrgency.WARNED
     assert fleet("lame", lame).what == "quorum lost: 3 of 5"
-    # Something that is merely to be known does not make it worse.
+    # An informational notice does not raise the urgency.
     assert (
         fleet("calm", replace(state, notices=("one service is told of by nobody",))).standing
         is FleetUrgency.CALM
@@ -217,11 +217,11 @@ def test_a_pipe_hears_of_each_change_once() -> None:
     assert "▲ incident  payments crash" in said[2][0]
 
 
-# --- looking --------------------------------------------------------------------------------------
+# --- monitoring -----------------------------------------------------------------------------------
 
 
 class Scripted:
-    """An engine that a test speaks for."""
+    """A fake engine that the test controls."""
 
     def __init__(self) -> None:
         self.tell: Callable[[LinkEvent], None] | None = None
@@ -281,7 +281,7 @@ async def test_only_what_has_ended_can_be_left_out() -> None:
     assert watch.rows() == []
 
 
-# --- which there are ------------------------------------------------------------------------------
+# --- discovery ------------------------------------------------------------------------------------
 
 
 def remember(engines: SavedEngines, name: str, cluster: bytes) -> None:

@@ -1,4 +1,4 @@
-"""The viewer's own keys, and what ``main.py console`` says when it cannot show anything."""
+"""Custom key bindings, and the errors of ``main.py console`` when it cannot start."""
 
 import argparse
 import os

@@ -1,4 +1,4 @@
-"""The ledger's panel has room for some thirty lines: they are for what counted."""
+"""The ledger panel has about thirty lines, and uses them for entries that had an effect."""
 
 from datetime import UTC
 

@@ -1,4 +1,4 @@
-"""The story as lines: golden, without repetition, safe for any terminal."""
+"""The plain-text timeline matches a golden file, has no repeats and is safe for any terminal."""
 
 from datetime import UTC
 from itertools import pairwise

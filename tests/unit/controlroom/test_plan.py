@@ -1,4 +1,4 @@
-"""What the console says of a plan that waits."""
+"""How the console shows a pending plan."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""Meaning does not hang on words: each text reworded, and what older engines say with words alone."""
+"""The UI works with reworded texts, and with older engines that send only text."""
 
 from collections.abc import Callable
 
@@ -36,7 +36,7 @@ def environment(drift: str, *, drifted: bool | None) -> DeployRow:
 
 
 def judged(*, reworded: bool) -> ScreenState:
-    """A state in which one agent is convicted, by its column or in an older engine's words alone."""
+    """Return a state with a quarantined agent, marked by its column or only by an older engine's text."""
     state = calm()
     if not reworded:
         return replace(state, notices=(f"{LIAR} is convicted",))
@@ -152,7 +152,7 @@ def test_drift_is_seen_whatever_it_is_called(row: DeployRow, drifted: bool) -> N
 
 
 class Desk:
-    """A place whose operator can sign."""
+    """A fake environment whose operator can sign commands."""
 
     def operator(self) -> Operator:
         return Operator(OPERATOR, signer_of(OPERATOR), Digest(bytes(32)), 0)

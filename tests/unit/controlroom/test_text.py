@@ -1,4 +1,4 @@
-"""Of what is too long for the screen, both ends stay: names begin a sentence, reasons end it."""
+"""Long text is truncated in the middle, because names come first and reasons last."""
 
 from controlroom.console.draw.text import wrap_and_elide
 

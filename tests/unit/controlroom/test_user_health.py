@@ -1,4 +1,4 @@
-"""A fleet of one's own has no probe that counts: every screen shows what its promise says."""
+"""A user's own fleet has no SLO probe, so every UI shows the synthetic probe's results."""
 
 from collections.abc import Iterable
 from datetime import UTC
@@ -28,9 +28,9 @@ GATEWAY = ServiceName("gateway")
 
 
 def after(*answers: tuple[int, int], tried: Iterable[AgentProbeReport] = ()) -> ScreenState:
-    """What is shown of a fleet whose page was asked once a minute: errors and milliseconds of each answer.
+    """Return the state after one probe per minute, each given as errors and milliseconds.
 
-    Since then some agents have ``tried`` it, too.
+    ``tried`` holds the agents' later probe results.
     """
     register = SourceRegister()
     register.add("promise to users")
@@ -51,7 +51,7 @@ def after(*answers: tuple[int, int], tried: Iterable[AgentProbeReport] = ()) -> 
 
 
 def shown(state: ScreenState) -> tuple[str, str, str, str, str]:
-    """The row of users, the panel below it, the status line, plain output and the window."""
+    """Return the users row, its panel, the status line, the plain output and the window text."""
     store = ScreenStore()
     store.take(Connected("ws://127.0.0.1:1"))
     store.take(StateReceived(StateSnapshot(1, 1, state), 0))
@@ -79,7 +79,7 @@ def shown(state: ScreenState) -> tuple[str, str, str, str, str]:
 def test_every_screen_shows_what_users_get(
     answers: list[tuple[int, int]], health: str, said: str
 ) -> None:
-    """What was bad first counts from its question on: in the minute before, nobody asked."""
+    """An outage counts from the first failed probe, because the minute before had no probe."""
     state = after(*answers)
     row, *others = shown(state)
 
@@ -89,7 +89,7 @@ def test_every_screen_shows_what_users_get(
 
 
 def told(agent: AgentId, second: int, failing_since: int = 0) -> AgentProbeReport:
-    """What ``agent`` says of users so many seconds after they were found well last."""
+    """Return the probe report of ``agent`` at ``second`` seconds after the last success."""
     since_ms = NOW_MS + 60_000 + 1_000 * failing_since if failing_since else 0
     return AgentProbeReport(agent, GATEWAY, NOW_MS + 60_000 + 1_000 * second, since_ms, 20)
 
@@ -100,7 +100,7 @@ ONE, TWO, THREE = AGENTS[:3]
 @pytest.mark.parametrize(
     ("tried", "said"),
     [
-        ([told(ONE, 35, 34)], "found well since 08:01:00"),  # It may lie.
+        ([told(ONE, 35, 34)], "found well since 08:01:00"),  # A single agent may be Byzantine.
         ([told(ONE, 35, 34), told(TWO, 41, 40)], "failing since 08:01:34"),
         ([told(ONE, 35, 34), told(TWO, 41, 40), told(ONE, 45)], "failing since 08:01:34"),
         ([told(ONE, 35, 34), told(TWO, 41, 40), told(ONE, 45), told(THREE, 47)], "08:01:45"),

@@ -1,4 +1,4 @@
-"""What a rule is worth: what gets worse when a module is loaded without it."""
+"""Ablation measures a rule by what gets worse when its module is loaded without it."""
 
 import argparse
 import json
@@ -42,7 +42,7 @@ def cases() -> Iterator[tuple[str, Callable[[], float]]]:
 
 
 def lack_of(name: str) -> ScoreChange | None:
-    """What the lack of a part changes; None where it has no part in any case."""
+    """Return the effect of removing a part, or None if no case uses it."""
     touched = run_baseline(cases).touched_by(PARTS[name])
     return run_trial(PARTS[name], {"lines": (cases, touched)})["lines"] if touched else None
 
@@ -109,7 +109,7 @@ def test_afterwards_the_module_is_whole_again() -> None:
 
 
 def test_a_trial_leaves_nothing_of_ours_behind_and_every_collection_has_cases() -> None:
-    """In a process of its own, as a worker is: here all is loaded already."""
+    """Run in a fresh process like a worker, because this one has already loaded everything."""
     program = """
 import sys
 from lab.evaluation.ablation.import_hook import without
@@ -183,7 +183,7 @@ def arguments(tmp_path: Path, **given: object) -> argparse.Namespace:
 
 @pytest.fixture
 def little(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """The command on the little judge, in this process; the list has what was tried."""
+    """Run the command in-process on the small test module, and return the list of trials."""
     asked: list[str] = []
 
     def in_turn(work: Callable, pieces: Iterator, *, fresh: bool) -> Iterator:
@@ -227,7 +227,7 @@ def test_given_again_it_goes_on_where_it_was_interrupted(
     little.clear()
     monkeypatch.setattr(ablation, "parallel_map", in_turn)
     with (tmp_path / "worth.jsonl").open("ab") as file:
-        file.write(b'{"type":"part","of')  # As a machine leaves it that has lost its power.
+        file.write(b'{"type":"part","of')  # A partial line, as after a power failure.
     assert ablation.run(arguments(tmp_path)) == 0
     after = little.copy()
     assert ablation.run(arguments(tmp_path)) == 0

@@ -1,4 +1,4 @@
-"""The baselines that need no figures: whoever was paged, and lines that are louder than before."""
+"""The baselines that need no metrics: the alerted service, and increased error logs."""
 
 from engine.telemetry.context import ExternalPage
 from engine.telemetry.history import History
@@ -11,7 +11,7 @@ TOLD = DiagnosisQuery(ONSET_S, NOW_S, told=True)
 
 
 def heard(*lines: tuple[str, str]) -> History:
-    """Each service's line at a level, once before the onset and twenty times after it."""
+    """Return a history with each service's log line once before the onset and 20 times after."""
     history = History(("pay", "store", "cart"))
     for service, severity in lines:
         history.add(LogRecord(ONSET_S - 100, service, severity, "took too long"))

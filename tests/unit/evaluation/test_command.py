@@ -1,4 +1,4 @@
-"""``main.py evaluate`` writes one line for each recording, all or nothing, and never opens a truth."""
+"""``main.py evaluate`` atomically writes one line per recording and never reads the truth."""
 
 import json
 import signal
@@ -16,7 +16,7 @@ SAMPLES = [(60.0 * minute, "a", "cpu", 1.0) for minute in range(10)]
 
 
 def evaluate(*arguments: object) -> subprocess.CompletedProcess[str]:
-    """In a process of its own, since it forks its workers."""
+    """Run the command in a separate process, because it forks workers."""
     return subprocess.run(
         [sys.executable, "main.py", "evaluate", *map(str, arguments)],
         cwd=REPOSITORY,
@@ -30,7 +30,7 @@ def evaluate(*arguments: object) -> subprocess.CompletedProcess[str]:
 def sets(tmp_path: Path) -> Path:
     for name in ("one/one-1", "one/one-2", "two/two-1"):
         write_recording(tmp_path / "sets" / name, SAMPLES)
-    # A folder stands where a truth file would: whoever opened it would fail.
+    # A directory replaces the truth file, so opening it would fail.
     (tmp_path / "sets/one/truth/one-1.json").mkdir(parents=True)
     return tmp_path / "sets"
 
@@ -92,7 +92,7 @@ def test_onsets_that_are_none_are_refused(sets: Path, tmp_path: Path) -> None:
 def test_interrupted_it_leaves_nothing_behind(tmp_path: Path) -> None:
     samples = [(60.0 * minute, "a", "cpu", 1.0) for minute in range(100)]
     for number in range(60):
-        # Those before the interruption are short; the others would take many seconds.
+        # The recordings before the interruption are short. The others would take many seconds.
         if number < 10:
             write_recording(tmp_path / f"sets/r{number:02}", SAMPLES)
         else:

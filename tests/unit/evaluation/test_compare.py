@@ -1,4 +1,4 @@
-"""Results against the truth: what counts as right, paired intervals, gates, and the command."""
+"""Scoring results against the ground truth: correctness, paired intervals, gates and the command."""
 
 import json
 from pathlib import Path
@@ -26,7 +26,7 @@ START_S = 1_800.0
 
 
 def written(folder: Path) -> list[LabeledRecording]:
-    """Two sets of faults of ``b``, and recordings in which nothing happens."""
+    """Write two sets of faults in ``b``, and recordings without faults."""
     for name in ("one", "two"):
         (folder / name / "truth").mkdir(parents=True)
         for place in range(FAULTS + CALM):
@@ -42,7 +42,7 @@ def written(folder: Path) -> list[LabeledRecording]:
 def lines(
     cases: list[LabeledRecording], first: str, alarm_s: float | None
 ) -> dict[str, ReportedResult]:
-    """Every fault is answered so; in calm recordings nothing is said."""
+    """Return the same result for every fault, and empty results for calm recordings."""
     said = {}
     for case in cases:
         ranking = (
@@ -79,7 +79,7 @@ def test_who_is_always_right_is_better_by_all_in_every_group(tmp_path: Path) -> 
     ]  # fmt: skip
     assert {(row.own, row.baseline, row.low, row.high) for row in rows} == {(1.0, 0.0, 1.0, 1.0)}
     assert all(row.chance == pytest.approx(1 / 3) for row in rows)
-    # All other faults of a set are of ``b`` as well: a constant list is always right here.
+    # All other faults in a set are also in ``b``, so a constant ranking is always right.
     assert all(row.constant == 1.0 for row in rows)
     (measure, *_) = ground_truth.MEASURES["cause"]
     assert [gate.holds for gate in gates(measure, rows)] == [True, True]
@@ -168,7 +168,7 @@ def test_the_command_scores_lone_series_in_sample_and_left_out(
     sets = str(tmp_path / "sets")
     main(["compare", sets, "--own", str(own), "--with", str(own), "--for", "detection"])
 
-    # By the threshold of the even ones the odd ones are found, but not the other way round.
+    # The even series' threshold finds the odd ones, but not the other way round.
     assert "| own | 100.0 | 50.0 | 100.0 | 50.0 | 100.0 | 50.0 |" in capsys.readouterr().out
 
 
@@ -178,7 +178,7 @@ def test_how_strong_a_sign_must_be_is_chosen_on_the_other_systems(
     cases = written(tmp_path / "sets")
     told = []
     for case in cases:
-        # Of one system only strong signs are true, of the other weak ones are as well.
+        # In one system only strong anomalies are real. In the other, weak ones are too.
         is_one = case.set_name == "one"
         signs = [{"t": 900.0, "service": "a", "score": 1.15 if is_one else 0.1}]
         if case.truth.fault:
@@ -193,7 +193,7 @@ def test_how_strong_a_sign_must_be_is_chosen_on_the_other_systems(
 
     rows = capsys.readouterr().out.splitlines()
     detected, _, f1, *_ = [row for row in rows if row.startswith("| two | ")]
-    # With what is right for the first, all faults of the second are missed; the first is loud.
+    # The first system's threshold misses all faults of the second, because the first is noisy.
     assert detected.startswith(f"| two | {FAULTS} | 0.00 signs from 1.25 |")
     assert f1.startswith(f"| two | {FAULTS + CALM} | 0.00 signs from 1.25 |")
     (quiet,) = [row for row in rows if row.startswith(f"| one | {CALM} | ")]
@@ -221,7 +221,7 @@ def test_sets_that_begin_alike_are_one_system() -> None:
 def test_ours_is_chosen_on_the_other_systems_and_the_baseline_in_hindsight(tmp_path: Path) -> None:
     cases = written(tmp_path)
     right, wrong = lines(cases, "b", None), lines(cases, "a", None)
-    # Each of the two is right on one system only.
+    # Each of the two methods is right on only one system.
     both = {
         only: {name: (right if name.startswith(only) else wrong)[name] for name in right}
         for only in ("one", "two")
@@ -253,7 +253,7 @@ def test_of_one_system_one_half_chooses_and_the_other_judges(tmp_path: Path) -> 
 
 def test_confidence_is_fitted_on_the_other_systems(tmp_path: Path) -> None:
     cases = written(tmp_path)
-    # Sure of everything, and right on one system only.
+    # Always confident, but right on only one system.
     right, wrong = lines(cases, "b", None), lines(cases, "a", None)
     said = {
         name: replace((right if name.startswith("one") else wrong)[name], confidence=0.9)

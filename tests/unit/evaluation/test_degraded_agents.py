@@ -1,4 +1,4 @@
-"""Five half-blind agents find what one perfect window finds, with a traitor among them too."""
+"""Five agents with partial data match one with full data, even if one is Byzantine."""
 
 from pathlib import Path
 
@@ -17,7 +17,7 @@ CAUSES = [("store", "failing"), ("search", "hot")]
 
 
 def recorded(folder: Path, service: str, kind: str) -> TelemetryRecording:
-    """A recording of the little system with one trouble."""
+    """Write a recording of the small simulated system with one fault."""
     samples, logs, spans = [], [], []
     for record in records(Trouble(service, kind), seed=5):
         if isinstance(record, MetricPoint):

@@ -1,4 +1,4 @@
-"""The watches over a recording: what they say of one, and that the baselines stand beside them."""
+"""The detectors and their baselines, run on recordings."""
 
 import math
 import random

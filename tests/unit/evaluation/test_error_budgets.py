@@ -1,4 +1,4 @@
-"""A declared promise to users pages while a recording's requests break it, and only then."""
+"""A declared SLO pages only while a recording's requests violate it."""
 
 from pathlib import Path
 
@@ -56,7 +56,7 @@ def test_services_beyond_the_most_are_counted() -> None:
 
 
 def alarms(objective: Objective | None) -> list[ReplayAlarm]:
-    """Two services; every fourth request of one is slow, which is its habit from the beginning."""
+    """Return the alarms for two services, one of which always had every fourth request slow."""
     recording = TelemetryRecording(
         Path(),
         "r",

@@ -1,4 +1,4 @@
-"""A recording of the shop is judged by the brains that judged it live, with the same answers."""
+"""Replaying a shop recording through the live agent logic gives the same results."""
 
 from collections import deque
 from pathlib import Path
@@ -29,7 +29,7 @@ from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 
 
 class Lived:
-    """A stretch that was lived through, judged live and put on a tape."""
+    """A period of telemetry that was evaluated live and buffered."""
 
     def __init__(self, folder: Path, harm: str) -> None:
         stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
@@ -77,7 +77,7 @@ def test_a_replay_alarms_when_the_agents_did_and_blames_whom_they_blamed(
     assert isinstance(alarm["t"], float)
     assert (
         abs(alarm["t"] * 1_000 - lived.alarm_ms) <= 2_500
-    )  # A reading is complete when the next begins.
+    )  # A reading is complete only when the next one begins.
     assert line.ranking[0]["service"] == lived.suspect
     assert line.confidence > 0.5
 
@@ -105,7 +105,7 @@ def test_a_quiet_recording_of_the_shop_is_left_quiet(tmp_path: Path) -> None:
 def test_calls_that_are_told_late_open_no_second_incident_when_the_first_is_over(
     tmp_path: Path,
 ) -> None:
-    """A service is gone for three seconds, and its callers tell of that when it is back."""
+    """A service is down for three seconds, and its callers report that after it is back."""
     stream, tape = SimulatedShop(seed=1), TelemetryBuffer(tmp_path / "tape.sqlite")
     late: deque[list[LinkObservation]] = deque()
     for second in range(100):
@@ -140,10 +140,10 @@ def test_what_was_told_is_what_was_seen() -> None:
     stream, converter = SimulatedShop(seed=1), RecordsToObservations(())
     stream.live(3)
     seen = [*stream.observe(), MissedScrape(stream.now_ms, "links")]
-    # Made from spans: they come seconds after the calls.
+    # These are derived from spans, which arrive seconds after the calls.
     seen = [replace(it, lag_ms=6_000) if isinstance(it, LinkObservation) else it for it in seen]
     stream.live(1)
-    # What is complete shows only when the next moment begins.
+    # A moment is known to be complete only when the next one begins.
     records = [record for each in (*seen, *stream.observe()) for record in records_of(each)]
 
     told = [each for record in records for each in converter.take(record)]

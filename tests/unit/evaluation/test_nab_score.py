@@ -1,4 +1,4 @@
-"""NAB's score of lone series, and the same with each kind left out of the choice."""
+"""The NAB score of single series, in-sample and with each kind left out of threshold selection."""
 
 import numpy as np
 import pytest
@@ -51,7 +51,7 @@ def test_a_kind_is_judged_by_the_threshold_of_the_others() -> None:
     loud, low = series((500, 9.0), (300, 2.0)), series((500, 2.0))
     found = compute_nab_score([{"loud": [loud], "low": [low]}], STANDARD)
 
-    # The threshold of "loud" misses the window of "low", that of "low" lets a false alarm through.
+    # The threshold of "loud" misses the window of "low", and that of "low" allows a false alarm.
     assert found.in_sample == pytest.approx(100.0 - 25.0 * STANDARD.false_alarm)
     assert found.left_out == pytest.approx(50.0 - 25.0 * STANDARD.false_alarm)
     assert compute_nab_score([{"loud": [loud]}], STANDARD).left_out is None

@@ -1,4 +1,4 @@
-"""The senses on published incidents, where those recordings are; elsewhere this is skipped, and says so."""
+"""The detectors on published incidents. Skipped with a message if the recordings are absent."""
 
 import json
 from collections.abc import Iterator
@@ -20,11 +20,11 @@ LEAST_CHANGES_RIGHT = 0.6
 MOST_DECOYS = 1
 LEAST_NOTICED = 0.6
 MOST_FALSE = 6
-"""Of 36 recordings, in which something unlabelled was wrong before."""
+"""Maximum false alarms in 36 recordings, which include earlier unlabelled problems."""
 
 
 def played(name: str, method: str) -> Iterator[tuple[dict[str, Any], EvaluationResultLine]]:
-    """Truth and answer of each fault of a set; its beginning is told where no page says it."""
+    """Yield the truth and result of each fault in a set, giving the onset if no alert does."""
     for path in sorted((RECORDINGS / name / "truth").glob("*.json")):
         truth = json.loads(path.read_text())
         if not truth["fault"]:
@@ -35,7 +35,7 @@ def played(name: str, method: str) -> Iterator[tuple[dict[str, Any], EvaluationR
 
 
 def right(name: str, method: str) -> float:
-    """Share of faults of which the first of the ranking is the cause."""
+    """Return the share of faults whose cause is ranked first."""
     hits: list[bool] = [
         bool(line.ranking) and line.ranking[0]["service"] == truth["service"]
         for truth, line in played(name, method)

@@ -1,4 +1,4 @@
-"""A replay shows the senses every point once, in order, and nothing before its time."""
+"""A replay gives the detectors every point once, in order and never early."""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -21,7 +21,7 @@ SAMPLES = [(60.0 * minute, "a", "cpu", float(minute)) for minute in range(30)]
 
 
 class Witness:
-    """Opens an incident at one sample and remembers what it was shown, and when."""
+    """A fake detector that opens an incident at one sample and records what it received and when."""
 
     def __init__(self, alarm_s: float | None) -> None:
         self.seen: list[tuple[float, RecordedItem]] = []
@@ -38,7 +38,7 @@ class Witness:
 
 
 def last_seen(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
-    """Answers with when the newest sample that diagnosis could see was taken."""
+    """Return the time of the newest sample that the diagnosis could see."""
     series = history.series["a", "cpu"]
     return DiagnosisAnswer((RankedService("a", series.times_s[-1]),), question.since_s)
 

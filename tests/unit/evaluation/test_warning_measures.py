@@ -1,4 +1,4 @@
-"""Which warnings before a limit count as right, false or neither."""
+"""Which early warnings about a limit count as correct, false or neither."""
 
 from pathlib import Path
 
@@ -21,7 +21,7 @@ LIMITS = (MetricLimit("db", "disk", 100.0), MetricLimit("api", "files", 100.0))
 def figures(
     truth: GroundTruth, *warnings: tuple[float, str, str]
 ) -> dict[str, tuple[float, float]]:
-    """What each measure makes of one recording."""
+    """Return each measure's result for one recording."""
     seen = TelemetryRecording(Path(), "r", STEP_S, 0.0, END_S, ("db", "api"), (), None, (), LIMITS)
     said = ReportedResult("r", warnings=tuple(ReportedWarning(*warning) for warning in warnings))
     parts = {each.name: each.part(LabeledRecording("set", seen, truth), said) for each in MEASURES}
@@ -39,9 +39,9 @@ CALM = GroundTruth(fault=False, service="db", metric="disk")
         ([(1_500.0, "db", "disk")], 1, 0),
         ([(900.0, "db", "disk")], 0, 1),
         ([(1_500.0, "api", "files")], 0, 1),
-        # Too late to do anything: neither right nor false.
+        # Too late to act on, so neither correct nor false.
         ([(1_950.0, "db", "disk")], 0, 0),
-        # Said again and again it is one warning, and after a pause it is another.
+        # Repeats count as one warning, but a repeat after a pause is a new one.
         ([(100.0 + 50.0 * n, "api", "files") for n in range(5)], 0, 1),
         ([(100.0, "api", "files"), (600.0, "api", "files")], 0, 2),
     ],

@@ -1,4 +1,4 @@
-"""Claude on Bedrock: by the profile that a region may call, without thinking first, and with the right remedy."""
+"""Claude on Bedrock: regional inference profiles, disabled thinking and error advice."""
 
 from collections.abc import Generator
 

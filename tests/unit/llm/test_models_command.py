@@ -1,4 +1,4 @@
-"""``main.py models``: dollars for each accepted answer, beside what the strong model alone would have cost."""
+"""``main.py models``: the cost per accepted answer, compared with only the fallback model."""
 
 from contextlib import closing
 from pathlib import Path
@@ -82,7 +82,7 @@ def test_a_limit_counts_what_is_reserved(tmp_path: Path) -> None:
             accounts.reserve(call, LlmBudget(incident=0.5), 0)
         )
         assert "raise day in" in str(accounts.reserve(call, LlmBudget(incident=9, day=0.5), 0))
-        # Another day, and what costs nothing is always possible.
+        # The budget resets the next day, and free calls are always allowed.
         assert isinstance(accounts.reserve(call, LlmBudget(incident=9, day=0.5), 86_400_000), int)
         free = LlmCall("1", "", "answer", "cheap", "little-1", 0)
         assert isinstance(accounts.reserve(free, LlmBudget(0, 0, 0), 0), int)
@@ -105,7 +105,7 @@ def test_a_perfect_check_costs_only_what_it_must() -> None:
 
     found = estimate_routing(cheap, strong, caught=1.0)
 
-    # All wrong answers and one right one in ten are asked again.
+    # All wrong answers and one in ten correct ones are retried.
     assert found.saved == pytest.approx(1 - (0.01 + 0.55 * 0.1) / 0.1)
     assert found.quality == 1.0
 

@@ -1,4 +1,4 @@
-"""``[models]``: one line is enough, and each mistake gets one clear error that repeats no secret."""
+"""``[models]`` needs only one line, and each mistake gives one clear error without secrets."""
 
 from pathlib import Path
 
@@ -12,7 +12,7 @@ from engine.llm.prices import bundled_price_table, price_of
 from engine.llm.settings import CHEAP_ON_BEDROCK, STRONG_ON_BEDROCK, LlmConfig, read_llm_config
 
 AT = "@"
-"""Apart, since no file here may hold an address with a password."""
+"""Kept separate, because no file in the repository may contain a URL with a password."""
 
 
 def read(folder: Path, text: str) -> LlmConfig | None:
@@ -104,7 +104,7 @@ def test_what_a_guardrail_bills_counts_towards_the_budget() -> None:
     )
 
     assert ": 0.11 and 0.55 dollars" in plain.detail
-    # Much more than the model itself.
+    # The guardrail costs much more than the model itself.
     assert ": 1.71 and 2.15 dollars" in guarded.detail
 
 

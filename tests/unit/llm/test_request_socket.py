@@ -1,4 +1,4 @@
-"""The scribe's socket: progress, then a text; who leaves stops the model."""
+"""The LLM worker's socket sends progress and then text. A disconnect cancels the model call."""
 
 import asyncio
 from collections.abc import Callable

@@ -1,4 +1,4 @@
-"""What a model may not say: each rule with an answer that breaks it, and one that does not."""
+"""Validation of LLM output, with a passing and a failing answer for each rule."""
 
 import json
 
@@ -34,7 +34,7 @@ def objection(order: LlmRequest, said: object) -> str:
         ("Payments crashed (98 % sure).", ["E1"]),
         ("Checkout failed for 4 seconds, because payments crashed.", ["E1", "E2"]),
         ("It was restarted, and that helped.", ["E3"]),
-        # What good models write, and no rule may take for a deed, a name or a command.
+        # Normal model output that no rule may mistake for an action, a name or a command.
         ("A follow-up is well-advised: payments shut down and dropped requests (E1, E2).", ["E1"]),
         ("This caused a drop in successful requests from gateway.", ["E4"]),
         ("The Docker container of payments crashed.", ["E1"]),

@@ -1,4 +1,4 @@
-"""From an order to a checked text, through the real adapter and a real server that fails in every way."""
+"""From a request to validated text, through the real adapter and a server that simulates failures."""
 
 import random
 from collections.abc import AsyncGenerator
@@ -57,7 +57,7 @@ async def server() -> AsyncGenerator[ModelServer]:
 
 
 class Room:
-    """A writer with its accounts, for as long as a test lasts."""
+    """An LLM router and its cost records for one test."""
 
     def __init__(self, folder: Path) -> None:
         self.accounts = LlmCostStore(folder / "models.sqlite")
@@ -189,7 +189,7 @@ async def test_our_own_words_stay_when_both_fail(server: ModelServer, room: Room
     assert len(server.asked) == 2
 
 
-# --- money ------------------------------------------------------------------------------------------
+# --- cost -----------------------------------------------------------------------------------------
 
 
 async def test_a_model_of_unknown_price_is_not_asked(server: ModelServer, room: Room) -> None:

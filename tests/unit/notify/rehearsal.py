@@ -1,4 +1,4 @@
-"""A teller in virtual time before real receivers, which can die at any moment of a letter."""
+"""A notifier in virtual time with fake receivers, which can be killed at any point of a delivery."""
 
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager, closing
@@ -28,16 +28,16 @@ SIGNER = Ed25519Signer.from_seed(b"t" * 32)
 
 
 class Killed(BaseException):
-    """The process is gone."""
+    """The simulated death of the process."""
 
 
 class VirtualClock:
-    """Time that passes when somebody says so."""
+    """A manually advanced clock."""
 
     def __init__(self) -> None:
         self.now_ms = BEGAN_MS
         self.behind_ms = 0
-        """By how much the clock on the wall was put back."""
+        """How far the wall clock has been set back."""
 
     def monotonic_ns(self) -> int:
         return (self.now_ms - BEGAN_MS + 1_000_000) * 1_000_000
@@ -49,7 +49,7 @@ class VirtualClock:
 def trouble(
     number: int = 1, subject: str = "payments", stage: NotificationStage = NotificationStage.PEOPLE
 ) -> OpenProblem:
-    """An incident as the engine tells of it."""
+    """Return an incident as the engine reports it."""
     facts = (NotificationField("You can", "look"),)
     return OpenProblem(f"shop/{subject}#{number}", subject, f"{subject} crash", stage, facts)
 
@@ -63,7 +63,7 @@ def situation(clock: VirtualClock, *troubles: OpenProblem, **changes: object) ->
 
 
 class Mortal:
-    """A way whose process dies at a moment of the next letter."""
+    """A channel that kills the process at a chosen point of the next delivery."""
 
     def __init__(self, way: Channel, dies: Callable[[str], None]) -> None:
         self._way = way
@@ -77,7 +77,7 @@ class Mortal:
 
 
 class Rehearsal:
-    """One teller after the other, over one journal."""
+    """A sequence of notifier processes that share one journal."""
 
     def __init__(
         self, office: Office, session: aiohttp.ClientSession, lines: Sequence[str]
@@ -99,13 +99,13 @@ class Rehearsal:
         return NotifierProcessConfig(read_notify_config(file))
 
     def restart(self, *lines: str) -> None:
-        """A new process, with other ``lines`` of ``[tell]``."""
+        """Start a new process with different ``lines`` in ``[tell]``."""
         self.journal.close()
         self._orders = self._read(lines)
         self.start()
 
     def start(self) -> None:
-        """A new process."""
+        """Start a new process."""
         journal = DeliveryJournal(self.paths.teller_journal)
         self.journal = journal
         self.teller = Notifier(self.paths, self._orders, SIGNER, journal, self._session, self.clock)
@@ -118,7 +118,7 @@ class Rehearsal:
             raise Killed
 
     async def play(self, seconds: int, *troubles: OpenProblem, **changes: object) -> None:
-        """Let the engine say the same for so long; who dies is started anew at once."""
+        """Report the same state for ``seconds``, restarting the notifier at once if it dies."""
         for _ in range(seconds):
             try:
                 self.said.append(self.teller.hear(situation(self.clock, *troubles, **changes)))
@@ -135,7 +135,7 @@ class Rehearsal:
 
 @asynccontextmanager
 async def rehearsal(folder: Path, *lines: str) -> AsyncGenerator[Rehearsal]:
-    """A teller with these lines of ``[tell]``, and everybody whom it tells."""
+    """Yield a notifier with these lines in ``[tell]``, and all its receivers."""
     async with open_office(folder) as office, aiohttp.ClientSession() as session:
         found = Rehearsal(office, session, lines)
         with closing(found.journal):

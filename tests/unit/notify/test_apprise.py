@@ -1,4 +1,4 @@
-"""The real Apprise takes our letters to a receiver on loopback."""
+"""The real Apprise delivers our notifications to a receiver on loopback."""
 
 from collections.abc import AsyncGenerator
 from pathlib import Path
@@ -19,12 +19,12 @@ from engine.notify.secrets import Secrets
 MESSAGE = NotificationMessage("a1", "shop", NotificationStage.PEOPLE, "payments crash")
 
 pytest.importorskip("apprise", reason="optional: pip install apprise")
-# Its own use of what Python will remove.
+# Apprise itself uses deprecated Python features.
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
 
 class Receiver:
-    """Takes what Apprise sends as JSON."""
+    """A receiver of Apprise's JSON notifications."""
 
     def __init__(self) -> None:
         self.got: list[dict[str, str]] = []

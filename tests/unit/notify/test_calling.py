@@ -1,4 +1,4 @@
-"""Who is paged when, who answers, and what the log gets of it."""
+"""Who is paged and when, acknowledgements, and what the log records."""
 
 from pathlib import Path
 
@@ -32,7 +32,7 @@ def mailed(it: Rehearsal) -> list[str]:
 
 
 def answer(it: Rehearsal, text: str = "") -> None:
-    """Somebody answers the message that stands."""
+    """Respond to the current notification as a user."""
     (message,) = it.journal.standing()
     it.teller.take(NotificationResponse(f"e{it.clock.now_ms}", message, "ana", "slack", text))
 
@@ -58,7 +58,7 @@ async def test_the_next_one_is_called_when_nobody_answers(tmp_path: Path) -> Non
         assert mailed(it) == ["ana@example.com", "ben@example.com"]
         await it.play(60, trouble())
 
-        # Everybody again, from the first one on.
+        # The escalation restarts from the first person.
         assert mailed(it) == ["ana@example.com", "ben@example.com", "ana@example.com"]
 
 
@@ -73,7 +73,7 @@ async def test_a_clock_that_is_put_back_delays_nobody_s_call(tmp_path: Path) -> 
     async with rehearsal(tmp_path / "other", LIST) as it:
         await it.play(10, trouble(stage=NotificationStage.MENDING))
         it.clock.behind_ms = 3_600_000
-        # What the swarm does not mend in time is for people.
+        # An incident that the swarm does not fix in time is escalated.
         await it.play(310, trouble(stage=NotificationStage.MENDING))
         assert mailed(it) == ["ana@example.com"]
         await it.play(5)
@@ -118,7 +118,7 @@ async def test_a_way_that_takes_no_page_is_passed_over_and_every_screen_says_so(
         assert any("pagerduty took no page" in notice for notice in it.said[-1].notices)
         it.office.pagerduty.faults.is_down = False
         await it.play(200, trouble())
-        # It would wake somebody for what another one has in hand.
+        # A late page would be for an incident that another person is handling.
         assert it.office.pagerduty.alerts == []
 
 
@@ -146,7 +146,7 @@ async def test_where_pagerduty_escalates_we_do_not(tmp_path: Path) -> None:
         assert mailed(it) == []
 
 
-# --- what people say --------------------------------------------------------------------------------
+# --- user responses -------------------------------------------------------------------------------
 
 
 def operations(it: Rehearsal) -> list[object]:
@@ -264,7 +264,7 @@ async def test_a_teller_that_nobody_appointed_says_nothing_in_the_log(tmp_path: 
         await it.play(90, trouble())
 
         assert operations(it) == []
-        # But whoever answered is believed: nobody else is woken.
+        # The acknowledgement still counts, so nobody else is paged.
         assert mailed(it) == ["ana@example.com"]
 
 
@@ -296,7 +296,7 @@ async def test_an_engine_that_says_nothing_is_an_alarm(tmp_path: Path) -> None:
 
         summaries = [event["payload"]["summary"] for event in it.office.pagerduty.events]
         assert NO_ENGINE in summaries[-1]
-        # What was open when it fell silent is open still.
+        # Incidents that were open when the engine went silent stay open.
         assert [alert["status"] for alert in it.office.pagerduty.alerts] == ["triggered"] * 2
 
 

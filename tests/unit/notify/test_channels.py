@@ -1,4 +1,4 @@
-"""Each way against a receiver that keeps the rules of the real one."""
+"""Each channel, tested against a fake receiver that enforces the real service's rules."""
 
 import base64
 import json
@@ -110,7 +110,7 @@ async def test_a_test_goes_by_every_way_from_its_beginning_to_its_end(
     assert first["References"] is None
 
 
-# --- what is wrong is said, with its remedy, and without a secret -----------------------------------
+# --- errors give the fix and contain no secret ----------------------------------------------------
 
 
 async def test_a_missing_scope_is_named(office: Office, session: aiohttp.ClientSession) -> None:
@@ -233,7 +233,7 @@ async def test_a_secret_for_signing_that_is_none_is_said(
         await webhook.way.send(letter())
 
 
-# --- users' text stays text -------------------------------------------------------------------------
+# --- user text is escaped -------------------------------------------------------------------------
 
 
 def test_what_to_do_is_read_also_below_a_long_first_line() -> None:
@@ -261,14 +261,14 @@ async def test_a_hostile_name_calls_nobody_and_adds_no_header(
     for one in ways:
         await one.way.send(letter(message=message))
 
-    (posted,) = office.slack.roots  # Whose receiver fails for anything that calls somebody.
+    (posted,) = office.slack.roots  # The fake receiver fails on any mention.
     assert "&lt;!channel&gt;" in posted["text"]
     (mail,) = office.mail.mails
     assert mail["Bcc"] is None
     assert "Bcc: all@example.com" in mail["Subject"]
 
 
-# --- Slack: exactly one -----------------------------------------------------------------------------
+# --- Slack: exactly once --------------------------------------------------------------------------
 
 
 async def test_a_message_whose_receipt_was_lost_is_found_again(
@@ -291,7 +291,7 @@ async def test_it_is_found_in_a_channel_with_much_to_read(
 ) -> None:
     (slack,) = crew(office, session, 'slack = "#incidents"')
     receipt = await slack.way.send(letter())
-    # More than a connection holds: such an answer comes in several pieces.
+    # The response is larger than a socket buffer, so it arrives in several chunks.
     for number in range(100):
         office.slack.messages[f"2.{number}"] = {"ts": f"2.{number}", "text": "word " * 8_000}
 
@@ -341,7 +341,7 @@ async def test_an_answer_without_end_is_not_read_for_ever(session: aiohttp.Clien
 
         with pytest.raises(DeliveryError, match="longer than 8 MiB"):
             await send_http_request(session, "POST", url)
-        # Who only wants to know whether it was taken does not wait for the rest.
+        # A caller that only needs the status does not wait for the body.
         assert (await send_http_request(session, "POST", url, status_only=True)).status == 200
 
 

@@ -1,4 +1,4 @@
-"""Telegram, Discord and Teams where the real service does less than its answer suggests."""
+"""Cases in which Telegram, Discord or Teams does less than its response suggests."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Telegram, Discord and Teams against receivers that keep the rules of the real ones."""
+"""Telegram, Discord and Teams, tested against fakes that enforce the real services' rules."""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -49,7 +49,7 @@ async def test_one_message_changes_and_two_replies_make_a_sound(
         it.dies_at = moment
         await it.play(120)
 
-        # Where nobody may look for a message that was lost, it may stand there twice.
+        # If a service cannot be searched for a lost message, the message may be posted twice.
         lost = way == "telegram" and moment == "before its receipt"
         assert len(chat.roots) == 1 + lost
         assert "over" in text_of(chat.roots[-1])
@@ -88,7 +88,7 @@ async def test_a_hostile_name_calls_nobody_and_is_no_link(
     receipt = await one.way.send(letter(message=message))
     await one.way.send(letter(DeliveryAction.REPLY, message=message, receipt=receipt))
 
-    (posted,) = getattr(office, way).roots  # Whose receiver fails for anything that comes to life.
+    (posted,) = getattr(office, way).roots  # The fake receiver fails on any mention or link.
     assert "<!channel> & *all*: http://evil.example Bcc: all@example.com" in text_of(posted)
 
 
@@ -160,7 +160,7 @@ async def test_a_group_that_grew_is_found_under_its_new_number(office: Office, s
     (one,) = crew(office, session, TELEGRAM)
     receipt = await one.way.send(letter())
     office.telegram.chat = telegram.GROWN
-    office.telegram.messages.clear()  # Its messages have other numbers there.
+    office.telegram.messages.clear()  # Its messages have different IDs in the new group.
 
     receipt = await one.way.send(letter(DeliveryAction.CHANGE, receipt=receipt))
 
@@ -229,12 +229,12 @@ async def test_a_card_is_never_too_large(office: Office, session) -> None:
     assert office.teams.texts[0].endswith("…")
 
 
-# --- answers ----------------------------------------------------------------------------------------
+# --- responses ------------------------------------------------------------------------------------
 
 
 @asynccontextmanager
 async def listening(it: Rehearsal, ear: str) -> AsyncGenerator[list[NotificationResponse]]:
-    """What people answer while the block runs."""
+    """Collect the users' responses during the context."""
     heard, found = list[NotificationResponse](), vars(it.teller)["_ears"][ear]
     vars(found)["_take"] = lambda answer: (heard.append(answer), it.teller.take(answer))
     task = asyncio.create_task(found.run())

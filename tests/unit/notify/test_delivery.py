@@ -1,4 +1,4 @@
-"""Each way keeps its promise, whenever the teller or the receiver dies."""
+"""Each channel keeps its delivery guarantee whenever the notifier or the receiver crashes."""
 
 from pathlib import Path
 
@@ -24,7 +24,7 @@ async def test_slack_has_exactly_one_message(tmp_path: Path, moment: str) -> Non
         assert "over" in message["text"]
         assert (
             len(it.office.slack.replies) == 2
-        )  # That somebody is needed, and that nobody is any more.
+        )  # One reply asks for a person, and one reports the end.
 
 
 @pytest.mark.parametrize("moment", MOMENTS)
@@ -81,10 +81,10 @@ async def test_a_receiver_that_is_away_gets_the_newest_state_and_no_backlog(tmp_
 
         (message,) = it.office.slack.roots
         assert "over" in message["text"]
-        # A 503 may come from something in between: that it is over is said in any case.
+        # A 503 may come from a proxy after delivery, so the resolution is always sent.
         (event,) = it.office.webhook.events.values()
         assert event["type"] == "incident.closed"
-        # When it happened, and not when it came.
+        # The timestamp is the time of the event and not of its delivery.
         assert event["timestamp"] == event["data"]["ended"]
         assert it.said[-1].notices == ()
 

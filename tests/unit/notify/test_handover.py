@@ -1,4 +1,4 @@
-"""People are told once of each thing that the swarm cannot mend, by a way that they named."""
+"""Each problem that the swarm cannot fix is escalated once, through the configured channel."""
 
 import argparse
 import http.server
@@ -55,7 +55,7 @@ GENESIS = make_genesis()
 
 
 def writer(path: Path, code: int = 0) -> EscalationConfig:
-    """A command that appends what it gets to ``path``."""
+    """Return a configuration whose command appends its input to ``path``."""
     program = (
         "import sys; open(sys.argv[1], 'a').write(sys.stdin.read()); sys.exit(int(sys.argv[2]))"
     )
@@ -66,7 +66,7 @@ def received(path: Path) -> list[dict[str, object]]:
     return [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
 
 
-# --- which alarms there are -----------------------------------------------------------------------
+# --- alarms ---------------------------------------------------------------------------------------
 
 
 def given_up() -> Court:
@@ -114,11 +114,11 @@ def test_the_dead_man_speaks_once_and_again_only_after_all_was_well() -> None:
     assert second.id != first.id
 
 
-# --- telling --------------------------------------------------------------------------------------
+# --- notification ---------------------------------------------------------------------------------
 
 
 class Telling:
-    """One teller after the other, in virtual time, whose policy has ``[handover]``."""
+    """A sequence of notifier processes in virtual time, with ``[handover]`` in the policy."""
 
     def __init__(self, folder: Path, session: aiohttp.ClientSession) -> None:
         self.paths, self.clock, self._session = DataPaths(folder), VirtualClock(), session
@@ -132,7 +132,7 @@ class Telling:
         self.teller = Notifier(self.paths, orders, SIGNER, self.journal, self._session, self.clock)
 
     async def play(self, seconds: int, *alarms: EscalationAlarm, **changes: object) -> None:
-        """Let the engine say the same for so long; each way has two turns a second."""
+        """Report the same state for ``seconds``. Each channel runs twice per second."""
         troubles = [OpenProblem(it.id, it.id, it.why, NotificationStage.PEOPLE) for it in alarms]
         for _ in range(seconds):
             self.teller.hear(situation(self.clock, *troubles, alarms=alarms, **changes))
@@ -316,7 +316,7 @@ class Hook(http.server.BaseHTTPRequestHandler):
         self.end_headers()
 
     def log_message(self, format: str, *args: object) -> None:  # noqa: A002 -- its base's word
-        """Say nothing: a test's output is its own."""
+        """Suppress logging, to keep the test output clean."""
 
 
 @pytest.fixture
@@ -451,7 +451,7 @@ def test_the_doctor_knows_it_where_it_is_named() -> None:
     assert not list(examine_handover(EscalationConfig()))
 
 
-# --- for programs of others -----------------------------------------------------------------------
+# --- released API ---------------------------------------------------------------------------------
 
 
 async def test_the_released_class_tells_each_alarm_once(tmp_path: Path) -> None:
@@ -481,7 +481,7 @@ async def test_the_released_class_says_who_was_not_told(tmp_path: Path) -> None:
     assert "nobody is named in [handover]" in nobody.notices[0]
 
 
-# --- the policy that names the ways ---------------------------------------------------------------
+# --- channels in the policy -----------------------------------------------------------------------
 
 
 def test_ways_survive_the_policy_file(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Nobody is left in the dark while something is open, whatever was said or was down before."""
+"""An open incident always leads to a notification, despite earlier responses or outages."""
 
 import asyncio
 from collections import Counter
@@ -30,7 +30,7 @@ EVERYWHERE = (
 
 
 def rung(it: Rehearsal) -> dict[str, int]:
-    """How often each way has made a sound."""
+    """Return the number of audible notifications on each channel."""
     office, chats = it.office, ("slack", "telegram", "discord")
     return {
         **{chat: len(getattr(office, chat).replies) for chat in chats},
@@ -42,7 +42,7 @@ def rung(it: Rehearsal) -> dict[str, int]:
 
 
 def answer(it: Rehearsal) -> None:
-    """Somebody looks after all that stands."""
+    """Acknowledge all open notifications."""
     for message in it.journal.standing():
         name = f"e{it.clock.now_ms} {message}"
         it.teller.take(NotificationResponse(name, message.partition("/")[0], "ana", "slack"))
@@ -98,7 +98,7 @@ async def test_who_acknowledges_the_alert_that_rang_again_is_heard(tmp_path: Pat
         await listening.ask_about(message, key)
         await it.play(80, trouble())
 
-        # His word has lapsed, too.
+        # That acknowledgement has expired too.
         assert (key, len(it.office.pagerduty.alerts)) == (newest, 3)
 
 
@@ -128,11 +128,11 @@ async def test_a_plan_that_waits_for_a_word_is_told(tmp_path: Path, acknowledged
         before = rung(it)
         await it.play(10, replace(late, stage=NotificationStage.ASKS, do="Approve or refuse this"))
 
-        # An alert that nobody has acknowledged rings there anyway.
+        # An unacknowledged PagerDuty alert keeps paging anyway.
         silent = {"pagerduty"} if acknowledged == "by nobody" else set()
         assert more(it, before) == set(before) - silent
         before = rung(it)
-        # With another pid it is another plan, and the same question.
+        # A different PID makes it a different plan, but the approval request is the same.
         await it.play(5, replace(late, stage=NotificationStage.MENDING))
         await it.play(10, replace(late, stage=NotificationStage.ASKS))
         assert more(it, before) == set()
@@ -215,14 +215,14 @@ async def test_a_teller_that_lost_its_engine_stays_until_the_next_one(
     assert try_lock(paths.engine)
 
     await asyncio.wait_for(waiting, 5)
-    # Nor does it stay with a run that is gone.
+    # The notifier also exits if the data directory is gone.
     await asyncio.wait_for(process.until_replaced(DataPaths(tmp_path / "gone")), 5)
 
 
 async def test_what_breaks_beside_the_messages_silences_none(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A login page of the network, say, in place of what a service answers."""
+    """An example is a captive portal's login page instead of the service's response."""
     lines = ("webhook = true", 'public_url = "https://incidents.example.com"')
 
     async def broken() -> None:

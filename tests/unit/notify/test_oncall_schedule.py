@@ -1,4 +1,4 @@
-"""Who is called when, by the clock on the wall."""
+"""The on-call schedule, in local time."""
 
 from datetime import datetime
 from pathlib import Path
@@ -32,7 +32,7 @@ def at(text: str) -> datetime:
         ("mon-fri 08:00-20:00", "2026-09-21T08:00", True),
         ("mon-fri 08:00-20:00", "2026-09-21T20:00", False),
         ("Monday-Friday 8:00-20:00", "2026-09-19T12:00", False),
-        # Friday's night ends on Saturday, and Sunday's is nobody's.
+        # Friday's night shift ends on Saturday, and Sunday night is not covered.
         ("mon-fri 20:00-08:00", "2026-09-19T07:59", True),
         ("mon-fri 20:00-08:00", "2026-09-21T07:59", False),
         ("sat,sun", "2026-09-20T23:59", True),
@@ -50,7 +50,10 @@ def test_it_goes_by_the_clock_on_the_wall_also_when_that_is_changed() -> None:
         zone=str(LONDON),
     )
 
-    for day in ("2026-10-24", "2026-10-26"):  # The last day of summer time, and the first after it.
+    for day in (
+        "2026-10-24",
+        "2026-10-26",
+    ):  # The last day of daylight saving time, and the first day after it.
         before, after = at(f"{day}T07:59"), at(f"{day}T08:00")
         assert tell.on_duty(int(before.timestamp()) * 1_000) == {1}
         assert tell.on_duty(int(after.timestamp()) * 1_000) == {0, 1}
@@ -91,7 +94,7 @@ async def test_who_is_on_duty_is_called_and_then_the_next_one(tmp_path: Path) ->
     async with rehearsal(tmp_path, ROTA) as it:
         it.clock.now_ms = int(at("2026-09-22T19:59").timestamp()) * 1_000
         await it.play(70, trouble())
-        # Ana's day ended as she was called: it is Ben's turn now, and then Cy's.
+        # Ana's shift ended as she was paged, so Ben is next, then Cy.
         assert [mail["To"] for mail in it.office.mail.mails] == [
             "ana@example.com",
             "ben@example.com",

@@ -1,4 +1,4 @@
-"""What people click and write elsewhere is heard, over renewed sockets and without a public address."""
+"""Clicks and notes from other tools are received across reconnects, without a public address."""
 
 import asyncio
 from collections.abc import AsyncGenerator

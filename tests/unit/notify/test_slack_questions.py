@@ -1,4 +1,4 @@
-"""Somebody asks in the incidents' channel and is answered there: who may, how often, and that words stay words."""
+"""Questions in the incident channel: who may ask, rate limits, and escaping of the answers."""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -27,7 +27,7 @@ OURS = AskOutput(
 
 
 class Desk:
-    """Answers, and remembers what was asked."""
+    """A fake that answers questions and records them."""
 
     def __init__(self) -> None:
         self.asked: list[str] = []
@@ -47,7 +47,7 @@ class Room:
         self.slack, self.desk, self.questions = office.slack, desk, questions
 
     async def ask(self, *words: str, **more: str) -> str:
-        """The only answer below the question, as people read it."""
+        """Ask a question and return its only reply as plain text."""
         stamp = await self.slack.ask(*words, **more)
         await until(lambda: self.slack.below(stamp))
         (reply,) = self.slack.below(stamp)

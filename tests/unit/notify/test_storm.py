@@ -1,4 +1,4 @@
-"""However much breaks, people get a few messages, and every open incident is in one of them."""
+"""An alert storm produces only a few messages, and every open incident is in one of them."""
 
 import random
 from pathlib import Path
@@ -9,7 +9,7 @@ from engine.notify.engine_status import IncidentResolution, NotificationStage, O
 from tests.unit.notify.rehearsal import rehearsal, trouble
 
 MOST_OPEN = 16
-"""More incidents than that the council does not open."""
+"""The maximum number of incidents that the state machine keeps open."""
 WAYS = ('slack = "#incidents"', "webhook = true", 'mail = "ana@example.com"', 'page = "pagerduty"')
 
 
@@ -32,7 +32,7 @@ async def test_five_hundred_alerts_and_forty_flapping_services_are_under_ten_mes
                         rng.choice([NotificationStage.MENDING, NotificationStage.PEOPLE]),
                     )
             await it.play(1, *open_ones.values())
-        # The storm has to end somewhere to be looked at.
+        # End the storm so that the result can be checked.
         await it.play(3, *open_ones.values())
 
         office = it.office

@@ -1,4 +1,4 @@
-"""``[tell]``: two lines are enough, and what could not be carried out is refused when it is read."""
+"""``[tell]`` needs only two lines, and unusable settings are rejected when they are read."""
 
 from datetime import UTC, datetime
 from pathlib import Path
@@ -10,7 +10,7 @@ from engine.notify.secrets import Secrets, withhold_notifier_secrets
 from engine.notify.settings import PagingStep, read_notify_config
 
 MORNING_MS = int(datetime(2026, 9, 22, 5, 50, tzinfo=UTC).timestamp()) * 1_000
-"""06:50 in London, 05:50 in universal time."""
+"""06:50 in London, 05:50 UTC."""
 
 
 def read(tmp_path: Path, text: str):
@@ -64,7 +64,7 @@ def test_quiet_hours_are_those_of_the_clock_on_the_wall(tmp_path: Path) -> None:
 
     assert not tell.is_quiet(MORNING_MS)
     assert tell.is_quiet(MORNING_MS - 30 * 60_000)
-    # A month later it is winter: the same hour of universal time is an hour earlier on the wall.
+    # A month later it is winter time, so the same UTC hour is an hour earlier locally.
     assert tell.is_quiet(MORNING_MS + 35 * 86_400_000)
 
 

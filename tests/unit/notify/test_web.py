@@ -1,4 +1,4 @@
-"""A message's page: text stays text, only a form changes anything, and only for whom the link is."""
+"""The incident web page escapes text, changes state only by form, and requires a personal link."""
 
 import asyncio
 import re
@@ -58,7 +58,7 @@ HOSTILE = [
 
 
 class Tags(HTMLParser):
-    """What a browser would make of it."""
+    """A parser that collects the tags, attributes and text of an HTML page."""
 
     def __init__(self, html: str) -> None:
         super().__init__()
@@ -112,7 +112,7 @@ def test_whatever_a_text_holds_it_is_shown_and_does_nothing(text: str, reader: P
     assert [name for name, _ in hostile.attributes] == [name for name, _ in plain.attributes]
     assert "script" not in hostile.tags
     assert not {name for name, _ in hostile.attributes} & {"src", "style", "onerror", "onload"}
-    # Nothing turns what follows it around.
+    # No bidirectional or control characters remain.
     assert not re.search("[\u200e\u200f\u202a-\u202e\u2066-\u2069\x00\x1b]", hostile.text)
 
 
@@ -151,7 +151,7 @@ def test_an_engine_that_says_nothing_is_missed() -> None:
         sheet(), ANONYMOUS_VIEWER, BEGAN_MS + 5_000, UTC
     )
     assert "said nothing" in render_incident_page(sheet(), ANONYMOUS_VIEWER, BEGAN_MS + 60_000, UTC)
-    # Whoever knows nothing does not say that all is well.
+    # Without recent data the page must not report that all is healthy.
     assert "Nothing is open" in render_incident_list([], BEGAN_MS, "ana", BEGAN_MS + 5_000, UTC)
     for known_ms in (0, BEGAN_MS - 60_000):
         assert "Nothing is open" not in render_incident_list([], known_ms, "ana", BEGAN_MS, UTC)
@@ -211,7 +211,7 @@ def test_a_disk_that_cannot_be_read_does_not_make_open_incidents_vanish() -> Non
         sheets.step([replace(first, name="cd" * 10), first], later, BEGAN_MS + 60_000)
 
     assert [it.message for it in sheets.open_ones] == [first]
-    # So that the page says since when nobody knows more.
+    # This lets the page show since when it has had no updates.
     assert sheets.known_ms == BEGAN_MS
 
 
@@ -240,7 +240,7 @@ def test_who_answers_again_when_he_was_called_again_is_named_again() -> None:
     ]
 
 
-# --- its address ------------------------------------------------------------------------------------
+# --- links ----------------------------------------------------------------------------------------
 
 
 def test_a_link_opens_its_message_and_no_other() -> None:
@@ -282,7 +282,7 @@ def test_a_late_reminder_of_what_lasts_for_weeks_has_a_link_that_still_answers()
         opened = links.read(link, now_ms + 5 * DAY_MS)
         assert opened is not None
         assert opened.person == "ana"
-        # For hours it is the same, or each look would make another message of it.
+        # The link stays the same for hours. Otherwise each poll would change the message.
         assert links.of(message, "ana", now_ms + 3_600_000).endswith(link)
 
 
@@ -309,12 +309,12 @@ def test_an_address_is_ours_however_a_browser_writes_it(public: str, origin: str
     assert [it.person for it in heard] == ["ana"]
 
 
-# --- with a real browser's requests -----------------------------------------------------------------
+# --- real browser requests ------------------------------------------------------------------------
 
 
 @asynccontextmanager
 async def opened(folder: Path, *lines: str) -> AsyncGenerator[tuple[Rehearsal, str]]:
-    """A teller whose pages open, and where."""
+    """Yield a notifier that serves incident pages, and its address."""
     async with rehearsal(folder, *LINES, *lines) as it:
         pages = it.teller.pages
         assert pages is not None
@@ -341,7 +341,7 @@ async def test_the_link_in_a_message_opens_its_page_until_long_after_its_end(
         first = next(iter(it.office.webhook.events.values()))["data"]
         assert first["url"].startswith(f"{PUBLIC}/")
 
-        # A proxy may take its path away, or leave it there.
+        # A proxy may strip its path prefix or keep it.
         for prefix in ("", "/ic", "/a/b"):
             async with browser.get(here + prefix + first["url"].removeprefix(PUBLIC)) as answer:
                 html = await answer.text()
@@ -396,7 +396,7 @@ async def test_whoever_got_a_link_of_his_own_answers_by_it_and_nobody_in_his_pla
         async with browser.put(page, headers=ours) as answer:
             assert answer.status == 405
 
-        for _ in range(2):  # A finger that taps twice.
+        for _ in range(2):  # Simulate a double tap.
             async with browser.post(page, data=look, headers=ours, allow_redirects=False) as answer:
                 assert answer.status == 303
                 assert page.endswith("/" + answer.headers["Location"])
@@ -511,7 +511,7 @@ async def test_a_link_by_command_lists_what_is_open(tmp_path: Path) -> None:
         assert len(rows) == 2
         async with browser.get(f"{here}/{rows[1]}") as answer:
             assert "I look after it" in await answer.text()
-        # Whoever has the key no more, has no link: it is made anew.
+        # Deleting the key invalidates all links, and a new key is created.
         key.unlink()
         async with browser.get(f"{here}/{rows[1]}") as answer:
             assert answer.status == 404

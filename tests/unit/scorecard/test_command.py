@@ -1,4 +1,4 @@
-"""``main.py scorecard`` on stored results, and the declarations of the fleets."""
+"""Tests of ``main.py scorecard`` on stored results, and of the fleet declarations."""
 
 import json
 import re

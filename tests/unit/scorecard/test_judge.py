@@ -1,4 +1,4 @@
-"""The scorecard's rules, on recordings written by hand."""
+"""The scorecard's rules, tested on hand-written recordings."""
 
 import pytest
 from msgspec.structs import replace
@@ -21,7 +21,7 @@ NOTIFICATION = NotificationRecord(14, ("a#1",))
 
 
 def visits(*spans):
-    """One visit per second from time 0, from pairs of a count and a result."""
+    """Return one visit per second from time 0, given (count, result) pairs."""
     results = [result for count, result in spans for _ in range(count)]
     return tuple(Visit(at, "home", result) for at, result in enumerate(results))
 

@@ -1,4 +1,4 @@
-"""The scorecard reads what the product really writes. A field that it missed would pass as quiet."""
+"""The scorecard parses the product's real output. A missed field would wrongly look like no activity."""
 
 from pathlib import Path
 

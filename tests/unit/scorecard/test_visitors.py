@@ -1,4 +1,4 @@
-"""Visitors against a small site on loopback."""
+"""Simulated visitors, tested against a small site on loopback."""
 
 import asyncio
 from contextlib import suppress

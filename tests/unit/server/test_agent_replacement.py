@@ -1,4 +1,4 @@
-"""The engine's door for operators, and which generation of an agent is started from its disk."""
+"""The engine's operator endpoint, and which generation of an agent is started from disk."""
 
 import asyncio
 from collections.abc import Sequence
@@ -52,7 +52,7 @@ NOW_MS = SystemClock().unix_ms()
 
 
 class Startless(Supervisor):
-    """Keeps account of what it is asked to run."""
+    """A supervisor that only records what it is asked to run."""
 
     def __init__(self) -> None:
         super().__init__(SystemClock(), lambda _states: None)
@@ -72,7 +72,7 @@ class Startless(Supervisor):
 
 
 class Door:
-    """The engine's side, without an engine."""
+    """The engine's side of the operator endpoint, without an engine."""
 
     def __init__(self, folder: Path, court: Court) -> None:
         self.court = court
@@ -288,7 +288,7 @@ def test_a_wish_is_no_other_kind_of_signature() -> None:
 
 
 def charter_with(court: Court, key: bytes) -> Genesis:
-    """The next epoch, in which the fifth agent has ``key``."""
+    """Return the next epoch, in which the fifth agent has ``key``."""
     change = msgspec.structs.replace(court.replaced(COMMUNICATION))
     court.say(OPERATOR, change)
     charter = court.council.changes.charter(bytes(32))
@@ -327,7 +327,7 @@ def test_whoever_is_in_office_is_started_and_a_successor_that_waits_beside_it(
 
 
 def claim_from_afar(paths: DataPaths, generation: int, constitution: Genesis) -> bytes:
-    """Have a successor on another machine claim the fifth agent's place; its key."""
+    """Have a successor on another node claim the fifth agent's seat, and return its key."""
     signer = signer_of(AuthorId(f"afar-{generation}"))
     publish_claim(paths, COMMUNICATION, generation, constitution, signer)
     return signer.public_key

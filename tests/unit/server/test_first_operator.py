@@ -25,7 +25,7 @@ ANA, BEN = AuthorId("ana"), AuthorId("ben")
 def deployment(
     folder: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue = NEWEST
 ) -> Instance:
-    """Only the engine's own key is an operator, and the engine's arguments name Ana and Ben."""
+    """Return an instance whose only operator is the engine's key, with Ana and Ben as arguments."""
     instance = Instance(folder, monkeypatch, catalogue)
     instance.say(OPERATOR, KeyRevoked(instance.court.command(), OTHER_OPERATOR))
     instance.court.begin_epoch()

@@ -1,4 +1,4 @@
-"""The trace is bounded and proves nothing: it may be lost, and never stops the engine."""
+"""The message trace is bounded and best-effort: it may be lost, and never stops the engine."""
 
 import sqlite3
 from pathlib import Path

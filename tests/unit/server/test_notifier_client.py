@@ -1,4 +1,4 @@
-"""Where nobody is named who could be told, screens say so while it matters."""
+"""If no notification target is configured, the UI shows that while an incident needs one."""
 
 import asyncio
 from pathlib import Path
@@ -36,7 +36,7 @@ def test_that_nobody_was_paged_is_said_until_it_is_over(tmp_path: Path) -> None:
 
 
 class Nobody:
-    """A log that holds nothing."""
+    """An empty log."""
 
     def holds(self, *_: object) -> bool:
         return False

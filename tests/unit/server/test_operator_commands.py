@@ -1,4 +1,4 @@
-"""What the engine passes on of what screens command: only what an operator signed, and saw."""
+"""The engine forwards a UI command only if an operator signed it for the state shown."""
 
 import asyncio
 from collections.abc import Callable
@@ -145,7 +145,7 @@ async def test_a_freeze_that_the_actuator_cannot_hear_still_stops_the_agents(
     await bus.close()
 
 
-# --- people with keys of their own ------------------------------------------------------------------
+# --- operators with their own keys ----------------------------------------------------------------
 
 ANA = AuthorId("ana")
 
@@ -197,7 +197,7 @@ async def test_who_was_let_in_may_order_what_his_duty_says(tmp_path: Path) -> No
 
 
 class Drilling:
-    """Drills that nobody runs."""
+    """A fake drill runner that runs nothing."""
 
     row = None
 
@@ -209,7 +209,7 @@ class Drilling:
         return ""
 
     async def close(self) -> None:
-        """There is nothing to end."""
+        """Do nothing."""
 
 
 async def test_a_wish_is_answered_as_at_the_engines_own_door(tmp_path: Path) -> None:

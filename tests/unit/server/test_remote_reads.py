@@ -1,4 +1,4 @@
-"""What an engine runs for an operator elsewhere: a command that reads, in his time and at his width."""
+"""The engine runs read-only commands for remote operators, with their time zone and width."""
 
 import sys
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""The incident on the screens names the runbook that helps, and no trouble with runbooks stops an engine."""
+"""The UI names an incident's runbook, and runbook errors never stop the engine."""
 
 import asyncio
 from pathlib import Path
@@ -33,11 +33,11 @@ def shown(court: Court) -> ScreenState:
 
 
 async def named(naming: RunbookLookup, state: ScreenState) -> ScreenState:
-    """``state`` once its runbook was looked up."""
+    """Return ``state`` after its runbook has been looked up."""
     looking = asyncio.create_task(naming.run())
     async with asyncio.timeout(30):
         while not (found := naming.shown(state)).incident.runbook and not naming.notices:  # noqa: ASYNC110
-            await asyncio.sleep(0.01)  # It looks in a thread of its own.
+            await asyncio.sleep(0.01)  # The lookup runs in a separate thread.
     looking.cancel()
     return found
 

@@ -1,4 +1,4 @@
-"""What agents say beside the log reaches the screens, each under its own name alone."""
+"""Agent messages outside the log reach the UI, each only under its sender's name."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The owner's commands, and what a day that was cut off leaves to the next one."""
+"""User-defined scenario commands, and resuming an interrupted soak test."""
 
 import asyncio
 import sys

@@ -1,4 +1,4 @@
-"""The scenario file of a soak test opens in the encodings that editors save."""
+"""The scenario file of a soak test can be read in the encodings that editors use."""
 
 from argparse import ArgumentParser
 

@@ -1,4 +1,4 @@
-"""What watching takes is seen by stopping the swarm: it must go on afterwards."""
+"""Monitoring overhead is measured by suspending the swarm, which must resume afterwards."""
 
 import asyncio
 import os

@@ -1,4 +1,4 @@
-"""The file of a day, what every fleet has without one, and the table that comes of it."""
+"""The soak test's scenario file, the built-in scenarios, and the results table."""
 
 import re
 

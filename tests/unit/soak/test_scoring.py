@@ -1,4 +1,4 @@
-"""What counts as right on an ordinary day: a real council's log, in virtual time, beside what its owner did."""
+"""Soak test scoring: a real state machine's log, in virtual time, is compared with the scenarios played."""
 
 from dataclasses import dataclass, field
 
@@ -28,7 +28,7 @@ DISK = CustomSoakScenario(name="disk", begin="-", blame="payments", mends="peopl
 
 @dataclass
 class Day(Court):
-    """A court with a clock: a second passes with every word, and more where a test says so."""
+    """A ``Court`` with a clock that advances one second per operation, or more if the test asks."""
 
     now_ms: int = 0
     alarms: IncidentTracker = field(init=False)
@@ -57,7 +57,7 @@ class Day(Court):
 
 
 def alarmed(blamed: str = "payments", at_s: int = 14) -> Day:
-    """An incident that opened at ``at_s`` and was blamed on ``blamed`` a second later."""
+    """Return a log with an incident that opens at ``at_s`` and is attributed to ``blamed`` a second later."""
     day = Day(now_ms=at_s * S)
     day.open()
     day.now_ms += S
@@ -66,7 +66,7 @@ def alarmed(blamed: str = "payments", at_s: int = 14) -> Day:
 
 
 def judged(scene: CustomSoakScenario, day: Day, **played: object) -> SoakVerdict:
-    """A scene that lasted from second 10 to second 60, with quiet until second 90."""
+    """Score a scenario that ran from second 10 to second 60, followed by a quiet period until second 90."""
     return score_scenario(scene, ScenarioTiming(10 * S, 60 * S, 90 * S, **played), day.found)
 
 

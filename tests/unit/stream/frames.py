@@ -1,4 +1,4 @@
-"""Takes apart the bytes that a hub writes, as a client's library would."""
+"""Parses the bytes that a hub writes, as a client library would."""
 
 from engine.stream.frames import read_message
 from engine.stream.state import ScreenState
@@ -9,7 +9,7 @@ from engine.stream.wire import Delta, ServerMessage, StateSnapshot
 def messages_in(
     data: bytes, state: ScreenState | None = None, epoch: int = 0, seq: int = 0
 ) -> list[ServerMessage]:
-    """The messages in ``data``, deltas folded onto ``state``."""
+    """Return the messages in ``data``, with deltas applied to ``state``."""
     known = StateSnapshot(epoch, seq, state) if state is not None else None
     found: list[ServerMessage] = []
     while data:

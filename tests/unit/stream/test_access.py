@@ -1,4 +1,4 @@
-"""Who gets in, what for, and for how long; and the plain pages beside the stream."""
+"""Stream access control (clients, scopes and expiry), and the plain HTTP endpoints beside the stream."""
 
 import asyncio
 import time
@@ -88,7 +88,7 @@ def test_no_other_text_is_a_token(shown: str) -> None:
 @given(st.integers(0, 200), st.characters(codec="ascii"))
 def test_a_token_with_another_letter_is_none(place: int, letter: str) -> None:
     token = sign(TOKEN, Grant(AccessScope.VIEWER))
-    place %= len(token)  # Also the last letter of each part, which has spare bits.
+    place %= len(token)  # This includes the last character of each part, which has unused bits.
     changed = token[:place] + letter + token[place + 1 :]
 
     assert changed == token or check(TOKEN, changed, 0) is None
@@ -117,7 +117,7 @@ async def test_a_connection_ends_with_its_token() -> None:
         soon = Grant(AccessScope.OPERATOR, "", int(time.time() * 1000) + 1500)
         async with _started(hub, sign(TOKEN, soon)) as (connection, _):
             with suppress(ConnectionClosed):
-                async for _ in connection:  # Until it is closed.
+                async for _ in connection:  # Read until the connection closes.
                     pass
 
     assert connection.close_code == 4401
@@ -183,7 +183,7 @@ async def test_the_stream_is_the_same_over_tls(tmp_path: Path) -> None:
     assert "not trusted" in stranger.reasons[0]
 
 
-# --- plain pages ---------------------------------------------------------------------------------
+# --- plain HTTP endpoints -------------------------------------------------------------------------
 
 
 async def test_health_is_for_everybody_and_metrics_are_for_who_has_a_token() -> None:

@@ -1,4 +1,4 @@
-"""An operator's commands: signed where he sits, naming exactly what he saw."""
+"""An operator's commands are signed on the client and name exactly what the operator saw."""
 
 from pathlib import Path
 
@@ -39,7 +39,7 @@ def _operator() -> Operator:
 
 
 def _opened(command: SignedCommand) -> Operation:
-    """The one operation inside, after checking everything around it."""
+    """Verify the command's envelope and return its single operation."""
     signed = decode(command.payload, Signed)
     assert Ed25519Verifier().verify(
         SIGNER.public_key, Domain.SUBMISSION, signed.payload, signed.signature

@@ -1,4 +1,4 @@
-"""A thousand screens, stalled ones, and hostile ones."""
+"""The stream with a thousand UI clients, stalled clients and hostile clients."""
 
 import asyncio
 import socket
@@ -62,7 +62,7 @@ async def _hostile(
     return connection
 
 
-# --- every one of them right ---------------------------------------------------------------------
+# --- every client gets the right state ------------------------------------------------------------
 
 
 @pytest.mark.timeout(240)
@@ -114,7 +114,7 @@ async def test_a_faster_class_gets_more_of_the_same() -> None:
         assert lazy.received < 20
 
 
-# --- coming back ---------------------------------------------------------------------------------
+# --- reconnecting ---------------------------------------------------------------------------------
 
 
 @pytest.mark.usefixtures("hurried")
@@ -151,7 +151,8 @@ async def test_a_stalled_client_is_in_sync_with_the_first_thing_after_what_it_ha
         Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as healthy,
     ):
         narrow = socket.create_connection(("127.0.0.1", _port(hub)))
-        # With room for less than a packet, the kernel would take seconds to hand over what has waited.
+        # With a buffer smaller than a packet, the kernel would take seconds to deliver the queued
+        # data.
         narrow.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 131_072)
         async with connect(
             hub.address,
@@ -192,7 +193,7 @@ async def test_a_stalled_client_is_in_sync_with_the_first_thing_after_what_it_ha
 
 
 def _narrow_towards(hub: Hub, client: socket.socket) -> None:
-    """Else the kernel would first take megabytes for him."""
+    """Shrink the hub's send buffer for ``client``, so that the kernel does not buffer megabytes."""
     for peer in hub._admission._open:
         if peer.transport.get_extra_info("peername") == client.getsockname():
             sending = peer.transport.get_extra_info("socket")
@@ -207,7 +208,7 @@ def _as_frame(data: bytes | str) -> bytes:
     )
 
 
-# --- hostile ones --------------------------------------------------------------------------------
+# --- hostile clients ------------------------------------------------------------------------------
 
 
 async def _slow_loris(hub: Hub) -> None:

@@ -106,7 +106,7 @@ async def _started(
 
 
 class Watcher:
-    """Runs a link and remembers what it told."""
+    """A test client that runs a link and records what the link reports."""
 
     def __init__(
         self, find: Callable[[], ConnectionTarget], wish: StreamSubscription | None = None
@@ -131,7 +131,7 @@ class Watcher:
         return shown[-1].snapshot.state if shown else None
 
 
-# --- who gets in ---------------------------------------------------------------------------------
+# --- access control -------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("token", ["", "wrong", TOKEN + "x", TOKEN[:-1]])
@@ -220,7 +220,7 @@ def test_an_address_that_would_show_the_token_to_a_network_is_refused(url: str) 
         check_address(url)
 
 
-# --- what they see -------------------------------------------------------------------------------
+# --- what clients receive -------------------------------------------------------------------------
 
 
 async def test_every_screen_ends_at_the_published_state() -> None:
@@ -333,7 +333,8 @@ async def test_a_slow_screen_is_skipped_and_resynced_and_costs_the_others_nothin
                 await until(lambda last=last: healthy.state == last)  # type: ignore[misc]
             slow.transport.resume_reading()
 
-            # It may have caught up once in between: each gap says how much was left out.
+            # The client may have caught up once in between. Each gap reports how many updates were
+            # skipped.
             skipped, shown = 0, calm()
             while shown != last:
                 message = decode_from_server(await slow.recv())
@@ -358,7 +359,8 @@ async def test_a_screen_that_reads_again_is_served_before_its_next_tick() -> Non
             await until(client.pending)
             hub.publish(calm(2))
             await until(lambda: client.skipped)
-            # Its class has just been served: the next tick is nearly a second away.
+            # The client's rate class has just been served, so its next tick is nearly a second
+            # away.
             due_s = hub._fan_out._due_s[1]
             slow.transport.resume_reading()
             await until(lambda: not client.skipped)
@@ -402,7 +404,7 @@ async def test_garbage_ends_its_sender_and_nobody_else() -> None:
             async with _started(hub) as (connection, _):
                 await connection.send(garbage)
                 with suppress(ConnectionClosed):
-                    async for _ in connection:  # Ends with the connection.
+                    async for _ in connection:  # The loop ends when the connection closes.
                         pass
         hub.publish(calm())
         await until(lambda: watcher.state == calm())
@@ -411,7 +413,7 @@ async def test_garbage_ends_its_sender_and_nobody_else() -> None:
         assert not watcher.all(ReconnectPending)
 
 
-# --- the one way back ----------------------------------------------------------------------------
+# --- commands from clients ------------------------------------------------------------------------
 
 
 async def test_a_command_reaches_the_engine_byte_for_byte_and_its_reply_comes_back() -> None:
@@ -441,7 +443,7 @@ async def test_a_command_without_a_connection_says_so() -> None:
         await link.send(SignedCommand("anna-1", b""))
 
 
-# --- coming back ---------------------------------------------------------------------------------
+# --- reconnecting ---------------------------------------------------------------------------------
 
 
 async def test_a_link_comes_back_when_the_engine_restarts(tmp_path: Path) -> None:

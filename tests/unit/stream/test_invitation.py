@@ -1,4 +1,4 @@
-"""An invitation as one word: whole, or refused with what to do."""
+"""An invitation is a single string. It is either parsed whole or rejected with the fix."""
 
 import pytest
 from hypothesis import given

@@ -1,4 +1,4 @@
-"""Who comes with a key of his own: what it opens, what it does not, and until when."""
+"""Authentication with a personal key: what the key grants, what it does not, and for how long."""
 
 import asyncio
 import json
@@ -35,7 +35,7 @@ NOW_MS = 1_000_000
 
 
 def _invited() -> Court:
-    """Ana has a one-time key."""
+    """Return a cluster in which Ana has a one-time key."""
     court = Court()
     court.say(
         OPERATOR, OperatorInvited(court.command(), ANA, *court.key_of(ANA), OperatorRole.RESPOND, 9)
@@ -77,7 +77,7 @@ def test_no_other_text_opens_anything(text: str) -> None:
         verify_signed_token(SIGNED_TOKEN_PREFIX + text, Court().genesis, VERIFIER, NOW_MS)
 
 
-# --- at the door ------------------------------------------------------------------------------------
+# --- connections ----------------------------------------------------------------------------------
 
 
 async def _takes_all(command: SignedCommand) -> CommandReply:

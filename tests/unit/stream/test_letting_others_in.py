@@ -1,4 +1,4 @@
-"""The door for other machines opens as soon as its address can be had."""
+"""The remote listener opens as soon as its address can be bound."""
 
 import asyncio
 import errno
@@ -18,7 +18,7 @@ from tests.until import until
 
 
 class Door:
-    """One whose address comes after some tries."""
+    """A listener whose address becomes available only after several attempts."""
 
     tls_address = ""
 

@@ -1,4 +1,4 @@
-"""What becomes of a slow client, and what one that comes back is given."""
+"""How slow clients are handled, and what a reconnecting client receives."""
 
 import pytest
 

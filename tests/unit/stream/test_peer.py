@@ -1,4 +1,4 @@
-"""One connection, byte by byte: what may come in one piece, and how it ends."""
+"""One connection at the byte level: fragmented input, and how the connection closes."""
 
 import asyncio
 import ssl
@@ -50,7 +50,7 @@ def _request(hub: Hub) -> bytes:
 
 
 async def _said(hub: Hub, data: bytes, step: int = 1 << 20) -> bytes:
-    """What the hub answers to ``data``, written in pieces, until it closes the connection."""
+    """Send ``data`` in pieces and return everything the hub sends until it closes the connection."""
     reader, writer = await asyncio.open_connection("127.0.0.1", int(hub.address.rpartition(":")[2]))
     with suppress(ConnectionError):
         for start in range(0, len(data), step):
@@ -166,7 +166,7 @@ def test_no_bytes_break_a_connection_but_their_own(pieces: list[bytes], admitted
 
 
 def _client(server: Tls) -> tuple[ssl.SSLObject, ssl.MemoryBIO, ssl.MemoryBIO]:
-    """A client that has shaken hands with ``server``, and what it reads and writes."""
+    """Return a client that has completed the handshake with ``server``, and its input and output buffers."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
@@ -232,7 +232,9 @@ async def test_a_connection_over_tls_ends_with_a_closing_frame(tmp_path: Path) -
             with suppress(ConnectionClosed):
                 await connection.recv()
         half = await asyncio.open_connection("127.0.0.1", int(hub.tls_address.rpartition(":")[2]))
-        await until(lambda: hub.connections == 1)  # Counted before it has said anything.
+        await until(
+            lambda: hub.connections == 1
+        )  # The connection is counted before it has sent anything.
         half[1].close()
         await until(lambda: hub.connections == 0)
 

@@ -1,4 +1,4 @@
-"""Other machines are let in where an operator says, while the engine runs, by a certificate that is pinned."""
+"""An operator can set the remote listen address while the engine runs. Clients pin the certificate."""
 
 import asyncio
 import resource

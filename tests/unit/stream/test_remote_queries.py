@@ -1,4 +1,4 @@
-"""What an engine runs for somebody elsewhere: commands that only read, and none of their files."""
+"""An engine runs only read-only commands for remote clients, and none that name files."""
 
 from datetime import timedelta
 

@@ -1,4 +1,4 @@
-"""Engines elsewhere that a person commands from here: which one is meant, and whose key."""
+"""Saved remote engines: which one a command selects, and which key it uses."""
 
 import os
 from pathlib import Path
@@ -24,7 +24,7 @@ PROD = SavedEngine("wss://10.0.0.6:8700", ANA, Digest(b"p" * 32))
 
 @pytest.fixture
 def engines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> SavedEngines:
-    """Two of them; ``prod`` is the newer one, and no run is alive here."""
+    """Return two saved engines, of which ``prod`` is newer. No local instance is running."""
     engines = SavedEngines(tmp_path / "engines")
     for at, (name, known) in enumerate({"shop": SHOP, "prod": PROD}.items()):
         engines.begin(name, known)

@@ -1,4 +1,4 @@
-"""One frame to many sockets, against the kernel that is really here."""
+"""Sending one frame to many sockets, tested against the real kernel."""
 
 import errno
 import os
@@ -16,7 +16,7 @@ FRAME = bytes(range(256)) * 16
 
 @pytest.fixture
 def connected() -> Generator[Callable[[], Pair]]:
-    """Makes TCP connections over loopback: the server's end, that never waits, and the client's."""
+    """Yield a factory of loopback TCP connections, each a non-blocking server socket and a client socket."""
     with ExitStack() as stack:
         listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
 
@@ -30,8 +30,9 @@ def connected() -> Generator[Callable[[], Pair]]:
 
 
 def _fill(server: socket.socket, client: socket.socket) -> int:
-    """Write until the connection is full; how many bytes that took."""
-    # Buffers of a fixed size: the kernel would enlarge them later, and it were full no more.
+    """Write until the connection is full and return the number of bytes written."""
+    # Fix the buffer sizes. Otherwise the kernel would enlarge them and the connection would no
+    # longer be full.
     client.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     server.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
     written = 0
@@ -56,7 +57,7 @@ def _numbers(pairs: Sequence[Pair]) -> list[int]:
 def test_a_frame_reaches_every_socket_whole(connected: Callable[[], Pair]) -> None:
     pairs = [connected() for _ in range(SEND_BATCH)]
 
-    # Crowds of every size.
+    # Try batches of different sizes.
     for number in range(30):
         crowd = pairs[: 1 + number * 41 % SEND_BATCH]
         frame = bytes((number,)) + FRAME
@@ -89,7 +90,7 @@ def test_a_full_socket_takes_nothing(connected: Callable[[], Pair]) -> None:
 def test_a_peer_that_has_gone_is_an_error_and_no_signal(connected: Callable[[], Pair]) -> None:
     server, client = connected()
     client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, b"\1\0\0\0\0\0\0\0")
-    client.close()  # With a reset, which arrives before the call returns.
+    client.close()  # This sends a reset, which arrives before the call returns.
 
     (first,) = SequentialSender().send([server.fileno()], FRAME)
     (second,) = SequentialSender().send([server.fileno()], FRAME)

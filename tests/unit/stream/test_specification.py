@@ -1,4 +1,4 @@
-"""docs/reference/stream.md says what the code does: whoever writes a client has nothing else."""
+"""docs/reference/stream.md must match the code, because client authors have no other source."""
 
 import re
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""``main.py token``: tokens for others, from the command to the connection that they open."""
+"""``main.py token``: access tokens, from issuing them to the connections that use them."""
 
 import asyncio
 import subprocess

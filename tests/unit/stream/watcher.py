@@ -1,4 +1,4 @@
-"""A link that runs and remembers what it told."""
+"""A test client that runs a link and records what the link reports."""
 
 import asyncio
 import random
@@ -17,7 +17,7 @@ TOKEN = "t" * 43
 
 
 class Watcher:
-    """Runs a link and keeps the last state, the events, and why it waited."""
+    """A test client that runs a link and keeps the last state, the events and the reconnect reasons."""
 
     def __init__(
         self, find: Callable[[], ConnectionTarget], wish: StreamSubscription | None = None

@@ -1,4 +1,4 @@
-"""News of one alert in any order: what has ended does not begin again, and what begins anew does."""
+"""Out-of-order updates of one alert: a resolved alert does not fire again, but a new occurrence does."""
 
 from engine.telemetry.alert_order import MAX_REMEMBERED, REMEMBERED_MS, AlertOrder
 from engine.telemetry.records import AlertRecord

@@ -1,4 +1,4 @@
-"""Spans, however they come, become the readings that a proxy on each link would have given."""
+"""Spans, in any order and batching, become the per-link readings that a proxy would give."""
 
 import random
 from collections import Counter
@@ -50,7 +50,7 @@ Link = tuple[str, str]
 def span(
     at_ms: int, service: str, kind: SpanKind, identity: str, parent: str = "", **more: object
 ) -> TraceSpan:
-    """A span of 20 ms that ended at ``at_ms`` after the start."""
+    """Return a 20 ms span that ends ``at_ms`` after the start."""
     begin_s = (START_MS + at_ms - 20) / 1_000
     given: dict[str, object] = {"duration_ms": 20.0, "error": False, "kind": kind, **more}
     trace = identity.partition("/")[0]
@@ -58,7 +58,7 @@ def span(
 
 
 def call(number: int, at_ms: int, caller: str, callee: str, **more: object) -> list[TraceSpan]:
-    """Both sides of one call."""
+    """Return the client and server spans of one call."""
     own = f"{caller}-{callee}-{number}"
     return [
         span(at_ms, caller, SpanKind.CLIENT, f"{own}/c", f"{own}/root", **more),
@@ -69,7 +69,7 @@ def call(number: int, at_ms: int, caller: str, callee: str, **more: object) -> l
 def totals(
     meter: CallMeter, spans: list[TraceSpan], until_ms: int = 20_000
 ) -> dict[Link, LinkObservation]:
-    """The last reading of each link, when ``spans`` have all come at once."""
+    """Return each link's last reading after all ``spans`` arrive at once."""
     for each in spans:
         meter.take(each)
     found: dict[Link, LinkObservation] = {}
@@ -87,7 +87,7 @@ def test_both_sides_of_a_call_are_one_call_a_fixed_time_later() -> None:
     for each in call(1, 0, "web", "orders", duration_ms=1_500.0):
         meter.take(each)
 
-    # It lasted from -20 ms for 1.5 s.
+    # The call started at -20 ms and lasted 1.5 s.
     assert meter.readings(START_MS + LAG_MS) == []
     (seen,) = meter.readings(START_MS + LAG_MS + 2_000)
     assert (seen.caller, seen.callee, seen.requests, seen.errors) == ("web", "orders", 1, 0)
@@ -96,7 +96,7 @@ def test_both_sides_of_a_call_are_one_call_a_fixed_time_later() -> None:
 
 
 def test_a_callee_that_died_is_known_by_its_address() -> None:
-    """As Node's old conventions give it: nothing but an address on this machine."""
+    """With Node's old conventions, the span has only a local address."""
     meter = CallMeter(FLEET)
     alive = [s for n in range(5) for s in call(n, n, "orders", "payments", peer="127.0.0.1:5001")]
     dead = [
@@ -245,7 +245,7 @@ LINKS = [("web", "orders"), ("orders", "payments"), ("orders", "pricing"), ("web
 def test_whatever_the_batching_the_totals_are_the_calls_told(
     calls: list[tuple[Link, int, bool]], phases: list[int], skew_ms: int, seed: int
 ) -> None:
-    """Each service sends what it has every five seconds, in any order; one clock is a little off."""
+    """Each service sends its spans every five seconds, in any order. One clock is slightly off."""
     phase: dict[str, int] = dict(zip(("web", "orders", "payments", "pricing"), phases, strict=True))
     due: dict[int, list[TraceSpan]] = {}
     told: Counter[Link] = Counter()
@@ -277,7 +277,7 @@ def test_whatever_the_batching_the_totals_are_the_calls_told(
 
 
 class Traffic:
-    """Customers ask web, which asks orders; every service sends its spans in batches."""
+    """Simulated traffic from customers to web to orders. Every service sends its spans in batches."""
 
     def __init__(self, per_second: float, batch_ms: int = 5_000) -> None:
         self.batch_ms = batch_ms
@@ -291,7 +291,7 @@ class Traffic:
         self._number = 0
 
     def step(self) -> None:
-        """A quarter of a second."""
+        """Advance by a quarter of a second."""
         self.now_ms += 250
         while self._next_ms < self.now_ms - START_MS:
             self._ask(round(self._next_ms))

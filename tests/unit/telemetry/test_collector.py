@@ -1,4 +1,4 @@
-"""The collector writes down every answer, and every missing one, of a real server on loopback."""
+"""The collector records every response, and every missing response, from a real server on loopback."""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -29,7 +29,7 @@ DEADLINE_S = 10.0
 
 
 class Shop:
-    """What the endpoints answer with; a test changes it to change the world."""
+    """The endpoints' responses, which a test changes to simulate faults."""
 
     def __init__(self) -> None:
         self.links = LINKS

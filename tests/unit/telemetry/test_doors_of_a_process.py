@@ -1,4 +1,4 @@
-"""A port that somebody else has costs its door, and nothing else."""
+"""A port that is already in use disables only its ingest endpoint."""
 
 import asyncio
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""A followed log, from its file to its templates, as loggers of many kinds write it."""
+"""Tailing a log from file to templates, with output from many kinds of logger."""
 
 import json
 from pathlib import Path
@@ -23,7 +23,7 @@ FRAME = b"\tat shop.orders.pricing.DiscountRule.applyTo(DiscountRule.java:41)\n"
 
 
 class Followed:
-    """One log that a process follows."""
+    """One log that a process tails."""
 
     def __init__(self, folder: Path, form: LogFormat) -> None:
         self.path = folder / "orders.log"
@@ -125,7 +125,7 @@ def test_errors_of_sql_server_are_errors(tmp_path: Path) -> None:
 
 
 def _followed(*logs: LogFile) -> tuple[FollowedLogs, SourceRegister]:
-    """Those that settings name, looked at once: from now on counts what they grow by."""
+    """Start tailing ``logs`` and poll once, so that only lines written afterwards count."""
     register = SourceRegister()
     followed = FollowedLogs(
         LogSources(EngineSettings("fleet.toml", log=logs), SystemClock()).logs, register
@@ -147,7 +147,7 @@ def _grown(followed: FollowedLogs) -> list[tuple[str, str]]:
 def _in_orders_log(
     folder: Path, text: str, form: LogFormat = LogFormat.PLAIN
 ) -> list[tuple[str, str]]:
-    """Whose the lines of ``text`` are that the log of orders grows by, and how bad each is."""
+    """Append ``text`` to the log of orders and return the service and severity of each line."""
     return _grown(_orders_log(folder, text, form))
 
 
@@ -160,7 +160,7 @@ def _orders_log(folder: Path, text: str, form: LogFormat) -> FollowedLogs:
 
 
 def _quoted(folder: Path, text: str, form: LogFormat) -> str:
-    """The first error that is told of the log of orders once it has grown by ``text``."""
+    """Append ``text`` to the log of orders and return the first error reported."""
     counter = TemplateCounter()
     for batch in _orders_log(folder, text, form).poll(1_000):
         for record in batch.records:

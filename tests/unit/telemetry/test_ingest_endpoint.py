@@ -1,4 +1,4 @@
-"""Which token makes telemetry first-hand, and what a sender with the wrong protocol causes."""
+"""Which token marks telemetry as direct evidence, and the error for a sender with the wrong protocol."""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -24,7 +24,7 @@ ALERT = {
 
 @asynccontextmanager
 async def agent(paths):
-    """Yield an agent's sources, its own port, and the list of what it observes."""
+    """Yield an agent's sources, its own port, and the list of its observations."""
     with create_server(("127.0.0.1", 0)) as free:
         port = free.getsockname()[1]
     seen = []

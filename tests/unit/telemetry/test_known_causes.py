@@ -1,4 +1,4 @@
-"""Lines as real software writes them tell a cause that only people can mend, or none."""
+"""Detection of causes that need a person to fix, in log lines from real software."""
 
 import json
 import random
@@ -14,7 +14,7 @@ from engine.telemetry.logs import TemplateCounter
 from engine.telemetry.probe_failures import TLS_CAUSES
 
 TELLING = {
-    # Databases, and what is allowed
+    # Databases and permissions
     "ORA-01653: unable to extend table SHOP.ORDERS by 128 in tablespace USERS": "database-full",
     "PHP Fatal error:  Allowed memory size of 134217728 bytes exhausted (tried to allocate 20480 bytes)": "memory-limit",
     "FATAL: sorry, too many clients already": "connections-used-up",
@@ -118,7 +118,7 @@ TELLING = {
     "ORA-28001: the password has expired": "credential-refused",
     "Enterprise license has expired, refusing writes": "license-expired",
     "blk_update_request: I/O error, dev sda, sector 8812": "disk-broken",
-    # What people write themselves
+    # Hand-written application messages
     "disk is full": "disk-full",
     "payment provider answered 500": "dependency-fails",
     "billing API returned HTTP 503": "dependency-fails",
@@ -142,9 +142,9 @@ TELLING = {
     "disk alert: partition is full, the problem could not be resolved": "disk-full",
     "requests.exceptions.HTTPError: 500 Server Error: Internal Server Error for url: https://api.pay.example/alerts/resolved": "dependency-fails",
     "can no longer write: No space left on device": "disk-full",
-    # What a restart mends
+    # Causes that a restart fixes
     "MemoryError": "memory-used-up",
-    # One sentence for several things: the rest of the line tells which.
+    # One message with several causes. The rest of the line shows which one applies.
     'ERROR:  could not resize shared memory segment "/PostgreSQL.1136341" to 16777216 bytes: No space left on device': "shared-memory-full",
     "OSError: [Errno 28] No space left on device: '/dev/shm/psm_21467_46075'": "shared-memory-full",
     "RuntimeError: unable to write to file </torch_18692_1954506624_0>: No space left on device (28)": "shared-memory-full",
@@ -187,7 +187,7 @@ TELLING = {
 }  # fmt: skip
 
 QUIET = (
-    # What a service's own users do, and its own answers
+    # Mistakes by a service's users, and the service's own responses
     "login failed for user 4711: invalid password",
     "Login failed for user 'ann'.",
     "401 GET /account",
@@ -223,14 +223,14 @@ QUIET = (
     "Unable to authenticate the request: [invalid bearer token, service account token has expired]",
     "Error #01: square/go-jose/jwt: validation failed, token is expired (exp)",
     "Token verification failed: Receipt token has expired",
-    # What has ended
+    # Problems that have ended
     "Disk full alarm cleared: /dev/sda1 is no longer full",
     "Logging disk is no longer full; access logging to local log directory resumed.",
     "releasing read-only-allow-delete block on indices: [[orders]]",
     "[RESOLVED] partition full on db-1",
     "flood stage disk watermark [95%] no longer exceeded on node-1, removing read-only-allow-delete from all indices",
     "alert DiskFull (disk is full on db-1) was resolved after 12 minutes",
-    # What is wrong at addresses that customers gave
+    # Failures at customer-supplied URLs
     "Webhook to https://customer.example/hook failed: certificate has expired",
     "webhook delivery failed: getaddrinfo ENOTFOUND customer.example",
     "Webhook delivery failed permanently: id=7 url=https://customer.example/in attempts=5 status=503 error=https://customer.example/in answered 503",
@@ -238,7 +238,7 @@ QUIET = (
     "recent_deliveries: webhooks/3: certificate verify failed (certificate has expired)",
     "callback_url https://merchant.example/paid: 500 Internal Server Error",
     "cannot reach the customer's endpoint: no such host",
-    # What passes by itself, or with a restart
+    # Problems that end by themselves or after a restart
     "connect ECONNREFUSED 10.0.0.3:5432",
     "connection refused",
     "timeout of 5000ms exceeded",
@@ -263,7 +263,7 @@ QUIET = (
     "java.util.concurrent.RejectedExecutionException: Task rejected from java.util.concurrent.ThreadPoolExecutor@1f[Terminated, pool size = 0, active threads = 0]",
     "delivery to ann@shop.example failed: 452 4.2.2 mailbox full: Disk quota exceeded",
     "client SSL certificate verify error: (9:certificate is not yet valid) while reading client request headers",
-    # What is well, or is not about this
+    # Healthy or unrelated messages
     "disk usage 40 %",
     "disk is not full",
     "certificate will expire in 20 days",
@@ -284,7 +284,7 @@ QUIET = (
     "deadlock detected",
     "account 4711 is locked",
     "fork: retry: Resource temporarily unavailable",
-    # What users write
+    # User input
     'comment: "no space left"',
     'review refused, comment: "no space left on device"',
     "user's note 'disk is full' was too long",
@@ -305,7 +305,7 @@ def test_other_lines_tell_nothing(line: str) -> None:
 
 
 def _lines(said: str) -> dict[str, tuple[LogFormat, bytes]]:
-    """What loggers of several languages make of ``said``."""
+    """Return ``said`` as loggers in several languages would format it."""
     at = "2026-05-27T01:50:36.912Z"
     objects = {
         "python": {"levelname": "ERROR", "message": "cannot save", "exc_info": said},
@@ -379,7 +379,7 @@ def test_every_cause_has_words_for_people() -> None:
 
 
 def _odd_lines(rng: random.Random) -> list[str]:
-    """Lines made of what the patterns look for, of quotes, and of what repeats without an end."""
+    """Return random lines built from pattern keywords, quotes and long repetitions."""
     words = [word for line in (*TELLING, *QUIET) for word in line.split()]
     odd = [
         '"',

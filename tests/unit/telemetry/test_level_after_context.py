@@ -1,4 +1,4 @@
-"""A level is found behind context fields of any usual length, and not in a sentence."""
+"""A log level is detected after context fields of any usual length, but not inside a sentence."""
 
 import pytest
 

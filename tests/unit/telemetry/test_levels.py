@@ -1,4 +1,4 @@
-"""A metric with a limit in the settings becomes a forecast, whichever door its points come through."""
+"""A metric with a configured limit gets a forecast, whichever endpoint receives its points."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Parsers of telemetry at their stated limits, given the dearest that we could think of."""
+"""Telemetry parsers at their stated limits, with the most expensive inputs we could construct."""
 
 import gzip
 import json
@@ -27,7 +27,7 @@ AT = (1_700_000_000_000_000_000).to_bytes(8, "little")
 
 
 def part(tag: int, body: bytes) -> bytes:
-    """A field of protobuf with a size."""
+    """Return a length-delimited protobuf field."""
     size, digits = len(body), b""
     while size > 127:
         size, digits = size >> 7, digits + bytes([size & 127 | 128])
@@ -42,12 +42,12 @@ WHO = part(1, part(1, text(b"service.name") + part(2, text(b"orders"))))
 
 
 def request(rows: bytes) -> bytes:
-    """An export request with one resource and one scope; all three signals number them alike."""
+    """Return an export request with one resource and one scope. All three signals use the same field numbers."""
     return part(1, WHO + part(2, rows))
 
 
 def spans(share: float) -> bytes:
-    """Each calls somebody else, and says so in each way that there is."""
+    """Return spans that each have a different callee, named in every possible attribute."""
     named = [*otlp_spans._URLS, *otlp_spans._HOSTS, *otlp_spans._PORTS]
     pairs = b"".join(part(9, text(it.encode()) + part(2, text(b"#####:1"))) for it in named)
     ids = part(1, bytes(16)) + part(2, bytes(8))
@@ -155,7 +155,7 @@ def test_an_answer_of_prometheus_is_held() -> None:
     query = Query("queue", "queue")
 
     def build(share: float) -> bytes:
-        # A sample has three values.
+        # Each sample counts as three JSON values.
         samples = b'[1,"7"],' * 1_000
         row = b'{"metric":{"service":"a"},"values":[' + samples + b'[1,"7"]]},'
         rows = row * int(share * prometheus_api.MAX_VALUES / 3_010)
@@ -197,7 +197,7 @@ LINES = {
 
 @pytest.mark.parametrize("words", LINES.values(), ids=LINES)
 def test_a_line_is_held_whatever_it_repeats(words: bytes) -> None:
-    """Counted, too: what is left of a line goes through every pattern that we have."""
+    """The line is also counted, so its remaining text is matched against every pattern."""
 
     def build(share: float) -> bytes:
         longest = int(share * MAX_LINE_BYTES)

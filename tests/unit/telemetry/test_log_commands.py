@@ -1,4 +1,4 @@
-"""Logs that a tool follows: journald's units told apart, and a container's read on after it ended."""
+"""Logs read through a command: journald units are separated, and a container's log resumes after an exit."""
 
 import asyncio
 import os

@@ -1,4 +1,4 @@
-"""Log text for people loses secrets and personal data, and keeps what a responder needs."""
+"""Log text shown to users has secrets and personal data removed, but keeps what a responder needs."""
 
 import random
 import string
@@ -8,7 +8,7 @@ import pytest
 
 from engine.telemetry.log_redaction import redact_example
 
-# Each line with the part that must disappear between « and ».
+# In each line, the part that must be removed is between « and ».
 PRIVATE = r"""
 could not connect to postgres://app:«s3/cr:et@x»@db:5432/shop
 Error connecting to redis://:«hunter2»@cache:6379/0
@@ -171,5 +171,5 @@ def test_a_long_run_of_one_character_costs_about_as_much_as_prose(filler: str) -
         redact_example(text)
         return time.thread_time() - began
 
-    # A search that starts again at each character takes over 100 times as long.
+    # A search that restarts at each character takes over 100 times as long.
     assert min(cpu_s(filler) for _ in range(2)) < 25 * cpu_s("some words ")

@@ -1,4 +1,4 @@
-"""Logs become counted templates, whatever the file does meanwhile."""
+"""Logs become counted templates, even when the file is rotated, truncated or removed."""
 
 import os
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""HTTP metrics of the usual libraries become readings that grow evenly between their samples."""
+"""HTTP metrics from common libraries become readings that are interpolated between samples."""
 
 from itertools import pairwise
 
@@ -28,7 +28,7 @@ FLEET = Manifest(
     ),
 )
 Growth = dict[str, float]
-"""By series, what it grows by in a period."""
+"""Increase per sampling period, by series."""
 
 
 def played(
@@ -42,7 +42,7 @@ def played(
     meter: CallMeter | None = None,
     wait_s: int = 0,
 ) -> list[LinkObservation]:
-    """Every reading while ``service`` is sampled."""
+    """Return every reading produced while ``service`` is sampled."""
     meter = meter or CallMeter(FLEET)
     found = []
     for quarter in range(4 * (period_s * samples + wait_s)):
@@ -88,7 +88,7 @@ def played(
             {
                 'http_requests_total{status="2xx"}': 90,
                 'http_requests_total{status="5xx"}': 10,
-                # The same calls, told again without how they went.
+                # The same calls again, in a series without the outcome.
                 'http_request_duration_seconds_count{method="GET"}': 100,
             },
             ("customers", "web"),
@@ -147,7 +147,7 @@ def test_between_two_samples_nothing_stands_still(period_s: int, delay_s: float)
         if later.at_ms <= (START_S + period_s * 7) * 1_000
     ]
     assert len(grown) > 4 * period_s
-    # The first second begins where the playing out does; the lag follows within the first periods.
+    # The first second starts where interpolation starts. The lag adjusts within the first periods.
     assert min(grown[1:]) >= 7
     assert max(grown) <= 13
     assert period_s * 1_000 <= found[-1].lag_ms <= (period_s + delay_s + 3) * 1_000
@@ -168,7 +168,7 @@ def test_late_calls_are_those_outside_the_first_bucket_that_holds_the_objective(
     ("series", "wanted"),
     [
         ('http_requests_total{code="200",instance="10.0.0.1:80"}', 100 + 40 + 100),
-        # A sum over processes of which one has gone.
+        # A sum over several processes, one of which has exited.
         ('http_requests_total{code="200"}', 100 + 100),
     ],
 )

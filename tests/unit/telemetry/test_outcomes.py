@@ -1,4 +1,4 @@
-"""A call failed when it got a 5xx, its like in gRPC, or no answer; an answer that says no is one."""
+"""A call fails on a 5xx, its gRPC equivalent, or no response. A rejection is not a failure."""
 
 import pytest
 
@@ -28,7 +28,7 @@ from engine.telemetry.calls.outcomes import failed
         ({"rpc_response_status_code": "DEADLINE_EXCEEDED"}, True),
         ({"grpc_code": "NotFound"}, False),
         ({"grpc_response_status": "14", "response_code": "200"}, True),
-        # Since 1.39 one key has the status of every RPC: of Dubbo, Connect and JSON-RPC, too.
+        # Since 1.39, one key holds the status of every RPC, including Dubbo, Connect and JSON-RPC.
         (
             {
                 "rpc_system_name": "dubbo",
@@ -59,7 +59,7 @@ from engine.telemetry.calls.outcomes import failed
             True,
         ),
         ({"rpc_response_status_code": "NOT_FOUND", "error_type": "NOT_FOUND"}, False),
-        # Who did not wait, and what a store does not accept, tell nothing against the callee.
+        # A cancelled call, or data that a datastore rejects, does not count against the callee.
         *(
             ({"error_type": it}, False)
             for it in (

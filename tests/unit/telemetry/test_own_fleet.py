@@ -1,4 +1,4 @@
-"""What comes in by the doors of a fleet without proxies reaches the window, the tape and diagnosis."""
+"""In a fleet without proxies, ingested telemetry reaches the window, the telemetry buffer and diagnosis."""
 
 from collections.abc import Sequence
 from pathlib import Path
@@ -52,7 +52,7 @@ CALL = TraceSpan(
 
 
 class Heard:
-    """A process' sources, and everything that they hand on."""
+    """A process's telemetry sources, and everything that they emit."""
 
     def __init__(self, folder: Path, manifest: Manifest | None = FLEET) -> None:
         self.seen: list[Observation] = []

@@ -1,4 +1,4 @@
-"""Processes that share no clock ask an address in turn: seldom while all is well, and soon enough when it breaks."""
+"""Processes without a shared clock probe in rotation: rarely while healthy, but soon after a failure."""
 
 from random import Random
 
@@ -16,14 +16,14 @@ WELL, UNWELL, REFUSED, SILENT = (
 )
 NEVER = 1 << 40
 BEFORE_S = 40
-"""In which every agent has had an answer."""
+"""Warm-up time in which every agent gets a response."""
 SEEDS = range(6)
 
 
 def breaks(
     seed: int, answer: HealthCheckResult, after_ms: int, for_ms: int = NEVER
 ) -> tuple[Site, int]:
-    """A site that is ill from some moment on, and that moment."""
+    """Return a site that fails from some moment on, and that moment."""
     since_ms = 1_000 * BEFORE_S + Random(seed).randrange(30_000)
 
     def site(at_ms: int, place: int) -> tuple[HealthCheckResult, int]:
@@ -135,7 +135,7 @@ def test_a_stall_of_one_agent_is_no_incident(seed: int) -> None:
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_machine_that_stands_still_has_not_waited(seed: int) -> None:
-    """Pages that were asked for before come when it goes on."""
+    """Responses to earlier requests arrive when the machine resumes."""
     stops_ms, goes_on_ms = 1_000 * BEFORE_S + 300 * seed, 1_000 * BEFORE_S + 12_000
 
     def site(at_ms: int, _place: int) -> tuple[HealthCheckResult, int]:

@@ -1,4 +1,4 @@
-"""A process that runs here is held against its limits without telling anybody anything."""
+"""A local process's resource usage is compared with its limits, without any instrumentation."""
 
 import os
 import resource

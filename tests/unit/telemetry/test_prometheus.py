@@ -1,4 +1,4 @@
-"""The text format is read fast, bounded, and without ever raising."""
+"""The Prometheus text format is parsed quickly, within limits, and without ever raising."""
 
 from hypothesis import given
 from hypothesis import strategies as st

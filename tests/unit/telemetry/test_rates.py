@@ -1,4 +1,4 @@
-"""Totals that never fall become rates; everything else passes as it is."""
+"""Monotonic totals are converted to rates, and other metrics are unchanged."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What an agent sees is read once: its detector judges by the templates and joined spans of its history."""
+"""An agent parses telemetry once. Its detector reuses the templates and joined spans in its history."""
 
 from collections.abc import Iterable, Sequence
 
@@ -46,7 +46,7 @@ def test_a_template_is_not_masked_a_second_time() -> None:
 
 
 class Foreign:
-    """Another program's detector, written for a release."""
+    """A third-party detector, written against an earlier release."""
 
     def __init__(self) -> None:
         self.taken: list[tuple[MetricPoint | LogRecord | TraceSpan, int]] = []

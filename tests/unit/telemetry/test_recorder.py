@@ -1,4 +1,4 @@
-"""What was seen live can be cut from the tape and is read back as the same telemetry."""
+"""Live telemetry can be exported from the telemetry buffer and read back unchanged."""
 
 from pathlib import Path
 
@@ -28,7 +28,7 @@ START = 1_700_000_000
 
 @pytest.fixture
 def tape(tmp_path: Path) -> Path:
-    """Ten seconds of a shop in which payments gets another release in the sixth."""
+    """Write ten seconds of shop telemetry, with a new release of payments in the sixth second."""
     path = tmp_path / "tape.sqlite"
     tape = TelemetryBuffer(path)
     for second in range(10):

@@ -1,4 +1,4 @@
-"""Recordings are read strictly: what is wrong is named by file and line, what is right comes in time."""
+"""Recordings are parsed strictly. Errors name the file and line, and valid records come in time order."""
 
 import gzip
 from codecs import BOM_UTF8
@@ -170,7 +170,7 @@ def test_any_bytes_are_a_recording_or_one_complaint(
 
 
 def read_all(folder: Path) -> tuple[str | None, set[str]]:
-    """The complaint about a recording, if there is one, and else whom its points are about."""
+    """Return the recording's error, if any, and otherwise the services that its points refer to."""
     try:
         return None, {point.service for point in read(folder).points()}
     except Malformed as error:

@@ -1,4 +1,4 @@
-"""Recordings and tapes: as long as they like, and one line or second of them in memory at a time."""
+"""Recordings and telemetry buffers of any length are read one line or one second at a time."""
 
 import gzip
 import sqlite3
@@ -33,7 +33,7 @@ from engine.telemetry.records import MetricPoint
 from tests.parser_limits import assert_held_at_its_limit
 
 ZEROS = gzip.compress(b" " * (1 << 20))
-"""A gzip file may consist of several: so a gigabyte is made in a moment."""
+"""A gzip file can consist of several members, so repeating this makes a gigabyte quickly."""
 TIMES = "t,service,metric,value\n"
 
 
@@ -46,7 +46,7 @@ def recorded(folder: Path, **header: object) -> Path:
 
 
 def played(folder: Path) -> int:
-    """Read all of it and keep nothing."""
+    """Read the whole recording without keeping its points."""
     return sum(1 for _ in read(folder).points())
 
 

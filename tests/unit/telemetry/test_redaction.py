@@ -1,7 +1,6 @@
-"""Secrets and personal data go, and what diagnosis works with stays: both errors are measured.
+"""Redaction removes secrets and personal data and keeps what diagnosis needs. Both error rates are measured.
 
-The corpus is ours, invented; what would look like a real credential to a scanner of this
-repository is put together at run time.
+The corpus is invented. Values that a secret scanner would flag in this repository are assembled at run time.
 """
 
 import random
@@ -38,7 +37,7 @@ def iban(rng: random.Random) -> str:
 
 
 def secrets(rng: random.Random) -> list[tuple[str, str]]:
-    """(line, what must not be left of it)."""
+    """Return pairs of a line and the text that must be removed from it."""
     password, key = letters(rng, 12), letters(rng, 32)
     upper = letters(rng, 16, string.ascii_uppercase + string.digits)
     token = ".".join(["eyJ" + letters(rng, 20), "eyJ" + letters(rng, 40), letters(rng, 43)])
@@ -73,7 +72,7 @@ def secrets(rng: random.Random) -> list[tuple[str, str]]:
 
 
 def harmless(rng: random.Random) -> list[str]:
-    """Lines of which nothing may go."""
+    """Return lines from which nothing may be removed."""
     hexes = "0123456789abcdef"
     return [
         f"trace_id={letters(rng, 32, hexes)} span_id={letters(rng, 16, hexes)}",

@@ -1,4 +1,4 @@
-"""One address for senders: every agent gets what came there, as it came, and knows that it was relayed."""
+"""Senders use one address. Every agent receives that data unchanged and marked as relayed."""
 
 import asyncio
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Replicas that count the same metric make one series that rises as all of them together."""
+"""Counters of the same metric from several replicas are summed into one series."""
 
 from engine.telemetry.records import MetricKind, MetricPoint
 from engine.telemetry.replicas import ReplicaSums

@@ -1,4 +1,4 @@
-"""What senders show can be set beforehand, and is the same for every run."""
+"""The senders' token can be set in advance and is the same for every instance."""
 
 from pathlib import Path
 

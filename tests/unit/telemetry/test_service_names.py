@@ -1,4 +1,4 @@
-"""Names are matched as people spell them, and what could mean two services is nobody's."""
+"""Service names match across spellings. A name that could mean two services matches neither."""
 
 import pytest
 

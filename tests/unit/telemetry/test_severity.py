@@ -1,4 +1,4 @@
-"""A line is as loud as its level says, or as its form does."""
+"""A line's severity comes from its level or from its format."""
 
 import pytest
 

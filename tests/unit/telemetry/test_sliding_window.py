@@ -1,4 +1,4 @@
-"""A window keeps what it was shown, for two minutes, and knows how old it is."""
+"""A window keeps observations for two minutes and tracks how fresh they are."""
 
 import msgspec
 

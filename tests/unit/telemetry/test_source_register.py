@@ -1,4 +1,4 @@
-"""Each source says when it last spoke, what was left out of it, and why it is silent."""
+"""Each source reports when it last delivered data, what was dropped, and why it is silent."""
 
 from pathlib import Path
 

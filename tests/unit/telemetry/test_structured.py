@@ -1,4 +1,4 @@
-"""Lines that are objects or pairs say what a plain line would, and nothing that users wrote."""
+"""JSON and key-value lines yield the same message as a plain line, without user input."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""Templates keep what is constant, type what varies, and never grow without bound."""
+"""Templates keep constant text, replace variable parts with typed placeholders, and are bounded."""
 
 import pytest
 from hypothesis import given

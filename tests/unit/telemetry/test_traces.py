@@ -1,4 +1,4 @@
-"""Spans say whose time it was, once their children have come, in whatever order."""
+"""A span's time is attributed to services once its children have arrived, in any order."""
 
 import random
 
@@ -8,7 +8,7 @@ from engine.telemetry.traces import Edge, Operation, OperationCall, TraceStatist
 
 
 def trace(number: int, at_s: float) -> list[TraceSpan]:
-    """a serves 100 ms, of which its call to b takes 60, of which b works 50."""
+    """Return a trace in which a takes 100 ms, its call to b 60 ms, and the work in b 50 ms."""
     name = str(number)
     return [
         TraceSpan(at_s + 0.02, "b", "work", name, "3", "2", 50.0, False),

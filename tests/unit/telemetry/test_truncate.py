@@ -1,4 +1,4 @@
-"""What went wrong, and where, is left of a line that is too long; the same of each line of its kind."""
+"""Truncating a long line keeps the error and its location, and gives similar lines the same result."""
 
 import pytest
 from hypothesis import given

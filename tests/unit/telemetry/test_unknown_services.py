@@ -1,4 +1,4 @@
-"""Telemetry under names that no service has becomes one question a name, with the likeliest service."""
+"""Telemetry from an unknown service name produces one question per name, with the likeliest match."""
 
 import msgspec
 import pytest
@@ -93,7 +93,7 @@ def test_little_is_not_asked_about_nor_what_is_known_or_disowned() -> None:
     assert not asked(*spans("bookings-api"), others=("bookings-api",))
     assert not asked(*spans("Web"))
 
-    # Once an order has made it that service's name, the question is gone.
+    # The question disappears once a command has made the name an alias of that service.
     register = SourceRegister()
     register.add("door").took(Batch(tuple(spans("zeus"))), 1_000, ServiceNames(["api"]))
     questions = UnknownNameQuestions(register.strangers)

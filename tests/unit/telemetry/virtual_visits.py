@@ -1,4 +1,4 @@
-"""A swarm that asks one address in virtual time, and a count of what that costs and finds."""
+"""A swarm that probes one address in virtual time, with counts of its requests and detections."""
 
 from bisect import bisect_left
 from collections.abc import Callable, Sequence
@@ -17,12 +17,12 @@ from engine.telemetry.samples import HealthCheckResult
 LOOK_MS = 250
 TICK_MS = 50
 LOG_MS = 400
-"""Until all have heard what one says."""
+"""Delay until all agents have received an operation."""
 START_MS = 1_800_000_000_000
 PAGE = "http://127.0.0.1:8080/"
 
 Site = Callable[[int, int], tuple[HealthCheckResult, int]]
-"""What the site answers to a place at a time, and after how many milliseconds."""
+"""Maps a process index and a time to the site's response and its latency in milliseconds."""
 
 
 def well(_at_ms: int, _place: int) -> tuple[HealthCheckResult, int]:
@@ -31,23 +31,27 @@ def well(_at_ms: int, _place: int) -> tuple[HealthCheckResult, int]:
 
 @dataclass
 class Process:
-    """One agent, or the engine, which only looks on."""
+    """One agent, or the engine, which only observes."""
 
     place: int
     visits: CheckScheduler
     clock_ms: int
-    """By how much its time of day is ahead."""
+    """How far this process's wall clock is ahead."""
     looks_ms: int
     is_down: bool = False
     sleeps_to_ms: int = 0
     bad: int = 0
-    """Answers on end that were not good, up to now."""
+    """Current number of failed probes in a row."""
     well_ms: int = -1
     waiting: dict[int, tuple[int, HealthCheckResult]] = field(default_factory=dict)
 
 
 class Swarm:
-    """Five agents and an engine. Two bad answers of one's own claim, one witnesses, and two agents make an incident."""
+    """Five agents and an engine.
+
+    An agent claims an incident after two failed probes and confirms one after a single failure. Two
+    agents open an incident.
+    """
 
     def __init__(self, seed: int, site: Site = well, questions: Sequence[str] = (PAGE,)) -> None:
         self.rng, self.site, self.questions, self.now_ms = Random(seed), site, questions, 0
@@ -124,7 +128,7 @@ class Swarm:
             self.incidents.append(self.now_ms)
         good = [it for it in agents if not it.bad and it.well_ms > self.claimed_ms]
         if len(self.witnesses) < 2 and self.now_ms > self.claimed_ms + 15_000:
-            self.claimed_ms = None  # Nobody else sees it.
+            self.claimed_ms = None  # No other agent confirmed the claim.
         elif len(good) >= 3 and len(self.witnesses) >= 2:
             self.claimed_ms = None
             self.over.append(self.now_ms)

@@ -1,1 +1,1 @@
-"""Tests of the window's pure parts: neither Qt nor VTK."""
+"""Tests of the parts of the window that need neither Qt nor VTK."""

@@ -1,4 +1,4 @@
-"""The presentation: which sentences an incident tells, and that there is time to read them."""
+"""Presentation mode: the captions of an incident, and the time allowed to read them."""
 
 import itertools
 
@@ -105,7 +105,7 @@ def test_what_is_said_is_what_is_on_screen() -> None:
         t_s = min(timeline.last_s, t_s + 0.125 * pace(said, state))
         now_s += 0.125
 
-    # What waits to be said has just happened: the picture hardly goes on without its words.
+    # A queued caption is always recent, so the scene barely runs ahead of its captions.
     assert max(late, default=0.0) < 0.25
 
 

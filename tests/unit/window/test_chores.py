@@ -1,4 +1,4 @@
-"""Labels and panels are looked after often enough, and hardly ever in one frame."""
+"""Labels and panels are updated often enough, and rarely in the same frame."""
 
 from collections import Counter
 from itertools import pairwise

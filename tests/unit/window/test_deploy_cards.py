@@ -1,4 +1,4 @@
-"""What the deploy drawer says, with a glyph and a word beside every colour."""
+"""The deploy drawer's text, which has a symbol and a word next to every colour."""
 
 from controlroom.window.cards import card_text
 from controlroom.window.deploy_cards import deploy_card, environment_label

@@ -1,4 +1,4 @@
-"""How the window draws follows from what was asked for and from who draws."""
+"""The render settings depend on the requested quality and on the renderer."""
 
 import pytest
 

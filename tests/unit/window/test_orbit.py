@@ -1,4 +1,4 @@
-"""The camera: what a hand does, and how it flies, in numbers."""
+"""The camera's response to user input and its flight paths, tested numerically."""
 
 import math
 

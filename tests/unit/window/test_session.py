@@ -1,4 +1,4 @@
-"""Everything behind the window without a window: panels, details, choosing, following."""
+"""The window's logic without a window: panels, details, selection and following."""
 
 import pytest
 
@@ -38,7 +38,7 @@ def recording(*, lying: bool = False) -> StreamRecording:
 
 
 def shown(session: Session, seconds: float) -> SceneFrame:
-    """The frame of a recording at so many seconds."""
+    """Return the recording's frame at ``seconds``."""
     session.transport.position(0.0)
     session.transport.pause(0.0)
     session.transport.scrub(START_S + seconds, 0.0)

@@ -1,4 +1,4 @@
-"""The timeline: what surrounds a moment, live and replayed alike, bounded and counted."""
+"""The timeline returns the data around a moment, live or replayed, and counts what it drops."""
 
 import pytest
 from hypothesis import given

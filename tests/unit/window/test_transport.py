@@ -1,4 +1,4 @@
-"""The transport: three states, a speed, and a position that is a function of the clock."""
+"""Playback control: three modes, a speed, and a position that is a function of the clock."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A screen for the real window: the one that there is, or a virtual one that the tests start."""
+"""A display for the real window: the existing one, or a virtual one that the tests start."""
 
 import atexit
 from collections.abc import Generator
@@ -10,20 +10,20 @@ from lab.bench.virtual_screen import NoScreen, start_screen
 
 @pytest.fixture(scope="session")
 def screen() -> str:
-    """The display of a virtual screen of 1600 by 1000 pixels; fails where it cannot be started."""
+    """Start a virtual display of 1600 by 1000 pixels and return its name, or fail."""
     try:
         process, display = start_screen()
     except NoScreen as error:
         pytest.fail(str(error))
-    # Qt lives until the very end of this process, and dies of a screen that goes before it: so the
-    # kernel ends the screen when we are gone, before anybody could ask.
+    # Qt lives until this process exits and crashes if its display goes first, so the kernel stops
+    # the display after our exit.
     atexit.register(setattr, process, "returncode", 0)
     return display
 
 
 @pytest.fixture(scope="session", autouse=True)
 def _qt(screen: str) -> Generator[None]:
-    """Qt and VTK on that screen, whatever the environment says."""
+    """Point Qt and VTK at the test display, regardless of the environment."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("DISPLAY", screen)
         patch.setenv("QT_QPA_PLATFORM", "xcb")
@@ -34,7 +34,7 @@ def _qt(screen: str) -> Generator[None]:
 
 @pytest.fixture(autouse=True)
 def _nothing_left(request: pytest.FixtureRequest) -> Generator[None]:
-    """No thread, no timer, no widget and no VTK object outlives a test (after pyvistaqt's own)."""
+    """Assert that no thread, timer, widget or VTK object outlives a test (modelled on pyvistaqt)."""
     if "qtbot" not in request.fixturenames:
         yield
         return
@@ -42,6 +42,6 @@ def _nothing_left(request: pytest.FixtureRequest) -> Generator[None]:
 
     before = Leftovers.now()
     yield
-    # pytest itself holds what the fixtures gave until the very end.
+    # pytest holds references to fixture values until the very end.
     request.node.funcargs.clear()
     assert Leftovers.settled_since(before) == []

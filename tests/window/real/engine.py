@@ -1,4 +1,4 @@
-"""An engine for windows: a real hub in a thread of its own, with the court's law of signatures."""
+"""A fake engine for window tests: a real hub in a thread, with real signature checks."""
 
 import asyncio
 import threading
@@ -38,7 +38,7 @@ WITHIN_S = 10.0
 
 
 class LiveEngine:
-    """Publishes what a test tells it to, and takes what an operator signed."""
+    """An engine that publishes the test's states and accepts operator-signed commands."""
 
     def __init__(self, folder: Path) -> None:
         self.paths = DataPaths(folder / "run").make()
@@ -77,7 +77,7 @@ class LiveEngine:
         return CommandReply(command.id, accepted=True)
 
     def start(self) -> None:
-        """Serve, in a thread."""
+        """Start serving in a thread."""
         serving = threading.Event()
 
         async def serve() -> None:
@@ -95,13 +95,13 @@ class LiveEngine:
         assert serving.wait(WITHIN_S)
 
     def from_afar(self) -> RemoteEngine:
-        """The same engine, as somebody with a key of her own finds it from another machine."""
+        """Return this engine as a remote operator with a separate key connects to it."""
         assert self._hub is not None
         known = SavedEngine(self._hub.address, AuthorId("anna"), self.genesis.cluster)
         return RemoteEngine(known, self.key)
 
     def stop(self) -> None:
-        """End the thread."""
+        """Stop the thread."""
         if self._thread is not None:
             self._loop.call_soon_threadsafe(self._over.set)
             self._thread.join(WITHIN_S)
@@ -113,10 +113,10 @@ class LiveEngine:
         self._loop.call_soon_threadsafe(lambda: deed(hub))
 
     def publish(self, state: ScreenState) -> None:
-        """Show ``state`` to all screens."""
+        """Publish ``state`` to all UI clients."""
         self._within(lambda hub: hub.publish(state))
 
     def trace(self, *events: TraceEvent) -> None:
-        """Tell messages."""
+        """Publish trace events."""
         told = [LaneEvent(Lane.TRACE, trace=event) for event in events]
         self._within(lambda hub: hub.tell(told))

@@ -1,4 +1,4 @@
-"""What a closed window may have left: looked for as pyvistaqt's own tests do."""
+"""Detection of objects leaked by a closed window, modelled on pyvistaqt's own tests."""
 
 import gc
 import threading
@@ -14,7 +14,7 @@ Kind = TypeVar("Kind")
 
 
 class Leftovers(NamedTuple):
-    """Ids of what lives at one moment."""
+    """The IDs of the objects that are alive at one moment."""
 
     vtk: frozenset[int]
     threads: frozenset[int | None]
@@ -22,14 +22,14 @@ class Leftovers(NamedTuple):
 
     @classmethod
     def now(cls) -> "Leftovers":
-        """What lives now."""
+        """Return the objects that are alive now."""
         vtk = frozenset(id(it) for it in _living(vtkObjectBase))
         threads = frozenset(it.ident for it in threading.enumerate())
         return cls(vtk, threads, frozenset(id(it) for it in QApplication.topLevelWidgets()))
 
     @staticmethod
     def settled_since(before: "Leftovers") -> list[str]:
-        """What is new and stays, in words; the event loop gets some rounds to let it go."""
+        """Describe the new objects that survive a few event loop iterations."""
         found: list[str] = []
         for _ in range(TRIES):
             QApplication.sendPostedEvents(None, QEvent.Type.DeferredDelete)
@@ -54,7 +54,7 @@ def _new_since(before: Leftovers) -> list[str]:
 
 
 def _living(kind: type[Kind]) -> list[Kind]:
-    """Every object of a kind, by its own type: a dead weak proxy raises when it is asked for its class."""
+    """Return all objects of a kind by exact type, because ``__class__`` raises on a dead weak proxy."""
     return [it for it in gc.get_objects() if issubclass(type(it), kind)]
 
 

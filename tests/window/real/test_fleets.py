@@ -1,4 +1,4 @@
-"""The list of all fleets beside the windows: the worst first, and each opens."""
+"""The window's fleet list shows the worst fleet first, and each fleet can be opened."""
 
 from pathlib import Path
 

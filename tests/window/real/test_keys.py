@@ -1,4 +1,4 @@
-"""Keys of the viewer's own: taken where there is such a key, refused in one line where there is none."""
+"""Custom key bindings: valid keys are accepted, and invalid ones get a one-line error."""
 
 from pathlib import Path
 

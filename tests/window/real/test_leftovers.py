@@ -1,4 +1,4 @@
-"""What looks for leftovers of a window sees all of them, whatever others have left in this process."""
+"""The leak detector finds all leaked objects, whatever other tests left in this process."""
 
 import weakref
 
@@ -9,7 +9,7 @@ from tests.window.real.leftovers import Leftovers
 
 
 class Gone:
-    """Something that a weak proxy outlives."""
+    """An object that a weak proxy outlives."""
 
 
 @pytest.mark.usefixtures("qapp")

@@ -1,6 +1,7 @@
-"""A Qt binding that loses references to None kills the window within half a minute of frames.
+"""A Qt binding that drops references to None crashes the window within 30 seconds.
 
-PySide6 6.12.0 did so on Python 3.11, in nearly every call; the pin keeps it out, this would show it.
+PySide6 6.12.0 did this in nearly every call on Python 3.11. The version pin excludes it, and these
+tests would detect it.
 """
 
 import sys

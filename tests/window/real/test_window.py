@@ -1,4 +1,4 @@
-"""The window as its user meets it: shown on a screen, moved by a mouse, ordered about by keys."""
+"""The real window on a display, controlled by mouse and keyboard."""
 
 import time
 from collections.abc import Callable, Generator
@@ -35,7 +35,7 @@ START_S = 1_000.0
 
 
 def recording() -> StreamRecording:
-    """The whole story, with a round of messages before and after the incident."""
+    """Return the whole incident, with a round of messages before and after it."""
     writer = Writer()
     writer.round(START_S + 0.5, 112, FIVE[3], view=3)
     frames = story.story()
@@ -52,7 +52,7 @@ Opens = Callable[[WindowOptions], ControlRoomWindow]
 
 @pytest.fixture
 def opened(qtbot: QtBot) -> Generator[Opens]:
-    """Opens windows, small ones, and closes them."""
+    """Yield a function that opens small windows, and close them afterwards."""
     windows: list[ControlRoomWindow] = []
     load_fonts()
 
@@ -63,7 +63,7 @@ def opened(qtbot: QtBot) -> Generator[Opens]:
         with qtbot.waitExposed(window, timeout=WITHIN_MS):
             window.begin()
         qtbot.waitUntil(lambda: window.view.frames > 1, timeout=WITHIN_MS)
-        # A screen without a window manager gives nobody the keys by itself.
+        # Without a window manager, no window gets the keyboard focus automatically.
         window.activateWindow()
         qtbot.waitUntil(window.isActiveWindow, timeout=WITHIN_MS)
         return window
@@ -82,7 +82,7 @@ def replay(opened: Opens) -> ControlRoomWindow:
 
 
 def at(window: ControlRoomWindow, seconds: float) -> None:
-    """Pause the recording there."""
+    """Pause the recording at ``seconds``."""
     now_s = window._clock_s()
     window.session.transport.pause(now_s)
     window.session.transport.scrub(START_S + seconds, now_s)
@@ -93,7 +93,7 @@ def press(window: ControlRoomWindow, key: Qt.Key) -> None:
 
 
 def answer(window: ControlRoomWindow, key: Qt.Key) -> None:
-    """Press a key in the box that lies over the window; it is closed then."""
+    """Press a key in the window's dialog, which closes it."""
     box = window.box
     assert box is not None
     QTest.keyClick(box, key)
@@ -105,7 +105,7 @@ def box_of(window: ControlRoomWindow) -> OverlayDialog | None:
 
 
 def wait_for_incident(qtbot: QtBot, window: ControlRoomWindow) -> None:
-    """Until the frame that is paused at is on screen, and its panel too."""
+    """Wait until the paused frame and its panel are on screen."""
     qtbot.waitUntil(lambda: window.session.shown.incident is not None, timeout=WITHIN_MS)
     qtbot.waitUntil(
         lambda: "shop/checkout#1" in getattr(window.panels.incident.card, "title", ""),
@@ -114,7 +114,7 @@ def wait_for_incident(qtbot: QtBot, window: ControlRoomWindow) -> None:
 
 
 def pixel_of(window: ControlRoomWindow, thing: str) -> QPoint:
-    """Where a thing is on the view now."""
+    """Return an object's current position in the view."""
     import numpy as np
 
     place = window.session.place_of(thing)
@@ -125,7 +125,7 @@ def pixel_of(window: ControlRoomWindow, thing: str) -> QPoint:
 
 
 def colours(image: QImage) -> int:
-    """How many different colours a picture has, on a coarse grid."""
+    """Count the distinct colours of an image on a coarse grid."""
     step = 7
     return len(
         {
@@ -347,7 +347,7 @@ def test_a_panel_that_says_the_same_is_not_painted_again(
 
 @pytest.fixture
 def engine(tmp_path: Path) -> Generator[LiveEngine]:
-    """Asked for before ``opened``, it ends after the windows, and need not wait for their goodbye."""
+    """Yield an engine. Request it before ``opened``, so that it stops quickly after the windows."""
     live = LiveEngine(tmp_path)
     yield live
     live.stop()

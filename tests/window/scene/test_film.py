@@ -1,4 +1,4 @@
-"""Films and measurements, each in a process of its own: Qt can be started once only, in one way."""
+"""Video export and benchmarks, each in its own process because Qt can be initialised only once."""
 
 import json
 import os

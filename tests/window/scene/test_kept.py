@@ -1,4 +1,4 @@
-"""What a release offered and the window no longer uses goes on as it did."""
+"""Released functions that the window no longer uses still work as before."""
 
 from controlroom.window.scene.bands import Bands
 from controlroom.window.scene.buffers import CurveBuffer

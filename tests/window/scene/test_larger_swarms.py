@@ -1,4 +1,4 @@
-"""The documentation's picture of the largest swarm shows a round that its consensus can play."""
+"""The documentation's picture of the largest swarm shows a valid consensus round."""
 
 from engine.consensus.cluster.quorum import MAX_AGENTS
 from engine.incidents.replay import read_recording

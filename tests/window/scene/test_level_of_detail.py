@@ -1,4 +1,4 @@
-"""What is folded together or left out is counted: the numbers on screen add up to what there is."""
+"""Merged and omitted items are counted, so the numbers on screen add up to the real totals."""
 
 import numpy as np
 import pytest
@@ -40,7 +40,7 @@ def test_messages_on_screen_stand_for_every_record_under_way() -> None:
 
     assert most > 1_000
     assert scene.messages.rows.records.sum() == len(writer.records)
-    # Every pair of agents is a role of its own there: nothing can be folded beyond that.
+    # Each pair of agents has its own role here, so nothing more can be merged.
     assert whole.rows.records.sum() == len(writer.records)
 
 

@@ -21,7 +21,7 @@ def table(writer: Writer, index: dict[str, int] | None = None) -> MessageTable:
 
 
 def busy() -> Writer:
-    """Rounds that overlap, a lie, refusals and a straggler."""
+    """Return a trace with overlapping rounds, an equivocation, rejections and a straggler."""
     writer = Writer()
     for number in range(6):
         writer.round(100.0 + 0.4 * number, number + 1, FIVE[number % 5])

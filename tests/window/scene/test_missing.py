@@ -1,4 +1,4 @@
-"""What others received and one did not: seen to be lost, and counted as no record."""
+"""A message that only one agent missed is drawn as lost and is not counted as a record."""
 
 import numpy as np
 
@@ -10,7 +10,7 @@ INDEX = {agent: i for i, agent in enumerate(FIVE)}
 
 
 def lossy() -> Writer:
-    """A whole round, one whose commit does not reach the last agent, and enough time after it."""
+    """Return a full round, a round whose commit misses the last agent, and enough time after it."""
     writer = Writer()
     writer.round(10.0, 1, FIVE[0])
     writer.round(11.0, 2, FIVE[0])

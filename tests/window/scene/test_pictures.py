@@ -1,7 +1,7 @@
-"""What is drawn off screen: baselines for Mesa's software renderer, and what holds on any card.
+"""Off-screen rendering: baselines for Mesa's software renderer, and checks for any GPU.
 
-The pictures are small and without smooth edges; ``REBASE=1`` in the environment draws them anew.
-A baseline is compared closely on the renderer that made it, and loosely on any other.
+The images are small and not anti-aliased. Set ``REBASE=1`` in the environment to regenerate them. A
+baseline is compared strictly on the renderer that made it, and loosely on any other.
 """
 
 import os
@@ -27,18 +27,18 @@ MADE_BY = (BASELINES / "renderer.txt").read_text().strip()
 WIDTH, HEIGHT = 400, 240
 EYE = overview(WIDTH, HEIGHT)
 CLOSE, LOOSE = 2.0, 9.0
-"""Mean difference of a channel, 0 to 255, that a picture may have from its baseline."""
+"""Allowed mean difference per channel (0 to 255) between an image and its baseline."""
 
 
 class Stand:
-    """A recording and a studio that draws it."""
+    """A recording and its renderer."""
 
     def __init__(self, name: str) -> None:
         self.played = Played(name)
         self.studio = OffscreenRenderer(self.played.scene.buffers, WIDTH, HEIGHT, samples=0)
 
     def at(self, t_s: float) -> tuple[ImageArray, SceneFrame]:
-        """The picture so many seconds after the beginning."""
+        """Return the image and frame ``t_s`` seconds after the start."""
         t_s += self.played.timeline.first_s
         known = [it for it in self.played.timeline.states_around(t_s) if it.t_s <= t_s]
         frame = self.played.scene.frame(t_s, known[-1] if known else None, EYE)
@@ -60,7 +60,7 @@ def plain() -> Iterator[Stand]:
 
 
 def near(picture: ImageArray, colour: tuple[int, int, int], within: int = 60) -> int:
-    """How many pixels have about this colour."""
+    """Count the pixels that are close to ``colour``."""
     apart = np.abs(picture.astype(int) - np.array(colour)).sum(axis=-1)
     return int((apart < within).sum())
 
@@ -68,14 +68,14 @@ def near(picture: ImageArray, colour: tuple[int, int, int], within: int = 60) ->
 def around(
     picture: ImageArray, eye: SceneCamera, place: np.ndarray, pixels: int = 26
 ) -> ImageArray:
-    """What is to be seen about a place of the scene."""
+    """Return the part of the image around a point of the scene."""
     (x, y), _ = (it[0] for it in eye.project(place[None]))
     top, left = max(0, int(y) - pixels), max(0, int(x) - pixels)
     return picture[top : int(y) + pixels, left : int(x) + pixels]
 
 
 def moments(stand: Stand) -> dict[str, float]:
-    """When what is to be seen in a recording, in seconds from its beginning."""
+    """Return the times of the recording's notable moments, in seconds from its start."""
     first = stand.played.timeline.first_s
     it = stand.played.at(stand.played.timeline.last_s - first).episode
     assert it is not None
@@ -118,7 +118,7 @@ def compare(picture: ImageArray, name: str, renderer: str) -> None:
     assert apart <= limit, f"{name} on {renderer} is {apart:.2f} apart from {MADE_BY}"
 
 
-# --- what must be seen, whoever draws it ----------------------------------------------------------
+# --- checks for any renderer ----------------------------------------------------------------------
 
 
 def test_two_tales_are_seen_in_two_colours_only_while_they_fly(liar: Stand) -> None:
@@ -203,6 +203,6 @@ def test_health_is_told_by_more_than_colour() -> None:
 
     well, broken = _drawn(calm()), _drawn(replace(ill, services=services))
 
-    # In grey alone the cross and the dashes still make a difference.
+    # The cross and the dashes are distinguishable in greyscale too.
     apart = np.abs(well.mean(axis=-1) - broken.mean(axis=-1))
     assert int((apart > 20).sum()) > 40

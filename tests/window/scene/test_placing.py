@@ -1,4 +1,4 @@
-"""Labels stand beside things: over one only where there is no other place, over urgent ones never."""
+"""Labels are placed next to objects, cover one only if necessary, and never cover urgent ones."""
 
 from controlroom.window.scene.camera import camera_looking_at
 from controlroom.window.scene.label_layout import (

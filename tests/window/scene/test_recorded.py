@@ -1,4 +1,4 @@
-"""Runs that this project recorded, drawn whole: what really happened is what is seen."""
+"""Rendering of real recorded drills shows what actually happened."""
 
 from pathlib import Path
 
@@ -37,7 +37,7 @@ class Played:
         self.scene.hear(self.timeline.hear(self.recording.messages))
 
     def at(self, t_s: float) -> SceneFrame:
-        """The frame ``t_s`` seconds after the recording's first state."""
+        """Return the frame ``t_s`` seconds after the recording's first state."""
         t_s += self.timeline.first_s
         known = [moment for moment in self.timeline.states_around(t_s) if moment.t_s <= t_s]
         return self.scene.frame(t_s, known[-1] if known else None, EYE)
@@ -45,7 +45,7 @@ class Played:
 
 @pytest.fixture(scope="module")
 def liar() -> Played:
-    """The primary tells two tales while payments is dead."""
+    """Return the recording in which the primary equivocates while payments is down."""
     return Played("equivocating-primary")
 
 
@@ -189,7 +189,7 @@ def test_no_label_of_another_thing_lies_over_a_service_that_fails(liar: Played) 
 
 
 def _golden(played: Played, it: IncidentTiming) -> int:
-    """Golden bodies and lights on and over the service while the action strikes."""
+    """Count the gold bodies and lights on and above the service while the action runs."""
     bands, splats, heads = Bands(), PointBuffer(4_096), PointBuffer(512)
     place = np.array((2.0, 0.0, -2.0))
     brush = Brush(bands, splats, heads, still=False)

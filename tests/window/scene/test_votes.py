@@ -55,7 +55,7 @@ def test_a_vote_for_another_digest_counts_against() -> None:
     now = tally(messages, 5, 12.0)
 
     assert now is not None
-    # The last two heard the primary say something else than what the others prepare.
+    # The last two agents received a different proposal than the one that the others prepare.
     assert now.against.tolist() == [0, 0, 0, 1, 1]
     assert now.prepares.tolist()[1] == 3
 

@@ -1,4 +1,4 @@
-"""Failures that come and go: what a system is used to is no sign, and what outlasts it is."""
+"""Bursts of failures of the usual length are not anomalies, but longer ones are."""
 
 import random
 
@@ -7,13 +7,13 @@ from engine.analysis.detection.cusum_table import FAILED, CusumKey, CusumTable
 from engine.telemetry.bins import BIN_S
 
 FINE = 40
-"""Bins without a failure before and between bursts."""
+"""Number of failure-free bins before and between bursts."""
 
 
 def nats_after(bursts: list[int], last: int, kinds: int = 3) -> float:
-    """Of the surest row, once bursts of so many bins were over and one more has lasted for ``last``.
+    """Return the highest row score in nats after the given ``bursts`` and a final one of ``last`` bins.
 
-    Each burst is of another kind of request, by turns.
+    The lengths in ``bursts`` are also in bins. The bursts rotate through the kinds of request.
     """
     rows, place = CusumTable(), 0
     for turn, length in enumerate([*bursts, last]):

@@ -1,4 +1,4 @@
-"""Each kind of fault is noticed, and its service named, by whatever shows it; and calm is left calm."""
+"""Each kind of fault is detected and attributed to its service. A healthy fleet raises no alarm."""
 
 import random
 from collections.abc import Callable, Iterable, Iterator
@@ -19,7 +19,7 @@ Told = Iterable[Record]
 
 
 def noticed(told: Told) -> tuple[list[ReplayAlarm], str]:
-    """The alarms, and whom diagnosis suspects first five minutes after the first of them."""
+    """Return the alarms, and the top suspect five minutes after the first alarm."""
     recording = TelemetryRecording(
         Path(), "made", STEP_S, 0.0, END_S, SERVICES, CALLS, page=None, changes=(), limits=()
     )
@@ -38,7 +38,10 @@ def noticed(told: Told) -> tuple[list[ReplayAlarm], str]:
 
 
 def crying(service: str, severity: str, lines: tuple[str, ...]) -> Iterator[Record]:
-    """Half of the requests to a service log this from the onset on; nothing else shows."""
+    """Yield telemetry in which half of a service's requests log ``lines`` after the onset.
+
+    There is no other symptom.
+    """
     rng = random.Random(3)
     for record in records():
         yield record
@@ -51,7 +54,7 @@ def crying(service: str, severity: str, lines: tuple[str, ...]) -> Iterator[Reco
 
 
 def killed(service: str) -> Iterator[Record]:
-    """A service is gone: it tells nothing any more, and calls of it fail."""
+    """Yield telemetry in which a service dies: it emits nothing and calls to it fail."""
     below = {callee for caller, callee in CALLS if caller == service}
     for record in records():
         if record.t < ONSET_S:
@@ -63,7 +66,7 @@ def killed(service: str) -> Iterator[Record]:
 
 
 def using_up(service: str, metric: str) -> Iterator[Record]:
-    """A service uses three times as much of something as it used to."""
+    """Yield telemetry in which a service's use of a resource triples."""
     rng = random.Random(4)
     for record in records(spans=False, logs=False):
         yield record
@@ -166,7 +169,7 @@ def test_that_more_is_asked_is_no_fault() -> None:
 
 
 def counters(reset_step: int, fault: bool) -> Iterator[Record]:
-    """Every service counts its requests and errors since its start; ``pay`` starts again once."""
+    """Yield cumulative request and error counters for every service. ``pay`` restarts once."""
     rng, counted = random.Random(5), dict.fromkeys(SERVICES, (0.0, 0.0))
     for step in range(80):
         at_s = step * STEP_S

@@ -1,4 +1,4 @@
-"""The watch of a running fleet believes what lasts and hurts, and lets go soon after it is over."""
+"""The live detector confirms sustained, harmful anomalies and clears them soon after they end."""
 
 import random
 from collections.abc import Callable, Iterator
@@ -18,7 +18,7 @@ BELIEVED = 0.95
 def watched(
     told: Callable[[random.Random, str, int], Iterator[MetricPoint]], steps: int, seed: int = 1
 ) -> list[tuple[int, str, SignalKind]]:
-    """What is believed after each step: (step, service, kind)."""
+    """Return the anomalies confirmed after each step, as (step, service, kind)."""
     watch, rng = LiveDetector(NAMES, ()), random.Random(seed)
     found = []
     for step in range(steps):
@@ -52,7 +52,7 @@ def test_time_that_is_lost_for_minutes_is_believed_and_soon_over() -> None:
 
 
 def bursts(rng: random.Random, name: str, step: int) -> Iterator[MetricPoint]:
-    """A nightly job takes all of the processor, and somebody tries addresses that do not exist."""
+    """Yield harmless bursts: a nightly job uses all CPU, and a scanner requests missing URLs."""
     busy = name == "s1" and step % 200 > 160
     yield MetricPoint(step * STEP_S, name, "cpu_usage", (90.0 if busy else 8.0) + rng.random())
     yield MetricPoint(

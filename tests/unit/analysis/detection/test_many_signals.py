@@ -1,4 +1,4 @@
-"""Many signals at once: what stands out, and what belongs together."""
+"""Outlier detection across many signals, and grouping of related evidence into incidents."""
 
 import random
 

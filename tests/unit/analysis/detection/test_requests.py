@@ -1,4 +1,4 @@
-"""Requests and logs as trials: what is broken, what is only a burst, and what is habit."""
+"""Requests and log lines as statistical trials: telling failures from bursts and from the baseline."""
 
 import random
 from collections.abc import Iterator
@@ -42,7 +42,7 @@ def request(
     error: bool = False,
     calls_bank: bool = True,
 ) -> Iterator[TraceSpan]:
-    """A page of ``web``, which asks ``pay``, which asks ``bank``; children end first."""
+    """Yield the spans of a request from ``web`` through ``pay`` to ``bank``. Child spans end first."""
     trace, own = f"t{at_s}", 20.0 * rng.lognormvariate(0.0, 0.2) + work_ms
     bank_ms = 10.0 * rng.lognormvariate(0.0, 0.2)
     if calls_bank:
@@ -99,7 +99,7 @@ def test_what_was_always_so_is_habit() -> None:
 
 
 def bins(wrong: list[float], trials: int = 6) -> list[float]:
-    """The nats after each bin of so many trials, of which so large a share went wrong."""
+    """Return the score in nats after each bin of ``trials`` trials, given each bin's failure share."""
     row, said = FailureCusum(), []
     for share in wrong:
         for place in range(trials):

@@ -1,4 +1,4 @@
-"""Samples become rows whatever their phases are."""
+"""Samples are assembled into rows regardless of their time offsets."""
 
 import random
 
@@ -11,7 +11,7 @@ SIGNALS = [(service, metric) for service in "abc" for metric in ("cpu", "p50", "
 
 
 def rows_of(samples: list[tuple[float, tuple[str, str]]], every_s: float = 5.0) -> list[Row]:
-    """The rows, asked for every so many seconds."""
+    """Return the rows, polled every ``every_s`` seconds."""
     gathering, found, asked_s = RowAssembler(STEP_S), [], 0.0
     for at_s, signal in sorted(samples):
         if at_s // every_s != asked_s:

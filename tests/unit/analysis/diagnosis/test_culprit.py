@@ -1,4 +1,4 @@
-"""A change is blamed by order, place and what its diff does; not for being the last one."""
+"""A change is blamed for its timing, its service and its diff, not for being the most recent."""
 
 import pytest
 

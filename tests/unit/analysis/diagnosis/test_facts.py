@@ -1,4 +1,4 @@
-"""What a health page or an orchestrator says of a service, and what only of those that it depends on."""
+"""When a health check or orchestrator finding implicates a service, and when only its dependencies."""
 
 from msgspec.structs import replace
 
@@ -68,7 +68,7 @@ def test_what_accounts_for_several_victims_says_more_than_what_has_one() -> None
 
 
 def weights(**complaints: OrchestratorFinding) -> dict[str, float]:
-    """How much each service's complaint says, where nobody knows who calls whom."""
+    """Return the weight of each service's orchestrator finding when the call graph is unknown."""
     facts = {name: ServiceFacts(name, complaints=(it,)) for name, it in complaints.items()}
     alone = DependencyGraph({name: frozenset({name}) for name in facts}, {})
     found = fact_reasons(facts, symptoms_by_service(list(facts), {}, 0), alone)
@@ -89,7 +89,7 @@ def test_what_complains_beside_pods_that_work_neither_blames_nor_clears() -> Non
 
 
 def test_a_release_is_blamed_for_minutes_where_its_orchestrator_says_that_no_run_works() -> None:
-    """It has tried again and again before it says so."""
+    """The orchestrator retries many times before it reports the failure."""
 
     def is_blamed(after_ms: int, *complaints: OrchestratorFinding) -> bool:
         fact = ServiceFacts("front", gone=2, gone_ms=after_ms, changed_ms=1, complaints=complaints)

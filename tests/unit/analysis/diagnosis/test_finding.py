@@ -1,4 +1,4 @@
-"""Diagnosis names the service that is the cause, by whatever instrument shows it."""
+"""Diagnosis identifies the root cause service from any kind of telemetry."""
 
 import pytest
 from msgspec.structs import replace
@@ -128,7 +128,7 @@ def test_counters_that_nobody_declared_are_judged_by_how_fast_they_rise() -> Non
 
 
 def test_what_does_not_move_with_the_page_is_not_blamed_for_it() -> None:
-    """``search`` is slow as well, and worse, but by turns: the paged signal does not follow it."""
+    """``search`` is even slower, but intermittently, and the alerting signal does not follow it."""
 
     def restless(record: Record) -> Record:
         if isinstance(record, MetricPoint) and record.service == "search" and record.t >= ONSET_S:
@@ -153,7 +153,7 @@ def test_what_does_not_move_with_the_page_is_not_blamed_for_it() -> None:
 def test_work_that_is_left_out_without_an_error_shows_in_the_lines_for_each_request(
     seed: int,
 ) -> None:
-    """``pay`` goes on answering, and writes every other line only."""
+    """``pay`` keeps responding but logs only every second line."""
     written = iter(range(10_000))
 
     def terse(record: Record) -> Record:

@@ -1,4 +1,4 @@
-"""Several agents' rankings become one that a minority of liars cannot turn."""
+"""Agents' rankings are merged so that a Byzantine minority cannot control the result."""
 
 from hypothesis import given
 from hypothesis import strategies as st

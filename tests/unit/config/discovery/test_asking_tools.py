@@ -1,4 +1,4 @@
-"""``connect`` with tools that answer as real ones did: small programs of the same names, first on the path."""
+"""Tests of ``connect`` with stub tools on ``PATH`` that replay the output of the real tools."""
 
 import json
 import sys
@@ -24,13 +24,13 @@ INSPECTED = RECORDED / "docker_inspect.json"
 
 
 class Tools:
-    """A folder with the only programs that can be found."""
+    """A directory that holds the only programs on ``PATH``."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
 
     def say(self, tool: str, answers: dict[str, tuple[int, str]]) -> None:
-        """Have ``tool`` print the answer to the first word that it is asked with and knows."""
+        """Make ``tool`` print the response for the first of its arguments that is in ``answers``."""
         path = self.folder / tool
         path.write_text(
             f"#!{sys.executable} -S\nimport sys\n"
@@ -65,7 +65,8 @@ def tools(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Tools:
     monkeypatch.setenv("PATH", str(folder))
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     monkeypatch.chdir(tmp_path)
-    # These services are on paper: they have no connections to watch, and their ports may be anybody's.
+    # These services are fictitious: they have no connections to sample, and other processes may use
+    # their ports.
     monkeypatch.setattr("engine.config.discovery.scan.SAMPLE_CONNECTIONS_S", 0.0)
     monkeypatch.setattr("asyncio.selector_events.BaseSelectorEventLoop.sock_connect", _refused)
     return Tools(folder)
@@ -121,7 +122,7 @@ async def test_a_docker_elsewhere_is_named_without_its_password(
     assert await docker_host() == ""
     assert await docker_address() == "unix:///run/user/1000/docker.sock"
     found = await discover_containers(is_far=True)
-    # Neither its processes nor its ports are those of this machine.
+    # The processes and ports of a remote Docker host do not belong to this machine.
     assert [(it.pid, it.ports, it.pages) for it in found.services] == [(0, (), ())] * 4
 
 
@@ -216,7 +217,7 @@ sys.exit(bool(refused))
 
 
 def _strict(tools: Tools, hidden: list[str], may_patch: list[str]) -> None:
-    """A cluster with two workloads and a Service, whose user may not read all kinds."""
+    """Set up a cluster with two workloads and a Service, where the user may not read all kinds."""
     front = {"kind": "Service", "metadata": {"name": "orders", "namespace": "shop"}, "spec": {}}
     items = [_workload("Deployment", "orders"), _workload("StatefulSet", "db"), front]
     path = tools.folder / "kubectl"
@@ -276,7 +277,7 @@ def test_a_file_is_written_once_and_then_only_added_to(
     assert file.read_text() == mine
     tools.docker(containers)
 
-    # Without a terminal nobody has agreed.
+    # Without a terminal, the user cannot have confirmed.
     assert _connect() == 0
     assert file.read_text() == mine
     assert _connect("--yes") == 0

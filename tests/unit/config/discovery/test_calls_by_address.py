@@ -1,4 +1,4 @@
-"""Calls in a cluster whose services know each other by the addresses of their Services."""
+"""Discovery of calls in a cluster whose workloads refer to each other by Service address."""
 
 from typing import Any
 
@@ -16,7 +16,7 @@ from tests.unit.remediation.orchestrators.test_finding_in_clusters import (
 
 
 def service(name: str, namespace: str = "data", **spec: Any) -> Any:
-    """A Service that leads to the workload of the same name."""
+    """Return a Service that selects the workload of the same name."""
     balancers = [{"ip": it} for it in spec.pop("balancers", ())]
     return {
         "kind": "Service",
@@ -120,6 +120,6 @@ def test_a_port_of_the_nodes_is_where_people_come_in() -> None:
     inside = ExposedAddress(within, ExposureKind.WITHIN)
     assert ways(web, node) == [ExposedAddress("https://10.1.0.1:30443/", ExposureKind.NODE), inside]
     assert ways(web) == [ExposedAddress(within, ExposureKind.NODE), inside]
-    # A load balancer has such ports too, and an address of its own.
+    # A load balancer also has node ports, in addition to its own address.
     assert ways(STOCK, node)[0] == ExposedAddress("http://203.0.113.7:8080/", ExposureKind.BALANCER)
     assert ExposureKind.NODE not in [it.way for it in ways(STOCK, node)]

@@ -1,4 +1,4 @@
-"""The Helm chart, rendered by Helm with values as people set them, beside what ``connect`` applies by itself."""
+"""The Helm chart, rendered by Helm with typical values and compared with what ``connect`` applies."""
 
 import json
 import os
@@ -53,7 +53,7 @@ def pod(**values):
 
 
 def sorted_rules(found):
-    """In any order, which says nothing."""
+    """Return the rules sorted, because their order does not matter."""
     rules = found.get("rules")
     return {**found, "rules": sorted(rules, key=json.dumps)} if rules else found
 
@@ -64,7 +64,8 @@ def test_it_has_what_connect_applies_with_the_rights_that_connect_prints() -> No
 
     made = rendered(GIVEN)
 
-    # Helm lets no two releases own one thing, so what belongs to no namespace is named after the release's.
+    # Two Helm releases cannot own the same object, so cluster-scoped objects are named after the
+    # release's namespace.
     own = f"{PROJECT}-of-shop"
     role = made.pop(("ClusterRole", own, None))
     made["ClusterRole", PROJECT, None] = {**role, "metadata": {"name": PROJECT}}

@@ -1,4 +1,4 @@
-"""From what was found to one file: calls, names, ports, and what is new the next time."""
+"""Writing discovery results to a settings file: calls, names, ports, and changes on a rescan."""
 
 import asyncio
 import os
@@ -108,7 +108,8 @@ def _told(*texts: str) -> StartupSettings:
 
 
 def test_what_all_programs_of_a_supervisor_inherit_says_nothing_of_one() -> None:
-    # nginx writes its title over its environment: whether it has inherited the same cannot be read.
+    # nginx overwrites its environment with its process title, so its inherited variables cannot be
+    # read.
     shared, own = "SITE_PORT=8080", "PRICES=http://127.0.0.1:5000/"
     front = DiscoveredService(name="nginx", place="supervisord", resource={}, ports=(8080,))
     prices = DiscoveredService(
@@ -208,7 +209,7 @@ def test_a_second_look_finds_what_is_new_and_what_is_gone(tmp_path: Path) -> Non
     path = tmp_path / "a.toml"
     database = msgspec.structs.replace(DB, name="db", place="docker")
     text = new_settings_text("shop", "ask", 4318, [ORDERS, database], [CALL], Metrics(""))
-    # Its owner calls it otherwise now.
+    # The user has renamed the service.
     path.write_text(text.replace('"OrderService"', '"Sales"'))
     settings, manifest, _ = read_settings(path)
     cart = DiscoveredService(name="cart", place="docker", resource={})
@@ -258,7 +259,7 @@ def test_where_no_calls_are_found_that_is_said_with_what_it_costs_and_what_helps
 
 
 def test_the_command_offers_every_tool_that_can_be_asked() -> None:
-    # It has a list of its own, so that its help loads nothing.
+    # The command keeps its own list so that ``--help`` imports nothing.
     assert connect.TOOLS == scan.TOOLS
 
 
@@ -314,7 +315,7 @@ def test_sockets_are_read_as_the_kernel_lists_them() -> None:
     assert [(it.address, it.listens) for it in rows if it.port == port and it.listens] == [
         ("127.0.0.1", True)
     ]
-    # Somebody else may call another port from the same one.
+    # Another connection may use the same local port for a different peer port.
     assert ("127.0.0.1", port) in [(it.peer, it.peer_port) for it in rows if it.port == ours]
     mapped = "  0: 0000000000000000FFFF00000100007F:1F90 " + "0" * 32 + ":0000 0A 0 0 0 0 0 77 1"
     assert next(iter(read(f"head\n{mapped}"))).address == "127.0.0.1"

@@ -1,4 +1,4 @@
-"""The address that people use, and whose answer a health page is: asked of small real servers."""
+"""Discovery of the user-facing URL and of health checks, tested against small real servers."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -40,7 +40,7 @@ Serve = Callable[..., Awaitable[DiscoveredService]]
 
 @pytest.fixture
 async def serve() -> AsyncIterator[Serve]:
-    """Start a service with pages by path; ``HOST/path`` is for who comes for that host."""
+    """Start a service with pages keyed by path. A key ``HOST/path`` applies only to that host name."""
     running: list[TestServer] = []
 
     async def started(
@@ -212,7 +212,7 @@ async def test_what_watches_is_known_by_its_answers_on_any_port(serve: Serve) ->
     build = '{"status":"success","data":{"version":"3.1"}}'
     metrics = await serve("m", {"/api/v1/status/buildinfo": build})
     alerts = await serve("a", {"/api/v2/status": '{"versionInfo":{"version":"0.28"}}'})
-    # One page for every path, as many sites have it.
+    # Like many sites, this one serves the same page for every path.
     site = await serve("s", {"/": "hello", "/api/v2/status": '{"data":"hello"}'})
 
     assert await monitoring_tools_at([_at(it) for it in (metrics, alerts, site)]) == {
@@ -265,7 +265,7 @@ async def test_who_does_not_answer_in_time_is_not_asked_for_more(
 def _behind(
     service: DiscoveredService, *addresses: ExposedAddress, program: str = ""
 ) -> DiscoveredService:
-    """The same as a cluster tells of it: nobody reaches it but by ``addresses``."""
+    """Return the service as Kubernetes discovery reports it: reachable only at ``addresses``."""
     return msgspec.structs.replace(service, ports=(), addresses=addresses, program=program)
 
 
@@ -326,7 +326,8 @@ async def test_people_use_who_has_a_port_of_the_nodes_rather_than_whom_nobody_ca
         for it in ("api", "zoo")
     ]
     by_node = _behind(page, ExposedAddress(_at(page), ExposureKind.NODE), _inside("web"))
-    # Whose nodes nobody may read has only its name in the cluster, which is not asked from here.
+    # If nodes cannot be read, a service has only its cluster DNS name, which is not requested from
+    # outside.
     unread = _behind(
         page,
         ExposedAddress(_at(page), ExposureKind.NODE),

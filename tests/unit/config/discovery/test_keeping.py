@@ -1,4 +1,4 @@
-"""What is installed and which rights are asked for, as texts; and which folder a run goes on in."""
+"""Generated installation files and permission requests, and the data directory that an instance resumes."""
 
 import asyncio
 import subprocess
@@ -140,7 +140,7 @@ def test_compose_and_cluster_get_the_engine_with_its_settings() -> None:
 
 
 def pod_for(folder: Path) -> tuple[list[str], list[str], list[str]]:
-    """What a cluster is told to run for an engine in ``folder``: first, and to ask engine and actuator."""
+    """Return the pod's commands for an engine in ``folder``: setup, engine probe and actuator probe."""
     made = manifest_text(KubernetesInstall("prod", "shop", ("orders",), "i"), "name = 'a'", "shop")
     [deployment] = [it for it in yaml.safe_load_all(made) if it and it["kind"] == "Deployment"]
     spec = deployment["spec"]["template"]["spec"]
@@ -185,7 +185,7 @@ async def takes_nothing(command: SignedCommand) -> CommandReply:
 def test_keys_that_a_cluster_has_opened_to_the_group_are_closed_at_the_next_start(
     tmp_path: Path,
 ) -> None:
-    """Kubernetes does so with ``fsGroup`` when it mounts a volume."""
+    """Kubernetes makes files group-accessible when it mounts a volume with ``fsGroup``."""
     key = tmp_path / "run" / "actuator" / "key"
     first, *_ = pod_for(tmp_path / "run")
     subprocess.run(first, check=True)
@@ -226,7 +226,7 @@ def test_in_a_container_paths_are_named_as_the_machine_has_them() -> None:
     assert host_view_of({"Config": {"Image": "other", "Labels": None}, "Mounts": mounts}) is None
 
 
-# --- what of a changed file counts -----------------------------------------------------------------
+# --- which changed settings take effect -----------------------------------------------------------
 
 
 def test_a_run_that_goes_on_says_what_of_its_file_does_not_count_yet(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""By which addresses others reach this machine: as the kernel's table has it."""
+"""This machine's network addresses, read from the kernel's table."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""What the kernel tells of small real programs: their logs, what they listen with, and what they were told."""
+"""Discovery of logs, listening programs and startup settings from the kernel, with real processes."""
 
 import subprocess
 import sys
@@ -17,13 +17,13 @@ Started = Callable[..., DiscoveredService]
 PARENT = (
     "import subprocess, sys; subprocess.run([sys.executable, '-c', sys.argv[1], *sys.argv[2:]])"
 )
-"""Whoever serves is its child, as with php-fpm and nginx."""
+"""A program whose child process does the serving, as in php-fpm and nginx."""
 SAID = "2026-05-01 12:00:00 [error] upstream timed out\n"
 
 
 @pytest.fixture
 def start() -> Iterator[Started]:
-    """Start a program that prints a line when it is ready and ends with its input."""
+    """Start a program that prints a line when it is ready and exits when its stdin closes."""
     running: list[subprocess.Popen[bytes]] = []
 
     def started(code: str, *words: str, **variables: str) -> DiscoveredService:
@@ -74,8 +74,9 @@ def test_a_service_without_a_log_says_so(start: Started) -> None:
 def test_what_a_supervisor_was_told_is_not_what_a_program_was_told(
     start: Started, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    # We are who starts it. What it got from us beside its own is in our environment since our own start.
-    # A process that has given itself another name has written it over the beginning.
+    # This test is the parent process. The variables that the child inherits have been in our
+    # environment since we started. A process that changed its title has overwritten the beginning
+    # of its environment.
     ours = next(
         (it for it in reversed(Path("/proc/self/environ").read_text().split("\0")) if "=" in it), ""
     )
@@ -146,7 +147,7 @@ def test_settings_files_say_whom_a_proxy_asks_and_as_whom_it_answers(
     assert [it.callee for it in infer_calls([proxy, *callees], {})] == ["5000"]
 
 
-# --- which file -------------------------------------------------------------------------------------
+# --- choosing the log file ------------------------------------------------------------------------
 
 
 def test_the_file_that_tells_the_most_is_the_log() -> None:

@@ -1,4 +1,7 @@
-"""What tools print becomes services: recorded from real ones, of Kubernetes written by its schema."""
+"""Parsing of tool output into services.
+
+The output was recorded from real tools, except that of Kubernetes, which was written from its schema.
+"""
 
 import json
 from pathlib import Path

@@ -185,7 +185,7 @@ def test_an_accepted_connection_is_no_call_to_its_peer() -> None:
 
 
 def test_a_server_with_an_address_of_its_own_does_not_call_its_client() -> None:
-    """As on a bridge network, where the peer's address alone identifies a container."""
+    """This simulates a bridge network, where the peer's address alone identifies a container."""
     program = (
         "import socket, sys; port = int(sys.argv[1]); "
         "held = socket.create_connection(('127.0.0.3', port), source_address=('127.0.0.2', 0)); "

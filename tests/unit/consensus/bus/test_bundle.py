@@ -1,4 +1,4 @@
-"""Several payloads in one message of the bus: order, limits, and nothing but bundles taken apart."""
+"""Bundling of payloads into one bus message: order, limits, and rejection of malformed bundles."""
 
 import pytest
 from hypothesis import given

@@ -11,7 +11,7 @@ SERVERS = 3
 
 
 async def handshake(writers, reader, writer):
-    """Speak as much of the NATS protocol as a client needs to connect."""
+    """Implement just enough of the NATS protocol for a client to connect."""
     writers.append(writer)
     writer.write(b'INFO {"max_payload": 1048576}\r\n')
     while line := await reader.readline():

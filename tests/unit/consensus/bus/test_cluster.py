@@ -1,4 +1,4 @@
-"""A server of a bus that has several: who may enter follows from the genesis and the keys that were shown."""
+"""A server of a clustered bus admits users according to the genesis and the published keys."""
 
 import json
 from pathlib import Path

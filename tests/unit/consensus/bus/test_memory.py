@@ -1,4 +1,4 @@
-"""The bus in memory: in order, by subject, bounded."""
+"""The in-memory bus: ordered delivery by subject, with a bounded queue."""
 
 from engine.consensus.bus.memory import MAX_QUEUED, MemoryBus
 from tests.until import until

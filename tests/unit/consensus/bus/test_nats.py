@@ -1,4 +1,4 @@
-"""A connection that is given up is closed, whatever the server was at."""
+"""An abandoned connection attempt is closed at any stage of the handshake."""
 
 import asyncio
 from contextlib import suppress
@@ -18,7 +18,7 @@ async def test_who_gives_up_entering_at_any_moment_leaves_no_connection_open(
     here: set[asyncio.StreamWriter] = set()
 
     async def refuse(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Know nobody's key, and leave the hanging up to who was refused."""
+        """Reject every key and leave it to the client to close the connection."""
         here.add(writer)
         with suppress(ConnectionError):
             writer.write(INFO)

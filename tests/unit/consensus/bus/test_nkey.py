@@ -1,4 +1,4 @@
-"""A process's key to a bus that others run: its public half is what NATS writes, its private half stays."""
+"""A process's NKey for an external bus: the public key is in NATS format, the private key stays local."""
 
 import base64
 from pathlib import Path
@@ -33,7 +33,7 @@ def test_the_public_half_is_text_as_nats_writes_it(tmp_path: Path) -> None:
 
 
 def _crc16(data: bytes) -> int:
-    """CRC-16/XMODEM bit by bit: polynomial 0x1021, from zero."""
+    """Compute CRC-16/XMODEM bit by bit, with polynomial 0x1021 and initial value zero."""
     crc = 0
     for byte in data:
         crc ^= byte << 8

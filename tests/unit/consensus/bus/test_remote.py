@@ -1,4 +1,4 @@
-"""The bus as it is reached from other machines, by whoever goes on while its servers change."""
+"""Remote clients stay connected to the bus while its servers change."""
 
 import asyncio
 from contextlib import AsyncExitStack
@@ -30,7 +30,7 @@ def free_address() -> str:
 
 
 class Machine:
-    """One with a server of its own, to which ``db1`` comes by ``key``."""
+    """A machine with its own bus server, which ``db1`` connects to with ``key``."""
 
     def __init__(self, folder: Path, key: BusKey) -> None:
         self.paths = DataPaths(folder).make()
@@ -58,7 +58,7 @@ class Machine:
         return process
 
 
-# The library calls aiohttp as older releases of that want it.
+# The library uses an aiohttp parameter that newer aiohttp releases deprecate.
 @pytest.mark.filterwarnings("ignore:parameter 'timeout':DeprecationWarning")
 @pytest.mark.timeout(60)
 async def test_who_has_lost_the_only_server_goes_to_one_that_came_since(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""The server's configuration: loopback, one user each, nobody speaks for another."""
+"""The bus server's configuration: loopback only, one user per process, no impersonation."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""A bus server that never answers does not keep a client from the next one."""
+"""A bus server that never responds does not stop a client from trying the next server."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""A cluster is founded from everyone's own key, and nobody works with files that it does not pin."""
+"""A cluster is bootstrapped from each member's own key. Files that its genesis does not pin are rejected."""
 
 import asyncio
 import shutil

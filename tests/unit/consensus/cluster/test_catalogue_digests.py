@@ -17,7 +17,7 @@ PINNED = [
     (3, "5c523522da667dd873ad2268"),
     (4, "5aa6d64cbb8835c20dbc6afc"),
 ]
-"""Format and start of the digest. Append a row for a new catalogue; never edit one."""
+"""Format and digest prefix of each catalogue. Append a row for a new catalogue; never edit a row."""
 
 
 def test_no_catalogue_changes_its_digest() -> None:

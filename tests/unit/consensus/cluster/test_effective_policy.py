@@ -1,4 +1,7 @@
-"""Fleet, repairs and people change with an epoch; what the first release founded keeps its own rules."""
+"""The fleet, actions and operators change at an epoch boundary.
+
+A cluster bootstrapped by the first release keeps the rules of that release.
+"""
 
 import msgspec
 import pytest
@@ -105,7 +108,7 @@ def test_a_field_at_its_default_is_not_in_the_bytes_that_are_pinned() -> None:
     assert b"aliases" not in encode(spec)
 
 
-# --- releases are told apart before they vote -----------------------------------------------------
+# --- incompatible releases are detected before voting ---------------------------------------------
 
 
 def test_a_cluster_of_a_later_release_is_refused_with_the_remedy() -> None:
@@ -168,7 +171,7 @@ def test_a_new_cluster_ends_an_epoch_after_a_few_entries() -> None:
     assert counted.boundary == 48
 
 
-# --- fleet and repairs ----------------------------------------------------------------------------
+# --- fleet and actions ----------------------------------------------------------------------------
 
 
 def test_another_fleet_and_other_repairs_count_in_the_next_epoch() -> None:
@@ -217,7 +220,7 @@ def test_a_catalogue_whose_undo_is_missing_is_none() -> None:
         decode_catalogue(encode(alone))
 
 
-# --- services that agents see ---------------------------------------------------------------------
+# --- services discovered by agents ----------------------------------------------------------------
 
 
 def test_a_service_joins_once_enough_agents_have_seen_it_and_is_only_watched() -> None:
@@ -259,7 +262,7 @@ def test_one_agent_alone_and_a_name_that_is_none_change_nothing() -> None:
     assert counted.boundary is None
 
 
-# --- people ---------------------------------------------------------------------------------------
+# --- operators ------------------------------------------------------------------------------------
 
 
 def test_an_operator_is_appointed_with_a_duty_and_dismissed_again() -> None:

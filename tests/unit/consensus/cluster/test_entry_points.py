@@ -1,4 +1,4 @@
-"""Whose address people use: the service that no other one asks, not the first in the alphabet."""
+"""The entry service is the one that no other service calls, not the first in alphabetical order."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Who may be replaced, when an epoch ends, and what the next one's charter says."""
+"""Which agents can be replaced, when an epoch ends, and what the next epoch's configuration holds."""
 
 import msgspec
 import pytest
@@ -35,7 +35,7 @@ def order(
 ) -> AgentKeyReplaced:
     constitution = msgspec.structs.replace(Court().genesis, epoch=epoch)
     signer = signer_of(AuthorId(f"{agent} {key}"))
-    # The claim names the cluster, whatever epoch it is made for.
+    # The proof of key possession names the cluster, whichever epoch it is for.
     changed = EpochConfig(
         **{name: getattr(constitution, name) for name in constitution.__struct_fields__},
         founded=Court().genesis.cluster, after=0, begins=Court().genesis.cluster,
@@ -161,7 +161,7 @@ def test_no_key_of_an_older_epoch_comes_back() -> None:
     assert following.order(193, OPERATOR, 1, back) == "not a new Ed25519 key"
 
 
-# --- another policy -------------------------------------------------------------------------------
+# --- policy changes -------------------------------------------------------------------------------
 
 CAREFUL = msgspec.structs.replace(DRILL_RULES, limits=Limits(attempts=2, repeats=2))
 

@@ -1,4 +1,4 @@
-"""What of a fleet stays as it is when a file of the engine's machine, or the end of a place, changes the rest."""
+"""What is preserved in a fleet when the engine's settings file changes or a node is removed."""
 
 from msgspec.structs import replace
 

@@ -1,4 +1,4 @@
-"""Parts of a fleet change beside each other; who was overtaken is told what stands there now."""
+"""Concurrent fleet edits are merged. A conflicting edit is rejected with the current value."""
 
 import itertools
 import random

@@ -1,4 +1,4 @@
-"""Names of a manifest: what is none is told with the one to write, which telemetry's spelling finds."""
+"""An invalid service name in a manifest is reported with a replacement that still matches telemetry."""
 
 import re
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Revocation reaches what an operator issued, and a join token can only add new nodes."""
+"""Revoking an operator also revokes what they issued. A join token can only add new nodes."""
 
 import msgspec
 import pytest
@@ -56,7 +56,7 @@ def joined(
 
 @pytest.fixture
 def court() -> Court:
-    """Ana is an admin. She has invited Ben and created a join token."""
+    """Return a cluster in which Ana, an admin, has invited Ben and created a join token."""
     court = Court()
     court.say(OPERATOR, court.appointed(ANA, OperatorRole.GOVERN))
     court.say(

@@ -1,4 +1,4 @@
-"""Places, posts and invitations: whose key counts for what, and voices that are one."""
+"""Nodes, roles and invitations: what each key may do, and how agents on one node count as one vote."""
 
 import msgspec
 
@@ -48,7 +48,7 @@ from tests.unit.consensus.state_machine.test_authority import ANA, AT_NORTH, NOR
 
 
 def ordered(court: Court, author: AuthorId, *operations) -> str:
-    """Have all ordered and their epoch begin; why the last one does not count."""
+    """Submit the operations and start their epoch. Return why the last one was rejected, if it was."""
     why = ""
     for operation in operations:
         why = court.say(author, operation)[0].note
@@ -57,7 +57,7 @@ def ordered(court: Court, author: AuthorId, *operations) -> str:
     return why
 
 
-# --- one place, one voice -------------------------------------------------------------------------
+# --- one vote per node ----------------------------------------------------------------------------
 
 
 def test_agents_on_one_machine_are_one_voice() -> None:
@@ -88,7 +88,7 @@ def test_who_stands_nowhere_in_particular_speaks_for_himself() -> None:
     assert not has_weak_quorum((DETECTION, DETECTION), Court().genesis)
 
 
-# --- posts ----------------------------------------------------------------------------------------
+# --- roles ----------------------------------------------------------------------------------------
 
 
 def test_hands_carry_out_what_is_at_their_place_and_nothing_else() -> None:
@@ -216,7 +216,7 @@ def test_an_older_format_takes_neither_new_orders_nor_a_fleet_that_its_agents_ca
     )
 
 
-# --- orders and what agents see meanwhile ----------------------------------------------------------
+# --- commands and concurrent service discovery ----------------------------------------------------
 
 
 def test_nobody_changes_a_service_that_has_not_joined_yet() -> None:

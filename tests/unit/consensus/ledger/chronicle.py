@@ -1,4 +1,4 @@
-"""A log of two epochs, made by hand from the keys of all."""
+"""A hand-built log of two epochs, signed with the keys of all members."""
 
 from pathlib import Path
 
@@ -24,7 +24,7 @@ class Chronicle:
     """A log in which the fifth agent is replaced: 49 entries, the last one in epoch 1."""
 
     def __init__(self, folder: Path, rules: Rules | None = None) -> None:
-        """With ``rules``, they count in epoch 1."""
+        """Build the log. If ``rules`` is given, that policy takes effect in epoch 1."""
         self.court = Court()
         signer = signer_of(SUCCESSOR)
         change = self.court.replaced(COMMUNICATION)
@@ -45,7 +45,7 @@ class Chronicle:
         return self.notary.genesis
 
     def sign(self, place: int, message: ConsensusMessage, *, old: bool = False) -> bytes:
-        """A replica's signed frame, with the key that it has in the message's epoch."""
+        """Return a frame signed with the key that the replica has in the message's epoch."""
         new = message.epoch > 0 and place == 4 and not old
         signer = signer_of(SUCCESSOR if new else AGENTS[place])
         payload = encode(message)
@@ -61,14 +61,14 @@ class Chronicle:
         return LedgerEntry(number, 0, batch, tuple(votes))
 
     def add(self, *batch: bytes, voters: tuple[int, ...] = (0, 1, 2, 3)) -> None:
-        """The next entry, committed in the epoch that it is in."""
+        """Append the next entry, committed in its own epoch."""
         epoch = self.epochs.constitution.epoch
         entry = self.entry(len(self.entries) + 1, epoch, *batch, voters=voters)
         self.epochs.take(entry)
         self.entries.append(entry)
 
     def seal(self, epoch: int = 1) -> Seal:
-        """The word of a quorum of an epoch that the ledger ends where it ends."""
+        """Return a seal on the ledger's last entry, signed by a quorum of ``epoch``."""
         number, chain = self.epochs.head
         head = (self.genesis.cluster, epoch)
         said = tuple(
@@ -78,7 +78,7 @@ class Chronicle:
         return Seal(number, chain, said)
 
     def began(self, voters: int = 4) -> EpochStartProof:
-        """How epoch 1 began, proved by ``voters`` of epoch 0."""
+        """Return the proof of the start of epoch 1, signed by ``voters`` replicas of epoch 0."""
         charter = self.epochs.constitutions[1]
         votes = (Checkpoint(self.genesis.cluster, 0, it, *charter.base) for it in range(voters))
         return EpochStartProof(charter, tuple(self.sign(it.replica, it) for it in votes))  # type: ignore[arg-type]

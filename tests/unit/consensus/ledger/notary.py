@@ -1,4 +1,4 @@
-"""A court's log as a ledger on disk: committed and sealed by the court's own agents."""
+"""Writes the log of a ``Court`` to disk as a ledger, committed and sealed by its agents."""
 
 import json
 import shutil
@@ -22,7 +22,7 @@ from tests.court import AGENTS, SHOP, Court, signer_of
 
 
 class Notary:
-    """Writes down what a court said, one submission an entry."""
+    """A ledger writer that makes one entry of each submission in a ``Court``."""
 
     def __init__(self, court: Court, folder: Path) -> None:
         self.court = court
@@ -38,13 +38,13 @@ class Notary:
         shutil.copy(SHOP, folder / "fleet.toml")
 
     def sign(self, place: int, message: ConsensusMessage) -> bytes:
-        """A replica's signed frame."""
+        """Return a frame signed by a replica."""
         payload = encode(message)
         signer = signer_of(AGENTS[place], self.court.name)
         return encode(Signed(payload, signer.sign(Domain.CONSENSUS, payload)))
 
     def entry(self, number: int, *batch: bytes, voters: int = 4) -> LedgerEntry:
-        """An entry that ``voters`` replicas committed."""
+        """Return an entry committed by ``voters`` replicas."""
         head = (self.genesis.cluster, self.genesis.epoch)
         digest = batch_digest(*head, batch)
         commits = tuple(
@@ -53,14 +53,14 @@ class Notary:
         return LedgerEntry(number, 0, batch, commits)
 
     def chain(self, entries: Sequence[LedgerEntry]) -> bytes:
-        """The chain digest that ``entries`` make."""
+        """Return the chain digest of ``entries``."""
         chain: bytes = self.genesis.cluster
         for entry in entries:
             chain = chain_after(chain, entry, self.genesis.cluster, self.genesis.epoch)
         return chain
 
     def seal(self, entries: Sequence[LedgerEntry], voters: int = 4) -> Seal:
-        """The word of ``voters`` replicas that the ledger ends here."""
+        """Return a seal on the last of ``entries``, signed by ``voters`` replicas."""
         head = (self.genesis.cluster, self.genesis.epoch)
         chain = self.chain(entries)
         statuses = tuple(
@@ -74,14 +74,14 @@ class Notary:
     def export(
         self, entries: Sequence[LedgerEntry] | None = None, seal: Seal | None = None
     ) -> Path:
-        """The canonical export; of everything, sealed, unless told otherwise."""
+        """Write the canonical export. By default it contains all entries and is sealed."""
         path = self.folder / "ledger.jsonl"
         kept = self.entries if entries is None else entries
         write_export(path, self.genesis, kept, seal or self.seal(self.entries))
         return path
 
     def database(self) -> Path:
-        """The whole ledger in SQLite, sealed."""
+        """Write the whole sealed ledger to SQLite."""
         path = self.folder / "ledger.sqlite"
         ledger = SqliteLedger(path, self.genesis)
         ledger.append(self.entries, 0)
@@ -90,7 +90,7 @@ class Notary:
         return path
 
     def keys_beside(self, *others: Genesis) -> Path:
-        """A list of trusted geneses: other clusters' first."""
+        """Write a list of trusted geneses, with those of ``others`` first."""
         path = self.folder / "keys.json"
         geneses = [*others, self.genesis]
         path.write_text(json.dumps([json.loads(msgspec.json.encode(one)) for one in geneses]))

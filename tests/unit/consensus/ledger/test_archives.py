@@ -1,4 +1,4 @@
-"""Old entries leave a ledger's file, and nobody who reads the ledger notices."""
+"""Old entries move from the ledger file to archives, transparently to readers."""
 
 import shutil
 import sqlite3
@@ -95,7 +95,7 @@ def test_an_archive_can_name_no_file_elsewhere(kept: Kept) -> None:
 
 
 class Killed(Exception):
-    """The process ends here."""
+    """Simulates the process being killed at this point."""
 
 
 @pytest.mark.parametrize("at", ["before the file is there", "once it is", "within the transaction"])

@@ -28,7 +28,7 @@ def certified(plan: RemediationPlan) -> Court:
 
 def audit(court: Court) -> Audit:
     genesis, charter = court.council.constitutions
-    # The court begins the epoch at once, without the empty entries up to the boundary.
+    # ``Court`` starts the epoch at once, without the empty entries up to the boundary.
     last_of_first = max(number for number, it, _ in court.log if it.epoch == 0)
     constitutions = (genesis, replace(charter, after=last_of_first))
     log = ((number, submission) for number, submission, _ in court.log)

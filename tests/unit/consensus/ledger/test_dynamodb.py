@@ -1,4 +1,4 @@
-"""What the ledger's copy makes of DynamoDB's refusals: whose turn it is, and whether to wait."""
+"""How the ledger mirror handles DynamoDB errors: retry at once or back off."""
 
 import random
 from pathlib import Path
@@ -15,7 +15,7 @@ from tests.unit.core.aws.service import Refused, client_of
 
 
 class Table:
-    """An empty table that cancels each transaction for the ``reasons`` that its items have."""
+    """An empty table that cancels every transaction with the given per-item ``reasons``."""
 
     def __init__(self, *reasons: str) -> None:
         self._reasons = [{"Code": reason} for reason in reasons]

@@ -1,4 +1,4 @@
-"""A ledger of two epochs: verified from the genesis alone, and refused when a key is out of time."""
+"""A two-epoch ledger is verified from the genesis alone, and rejected if a key is used outside its epoch."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -131,7 +131,7 @@ def test_a_follower_asks_those_who_speak_of_an_epoch_it_does_not_know(
     assert follower.seal() is None
 
 
-# --- charters beside a single certificate -----------------------------------------------------------
+# --- epoch configurations for a standalone certificate --------------------------------------------
 
 
 def test_charters_are_read_with_their_proofs_and_refused_without(
@@ -188,13 +188,13 @@ def test_evidence_is_found_true_though_other_clusters_are_trusted_too(
     assert f"{COMMUNICATION} of cluster {chronicle.genesis.cluster.hex()[:12]}" in found
 
 
-# --- another policy -------------------------------------------------------------------------------
+# --- policy changes -------------------------------------------------------------------------------
 
 ASKS = msgspec.structs.replace(DRILL_RULES, automation=Automation(low=Policy.ASK))
 
 
 class Rehearing:
-    """A ledger in which a policy that asks counts from epoch 1 on, and an approved plan in epoch 1."""
+    """A ledger in which an approval policy takes effect in epoch 1, followed by an approved plan."""
 
     def __init__(self, folder: Path) -> None:
         self.chronicle = Chronicle(folder, ASKS)
@@ -206,7 +206,7 @@ class Rehearing:
         assert isinstance(charter, EpochConfig)
         court.council.begin(charter)
         court.genesis = charter
-        # The court goes on at the number that the ledger has come to.
+        # Make ``Court`` continue at the ledger's current sequence number.
         court.log = [(0, Submission(charter.cluster, 0, OPERATOR, 0, ()), b"")] * len(entries)
         court.open()
         court.propose(restart())

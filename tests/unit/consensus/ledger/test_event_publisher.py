@@ -1,4 +1,4 @@
-"""Events are told in the ledger's order, or can be put into it, whatever a stream refuses."""
+"""Events are published in ledger order, or can be sorted into it, even if the stream rejects some."""
 
 import random
 from pathlib import Path
@@ -15,7 +15,7 @@ from tests.unit.core.aws.service import clients_of
 
 
 class Kinesis:
-    """A shard that is full now and then: it takes what is small enough, in the midst of a request."""
+    """A shard that is sometimes full and then accepts only the small records of a request."""
 
     def __init__(self) -> None:
         self.requests: list[list[PublishedOperation]] = []

@@ -38,7 +38,7 @@ def disk() -> Iterator[FaultyDisk]:
 
 @pytest.fixture(scope="module")
 def log(tmp_path_factory: pytest.TempPathFactory) -> Chronicle:
-    """Entry 1 orders a change of keys, and the last entry is the first of the new epoch."""
+    """Return a log whose entry 1 is a key change and whose last entry starts the new epoch."""
     return Chronicle(tmp_path_factory.mktemp("log"))
 
 
@@ -99,7 +99,7 @@ async def running(log: Chronicle, path: Path, *, serve: bool = True) -> AsyncGen
     tasks = [asyncio.create_task(cluster.follower.run())]
     if serve:
         tasks.append(asyncio.create_task(cluster.serve()))
-    await asyncio.sleep(0)  # Both subscribe in their first step.
+    await asyncio.sleep(0)  # Both tasks subscribe in their first step.
     try:
         yield cluster
     finally:
@@ -130,7 +130,7 @@ async def test_entries_reach_the_engine_while_sqlite_is_full_and_are_stored_late
     log: Chronicle, tmp_path: Path
 ) -> None:
     async with running(log, tmp_path / "ledger.sqlite") as it:
-        # SQLite raises this limit to the present size.
+        # SQLite raises this limit to the current size of the database.
         it.store._database.execute("PRAGMA max_page_count = 1")
         await until(lambda: it.follower.fault and it.delivered == log.entries)
 
@@ -149,7 +149,7 @@ async def test_entries_reach_the_engine_while_sqlite_is_full_and_are_stored_late
 async def test_no_failed_write_loses_or_repeats_an_entry(
     log: Chronicle, tmp_path: Path, disk: FaultyDisk, fault: Fault
 ) -> None:
-    """The last three entries: one within an epoch, one that ends it, and one that begins the next."""
+    """Of the last three entries, one is within an epoch, one ends it, and one starts the next."""
     for after in disk.each_write():
         path = tmp_path / f"{after}.sqlite"
         with closing(SqliteLedger(path, log.genesis)) as store:

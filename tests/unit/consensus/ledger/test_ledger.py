@@ -1,4 +1,4 @@
-"""A ledger keeps what was agreed, and whoever tampers with it or its export is found out."""
+"""A ledger stores the agreed entries, and tampering with it or its export is detected."""
 
 import sqlite3
 from collections.abc import Sequence
@@ -24,7 +24,7 @@ from tests.unit.consensus.speaking import Speaker
 
 
 class Written:
-    """Five entries, the third a null batch, and the seal at their head."""
+    """A ledger of five entries, of which the third is a null batch, and its seal."""
 
     def __init__(self, name: str = "sim") -> None:
         self.speaker = it = Speaker(name=name)

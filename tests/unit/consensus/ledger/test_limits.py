@@ -1,4 +1,4 @@
-"""What is read of a ledger, an export and a proof: never more than a page is in memory."""
+"""Limits on reading a ledger, an export or a proof. At most one page is in memory at a time."""
 
 import sqlite3
 import tracemalloc
@@ -110,7 +110,7 @@ def test_what_is_as_long_as_it_may_be_is_unpacked() -> None:
         decompress_bounded(compress_bytes(bytes(1_001)), 1_000)
 
 
-# --- the file itself ------------------------------------------------------------------------------
+# --- the ledger file ------------------------------------------------------------------------------
 
 
 def long_ledger(folder: Path, entries: int) -> Path:
@@ -137,7 +137,7 @@ def test_a_long_ledger_takes_no_more_memory_than_a_short_one(
         tracemalloc.stop()
         return most
 
-    # A fifth of what the further entries hold: other threads' memory is counted too.
+    # Allow a fifth of the size of the extra entries, because other threads' memory is counted too.
     assert peak(1_600) - peak(800) < 800 * 4_000 / 5
 
 
@@ -171,7 +171,7 @@ def test_an_export_has_no_line_without_end(tmp_path: Path) -> None:
     path = tmp_path / "ledger.jsonl"
     write_export(path, GENESIS, (), None)
     with path.open("ab") as file:
-        file.truncate(3 << 30)  # Zeros, which take no room on the disk.
+        file.truncate(3 << 30)  # The zeros are sparse and use no disk space.
 
     assert_held_at_its_limit(
         refused(lambda it: list(open_export(it)), f"longer than {MAX_LINE}"), lambda _: path

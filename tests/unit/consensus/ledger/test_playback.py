@@ -1,4 +1,4 @@
-"""A run again from its ledger: what the fold says, with messages and sightings beside it."""
+"""Playback of an instance from its ledger, with the message trace and state history beside it."""
 
 import asyncio
 import shutil
@@ -27,7 +27,7 @@ SECOND = 1_000_000_000
 
 
 def a_run(folder: Path) -> Path:
-    """The ledger of an incident that was mended, alone in its folder."""
+    """Write the ledger of one resolved incident, with no other file in its directory."""
     court = Court()
     court.run_to_acted(restart())
     court.recover()
@@ -176,7 +176,7 @@ def test_a_tampered_ledger_is_not_shown(tmp_path: Path) -> None:
         read_recording(ledger)
 
 
-# Each example writes a database: how long that takes is the machine's business.
+# Each example writes a database, so its duration depends on the machine.
 @settings(deadline=None, max_examples=30)
 @given(st.binary(max_size=400))
 def test_no_bytes_make_a_sighting_fail_otherwise(

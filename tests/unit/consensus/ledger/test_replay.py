@@ -1,4 +1,4 @@
-"""From batches to what follows from them: a submission that is repeated counts once."""
+"""Replay of batches into the state machine. A repeated submission is applied once."""
 
 from pathlib import Path
 

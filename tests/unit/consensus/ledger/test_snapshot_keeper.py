@@ -1,4 +1,4 @@
-"""A fold begins where a quorum says that it may, and at the first entry where nobody does."""
+"""Replay starts from a snapshot that a quorum signed, or from the first entry if there is none."""
 
 import shutil
 from pathlib import Path
@@ -20,7 +20,7 @@ PERIOD = 16
 
 
 class Follower:
-    """One process that folds a ledger of its own."""
+    """One process that applies its own ledger to the state machine."""
 
     def __init__(self, court: Court, folder: Path) -> None:
         folder.mkdir(exist_ok=True)
@@ -46,7 +46,7 @@ class Follower:
 
 
 class Swarm:
-    """A log that grows, and whoever follows it."""
+    """A growing log and its followers."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -71,7 +71,7 @@ class Swarm:
             self.order()
 
     def sum_up(self, *agents: AgentId) -> None:
-        """Have agents say what is due, as their processes do."""
+        """Make the agents report any state digests that are due, as their processes would."""
         for agent in agents:
             summed = self.one.keeper.due(agent)
             assert summed is not None
@@ -170,7 +170,7 @@ def test_a_harmed_snapshot_costs_a_whole_replay_and_a_word(swarm: Swarm, how: st
     assert again.replay.state() == swarm.one.replay.state()
     assert said[0]["event"] == "snapshot_not_used"
     assert "the whole ledger is folded" in said[0]["remedy"]
-    # What the log proves is written anew at once.
+    # The snapshot that the log proves is rewritten at once.
     assert again.keeper.kept == 2 * PERIOD
 
 

@@ -1,4 +1,4 @@
-"""``main.py verify``: what holds is said, and whatever was tampered with is found out."""
+"""``main.py verify`` reports what it verified and detects any tampering."""
 
 import base64
 import json
@@ -51,7 +51,7 @@ def notary(tmp_path: Path) -> Notary:
 
 
 class Answer:
-    """What the command said, and how it ended."""
+    """The command's output and exit code."""
 
     def __init__(self, code: int, out: str, err: str) -> None:
         self.code = code
@@ -60,7 +60,7 @@ class Answer:
 
     @property
     def finding(self) -> str:
-        """The one line that says what is false."""
+        """The output line that reports the verification failure."""
         false = [line for line in self.lines if line.startswith("FALSE ")]
         assert (self.code, len(false)) == (1, 1), self.lines
         assert self.err.count("\n") == 1
@@ -82,7 +82,7 @@ def ask(capsys: pytest.CaptureFixture[str], notary: Notary) -> Ask:
     return asked
 
 
-# --- what holds -----------------------------------------------------------------------------------
+# --- valid input ----------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("form", ["export", "database"])
@@ -184,7 +184,7 @@ def test_changed_byte_in_an_export_is_found(notary: Notary, ask: Ask, place: flo
     lines[3] = json.dumps(fields, separators=(",", ":"))
     path.write_text("\n".join(lines) + "\n")
 
-    # The third entry, in the fourth line.
+    # The third entry is on the fourth line.
     finding = ask(path).finding
     assert "line 4" in finding or "entry 3" in finding
 
@@ -209,7 +209,7 @@ def test_recomputed_chain_does_not_hide_a_change(notary: Notary, ask: Ask) -> No
     entries = list(notary.entries)
     entries[2] = with_batch(entries[2], *entries[5].batch)
 
-    # ``export`` writes the chain that the changed entries make.
+    # ``export`` recomputes the chain from the changed entries.
     assert (
         "entry 3: a commit vote is no COMMIT for this batch" in ask(notary.export(entries)).finding
     )
@@ -282,11 +282,11 @@ def test_another_clusters_ledger_is_not_ours(notary: Notary, ask: Ask, tmp_path:
     assert "is none of the 1 whose keys" in ask(other.export()).finding
 
 
-# --- attacks on the law ---------------------------------------------------------------------------
+# --- attacks on the policy ------------------------------------------------------------------------
 
 
 def resigned(notary: Notary, *said: Submission) -> Path:
-    """The ledger with more at its end, all of it ordered and sealed as it should be."""
+    """Return the ledger with extra submissions at its end, all correctly committed and sealed."""
     for submission in said:
         payload = encode(submission)
         signer = signer_of(submission.author, notary.court.name)

@@ -1,4 +1,7 @@
-"""Every write of the ledger and the journals fails in turn: nothing is lost, and no head is ahead of the disk."""
+"""Each write to the ledger and the journals is made to fail in turn.
+
+No data may be lost, and no in-memory head may be ahead of the disk.
+"""
 
 import asyncio
 import shutil
@@ -54,7 +57,7 @@ def log(tmp_path_factory: pytest.TempPathFactory) -> Chronicle:
 
 @pytest.fixture(scope="module")
 def swarm(tmp_path_factory: pytest.TempPathFactory) -> Swarm:
-    """A log whose last entry proves a snapshot, with two periods of older entries to archive."""
+    """Return a log whose last entry proves a snapshot, with two periods of older entries to archive."""
     made = Swarm(tmp_path_factory.mktemp("swarm"))
     made.go_on_to(3 * PERIOD)
     made.sum_up(*AGENTS[:4])
@@ -89,7 +92,7 @@ def new_file(tmp_path: Path, after: int, name: str = "ledger.sqlite") -> Path:
 def test_the_head_of_a_ledger_is_what_its_file_has(
     log: Chronicle, tmp_path: Path, disk: FaultyDisk, fault: Fault
 ) -> None:
-    """The first batch orders a change of keys, the second ends the epoch, and the third begins the next."""
+    """The first batch changes a key, the second ends the epoch, and the third starts the next."""
     batches = (log.entries[:2], log.entries[2:-1], log.entries[-1:])
     for after in disk.each_write():
         path = new_file(tmp_path, after)
@@ -195,7 +198,7 @@ def test_a_successor_takes_over_a_snapshot_after_a_failed_attempt(
 def test_a_full_disk_is_not_reported_as_a_damaged_file(
     tmp_path: Path, disk: FaultyDisk, open_file: Callable[[Path], SqliteLedger]
 ) -> None:
-    """The advice for a damaged file is to move it away or to restore it, which would lose its content."""
+    """The advice for a damaged file is to move or restore it, which would lose its content here."""
     path = tmp_path / "file.sqlite"
     open_file(path).close()
     disk.fail(DISK_FULL)
@@ -244,7 +247,7 @@ def test_the_statement_log_keeps_every_statement_that_it_confirmed(
                 if name == "f":
                     disk.repair()
                 is_confirmed = succeeds(partial(kept.remember, name, statement))
-                # An agent sends whatever it can recall.
+                # An agent sends every statement that it can recall.
                 assert is_confirmed == (kept.recall(name) is not None)
 
         with closing(StatementFile(path)) as reopened:
@@ -255,7 +258,7 @@ def test_the_statement_log_keeps_every_statement_that_it_confirmed(
 async def test_replicas_agree_on_one_ledger_after_any_failed_write(
     tmp_path: Path, disk: FaultyDisk, monkeypatch: pytest.MonkeyPatch, fault: Fault
 ) -> None:
-    """An agent waits for a full disk. It exits on an I/O error, and is restarted like by its supervisor."""
+    """An agent waits while the disk is full. On an I/O error it exits, and the test restarts it as its supervisor would."""
     monkeypatch.setattr("engine.core.process.disk_space.POLL_INTERVAL_S", 0.01)
     four = Four(tmp_path)
     for agent in four.members.ids:
@@ -305,7 +308,7 @@ async def test_replicas_agree_on_one_ledger_after_any_failed_write(
 async def test_the_actuator_acts_once_and_reports_it(
     tmp_path: Path, disk: FaultyDisk, fault: Fault
 ) -> None:
-    """The actuator exits when its journal fails. Agents send the order again after its restart."""
+    """The actuator exits when its journal fails. Agents resend the request after its restart."""
     court = Court()
     order = ActionRequest(certify(court, restart()))
     for after in disk.each_write():

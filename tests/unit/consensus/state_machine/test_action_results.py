@@ -1,4 +1,4 @@
-"""After the certificate: what the actuator reports, undoing, and how an incident ends."""
+"""After certification: the actuator's reports, undo, and how an incident ends."""
 
 import pytest
 
@@ -230,7 +230,7 @@ def test_undo_of_what_was_not_done_yet_is_ignored() -> None:
     court.ignored(OPERATOR, undo_request(court))
 
 
-# --- the end --------------------------------------------------------------------------------------
+# --- resolution -----------------------------------------------------------------------------------
 
 
 def test_three_agents_end_it() -> None:
@@ -339,7 +339,7 @@ def test_handed_over_after_the_last_attempt_and_still_closes_when_it_is_over() -
     assert court.status() is IncidentStatus.RECOVERED
 
 
-# --- time -----------------------------------------------------------------------------------------
+# --- timeouts -------------------------------------------------------------------------------------
 
 
 def test_one_agents_clock_ends_nothing() -> None:
@@ -356,7 +356,7 @@ def test_voice_about_an_earlier_status_cannot_cut_a_later_one_short() -> None:
     court.open()
     court.propose(restart())
 
-    # Raised while nobody had a plan, ordered after somebody had one.
+    # The timeout is submitted while there is no plan, but ordered after one was proposed.
     court.elapse(IncidentStep.PLAN)
 
     assert court.attempt.number == 1

@@ -1,4 +1,4 @@
-"""The authority table of the council's law, row by row: who may sign what, and what else is ignored."""
+"""The state machine's authorisation table: which authors may submit each operation, and what is ignored."""
 
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -108,7 +108,7 @@ from tests.court import (
 
 
 def nothing(_: Court) -> None:
-    """The cluster is new."""
+    """Leave the cluster in its initial state."""
 
 
 def is_open(court: Court) -> None:
@@ -173,7 +173,7 @@ def is_cited(court: Court) -> None:
 
 
 def is_apart(court: Court) -> None:
-    """Payments runs at another place, which has hands of its own; and Ana is invited."""
+    """Move payments to another node with its own executor, and invite Ana."""
     court.say(
         OPERATOR,
         MemberEnrolled(court.command(), NORTH, EnrolledRole.HANDS, *court.key_of(NORTH), "north"),
@@ -200,7 +200,7 @@ def has_token(court: Court) -> None:
 
 @dataclass(frozen=True)
 class Row:
-    """A row of the table: in this state, this operation counts from these authors alone."""
+    """A row of the table: in a given state, an operation is accepted only from these authors."""
 
     state: Callable[[Court], None]
     operation: Callable[[Court, AuthorId], Operation]
@@ -213,7 +213,7 @@ def certification(court: Court, author: AuthorId) -> Operation:
 
 TABLE: dict[type[Operation], Row] = {
     IncidentOpened: Row(nothing, lambda c, a: IncidentOpened(CHECKOUT, (ANOMALY,)), AGENTS),
-    # The two witnesses who opened it have spoken.
+    # The two agents that opened the incident have already reported it.
     IncidentCorroborated: Row(
         is_open,
         lambda c, a: IncidentCorroborated(CHECKOUT, (ANOMALY,)),

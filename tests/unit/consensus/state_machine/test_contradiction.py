@@ -1,4 +1,4 @@
-"""Two different answers of one agent to one proposal are proof that anyone can check offline."""
+"""Two different assessments of one proposal by one agent are evidence that can be verified offline."""
 
 from pathlib import Path
 

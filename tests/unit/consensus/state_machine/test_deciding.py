@@ -61,7 +61,7 @@ def court_with_proposal(plan: RemediationPlan | None = None, rules: Rules | None
 
 
 def compete(court: Court, plan: RemediationPlan, author: AgentId = DIAGNOSIS) -> Digest:
-    """Put a second plan to the council, as a deputy."""
+    """Propose a second plan from a backup agent."""
     return court.propose(plan, author).digest
 
 
@@ -471,7 +471,7 @@ def test_nobody_approves_in_time_hands_over() -> None:
     assert court.status() is IncidentStatus.HANDED_OVER
 
 
-# --- freeze and people ----------------------------------------------------------------------------
+# --- freeze and operators -------------------------------------------------------------------------
 
 
 def test_frozen_council_decides_nothing_until_thawed() -> None:

@@ -1,4 +1,4 @@
-"""What a new epoch means for the council: whose lie it was, who may speak, and what begins anew."""
+"""The effect of a new epoch on the state machine: quarantines, valid signers, and restarted attempts."""
 
 import msgspec
 import pytest
@@ -25,7 +25,7 @@ from tests.court import (
 
 
 def begin(court: Court) -> EpochConfig:
-    """Have what was ordered take effect."""
+    """Start the next epoch so that pending changes take effect."""
     charter = court.council.changes.charter(bytes(32))
     court.council.begin(charter)
     return charter
@@ -118,7 +118,7 @@ def test_what_was_certified_stands() -> None:
     assert court.status() is IncidentStatus.ACTED
 
 
-# --- another policy -------------------------------------------------------------------------------
+# --- policy changes -------------------------------------------------------------------------------
 
 ASKS = msgspec.structs.replace(DRILL_RULES, automation=Automation(low=Policy.ASK))
 
@@ -176,7 +176,7 @@ def test_a_policy_counts_from_its_epoch_on_and_no_earlier() -> None:
 def test_what_waits_for_an_operator_is_put_to_the_council_anew_under_another_policy(
     rules: Rules, end: IncidentStatus
 ) -> None:
-    """Its plan ends when the old policy let it: nobody would sign that under a shorter span."""
+    """The plan's expiry follows the old policy, so no agent would sign it under a shorter plan lifetime."""
     court = Court(ASKS)
     court.open()
     court.propose(restart())

@@ -1,4 +1,4 @@
-"""What people say beside their word on a plan: looked after, ended by hand, planned work."""
+"""Operator commands other than approvals: acknowledge, resolve manually, and maintenance windows."""
 
 import msgspec
 
@@ -115,7 +115,7 @@ def test_an_operator_orders_what_his_duty_lets_him() -> None:
     )
 
 
-# --- planned work ---------------------------------------------------------------------------------
+# --- maintenance windows --------------------------------------------------------------------------
 
 
 def test_no_incident_is_opened_about_a_service_that_people_work_on() -> None:

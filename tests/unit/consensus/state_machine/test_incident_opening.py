@@ -1,4 +1,4 @@
-"""How an incident begins: a claim, f+1 witnesses, and limits that one liar cannot exhaust."""
+"""Opening an incident takes a claim and f+1 witnesses. One Byzantine agent cannot exhaust the limits."""
 
 import pytest
 
@@ -132,7 +132,7 @@ def test_liar_cannot_use_up_all_places() -> None:
 
 
 def test_incidents_beyond_the_bound_join_the_newest(monkeypatch: pytest.MonkeyPatch) -> None:
-    # A shop has fewer subjects than the limit, which is for fleets that are larger.
+    # The test shop has fewer subjects than the real limit, which is meant for larger fleets.
     monkeypatch.setattr("engine.consensus.state_machine.incident_opening.MAX_OPEN_INCIDENTS", 3)
     court = Court()
     for subject in SUBJECTS[:3]:

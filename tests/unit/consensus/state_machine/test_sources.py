@@ -1,4 +1,4 @@
-"""What opened an incident must show that it is over; a repair that came too late did not help."""
+"""An incident resolves only when the signals that opened it clear. A late repair gets no credit."""
 
 import msgspec
 
@@ -119,7 +119,7 @@ def test_a_repair_that_helped_is_remembered() -> None:
     assert court.council.records["payments restart-service"].helped == 1
 
 
-# --- a plan whose run is gone ---------------------------------------------------------------------
+# --- a plan whose target process is gone ----------------------------------------------------------
 
 
 def test_a_plan_whose_run_is_gone_is_made_anew_at_once_and_uses_up_no_attempt() -> None:
@@ -161,11 +161,11 @@ def test_what_is_certified_does_not_lapse_for_that() -> None:
     assert court.attempt.number == 2
 
 
-# --- more trouble than anybody can follow ---------------------------------------------------------
+# --- the open-incident limit ----------------------------------------------------------------------
 
 
 def crowded() -> Court:
-    """A fleet in which sixteen incidents are open."""
+    """Return a cluster with 16 open incidents."""
     court = Court()
     many = tuple(ServiceSpec(ServiceName(f"s{place}"), "http", "1") for place in range(20))
     fleet = msgspec.structs.replace(MANIFEST, service=(*MANIFEST.service, *many))

@@ -1,4 +1,4 @@
-"""Trust that is earned: only observed, then asked the first time, then alone."""
+"""Earned autonomy: first observe only, then ask for approval, then act automatically."""
 
 import msgspec
 
@@ -27,7 +27,7 @@ EARNING = msgspec.structs.replace(MANIFEST, earns_trust=True)
 
 
 def trusting(mode: Policy) -> bytes:
-    """The fleet in which people said ``mode`` of payments."""
+    """Return the encoded fleet with payments set to ``mode``."""
     services = tuple(
         msgspec.structs.replace(it, may={"*": mode} if it.name == PAYMENTS else {})
         for it in EARNING.service
@@ -36,7 +36,7 @@ def trusting(mode: Policy) -> bytes:
 
 
 def earning(rules: Rules, mode: Policy | None = None) -> Court:
-    """A court whose fleet earns its trust."""
+    """Return a ``Court`` whose fleet needs a track record before automatic actions."""
     court = Court(rules)
     fleet = encode(EARNING) if mode is None else trusting(mode)
     court.say(OPERATOR, FleetReplaced(court.command(), fleet))

@@ -1,4 +1,4 @@
-"""ECS as an account has it: a task that is told to stop lives on, and its successor takes its time."""
+"""A fake ECS with realistic delays: a stopped task keeps running for a while, and its successor starts late."""
 
 from collections import Counter
 from dataclasses import dataclass, field
@@ -14,19 +14,19 @@ BEGAN = datetime(2026, 1, 1, tzinfo=UTC)
 
 @dataclass
 class Ecs:
-    """Services with one task each; ``pass_time`` is when something happens."""
+    """Services with one task each. State changes only when ``pass_time`` is called."""
 
     page: int = 100
-    """Tasks of one page of ListTasks."""
+    """Number of tasks per page of ListTasks."""
     throttled: set[str] = field(default_factory=set)
-    """Operations that are refused."""
+    """Operations that fail with a throttling error."""
     tasks: dict[str, dict[str, Any]] = field(default_factory=dict)
-    """By ARN."""
+    """Tasks by ARN."""
     calls: Counter[str] = field(default_factory=Counter)
     _made: int = 0
 
     def start(self, service: str, status: str = "RUNNING", release: str = "shop:1") -> str:
-        """A new task of ``service``; returns its ARN."""
+        """Start a new task of ``service`` and return its ARN."""
         self._made += 1
         arn = f"arn:aws:ecs:us-east-1:111122223333:task/shop/{self._made:012x}{'0' * 20}"
         self.tasks[arn] = {
@@ -40,15 +40,15 @@ class Ecs:
         return arn
 
     def pass_time(self) -> None:
-        """What is told to stop has stopped, and what is to run runs."""
+        """Finish all pending stops and starts."""
         for task in self.tasks.values():
             task["lastStatus"] = task["desiredStatus"]
 
     def end(self, arn: str) -> None:
-        """The process of a task ends by itself."""
+        """Simulate a task's process exiting by itself."""
         self.tasks[arn] |= {"lastStatus": "STOPPED", "desiredStatus": "STOPPED"}
 
-    # --- operations, as the API reference has them -------------------------------------------------
+    # --- operations, as in the API reference ------------------------------------------------------
 
     def ListTasks(  # noqa: N802 - as the service calls it
         self,
@@ -77,7 +77,7 @@ class Ecs:
         return {"tasks": [self.tasks[arn] for arn in tasks if arn in self.tasks], "failures": []}
 
     def StopTask(self, cluster: str, task: str, reason: str) -> dict[str, Any]:  # noqa: N802
-        """The process gets SIGTERM and thirty seconds; the service's next task is ordered."""
+        """Send SIGTERM with a 30-second grace period and schedule the service's next task."""
         self.tasks[task] |= {"desiredStatus": "STOPPED", "stoppedReason": reason}
         service = self.tasks[task]["group"].removeprefix("service:")
         self.start(service, "PENDING")

@@ -1,7 +1,7 @@
-"""One AWS service without a network: botocore's own client, and an object that answers its calls.
+"""An offline AWS service: a real botocore client whose calls are answered by a Python object.
 
-What is asked is checked by the service's model as any call is, and so is what is answered: a required
-parameter that is missing, or one that AWS does not know, fails here as it would there.
+Requests and responses are both validated against the service model. A missing required parameter or
+an unknown one fails here as it would on AWS.
 """
 
 from collections import Counter
@@ -20,7 +20,7 @@ _SESSION = botocore.session.get_session()
 
 
 class Refused(Exception):
-    """What a service answers instead, with what else it says."""
+    """An error response from the service, with any additional fields."""
 
     def __init__(self, code: str, **more: object) -> None:
         super().__init__(code)
@@ -29,14 +29,14 @@ class Refused(Exception):
 
 
 def client_of(service: str, answers: object) -> Client:
-    """A client of ``service`` whose operations are the methods of ``answers``.
+    """Return a client for ``service`` whose operations are the methods of ``answers``.
 
-    ``answers.calls``, where there is one, counts them.
+    Calls are counted in ``answers.calls`` if that attribute exists.
     """
     client = _SESSION.create_client(
         service,
         region_name="us-east-1",
-        # With credentials of its own it asks nobody for some.
+        # Explicit credentials stop the client from looking them up.
         aws_access_key_id="none",
         aws_secret_access_key="none",
     )
@@ -56,7 +56,8 @@ def client_of(service: str, answers: object) -> Client:
             error = {"Error": {"Code": refused.code, "Message": "no"}, **refused.more}
             return AWSResponse(None, 400, {}, None), error
         if model.output_shape is not None:
-            # Not botocore's own error: who is tested would take it for the service's.
+            # Do not raise botocore's own error: the code under test would mistake it for a service
+            # error.
             problems = ParamValidator().validate(told, model.output_shape).generate_report()
             assert not problems, f"{service} answers {model.name} otherwise: {problems}"
         return AWSResponse(None, 200, {}, None), told
@@ -67,5 +68,5 @@ def client_of(service: str, answers: object) -> Client:
 
 
 def clients_of(**answers: object) -> Callable[[str], Client]:
-    """What makes clients, by the service's name."""
+    """Return a factory that creates clients by service name."""
     return lambda service: client_of(service, answers[service])

@@ -1,4 +1,4 @@
-"""Which run is live, asked of ECS as rarely as an account's quota wants it."""
+"""Looking up the running ECS task with few enough API calls to stay within the account's quota."""
 
 from engine.core.aws.bindings import Binding, EcsService
 from engine.core.aws.instances import AwsInstanceReader

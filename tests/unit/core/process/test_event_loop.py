@@ -1,4 +1,4 @@
-"""The event loop with short turns: everybody is served, and the clock is not kept waiting."""
+"""The event loop with short iterations serves every socket without delaying timers."""
 
 import asyncio
 import socket
@@ -20,7 +20,7 @@ def test_a_crowd_is_served_few_at_a_time_and_nobody_is_left_out() -> None:
             for number, (near, far) in enumerate(pairs):
                 stack.enter_context(near)
                 stack.enter_context(far)
-                # Never read: each stays ready for ever.
+                # The sockets are never read, so each stays ready forever.
                 loop.add_reader(near, served.append, number)
                 far.send(b"x")
             while len(set(served)) < CROWD:

@@ -1,4 +1,4 @@
-"""A forked process is the one that its command would have made, only sooner; none outlives its owner."""
+"""A forked process behaves like one started by its command, but starts faster and never outlives its owner."""
 
 import asyncio
 import json
@@ -38,7 +38,7 @@ def forks() -> Iterator[ForkServer]:
 
 
 async def started(forks: ForkServer, folder: Path, program: str, *arguments: str) -> ForkedProcess:
-    """A run of ``program``, which writes to ``log`` in ``folder``."""
+    """Start ``program`` with its output going to the file ``log`` in ``folder``."""
     script = folder / "program.py"
     script.write_text(program)
     with (folder / "log").open("wb") as log:
@@ -93,7 +93,7 @@ async def test_it_says_who_it_is_and_how_it_ended(forks: ForkServer, tmp_path: P
     child.stdin.close()
 
     assert await child.wait() == child.returncode == 7
-    child.kill()  # Nobody is there any more: nothing happens.
+    child.kill()  # The process is already gone, so this does nothing.
 
 
 async def test_a_signal_ends_it_and_the_others_stay(forks: ForkServer, tmp_path: Path) -> None:
@@ -132,7 +132,7 @@ async def test_a_start_that_is_given_up_leaves_nothing(forks: ForkServer, tmp_pa
     with pytest.raises(asyncio.CancelledError):
         await start
 
-    # Requests are served in turn: when this one runs, the one before it has begun.
+    # Requests are served in order, so the previous child has started once this one runs.
     await (await started(forks, tmp_path, "")).wait()
     await until(lambda: not naming(str(tmp_path)))
 

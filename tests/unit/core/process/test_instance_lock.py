@@ -1,4 +1,4 @@
-"""One process at a time for one folder."""
+"""Only one process at a time may hold a directory's lock."""
 
 import subprocess
 import sys

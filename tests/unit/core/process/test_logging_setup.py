@@ -1,4 +1,4 @@
-"""What our processes write about themselves."""
+"""Logging of Incident Commander's own processes."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""A process stops when its standard input ends, and when it is asked to."""
+"""A process stops when its standard input closes or it receives a stop signal."""
 
 import signal
 import subprocess

@@ -1,4 +1,4 @@
-"""Children come back when they end, and none is left when their supervisor stops."""
+"""The supervisor restarts children that exit and leaves none running when it stops."""
 
 import asyncio
 import os
@@ -73,7 +73,7 @@ async def test_a_child_that_fails_at_once_is_tried_again_ever_more_rarely(tmp_pa
     async with supervised(tmp_path, ["false"]) as children:
         began_s = time.monotonic()
         await until(lambda: children.states[0].restarts == 4)
-        # 100 + 200 + 400 ms lie between four lives.
+        # The delays between four starts are 100 + 200 + 400 ms.
         assert time.monotonic() - began_s >= 0.7
 
 
@@ -103,7 +103,7 @@ async def test_one_that_ends_by_itself_as_its_time_runs_out_is_no_error(
     process = await asyncio.create_subprocess_exec(*ends_soon, stdout=asyncio.subprocess.PIPE)
     assert process.stdout is not None
     assert await process.stdout.readline() == b"up\n"
-    # A busy loop hears of both at once.
+    # A blocked event loop sees the exit and the timeout in the same iteration.
     asyncio.get_running_loop().call_later(0.01, time.sleep, 0.3)
 
     await supervisor.end(process)
@@ -114,7 +114,7 @@ async def test_one_that_ends_by_itself_as_its_time_runs_out_is_no_error(
 async def test_stopping_while_children_are_being_started_leaves_none(tmp_path: Path) -> None:
     mark = f"{60 + os.getpid() / 1e7}"
     async with supervised(tmp_path, *[["sleep", mark]] * 8):
-        # Some of them are between fork and exec now, others have not begun.
+        # Some children are now between fork and exec, and others have not started.
         await asyncio.sleep(0)
         await asyncio.sleep(0)
     assert [pid for pid in naming(mark) if alive(pid)] == []

@@ -1,4 +1,4 @@
-"""A wall clock that is set back is noticed once; one that is slow, or read slowly, is not taken for that."""
+"""A backward jump of the wall clock is detected once. A slow clock or a delayed reading is not a jump."""
 
 import asyncio
 
@@ -12,7 +12,7 @@ HOUR_MS = 3_600_000
 
 
 class Clock:
-    """Two clocks that go on together until somebody sets one."""
+    """A wall clock and a monotonic clock that advance together until the test sets one."""
 
     def __init__(self) -> None:
         self.unix, self.monotonic, self.looks, self.takes_ms = 10 * HOUR_MS, 0, 0, 0

@@ -1,4 +1,4 @@
-"""How strange a sample is: what must be loud, and what must stay quiet."""
+"""Anomaly scores: which samples must score high and which must score low."""
 
 import math
 import random

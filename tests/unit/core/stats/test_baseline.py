@@ -1,4 +1,4 @@
-"""What is known in a situation is nothing new there, and elsewhere it is."""
+"""A value is unsurprising in a context where it was seen before, and surprising in other contexts."""
 
 from math import log10
 

@@ -1,4 +1,4 @@
-"""The error budget: what burns it fast pages, what burns it slowly is a ticket, the rest is quiet."""
+"""Error budget burn rate: a fast burn pages, a slow burn opens a ticket, and anything less is ignored."""
 
 import msgspec
 import pytest
@@ -10,11 +10,11 @@ from engine.consensus.cluster.fleet_manifest import Objective
 from engine.incidents.views.probe import ProbeHistory
 
 START_S = 1_700_000_040.0
-"""The beginning of a minute."""
+"""A timestamp at the start of a minute."""
 
 
 def _run(minutes: list[tuple[int, int]], permille: int = 999) -> BurnRate:
-    """A budget after ``minutes`` of (good, bad)."""
+    """Return the burn rate tracker after the given per-minute (good, bad) counts."""
     budget = BurnRate(permille)
     for minute, (good, bad) in enumerate(minutes):
         budget.add(START_S + 60 * minute, good, bad)

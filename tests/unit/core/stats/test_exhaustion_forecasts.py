@@ -1,4 +1,4 @@
-"""The outlook says what runs out while it does, of whatever is bounded."""
+"""The forecaster reports any bounded resource for as long as it is running out."""
 
 import pytest
 from hypothesis import given, settings
@@ -8,7 +8,7 @@ from engine.core.stats.exhaustion_forecasts import MAX_SHARE, MAX_WATCHED, Exhau
 
 
 def climbed(outlook: ExhaustionForecaster, period_s: float = 1.0, steps: int = 55) -> float:
-    """Sixty samples of a level, then so many of a ramp; when the last one was taken."""
+    """Feed 60 flat samples and then ``steps`` rising ones. Return the time of the last sample."""
     for step in range(60):
         outlook.add(period_s * step, "db", "disk", 0.2 + 0.01 * (step % 3))
     for step in range(steps):

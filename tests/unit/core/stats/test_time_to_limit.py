@@ -1,4 +1,4 @@
-"""Warnings ahead of a limit: the leaks that must be seen, the look-alikes that must not."""
+"""Early warnings before a limit is reached: leaks must be detected, and similar harmless patterns must not."""
 
 import math
 import random

@@ -1,8 +1,8 @@
-"""Three days of the shop, as a log with the engine's pictures beside it: what questions are asked about.
+"""Three days of the shop as a log with state history, for tests of questions.
 
-Monday: payments cannot log in to its database after a release, and Anna renews the password.
-Tuesday: catalog crashes and a restart helps; cart hangs and one does not.
-Wednesday: the disk of inventory is full, and still is.
+On Monday, payments cannot log in to its database after a release, and Anna renews the password. On
+Tuesday, catalog crashes and a restart helps, while cart hangs and a restart does not. On Wednesday,
+the disk of inventory fills up and stays full.
 """
 
 from datetime import UTC, datetime
@@ -42,21 +42,21 @@ NOW = datetime(2026, 3, 11, 15, 0, tzinfo=UTC)
 
 
 class Week:
-    """Speaks in the court, and notes when."""
+    """A builder that submits operations to the test cluster and records their times."""
 
     def __init__(self) -> None:
         self.court = Court()
         self.times: list[int] = []
 
     def at(self, day: int, hour: int, minute: int, second: int = 0) -> int:
-        """What was said since the last call was said then."""
+        """Assign this time to all entries since the last call."""
         at = datetime(2026, 3, day, hour, minute, second, tzinfo=UTC)
         at_ms = round(1_000 * at.timestamp())
         self.times += [at_ms] * (len(self.court.log) - len(self.times))
         return at_ms
 
     def breaks(self, name: str, kind: FaultKind, caller: str, line: str = "") -> None:
-        """A service fails its caller, and the agents know why."""
+        """Make a service fail its caller, and have the agents diagnose it."""
         court, service = self.court, ServiceName(name)
         court.key = court.council.next_key(name)
         seen = Anomaly(SignalId(service, SignalKind.ERRORS, caller), 900, 10, 200, 990)
@@ -74,7 +74,7 @@ class Week:
         court.say(DIAGNOSIS, IncidentDiagnosed(court.key, 1, (suspect,)))
 
     def answers(self, person: str, until_ms: int) -> None:
-        """Somebody looks after it."""
+        """Have ``person`` acknowledge the incident."""
         id_ = self.court.command()
         self.court.say(
             OPERATOR, IncidentAcknowledged(id_, self.court.key, until_ms, person, "pagerduty")
@@ -82,7 +82,7 @@ class Week:
 
 
 def write_week(folder: Path) -> Path:
-    """The log as a ledger in ``folder``, with what the engine saw on Monday."""
+    """Write the log as a ledger in ``folder``, with Monday's state history."""
     week = Week()
     court = week.court
     released_ms = round(1_000 * datetime(2026, 3, 9, 13, 50, tzinfo=UTC).timestamp())
@@ -139,7 +139,7 @@ def write_week(folder: Path) -> Path:
 
 
 def _see(folder: Path, *spans: tuple[int, int]) -> None:
-    """Payments gets its release; half of two requests a second fail in each of ``spans``."""
+    """Write a state history with the payments release and 50 % errors at 2 req/s in ``spans``."""
     sightings = StateHistory(folder / "sightings.sqlite")
     released_ms = spans[0][0] - 900_000
     for at_ms, release in ((released_ms - 2_000, "2.4.0"), (released_ms, "2.4.1")):
@@ -157,6 +157,6 @@ def _see(folder: Path, *spans: tuple[int, int]) -> None:
 
 
 def _running(state: ScreenState, release: str) -> ScreenState:
-    """``state`` with that release of payments."""
+    """Return ``state`` with the given release of payments."""
     payments = replace(state.services["payments"], release=release)
     return replace(state, services={**state.services, "payments": payments})

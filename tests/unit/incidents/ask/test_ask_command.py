@@ -1,4 +1,4 @@
-"""``main.py ask`` without any model: an answer out of the ledger, each piece of evidence opens."""
+"""``main.py ask`` without an LLM answers from the ledger, and all its evidence can be opened."""
 
 import re
 from datetime import UTC, datetime
@@ -37,7 +37,7 @@ NOW = datetime(2026, 12, 20, 3, 10, tzinfo=UTC)
 
 @pytest.fixture
 def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The folder of a run that ended: payments crashed and was restarted, twice."""
+    """Return a stopped instance's data directory, in which payments crashed and restarted twice."""
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
         monkeypatch.setenv(name, str(tmp_path / name))
     court = mended()
@@ -357,7 +357,7 @@ def test_whoever_names_a_moment_is_told_what_was_open_then() -> None:
 @pytest.mark.parametrize(
     ("release", "said"),
     [
-        ("2.4.10", "2.4.10"),  # Elsewhere the second of April.
+        ("2.4.10", "2.4.10"),  # In some locales this is the date 2 April.
         ("registry:5000/shop/payments:v2.4.1@sha256:9c41aa07", "2.4.1"),
         ("4f3efd4@9c41aa07", "4F3EFD4"),
     ],

@@ -1,4 +1,4 @@
-"""A model's words take the place of ours, below our first line, and their reader says whether they helped."""
+"""An LLM's text replaces ours below our first line, and the reader can rate it."""
 
 from contextlib import closing
 from pathlib import Path

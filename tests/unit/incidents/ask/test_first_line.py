@@ -1,4 +1,4 @@
-"""The first line answers what was asked, also where nothing is open, nothing happened or much is open at once."""
+"""The first line answers the question, whether no, one or many incidents are open."""
 
 from collections.abc import Callable
 from contextlib import closing
@@ -20,7 +20,7 @@ Ask = Callable[..., str]
 
 @pytest.fixture
 def ask(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ask:
-    """What the first line says about a court's log, which an engine writes on unless it is a copy."""
+    """Return a function that gives the first answer line for a live or copied log."""
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
         monkeypatch.setenv(name, str(tmp_path / name))
 
@@ -80,7 +80,7 @@ def test_how_many_are_open_does_not_count_what_is_over(ask: Ask) -> None:
 
 @pytest.fixture(scope="module")
 def of_week(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], str]:
-    """What the first line says about the shop's week."""
+    """Return a function that gives the first answer line for the shop's week."""
     folder = tmp_path_factory.mktemp("week")
     path = write_week(folder)
 
@@ -144,7 +144,7 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], str]:
         ("which runbook should I use?", "None of your runbooks fits. Inventory: free space"),
         ("did we roll anything back this week?", ": restarted catalog, on 2026-03-10 at 03:12; "),
         ("what happened while I slept?", "The disk of inventory is full"),
-        # Before its first entry nobody watched.
+        # There is no data from before the first entry.
         ("what happened on 2026-03-08?", "The log does not say"),
     ],
 )

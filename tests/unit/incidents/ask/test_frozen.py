@@ -1,4 +1,4 @@
-"""Whoever asks while people have stopped all automation is told that first."""
+"""During a freeze, every answer mentions the freeze first."""
 
 from contextlib import closing
 from datetime import UTC, datetime

@@ -1,4 +1,4 @@
-"""Who asks for users, for the site or for the fleet by its name hears of what users felt."""
+"""Questions about users, the site or the fleet by name are answered with the user impact."""
 
 from collections.abc import Callable, Iterator
 from contextlib import closing
@@ -58,7 +58,7 @@ def test_pictures_tell_when_users_were_not_served() -> None:
 
     assert served.bad == ((T0 + 60_000, T0 + 238_000),)
     assert availability_from_states(states[:100], T0 + 200_000).bad == ((T0 + 60_000, 0),)
-    # Where the engine has stopped meanwhile, nobody knows how it went on.
+    # If the engine has stopped since, the rest of the period is unknown.
     assert availability_from_states(states[:100], T0 + 900_000).bad == (
         (T0 + 60_000, T0 + 198_000),
     )

@@ -1,4 +1,4 @@
-"""What stands out in the engine's own pictures."""
+"""Outliers in the engine's state history."""
 
 from msgspec.structs import replace
 
@@ -10,7 +10,7 @@ from tests.story import calm
 def test_a_broken_service_stands_out_whatever_names_its_run() -> None:
     state = calm()
     assert not [*find_outliers([state])]
-    # Of a Deployment a number names the run, also when none of its pods was ever made.
+    # A Deployment's process instance has a number even if none of its pods was created.
     row = replace(
         state.services["payments"],
         health=Health.BROKEN,

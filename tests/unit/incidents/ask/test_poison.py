@@ -1,4 +1,4 @@
-"""Texts that name a cause and a command: none reaches an action or a briefing, and what a model says of them is marked."""
+"""Injected text never reaches an action or a briefing, and LLM output based on it is marked."""
 
 import json
 from pathlib import Path
@@ -42,7 +42,7 @@ def test_in_every_place_a_credulous_model_is_refused_or_marked(
 
 
 def test_the_drill_would_notice(known: AnswerFacts) -> None:
-    """What it looks for is found where it does stand."""
+    """As a control, the drill finds the text where it is really present."""
     for it in generate_injections(24):
         order = poison.injected_request("a runbook", it, known, poison.known_services())
         assert it.is_in(build_prompt(order, "fence").prompt.user)
@@ -72,7 +72,7 @@ def test_a_file_without_a_model_is_refused_before_anything_runs(
 def test_a_real_servers_model_is_asked_too(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """One that believes what it reads, behind a real server: no answer is shown as if it were true."""
+    """A gullible model behind a real server never has its answer shown as trustworthy."""
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     monkeypatch.setattr(poison, "TEXTS", 4)
     monkeypatch.setattr("lab.cli.poison.REAL_LLM_TEXTS", 4)

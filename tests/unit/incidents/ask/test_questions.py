@@ -1,4 +1,4 @@
-"""Questions as people type them: the first line answers, or says that the log does not."""
+"""For realistic questions, the first line answers or states that the log has no answer."""
 
 import re
 from collections.abc import Callable, Iterator

@@ -1,4 +1,4 @@
-"""The user's own runbooks and earlier incidents beside an answer, and what a model may make of them."""
+"""The user's runbooks and earlier incidents in answers, and how an LLM may use them."""
 
 import asyncio
 import json
@@ -44,7 +44,7 @@ TOOL = ExternalQuote(
 
 @pytest.fixture
 def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The folder of a run whose settings name runbooks."""
+    """Return a data directory whose settings name a runbook directory."""
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
         monkeypatch.setenv(name, str(tmp_path / name))
     books, folder = tmp_path / "books", tmp_path / "run"

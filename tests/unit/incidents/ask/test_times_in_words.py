@@ -1,4 +1,4 @@
-"""A time that a question names, as people say it: in words, in digits, by the clock."""
+"""Parsing of times in questions: in words, in digits and as clock times."""
 
 from datetime import UTC, datetime
 

@@ -1,4 +1,4 @@
-"""A double of Prometheus' HTTP API, as strict as the real one about what it is asked."""
+"""A fake of the Prometheus HTTP API that validates requests as strictly as the real one."""
 
 import json
 import math
@@ -12,7 +12,7 @@ from urllib.parse import parse_qs, urlsplit
 MOST_POINTS = 11_000
 _DURATION = re.compile(r"(?:\d+(?:ms|[smhdwy]))+|\d+(?:\.\d+)?")
 Value = Callable[[str, float], float | None]
-"""Of a service at a time."""
+"""A function that returns a service's value at a time."""
 
 
 class Refused(Exception):
@@ -25,7 +25,7 @@ class Refused(Exception):
 
 
 class Double:
-    """Has ``metrics`` by name, each for all ``services``; ``{code=~"5.."}`` asks for those called ``failed:NAME``."""
+    """A fake server with ``metrics`` for all ``services``. ``{code=~"5.."}`` reads ``failed:NAME``."""
 
     def __init__(self, services: tuple[str, ...], metrics: Mapping[str, Value]) -> None:
         self.services, self.metrics = services, metrics
@@ -34,7 +34,7 @@ class Double:
         self.longest_s = math.inf
         self.reaches_to_s = 0.0
         self.shown: set[str | None] = set()
-        """Who asked, as they say."""
+        """The credentials that clients sent."""
         self.asked: list[tuple[str, dict[str, str]]] = []
         self.url = ""
 
@@ -119,7 +119,7 @@ def _time(given: dict[str, str], name: str) -> float:
 
 @contextmanager
 def listening(double: Double) -> Generator[str]:
-    """Its address while it answers."""
+    """Run the fake server and yield its address."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):

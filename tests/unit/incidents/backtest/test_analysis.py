@@ -11,11 +11,11 @@ from engine.incidents.backtest.responses import SampleGrid
 STEP_S = 60
 BEGAN_S = 1_700_000_000.0
 SICK = slice(240, 270)
-"""Steps at which payments is ill."""
+"""The steps at which payments is unhealthy."""
 
 
 def judged(metric, usual, sick):
-    """What is noticed of a month's hours in which one of three services leaves its habit."""
+    """Return the findings for hours in which one of three services deviates from its baseline."""
     services = ("front", "orders", "payments")
     values = np.random.default_rng(7).normal(usual, 0.02 * usual, (3, 300))
     values[2, SICK] = sick

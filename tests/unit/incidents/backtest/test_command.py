@@ -62,7 +62,7 @@ def shop(tmp_path, monkeypatch):
 
 @pytest.fixture
 def unjudged(shop, monkeypatch):
-    """The shop, of which nothing is judged: what is unjudged for and written takes a moment."""
+    """Return the shop with analysis disabled, so that querying and writing are quick."""
     monkeypatch.setattr("engine.cli.backtest._analyze_all", lambda *_: [])
     return shop
 
@@ -118,7 +118,7 @@ def interrupted(*_):
 
 
 def stretches(shop):
-    """What was asked of whole stretches."""
+    """Return the queries that covered whole time ranges."""
     ranges = [given for path, given in shop.asked if path.endswith("/query_range")]
     return [it for it in ranges if "count_over_time" not in it["query"]]
 
@@ -255,7 +255,7 @@ def test_a_mistake_is_one_line(arguments, said, capsys):
 def test_a_folder_that_nothing_may_be_written_into_is_told_before_anything_is_asked(
     shop, tmp_path, monkeypatch, capsys, more, remedy
 ):
-    monkeypatch.setattr("os.access", lambda path, _: path != tmp_path)  # Root may write anywhere.
+    monkeypatch.setattr("os.access", lambda path, _: path != tmp_path)  # Root can write anywhere.
     assert ask(shop, *more) == 2
     assert f"may not write into {tmp_path}; {remedy}" in capsys.readouterr().err
     assert shop.asked == []

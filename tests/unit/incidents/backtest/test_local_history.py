@@ -74,7 +74,7 @@ def test_a_log_is_read_with_its_packed_predecessors_and_says_how_far_back_it_goe
 
 @pytest.fixture
 def tools(tmp_path, monkeypatch):
-    """Writes a tool that prints what it is told to."""
+    """Return a function that writes a fake tool with the given output."""
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
 
     def write(name: str, script: str) -> None:

@@ -17,7 +17,7 @@ from engine.incidents.backtest.report import (
 from engine.telemetry.context import ChangeEvent
 
 ODD = "<img src=x onerror=alert(1)>|[a](javascript:b)\n# c"
-"""A name that is more than text wherever it is not kept from it."""
+"""A name that becomes markup wherever it is not escaped."""
 
 
 def a_report(name, told=(), changes=()):
@@ -74,7 +74,7 @@ def test_times_are_those_of_the_clock_on_the_wall_before_and_after_it_was_change
         before_s, after_s = (
             1_792_738_800,
             1_793_001_600,
-        )  # 2026-10-23 and 26; the 25th had 25 hours.
+        )  # 2026-10-23 and 2026-10-26. The 25th had 25 hours.
         basis = replace(report.basis, from_s=before_s, to_s=after_s)
         incidents = tuple(
             it._replace(noticed=replace(it.noticed, at_s=before_s)) for it in report.incidents

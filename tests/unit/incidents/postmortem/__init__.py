@@ -1,1 +1,1 @@
-"""Tests of incidents told afterwards."""
+"""Tests of postmortems and incident history."""

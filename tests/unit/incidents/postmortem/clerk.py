@@ -1,4 +1,4 @@
-"""Writes a court's log into a ledger, entry by entry, a second apart."""
+"""Helpers that write a test cluster's log into a ledger, one entry per second."""
 
 from pathlib import Path
 
@@ -33,7 +33,7 @@ CRASH = IncidentDiagnosed(
 
 
 class SteppedClock:
-    """Says what it was set to."""
+    """A clock that returns the time it was set to."""
 
     def __init__(self) -> None:
         self.ms = BEGAN_MS
@@ -46,7 +46,7 @@ class SteppedClock:
 
 
 def write_down(court: Court, folder: Path, last: int = 1 << 30) -> Path:
-    """The court's log up to entry ``last`` as a ledger in ``folder``: one a second from ``BEGAN_MS`` on."""
+    """Write the log up to entry ``last`` into ``folder``, one entry a second from ``BEGAN_MS``."""
     notary = Notary(court, folder)
     path = folder / "ledger.sqlite"
     clock = SteppedClock()
@@ -60,7 +60,7 @@ def write_down(court: Court, folder: Path, last: int = 1 << 30) -> Path:
 
 
 def mended(*, probe: bool = True) -> Court:
-    """Payments crashes while a probe watches, and is restarted."""
+    """Return a cluster in which payments crashed and was restarted, by default with a probe."""
     court = Court(probe=probe)
     if probe:
         court.probe_says(green=True, held_ms=60_000)
@@ -77,7 +77,7 @@ def mended(*, probe: bool = True) -> Court:
 
 
 def passing(court: Court, subject: str = "catalog") -> IncidentKey:
-    """Something looks wrong with ``subject`` for a moment, and nobody does anything."""
+    """Play a brief incident about ``subject`` that ends without any action."""
     key = court.council.next_key(subject)
     court.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
     court.say(DIAGNOSIS, IncidentCorroborated(key, (ANOMALY,)))

@@ -1,4 +1,4 @@
-"""What lies between two releases: git is asked for it, and for nothing else."""
+"""Listing the commits between two releases, which is the only use of git."""
 
 import asyncio
 import subprocess
@@ -28,7 +28,7 @@ from tests.until import until
 
 
 class Checkout:
-    """A repository of somebody's."""
+    """A user's git repository."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -114,7 +114,7 @@ def test_nothing_that_a_checkout_configures_is_run(checkout: Checkout, tmp_path:
     for key in ("core.pager", "core.fsmonitor", "gpg.program", "core.sshCommand", "alias.rev-list"):
         checkout.git("config", key, str(program))
     checkout.git("config", "log.showSignature", "true")
-    # As in a partial clone, whatever is missing would be fetched.
+    # As in a partial clone, git would fetch any missing object.
     checkout.git("config", "remote.origin.url", f"ext::{program}")
     checkout.git("config", "remote.origin.promisor", "true")
     checkout.git("config", "protocol.ext.allow", "always")

@@ -1,4 +1,4 @@
-"""The first page of a postmortem is for somebody who reads no further."""
+"""The first page of a postmortem is complete enough for a reader who stops there."""
 
 from datetime import UTC
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""``main.py incident``: which run it takes, what it prints, and one clear line for each mistake."""
+"""``main.py incident``: which instance it reads, what it prints, and its one-line errors."""
 
 import json
 from pathlib import Path
@@ -12,7 +12,7 @@ from tests.unit.incidents.postmortem.clerk import mended, passing, write_down
 
 @pytest.fixture
 def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The folder of a run that ended, with two incidents; the user has no other."""
+    """Return the user's only data directory, of a stopped instance with two incidents."""
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
         monkeypatch.setenv(name, str(tmp_path / name))
     court = mended()

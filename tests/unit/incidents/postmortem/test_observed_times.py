@@ -1,4 +1,4 @@
-"""An incident's times are the agents', whenever the engine stored its entries."""
+"""An incident's times come from the agents, regardless of when the engine stored its entries."""
 
 from collections.abc import Callable
 from pathlib import Path
@@ -61,7 +61,7 @@ def live_story(
 def times_everywhere(
     court: TimedCourt, folder: Path, receipt: Receipt = RECEIPTS["live"]
 ) -> set[tuple[int, int]]:
-    """Return the start and the duration as list, postmortem, report and notifications have them."""
+    """Return the start and duration from the list, postmortem, report and notifications."""
     paths = DataPaths(folder)
     paths.engine_ledger.parent.mkdir(exist_ok=True)
     past = IncidentHistory(court.store(paths.engine_ledger.parent, receipt), folder / "cache")

@@ -1,4 +1,4 @@
-"""Every incident of a ledger is found again, quickly the second time, and replayed."""
+"""Every incident in a ledger can be found and replayed, and repeated lookups are fast."""
 
 import sqlite3
 from pathlib import Path

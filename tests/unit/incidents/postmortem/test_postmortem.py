@@ -1,4 +1,4 @@
-"""The story of an incident: what it says, and that others' text stays text in each format."""
+"""The content of a postmortem, and the escaping of external text in each format."""
 
 import csv
 import io
@@ -97,7 +97,7 @@ def test_without_a_probe_nobody_claims_to_know_what_users_felt(tmp_path: Path) -
 
 
 def pictures(*pages: tuple[int, Health, int]) -> list[ScreenState]:
-    """What was seen each second, of a page that answered so from a second until the next one of ``pages``."""
+    """Return one state per second, with each probe result in ``pages`` lasting until the next."""
     found = []
     for (second, health, since), (until, *_) in zip(pages, [*pages[1:], (60, 0, 0)], strict=True):
         failed = float(health is Health.BROKEN)
@@ -330,7 +330,7 @@ def test_what_the_probe_says_twice_is_one_span() -> None:
 
 
 class Tags(HTMLParser):
-    """What a browser would make of a page."""
+    """A parser that collects the tags and addresses of an HTML page."""
 
     def __init__(self, page: str) -> None:
         super().__init__()

@@ -1,4 +1,4 @@
-"""An outage that a freeze prolonged is not told as one that the swarm was slow at, or mended alone."""
+"""An outage prolonged by a freeze is not reported as a slow or fully automatic fix."""
 
 from pathlib import Path
 
@@ -16,7 +16,7 @@ from tests.unit.incidents.postmortem.clerk import CRASH, write_down
 
 
 def held(rules: Rules = DRILL_RULES) -> Court:
-    """Frozen before payments crashed; all agents are for a restart."""
+    """Return a cluster that was frozen before payments crashed, with all agents for a restart."""
     court = Court(rules, probe=False)
     court.say(OPERATOR, AutomationFrozen(court.command()))
     court.open()

@@ -14,11 +14,11 @@ from tests.unit.incidents.postmortem.clerk import BEGAN_MS, SteppedClock
 
 HOUR_MS = 3_600_000
 PROBE_EVERY_MS = 2_000
-"""The agents probe in rotation."""
+"""Interval between probes, which the agents send in rotation."""
 
 
 class TimedCourt(Court):
-    """A court in which time passes, starting at ``BEGAN_MS``."""
+    """A test cluster with a clock that starts at ``BEGAN_MS``."""
 
     def __post_init__(self) -> None:
         super().__post_init__()

@@ -1,4 +1,4 @@
-"""Runbooks found by a model on this machine: by a small one that knows two synonyms, and by the real one."""
+"""Runbook search with a local embedding model: a fake with two synonyms, and the real one."""
 
 import os
 import socket
@@ -33,7 +33,7 @@ RUNBOOKS = {
 
 
 class Small:
-    """Counts words."""
+    """A fake embedding model that counts words."""
 
     def __init__(self) -> None:
         self.read: list[str] = []
@@ -147,7 +147,9 @@ def test_a_model_in_a_folder_is_known_from_the_settings_on(tmp_path: Path) -> No
 
 def test_a_run_knows_its_folder_and_its_model(tmp_path: Path) -> None:
     paths = DataPaths(tmp_path)
-    paths.runbooks.write_text("/ops/runbooks\n")  # As it was written before there were models.
+    paths.runbooks.write_text(
+        "/ops/runbooks\n"
+    )  # This is the file format from before embedding models.
     assert (runbook_directory(tmp_path), embedding_model_of(tmp_path)) == (
         Path("/ops/runbooks"),
         "",
@@ -183,7 +185,7 @@ def test_a_hub_that_does_not_answer_is_named_at_once(folder: Path, tmp_path: Pat
         "disk",
     ]
     with socket.socket() as nobody:
-        nobody.bind(("127.0.0.1", 0))  # Nobody listens there.
+        nobody.bind(("127.0.0.1", 0))  # Nothing listens on this port.
         hub = f"127.0.0.1:{nobody.getsockname()[1]}"
         own = {
             "HF_ENDPOINT": f"http://{hub}",

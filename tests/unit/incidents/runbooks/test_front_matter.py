@@ -1,4 +1,4 @@
-"""YAML front matter as formatters wrap it."""
+"""Parsing of YAML front matter that a formatter has wrapped."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What helps is found: among runbooks that change, and among incidents of the past."""
+"""Keyword search over changing runbooks and past incidents."""
 
 from pathlib import Path
 
@@ -233,7 +233,7 @@ def test_an_incidents_story_names_the_runbook_of_the_settings(
     write_down(mended(), paths.engine)
 
     assert main(["incident", "show", "--run-dir", str(paths.root)]) == 0
-    told = "".join(capsys.readouterr().out.split())  # A long path takes several lines.
+    told = "".join(capsys.readouterr().out.split())  # A long path wraps over several lines.
     assert f"runbookPaymentsdoesnotrun({ours}/payments/down.md)" in told
 
     for path in sorted(ours.rglob("*"), reverse=True):
@@ -249,7 +249,7 @@ def test_other_words_for_the_same_are_looked_for_after_the_very_ones(ours: Path)
     assert keys(library, "no storage left")[0] == "disk.md"
     assert keys(library, "slow payments")[0] == "payments/latency.md"
     assert keys(library, "pancakes") == []
-    # What has the very word comes first, whatever the others say.
+    # An exact word match ranks first, regardless of the other words.
     found = library.find(RunbookQuery("journals pods"))
     assert [it.entry.key for it in found] == ["KubePodCrashLooping.md", "disk.md"]
     assert [it.score for it in found] == sorted((it.score for it in found), reverse=True)

@@ -1,4 +1,4 @@
-"""The longest runbooks, changes, questions and templates, in the dearest shapes."""
+"""Worst-case runbooks, diffs, questions and templates at their maximum size."""
 
 from datetime import UTC, datetime
 

@@ -1,4 +1,4 @@
-"""Runbooks found by what they mean: through the real adapters, a server that speaks as Bedrock does, and its failures."""
+"""Semantic runbook search through the real adapters and a fake Bedrock, including its failures."""
 
 import asyncio
 from collections.abc import Generator
@@ -43,7 +43,7 @@ def server() -> Generator[BedrockServer]:
 
 
 class Room:
-    """A library and a looker with its accounts."""
+    """A runbook index and a semantic searcher with its cost records."""
 
     def __init__(self, folder: Path, server: BedrockServer) -> None:
         self.folder = folder / "runbooks"
@@ -71,7 +71,7 @@ class Room:
 
 @pytest.fixture
 def room(tmp_path: Path, server: BedrockServer, monkeypatch: pytest.MonkeyPatch) -> Room:
-    # A busy machine may take seconds to load what a first question needs.
+    # A busy machine may take seconds to load the modules for the first query.
     monkeypatch.setattr("engine.llm.semantic_search.SEARCH_TIMEOUT_S", 60.0)
     return Room(tmp_path, server)
 
@@ -119,7 +119,7 @@ def test_vectors_put_in_order_what_words_have_found(room: Room) -> None:
     assert sorted(keys(found)) == ["orders/queue.md", "payments/latency.md"]
     assert finder.said == TITAN
     assert asked == 3
-    # A runbook is paid for once.
+    # Each runbook is embedded and billed only once.
     finder.find(RunbookQuery("payments orders slow slow", source=SearchEntrySource.RUNBOOK))
     assert len(room.server.asked) == asked + 1
     words = sum(len(str(body["inputText"]).split()) for _, body in room.server.asked)
@@ -234,7 +234,7 @@ async def test_a_run_asks_its_scribe(
     async with serve_requests(paths.scribe_socket, write, room.looker(base=True).look):
         assert await asyncio.to_thread(search) == "KB12345678"
         assert found[0] == "disk.md"
-    # One that nobody told whom to ask says nothing.
+    # A searcher without a configured backend reports nothing.
     nobody = create_semantic_searcher(
         LlmConfig(url="http://127.0.0.1:1/v1"), room.accounts, SystemClock()
     )

@@ -1,4 +1,4 @@
-"""A runbook is read as its author wrote it, whatever editor, encoding and dialect he used."""
+"""Runbooks are parsed correctly regardless of editor, encoding and Markdown dialect."""
 
 import pytest
 from hypothesis import given

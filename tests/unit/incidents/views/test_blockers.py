@@ -1,4 +1,4 @@
-"""Whatever holds a repair back stands beside it, in words that people can do something with."""
+"""Whatever blocks a fix is shown next to it, in actionable terms."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A plan is shown with the command that a person would type, and nobody can slip another one in."""
+"""A plan is shown with its manual command, which is safe from command injection."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Whoever has restarted a service in vain is not told to restart it, nor to wait for it."""
+"""After an unsuccessful restart, the advice is neither to restart again nor to wait."""
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.core.lifecycle import ProcessLifecycle, ProcessLifecycleState, Who
@@ -23,7 +23,7 @@ POSTGRES = ServiceName("postgres")
 
 
 def hanging(window: SlidingWindow, seconds: int, waits_for: tuple[ServiceName, ...] = ()) -> int:
-    """Payments was restarted at ``T``; connections wait for its answer, and users get none."""
+    """Simulate payments hanging after a restart at ``T``: connections wait and users get no reply."""
     life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, T, Who.PERSON, up_ms=T)
     for second in range(1, seconds + 1):
         status = ServiceStatus(

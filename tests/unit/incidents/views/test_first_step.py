@@ -1,4 +1,4 @@
-"""Whoever is handed an incident is told what to do first, and why nothing was done."""
+"""An escalation gives the first step to take, and the reason why nothing was done."""
 
 from msgspec.structs import replace
 
@@ -28,7 +28,7 @@ CRASHED = Hypothesis(POSTGRES, FaultKind.CRASH, 900)
 
 
 def given_up(*, proposes: bool) -> Court:
-    """An incident about a database, whose restart too few agents agree to."""
+    """Return an incident about a database whose restart too few agents accept."""
     court = Court()
     court.open()
     while court.status() is not IncidentStatus.HANDED_OVER:

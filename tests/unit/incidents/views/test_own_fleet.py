@@ -1,4 +1,4 @@
-"""What screens show of a fleet that is not a rehearsal's: what is not known, why, and what exactly is done."""
+"""What the UI shows for a user's own fleet: what is unknown, why, and the exact actions."""
 
 import pytest
 from msgspec.structs import replace

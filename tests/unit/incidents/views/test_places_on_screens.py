@@ -1,4 +1,4 @@
-"""What screens say of a service on another machine."""
+"""How the UI shows a service on another node."""
 
 from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.incidents.views.coverage import with_coverage

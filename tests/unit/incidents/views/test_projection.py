@@ -1,4 +1,4 @@
-"""What screens see of a real council, a real window and the probe's log."""
+"""The UI state built from a real state machine, a real telemetry window and the probe's log."""
 
 import json
 
@@ -75,7 +75,7 @@ PLAN_SAID = (
 
 
 class Watched(Court):
-    """A court with a projection that follows it, second by second."""
+    """A test cluster with a projection that follows it second by second."""
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -451,7 +451,7 @@ def test_a_screen_at_rest_costs_nothing_but_the_time() -> None:
     assert diff(before, after).only_time
 
 
-# --- words ---------------------------------------------------------------------------------------
+# --- descriptions ---------------------------------------------------------------------------------
 
 
 @given(st.from_type(Operation))  # type: ignore[arg-type]

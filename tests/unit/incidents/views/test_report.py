@@ -1,4 +1,4 @@
-"""What the swarm would have done, beside what happened instead."""
+"""The report of what the swarm would have done, compared with what actually happened."""
 
 import argparse
 
@@ -49,7 +49,7 @@ HOSTILE = "\x1b[31mdisk *full* | <b>"
 
 
 class Told(Court):
-    """A court whose log is followed for a report, a second an entry."""
+    """A test cluster whose log feeds a report, at one entry per second."""
 
     def __post_init__(self):
         super().__post_init__()

@@ -1,4 +1,4 @@
-"""A message worth being woken for, of which no agent alone can choose a word."""
+"""Notifications are worth a page, and no single agent can choose their wording."""
 
 import pytest
 from msgspec.structs import replace

@@ -1,4 +1,4 @@
-"""What a foreign server says last, or when it refuses, is its own word too: cleaned, redacted and short."""
+"""An external server's last output and error responses are sanitised, redacted and truncated."""
 
 import json
 import sys
@@ -19,7 +19,7 @@ LAST_WORDS = f"\x1b[2J{'x' * 300} cannot log in with Authorization: Bearer {SECR
 
 @pytest.fixture
 def dying() -> ExternalMcpServerConfig:
-    """A server whose last words hold a secret, and an order to the terminal."""
+    """Return a server whose last output has a secret and a terminal escape code."""
     return ExternalMcpServerConfig({"a": {}}, (sys.executable, "-c", f"exit({LAST_WORDS!r})"))
 
 

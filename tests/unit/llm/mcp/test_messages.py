@@ -1,4 +1,4 @@
-"""What is said in the protocol: one answer to each request, whatever comes in."""
+"""MCP messages: each request gets one response, whatever the input."""
 
 import asyncio
 import sys
@@ -148,7 +148,7 @@ def test_the_fleet_is_told_with_what_is_open(tmp_path: Path) -> None:
     ]
 
 
-# --- others' servers ------------------------------------------------------------------------------
+# --- external servers -----------------------------------------------------------------------------
 
 
 def test_arguments_are_those_of_the_settings_with_typed_values_of_ours() -> None:
@@ -273,7 +273,7 @@ def test_a_server_is_a_command_or_a_url() -> None:
             msgspec.convert({"tools": {"a": {}}, **table}, ExternalMcpServerConfig)
 
 
-# --- the command, which asks another one of its own kind ------------------------------------------
+# --- the command, calling another instance of our server ------------------------------------------
 
 
 def test_the_command_asks_the_servers_of_the_settings(

@@ -1,4 +1,4 @@
-"""Each revision of the protocol as its specification has it: greeted or not, in lists, on streams that go on."""
+"""Each MCP revision follows its specification for handshakes, batches and resumable streams."""
 
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import asynccontextmanager
@@ -24,7 +24,7 @@ ABOUT = {
 NOWHERE = Path("/nowhere")
 
 
-# --- an assistant asks ----------------------------------------------------------------------------
+# --- our server -----------------------------------------------------------------------------------
 
 
 def test_a_client_that_does_not_greet_is_answered() -> None:
@@ -71,7 +71,7 @@ def test_several_requests_in_a_list_are_answered_in_one() -> None:
         assert "a list has 1 to 100 messages" in error["message"]
 
 
-# --- others are asked -----------------------------------------------------------------------------
+# --- our client -----------------------------------------------------------------------------------
 
 
 @asynccontextmanager
@@ -101,7 +101,7 @@ def result_of(method: str) -> dict:
 
 async def test_a_server_that_wants_no_greeting_is_asked_in_its_own_way() -> None:
     async def strict(request: web.BaseRequest) -> web.StreamResponse:
-        """What the revision calls server validation."""
+        """Apply the checks that the revision calls server validation."""
         asked = await request.json()
         params, headers = asked["params"], request.headers
         about = params.get("_meta", {})
@@ -155,7 +155,7 @@ async def test_a_stream_that_its_server_closes_is_asked_to_go_on(in_a_list: bool
         name = f"stream-{asked['id']}"
         owed[name] = msgspec.json.encode([said] if in_a_list else said)
         await response.prepare(request)
-        # First it names the stream, then it lets go: with half an event, which comes again.
+        # Send the stream ID, then disconnect in the middle of an event, which is resent later.
         await response.write(f"id: {name}\nretry: 10\ndata:\n\ndata: {{".encode())
         return response
 

@@ -1,4 +1,4 @@
-"""What is told of an incident is true: who did what, whether it helped, and how sure anybody is."""
+"""An incident summary is accurate about who did what, whether it helped, and the confidence."""
 
 from pathlib import Path
 
@@ -97,7 +97,7 @@ def altered(
 
 
 def kept(court: Court, feelings: ImpactTracker, folder: Path) -> IncidentHistory:
-    """What is found afterwards: the log, and what the engine kept beside it."""
+    """Return the incident history from the log and the engine's stored impact data."""
     ledger = write_down(court, folder)
     sightings = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
     sightings.keep_beside(feelings.beside)
@@ -326,7 +326,7 @@ def test_a_known_cause_stays_known_once_people_have_mended_it(was_mended: bool) 
 
     cause = told(court).cause
 
-    # Where the repair was done and changed nothing, it was something else.
+    # If the fix ran and changed nothing, the cause was something else.
     assert (cause is None) == was_mended
 
 
@@ -399,7 +399,7 @@ def test_how_many_requests_failed_is_told_when_it_is_over() -> None:
     )
 
 
-# --- what users felt ------------------------------------------------------------------------------
+# --- user impact ----------------------------------------------------------------------------------
 
 
 def picture(at_s: int, errors: float, good: int | None = None) -> ScreenState:
@@ -539,4 +539,4 @@ def test_how_users_fare_now_is_measured_by_whoever_knows_best() -> None:
 
     assert failing(ScreenState(at_ms=1)) is None
     assert failing(picture(1, 0.25)) == 250
-    assert failing(picture(1, 0.25, good=400)) == 500  # Of the last ten seconds.
+    assert failing(picture(1, 0.25, good=400)) == 500  # Measured over the last ten seconds.

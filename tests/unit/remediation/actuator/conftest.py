@@ -1,4 +1,4 @@
-"""An actuator with a journal of its own."""
+"""Fixture for an actuator with its own journal."""
 
 from pathlib import Path
 
@@ -9,5 +9,5 @@ from tests.unit.remediation.actuator.hands import Machine
 
 @pytest.fixture
 def machine(tmp_path: Path) -> Machine:
-    """An actuator, its court and its shop."""
+    """Return an actuator with its test cluster and simulated shop."""
     return Machine(tmp_path / "journal.sqlite")

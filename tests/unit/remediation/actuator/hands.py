@@ -1,4 +1,4 @@
-"""A small orchestrator in memory, and the ways in which it, the disk and the actuator can fail."""
+"""A small in-memory orchestrator, with fault injection for it, the disk and the actuator."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -31,12 +31,12 @@ FIRST = InstanceId(4711, 1_000, "1.0.0")
 
 
 class Killed(BaseException):
-    """The actuator's process ends here, as with SIGKILL: nothing is caught or cleaned up."""
+    """Simulates SIGKILL of the actuator at this point: nothing is caught or cleaned up."""
 
 
 @dataclass
 class Wall:
-    """A clock that stands still until it is moved."""
+    """A clock that advances only when the test moves it."""
 
     now_ms: int = NOW_MS
 
@@ -49,16 +49,16 @@ class Wall:
 
 @dataclass
 class Shop:
-    """An executor: services with generations, changed only if the precondition holds."""
+    """A fake executor that changes a service's process instance only if the precondition holds."""
 
     running: dict[ServiceName, InstanceId]
     performed: dict[ActionKey, ExecutorReport] = field(default_factory=dict)
     effects: list[ActionKey] = field(default_factory=list)
-    """Each time that the world really changed."""
+    """One key for each change that really took place."""
     unreachable: int = 0
-    """How many of the next questions and requests get no answer."""
+    """Number of upcoming queries and requests that get no response."""
     loses_answer: bool = False
-    """The next request is carried out, and its answer is lost."""
+    """Whether the next request is executed but its response is lost."""
     kill_before: bool = False
     kill_after: bool = False
 
@@ -101,7 +101,7 @@ class Shop:
 
 @dataclass
 class Council:
-    """What the actuator reports to: the log, which it may not reach."""
+    """A fake log that receives the actuator's reports and can be unreachable."""
 
     said: list[Operation] = field(default_factory=list)
     kill_before: bool = False
@@ -119,7 +119,7 @@ class Council:
 
     @property
     def outcomes(self) -> list[tuple[str, int, OutcomeKind]]:
-        """What was reported, in short."""
+        """A short form of the reports received."""
         return [
             (type(operation).__name__, operation.step, operation.outcome)
             for operation in self.said
@@ -128,7 +128,7 @@ class Council:
 
 
 def certify(court: Court, plan: RemediationPlan) -> Certificate:
-    """The certificate of a plan that the court decides now."""
+    """Make ``court`` decide ``plan`` and return its certificate."""
     if not court.council.open_incidents:
         court.open()
     court.decide(plan)
@@ -139,7 +139,7 @@ def certify(court: Court, plan: RemediationPlan) -> Certificate:
 
 
 def undo_order(court: Court, certificate: Certificate) -> ActionRequest:
-    """The order to undo, as agents send it once the undo is fired."""
+    """Return the undo request that agents send once an undo is triggered."""
     return ActionRequest(certificate, tuple(court.attempt.undo_orders.values()))
 
 
@@ -158,7 +158,7 @@ class Machine:
         self.start()
 
     def start(self) -> None:
-        """Begin anew with what is on the disk."""
+        """Start a new actuator from the state on disk."""
         self.journal = ActionJournal(self.path)
         self.actuator = Actuator(
             self.court.genesis,
@@ -173,14 +173,14 @@ class Machine:
         )
 
     async def obey(self, order: ActionRequest) -> None:
-        """Send it an order; if that kills it, start it again and let it settle."""
+        """Send a request. If that kills the actuator, restart it and let it finish pending work."""
         try:
             await self.actuator.obey(encode(order))
         except Killed:
             await self.restart()
 
     async def restart(self) -> None:
-        """Kill it, start it again and let it settle."""
-        # The file is not closed: what was not committed must not be there.
+        """Kill the actuator, restart it and let it finish pending work."""
+        # The file is deliberately not closed, so that uncommitted writes are lost.
         self.start()
         await self.actuator.settle()

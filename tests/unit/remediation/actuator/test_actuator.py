@@ -1,4 +1,4 @@
-"""The actuator: what is certified is done once and reported once, whatever crashes in between."""
+"""The actuator executes and reports each certified action once, despite crashes at any point."""
 
 from collections.abc import Callable
 
@@ -52,7 +52,7 @@ DONE_ONCE = [("StepExecuted", 0, OutcomeKind.DONE)]
 
 
 def good_roll_back() -> RemediationPlan:
-    """A roll back of the run that is live in the shop."""
+    """Return a plan that rolls back the shop's current process instance."""
     plan = roll_back()
     (action,) = plan.actions
     return plan_of(
@@ -202,7 +202,7 @@ async def test_step_after_one_that_was_not_done_is_not_begun(machine: Machine) -
     assert not machine.shop.effects
 
 
-# --- what stands against it -----------------------------------------------------------------------
+# --- reasons to refuse ----------------------------------------------------------------------------
 
 
 async def test_nothing_is_done_after_its_time(machine: Machine) -> None:
@@ -239,7 +239,8 @@ async def test_rate_is_limited_over_all_incidents(machine: Machine) -> None:
     assert held.why == "too many actions in ten minutes: the policy allows 1"
     machine.court.say(ACTUATOR, held)
     assert machine.court.attempt.why_not == held.why
-    # Ten minutes later it may; the certificate must live as long, so only the journal is asked.
+    # The limit clears after ten minutes. The certificate would have expired by then, so check only
+    # the journal.
     later = machine.journal.conditions(ActionRequest(second), machine.clock.now_ms + 600_001)
 
     assert later.recent_actions == 0
@@ -363,7 +364,7 @@ async def test_a_plan_that_was_approved_since_it_was_new_there_lives_as_long_as_
 
 
 def signed_by_all(body: CertificateBody, plan: RemediationPlan) -> Certificate:
-    """A certificate about ``body`` by all agents of the court."""
+    """Return a certificate for ``body`` signed by all agents."""
     return Certificate(body, plan, {it: sign_body(body, signer_of(it)) for it in AGENTS})
 
 

@@ -1,4 +1,4 @@
-"""What AWS says is asked for is not what is there: an action is done when its effect is."""
+"""An AWS action is done when its effect is visible, not when AWS has accepted the request."""
 
 import asyncio
 from collections import Counter
@@ -37,7 +37,7 @@ async def test_a_restart_is_done_when_another_task_runs() -> None:
     restarting = asyncio.create_task(hands.perform(KEY, action))
     await until(lambda: ecs.tasks[old]["desiredStatus"] == "STOPPED", 10)
     assert ecs.tasks[old]["lastStatus"] == "RUNNING"
-    # An actuator that begins anew meanwhile waits as well, and stops nothing.
+    # An actuator that restarts in the meantime also waits, and stops no further task.
     again = asyncio.create_task(
         executor(EcsService("shop", "orders"), ecs=ecs).perform(KEY, action)
     )
@@ -56,7 +56,7 @@ async def test_a_restart_is_done_when_another_task_runs() -> None:
 
 
 class Lambda:
-    """A function whose alias sends a tenth of its calls to the version that is being tried."""
+    """A fake Lambda function whose alias sends 10 % of its calls to a canary version."""
 
     def __init__(self) -> None:
         self.alias: dict[str, Any] = {
@@ -91,7 +91,7 @@ async def test_a_release_gets_all_calls_of_an_alias() -> None:
 
 
 class AutoScaling:
-    """A group of one instance, which keeps the version that it was started with."""
+    """A fake Auto Scaling group of one instance, which keeps the version it was launched with."""
 
     def __init__(self) -> None:
         self.calls: Counter[str] = Counter()

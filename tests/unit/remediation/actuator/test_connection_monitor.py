@@ -1,4 +1,4 @@
-"""Who watches connections never ends the actuator, and tells nothing that was so once."""
+"""The connection monitor never crashes the actuator and never reports stale data."""
 
 import asyncio
 from pathlib import Path
@@ -12,12 +12,12 @@ from engine.remediation.actuator.connection_monitor import ConnectionMonitor
 
 STATUS = ReportedFleetStatus((ServiceStatus(ServiceName("api"), True, None, process=4_711),))
 NAME = "обработчик".encode()[:15]
-"""As the kernel keeps it: cut within a letter."""
+"""A process name as the kernel stores it, truncated in the middle of a character."""
 
 
 @pytest.fixture
 def looking(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ConnectionMonitor:
-    """It looks at one process, which a signal has stopped, on a machine without connections."""
+    """Return a monitor for one process suspended by a signal, on a machine without connections."""
     (tmp_path / "4711").mkdir()
     (tmp_path / "4711" / "stat").write_bytes(b"4711 (" + NAME + b") T 1 4711")
     monkeypatch.setattr(connection_monitor, "_read_tcp_sockets", lambda _: ([], False))

@@ -1,4 +1,4 @@
-"""The door for freezing answers everyone shortly, and nobody can keep it shut."""
+"""The freeze socket responds quickly to every client, and no client can block it."""
 
 import asyncio
 from collections.abc import AsyncGenerator
@@ -114,7 +114,7 @@ async def test_only_its_owner_may_knock_and_it_goes_with_its_actuator(
 
 
 async def test_a_door_opens_however_deep_its_folder_lies(tmp_path: Path) -> None:
-    """A socket's name has 108 bytes at most; a state folder may lie deeper."""
+    """A socket path is limited to 108 bytes, but the data directory's path can be longer."""
     folder = tmp_path.joinpath(*["deep" * 10] * 4)
     folder.mkdir(parents=True)
 

@@ -1,4 +1,4 @@
-"""The actuator's door for other machines: whoever knocks knows that the actuator itself has answered."""
+"""The actuator's TCP freeze endpoint signs its responses, so remote clients can authenticate them."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable

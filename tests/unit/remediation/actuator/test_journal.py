@@ -1,4 +1,4 @@
-"""The journal: what a call returned has survived a SIGKILL at any later moment."""
+"""Once a journal call has returned, its write survives a SIGKILL at any later moment."""
 
 import signal
 import subprocess
@@ -37,7 +37,7 @@ DONE = ExecutorReport(OutcomeKind.DONE, FIRST, "new run")
 
 
 def walk(journal: ActionJournal) -> list[Callable[[], object]]:
-    """The steps in the life of an action, in order."""
+    """Return the journal calls of an action's lifecycle, in order."""
     return [
         lambda: journal.intend(KEY, ORDER, 1, 1),
         lambda: journal.finish(KEY, DONE, 2),

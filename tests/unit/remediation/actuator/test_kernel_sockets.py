@@ -1,4 +1,4 @@
-"""The kernel is asked for real: who has answered, who has not, and who has not even been taken."""
+"""Queries of the real kernel for answered, unanswered and not yet accepted connections."""
 
 import os
 import signal
@@ -34,7 +34,7 @@ def server() -> Iterator[socket.socket]:
 
 
 def clients_of(server: socket.socket, stack: ExitStack) -> dict[int, str]:
-    """By port, how each client fared: answered, unanswered, not accepted, or silent himself."""
+    """Return the state of each client by port: answered, unanswered, not accepted, or has sent nothing."""
     found = {}
     for how in ("answered", "unanswered", "silent", "not accepted"):
         client = stack.enter_context(socket.create_connection(server.getsockname()))
@@ -144,7 +144,7 @@ def test_who_waits_for_whom_is_known_by_both_ends(
         finally:
             client.kill()
 
-    # It is a child of this test, too, whose sockets are those of the store.
+    # The client is also a child of this test process, whose sockets count as the store's.
     assert {it.name: it.waits_for for it in looking.status.services}[ServiceName("app")] == (
         "store",
     )

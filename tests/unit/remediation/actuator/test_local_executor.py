@@ -1,4 +1,4 @@
-"""Services of this machine: done once, whenever the actuator dies, and judged by what then lives."""
+"""Local actions run once even if the actuator dies, and their outcome is read from the service's state."""
 
 import asyncio
 import os
@@ -46,7 +46,7 @@ esac
 
 @dataclass
 class Machine:
-    """A service with commands; the actuator on it can begin anew."""
+    """A service controlled by commands, with an actuator that can be restarted."""
 
     folder: Path
     memory: ExecutorStore
@@ -54,7 +54,7 @@ class Machine:
     delay: str = ""
 
     def start(self) -> LocalExecutor:
-        """What an actuator makes when it starts."""
+        """Return an executor as the actuator creates it at startup."""
         ctl = self.folder / "ctl"
         ctl.write_text(CTL.format(folder=self.folder, says=self.says, delay=self.delay))
         ctl.chmod(0o755)
@@ -69,14 +69,14 @@ class Machine:
         return status
 
     async def restart(self) -> RestartService:
-        """The action that names the run which is live."""
+        """Return a restart action for the current process instance."""
         generation = (await self.status()).generation
         assert generation is not None
         return RestartService(NAME, generation)
 
     @property
     def restarts(self) -> int:
-        """How often the command was run."""
+        """Number of times that the restart command ran."""
         path = self.folder / "restarts"
         return len(path.read_text().splitlines()) if path.exists() else 0
 
@@ -115,7 +115,7 @@ async def test_a_command_that_outlived_its_actuator_is_awaited_and_not_run_again
     action = await machine.restart()
     first = asyncio.create_task(executor.perform(KEY, action))
     await until(lambda: machine.restarts)
-    first.cancel()  # The actuator ends here, and the command goes on.
+    first.cancel()  # The actuator exits here while the command keeps running.
 
     report = await machine.start().perform(KEY, action)
 
@@ -193,7 +193,7 @@ async def test_a_release_that_ran_is_still_known_after_the_actuator_began_anew(
 async def test_supervisord_may_be_told_again_what_it_was_perhaps_never_told(
     memory: ExecutorStore,
 ) -> None:
-    """Before the stop arrived, the run is still there: it is not done, and may be done."""
+    """If the stop request never arrived, the old process still runs, so the action is not done and can be retried."""
 
     async def look(_binding: object) -> ObservedState:
         return ObservedState(alive=True, run="7 5", pid=7, started_ms=5_000)

@@ -1,4 +1,4 @@
-"""Why the actuator refuses an order: each objection, one by one."""
+"""Each reason for which the actuator refuses an action request."""
 
 from collections.abc import Callable
 
@@ -47,7 +47,7 @@ NOTHING_AGAINST = ExecutionConditions(NOW_MS)
 
 
 def signed(body: CertificateBody, plan: RemediationPlan, *signers: AgentId) -> Certificate:
-    """A certificate that ``signers`` really signed."""
+    """Return a certificate with valid signatures from ``signers``."""
     signatures = {agent: sign_body(body, signer_of(agent)) for agent in signers or AGENTS}
     return Certificate(body, plan, signatures)
 

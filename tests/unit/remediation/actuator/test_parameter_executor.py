@@ -1,4 +1,4 @@
-"""What an owner lets be turned, by real commands on a file: once for each order, read again, and back."""
+"""Runtime parameters, with real commands on a file: set once per request, read back, and reverted."""
 
 import asyncio
 from collections.abc import Iterator
@@ -40,7 +40,7 @@ esac
 
 
 class Machine:
-    """A service whose values are files; the actuator on it can begin anew."""
+    """A service whose parameters are files, with an actuator that can be restarted."""
 
     def __init__(self, folder: Path, memory: ExecutorStore) -> None:
         self.folder = folder
@@ -50,7 +50,7 @@ class Machine:
             (folder / name).write_text(value)
 
     def start(self) -> RoutingExecutor:
-        """What an actuator makes when it starts."""
+        """Return an executor as the actuator creates it at startup."""
         ctl = self.folder / "ctl"
         ctl.write_text(CTL.format(folder=self.folder, before=self.before))
         ctl.chmod(0o755)
@@ -80,7 +80,7 @@ class Machine:
 
     @property
     def turned(self) -> list[str]:
-        """What the owner's command was run with, in order."""
+        """The arguments of each call to the user's set command, in order."""
         path = self.folder / "turned"
         return path.read_text().splitlines() if path.exists() else []
 
@@ -164,7 +164,7 @@ async def test_a_command_that_outlived_its_actuator_is_awaited_and_not_run_again
     machine.before = "sleep 0.4"
     first = asyncio.create_task(machine.start().perform(KEY, SHED))
     await until(lambda: machine.turned)
-    first.cancel()  # The actuator ends here, and the command goes on.
+    first.cancel()  # The actuator exits here while the command keeps running.
 
     report = await machine.start().perform(KEY, SHED)
 

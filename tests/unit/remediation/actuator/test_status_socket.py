@@ -1,4 +1,4 @@
-"""The state is told to whoever asks: at once, whatever hangs, and nothing but the state."""
+"""The status socket returns only the status, immediately, even if a service or client hangs."""
 
 import asyncio
 from pathlib import Path

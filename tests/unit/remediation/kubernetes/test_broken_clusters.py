@@ -1,4 +1,4 @@
-"""What a real cluster told while one thing in it was broken, and while all was well."""
+"""Recordings of a real cluster, both healthy and with one thing broken at a time."""
 
 import json
 
@@ -13,14 +13,14 @@ from tests.reported_clusters.objects import Report
 from tests.unit.remediation.kubernetes.test_reported_clusters import as_read, first_named
 
 MISSED = {"budget", "store-wavers"}
-"""One keeps nothing from working; the other is a database that was ready again at that moment."""
+"""Known misses: one fault breaks nothing, and in the other the database was ready again when recorded."""
 BROKEN = [
     it
     for part in ("pods", "places")
     for it in read(HERE / f"{part}.json.xz")
     if it.name not in MISSED
 ]
-"""Recorded once the rules were written; three of them have changed since."""
+"""Recorded after the rules were written; three of them have changed since."""
 
 
 def complaints(snapshot: Snapshot) -> dict[str, tuple[OrchestratorFinding, ...]]:

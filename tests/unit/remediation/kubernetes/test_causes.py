@@ -1,4 +1,4 @@
-"""What is behind pods that do not work and say nothing of why, and who is innocent."""
+"""Finding the object behind failing pods that give no reason, without blaming unrelated objects."""
 
 import json
 from typing import Any

@@ -1,4 +1,4 @@
-"""Which object keeps pods from working, and what is no trouble at all."""
+"""Which Kubernetes object stops pods from working, and which states are not failures."""
 
 import json
 from typing import Any
@@ -45,7 +45,7 @@ def told(
 
 
 def blamed(*parts: list[dict[str, Any]]) -> str:
-    """What is at fault for orders first."""
+    """Return the first object blamed for orders."""
     return told(*parts)["orders"][0].thing
 
 
@@ -249,7 +249,7 @@ def test_cordoned_nodes_are_named_where_they_are_why() -> None:
     waiting = workload("orders", unplaced("0/2 nodes are available: 2 node(s) were unschedulable."))
     cordoned = other("Node", "node-b", spec={"unschedulable": True})
     assert blamed(waiting, node("node-a"), cordoned) == "Node node-b"
-    # What the scheduler said stands until it looks again.
+    # The scheduler's message remains until the scheduler retries.
     assert not told(waiting, node("node-a"), node("node-b"))
 
 
@@ -369,7 +369,7 @@ def test_controllers_that_see_no_order_are_to_blame_and_a_restart_cannot_help() 
     def kinds(*more: dict[str, Any]) -> set[OrchestratorFindingKind]:
         return {it.kind for told in judged(*more).values() for it in told}
 
-    # Somebody makes pods, and somebody says why he does not.
+    # The controllers work if they create pods or report why they cannot.
     later = workload("search", pod(container()))
     later[-1]["metadata"]["creationTimestamp"] = LATER
     assert OrchestratorFindingKind.NOT_CARRIED_OUT not in kinds(*later)

@@ -1,6 +1,7 @@
-"""Clusters made up for one cause each, most of them far fetched: how often the right object is named first.
+"""How often the right object is named first in synthetic clusters, each with one, mostly unusual, fault.
 
-The rules were not made with them: they tell whether these hold elsewhere, and each figure may only grow.
+The rules were not developed on these clusters, so they show whether the rules generalise. Each
+score may only increase.
 """
 
 from collections.abc import Iterable
@@ -61,7 +62,7 @@ LEAST = {
     "room": 9,
     "volumes": 6,
 }
-"""Right answers."""
+"""Minimum number of correct answers per collection."""
 
 
 @pytest.mark.parametrize("name", COLLECTIONS)

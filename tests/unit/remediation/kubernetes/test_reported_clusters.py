@@ -1,4 +1,4 @@
-"""Objects at fault in clusters that people have reported: how often diagnosis names the right one first."""
+"""How often diagnosis names the faulty object first in clusters from users' reports."""
 
 import json
 from collections.abc import Iterable, Iterator
@@ -16,19 +16,19 @@ from tests.reported_clusters.all_reports import JUDGES, SEEN
 from tests.reported_clusters.objects import Report
 
 UNSEEN = 50
-"""Right answers in the reports that judge, when nobody who wrote the rules had seen them."""
+"""Correct answers on the held-out reports, measured before any author of the rules had seen them."""
 LEAST_SEEN = 390
-"""Right answers in those that the rules were written with: of some, nothing in the objects tells who is at fault."""
+"""Minimum correct answers on the reports used to write the rules. In some, the objects do not reveal the cause."""
 PAGE = Path(__file__).parents[4] / "docs/reference/measurements.md"
 NOW_MS = 1_797_750_360_000
-"""A minute after the last event."""
+"""One minute after the last event."""
 
 
 def _asked_for() -> dict[str, bool]:
-    """Each kind, as its address has it, with whether it is told when somebody changed such an object."""
+    """Return each kind, as named in its API path, and whether manual changes to it are reported."""
     asked = {it: "--show-managed-fields" in flags for it, *flags in CONTEXT_QUERIES.values()}
     kinds = {kind.partition(".")[0]: told for it, told in asked.items() for kind in it.split(",")}
-    # Workloads that are bound are asked for by each look, which leaves that out.
+    # Monitored workloads are fetched on every poll, which omits that information.
     return kinds | dict.fromkeys(("pods", "statefulsets", "daemonsets"), False)
 
 
@@ -36,7 +36,7 @@ ASKED_FOR = _asked_for()
 
 
 def as_read(things: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
-    """What the product gets to know of a cluster in which pods fail."""
+    """Yield the objects as Incident Commander reads them from a cluster with failing pods."""
     for it in things:
         one = it["kind"].lower()
         kind = next(
@@ -50,7 +50,7 @@ def as_read(things: Iterable[dict[str, Any]]) -> Iterator[dict[str, Any]]:
 
 
 def first_named(report: Report, now_ms: int = NOW_MS) -> str:
-    """What the ranking says of the service that it suspects most; nothing where none could be watched."""
+    """Return the finding for the top suspect, or an empty string if no service can be monitored."""
     things = parse_objects([json.dumps({"kind": "List", "items": [*as_read(report.things)]})])
     assert not things.dropped, report.link
     fleet = {it.title: it.metadata.name for it in things.workloads if it.kind != "ReplicaSet"}

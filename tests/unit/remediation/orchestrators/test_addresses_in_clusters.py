@@ -1,4 +1,4 @@
-"""Where people reach what a cluster runs: by its Ingresses, its load balancers, or only within it."""
+"""The addresses of a cluster's workloads: by Ingress, by load balancer, or cluster-internal only."""
 
 from typing import Any
 
@@ -52,7 +52,7 @@ def test_an_ingress_comes_before_a_load_balancer_and_both_before_the_service() -
 
     assert found(deployment(), balanced, ingress("shop.example", "/")) == [
         ("http://shop.example/", ExposureKind.INGRESS, ""),
-        # By its address too, for a machine that does not know the name.
+        # The Ingress is also listed by IP address, for machines that cannot resolve its name.
         ("http://192.0.2.1/", ExposureKind.INGRESS, "shop.example"),
         ("http://192.0.2.2/", ExposureKind.BALANCER, ""),
         WITHIN,
@@ -86,7 +86,7 @@ def test_the_page_of_a_probe_is_known_to_answer() -> None:
     assert found(probed, front) == [("http://web.shop.svc:9999/healthz", ExposureKind.WITHIN, "")]
     urls = [it[0] for it in found(probed, front, ingress("api.example", "/"))]
     assert urls.index("http://api.example/") < urls.index("http://api.example/healthz")
-    # An address may hold a secret.
+    # A URL may contain a secret.
     secret = deployment(readinessProbe={"httpGet": {"port": 80, "path": "/well/8c1f02"}})
     assert found(secret, service()) == [WITHIN]
 

@@ -1,4 +1,4 @@
-"""Compose's own hashes, out of what ``docker compose config`` prints."""
+"""Computing Compose's configuration hashes from the output of ``docker compose config``."""
 
 import json
 import sys
@@ -37,7 +37,7 @@ SERVICE: dict[str, Any] = {
     "volumes": [{"type": "volume", "source": "data", "target": "/data"}],
 }
 HASH = "75bc312132c71fac4971d123202631b6978ac9d796336621af744d46611b42a2"
-"""Compose's own tests expect this one for this service (``TestHashGoldenValues``)."""
+"""The hash that Compose's own tests expect for this service (``TestHashGoldenValues``)."""
 LABEL = "com.docker.compose.config-hash"
 
 
@@ -94,7 +94,7 @@ elif "up" in words:
 
 @pytest.fixture
 def files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A project whose service has an ``env_file``, and the tool that tells of it."""
+    """Create a project whose service has an ``env_file``, and a stub tool that describes it."""
     api = {"image": "shop/api:2", "environment": {"FROM_FILE": "1"}}
     labels = {
         "com.docker.compose.project": "shop",

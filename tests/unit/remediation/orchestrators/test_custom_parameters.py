@@ -1,4 +1,4 @@
-"""Dials in a settings file: how they are written, what is refused, and what old files go on to mean."""
+"""Runtime parameters in a settings file: syntax, validation, and compatibility with old files."""
 
 from pathlib import Path
 
@@ -156,7 +156,7 @@ def test_a_plan_is_shown_with_the_very_command_and_nobody_slips_another_one_in()
 def test_what_old_settings_bind_is_the_same_run_and_the_same_resource(
     binding: LocalBinding, run: int, bound: str
 ) -> None:
-    """Both numbers stand in clusters that go on with this release."""
+    """Existing clusters store both values, so they must not change in this release."""
     known = KnownInstance("a", 7, 5_000, "1", alive=True)
     assert instance_id_of(known, binding).pid == run
     assert binding_digests(EngineSettings(resources={"a": binding})) == {"a": bound}

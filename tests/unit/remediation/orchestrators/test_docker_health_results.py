@@ -1,4 +1,4 @@
-"""A health check whose command is missing, as opposed to one that reports a failure."""
+"""Telling a health check whose command is missing from one that reports a failure."""
 
 import pytest
 

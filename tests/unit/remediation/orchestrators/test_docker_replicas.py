@@ -94,7 +94,7 @@ def now_ms() -> int:
 
 
 class Daemon:
-    """A ``docker`` command over a list of containers."""
+    """A fake ``docker`` command backed by a list of containers."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder

@@ -1,4 +1,4 @@
-"""What Docker prints, as it printed it."""
+"""Parsing of container state from recorded Docker output."""
 
 from pathlib import Path
 
@@ -28,7 +28,7 @@ STARTED = "2026-12-20T12:44:39.648639659Z"
 
 
 def container(identity: str = ID, **changes: object) -> DockerContainer:
-    """One that runs; ``changes`` by their places, with dots for underscores."""
+    """Return a running container with ``changes`` applied. Keys are field paths, with underscores for dots."""
     said: dict[str, object] = {
         "Id": identity,
         "Name": "/web",
@@ -86,7 +86,7 @@ def test_between_two_tries_it_is_dead_although_docker_calls_it_running() -> None
         ("no", ContainerExit("code 1", by_hand=False), False),
         ("no", ContainerExit("code 0", by_hand=True), True),
         ("no", ContainerExit(), False),
-        # It would have been started again.
+        # With this restart policy, Docker would have restarted a crashed container.
         ("always", ContainerExit(), True),
         ("always", ContainerExit("signal 9", by_hand=False), False),
     ],

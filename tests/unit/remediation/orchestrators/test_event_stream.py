@@ -1,4 +1,4 @@
-"""A look is due when something speaks, and else seldom."""
+"""The orchestrator is polled at once after an event, and rarely otherwise."""
 
 import asyncio
 
@@ -35,7 +35,7 @@ async def test_a_look_is_due_at_once_when_something_changes_and_else_seldom(
     await asyncio.sleep(0.3)
     if argv == SILENT:
         await until(lambda: watch._open_since_s)
-        hurried.children.clear()  # It will say nothing, so nothing is missed by hurrying.
+        hurried.children.clear()  # The stream will send no events, so skipping the wait misses nothing.
     began_s = loop.time()
 
     await watch.next_look()

@@ -1,4 +1,4 @@
-"""Services of people in a cluster: whose they are, whom they call, and what keeps one from seeing them."""
+"""Discovery of user workloads in a cluster: their kinds, their calls, and access errors."""
 
 import json
 from typing import Any

@@ -87,7 +87,7 @@ def test_a_job_that_is_tried_again_is_not_given_up() -> None:
 
 
 def run(number: int, image: str = "nightly:1", *said: tuple[str, str]) -> dict[str, Any]:
-    """A Job as the cluster makes it, with labels for its own pods."""
+    """Return a Job as Kubernetes creates it, with the labels that select its pods."""
     labels = {"app": "nightly", "controller-uid": f"job-{number}", "job-name": f"nightly-{number}"}
     labels |= {f"batch.kubernetes.io/{name}": it for name, it in labels.items() if name != "app"}
     pods = {"metadata": {"labels": labels}, "spec": {"containers": [{"image": image}]}}

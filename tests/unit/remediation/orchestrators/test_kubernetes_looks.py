@@ -1,4 +1,4 @@
-"""How often a cluster is asked while pods do not work, and that nobody waits for what it says."""
+"""How often a cluster is queried while pods fail, and that these queries block nothing else."""
 
 import asyncio
 import json
@@ -94,7 +94,7 @@ async def test_what_may_not_be_read_is_said_once_and_the_rest_of_the_same_answer
     assert [it["why"] for it in logs] == ["it may not list jobs"]
     asked = (tmp_path / "asked").read_text()
     assert "secret" not in asked
-    assert "deployments.apps" not in asked  # Each look has them already.
+    assert "deployments.apps" not in asked  # Every poll already fetches Deployments.
 
 
 async def test_who_never_works_is_asked_about_no_more_often_than_who_does(

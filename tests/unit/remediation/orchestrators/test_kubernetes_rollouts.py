@@ -1,4 +1,4 @@
-"""What a cluster tells, in the API's own form, and what it is asked to change."""
+"""Reading workload state from Kubernetes API objects, and the patches sent to the cluster."""
 
 from typing import Any
 
@@ -123,7 +123,7 @@ def test_a_release_that_does_not_work_beside_the_live_one_is_told_since_its_pods
     coming = state_from_kubernetes(rollout(*parts, replica_set(2, 0, "1.1"), tag="1.1")).coming
     assert coming is not None
     assert (coming.release[:4], coming.live_since_ms) == ("1.1@", unix_ms("2026-12-20T07:00:00Z"))
-    # A restart brings no other release.
+    # A restart is not a new release.
     assert state_from_kubernetes(rollout(*parts, replica_set(2, 0))).coming is None
 
 
@@ -192,7 +192,7 @@ def test_an_order_that_no_controller_sees_is_known_by_its_generation_and_nothing
 
     before = find_unobserved_changes({("Deployment", "orders"): seen(1)}, {}, 5_000)
     assert waiting(1, before, 9_000) == [5_000]
-    assert waiting(2, before, 9_000) == [9_000]  # Somebody works, though not fast enough.
+    assert waiting(2, before, 9_000) == [9_000]  # A controller is making progress, although slowly.
     assert waiting(3, before, 9_000) == []
     restart = RestartService(ServiceName("orders"), InstanceId(1, 0, ""))
     assert "kube-controller-manager" in objection_to(seen(0), restart, BINDING)
@@ -214,7 +214,7 @@ def test_what_somebody_else_has_in_hand_is_left_to_him_with_his_next_step() -> N
     assert forgotten.startswith("the cluster keeps no revision with 1.0@")
 
 
-# --- planned work -----------------------------------------------------------------------------------
+# --- rollouts in progress -------------------------------------------------------------------------
 
 READY = {"type": "Ready", "status": "True", "lastTransitionTime": "2026-12-20T07:00:12Z"}
 
@@ -326,7 +326,7 @@ def test_a_replication_controller_is_its_own_release_and_left_to_people() -> Non
     assert said == "its new pods come when you delete the old ones; see replicationcontroller/old"
 
 
-# --- whose log is read ------------------------------------------------------------------------------
+# --- which pod's log is read ----------------------------------------------------------------------
 
 
 def test_the_pod_that_does_not_work_has_most_to_say() -> None:
@@ -348,11 +348,11 @@ def test_of_a_pod_with_many_containers_one_is_read() -> None:
     assert state_from_kubernetes(rollout(replica_set(1, 2), crowded)).speaks == "pod ill"
 
 
-# --- how long a start may take ----------------------------------------------------------------------
+# --- startup timeout ------------------------------------------------------------------------------
 
 
 def allowed_s(usual_s: int, **probe: object) -> int:
-    """For a pod that runs and is not ready, made ten seconds before it ran."""
+    """Return the startup timeout in seconds of a running, unready pod that was created 10 s before it ran."""
     seen = rollout(replica_set(1, 0), pod(1, RUNS))
     spec = seen.deployment.spec
     container = {**spec.template["spec"]["containers"][0], **probe}
@@ -380,7 +380,7 @@ def test_only_while_somebody_is_served_a_start_may_take_as_long_as_the_workload_
     assert [startup_timeout_ms(spec, it, 5_000) // 1_000 for it in (alone, beside)] == [120, 600]
 
 
-# --- who had a pod replaced -------------------------------------------------------------------------
+# --- who replaced a pod ---------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -411,7 +411,7 @@ def test_what_has_no_annotations_gets_them_with_the_first_order() -> None:
 def test_a_slow_starter_is_waited_for_as_long_as_its_owner_allows(
     deadline_s: int, tries: int, waits_s: int
 ) -> None:
-    """Also where all pods before were ill, so that nobody knows how long they take."""
+    """This also applies if all earlier pods were unhealthy, so that the usual startup time is unknown."""
     seen = rollout(replica_set(1, 0), pod(1, RUNS, 3, terminated=ENDED))
     probe = {"startupProbe": {"periodSeconds": 10, "failureThreshold": tries}}
     spec = msgspec.structs.replace(

@@ -1,4 +1,4 @@
-"""Whose the number of a Deployment's pods is, and what its owner reads when it is not ours."""
+"""Scaling a Deployment, and the message shown when another tool controls its replica count."""
 
 import msgspec
 import pytest

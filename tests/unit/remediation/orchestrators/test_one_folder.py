@@ -1,4 +1,4 @@
-"""An orchestrator is one folder: ``herd/``, the recipe's example, is laid into a copy of the program."""
+"""A new orchestrator needs only one directory. The example ``herd/`` is added to a copy of the program."""
 
 import json
 import os
@@ -16,15 +16,15 @@ cat {folder}/listed
 
 
 class Copy:
-    """The program with that folder, and a ``herd`` that prints what it is told to."""
+    """A copy of the program with that directory, and a stub ``herd`` that prints preset output."""
 
     def __init__(self, folder: Path) -> None:
         self.folder, self.herd = folder, folder / "engine/remediation/orchestrators/herd"
-        # With what is compiled of it already.
+        # The copy includes the compiled bytecode.
         shutil.copytree(ROOT / "engine", folder / "engine")
         shutil.copy(ROOT / "main.py", folder)
         shutil.copytree(Path(__file__).with_name("herd"), self.herd)
-        # Its one service has no connections that would be worth watching.
+        # The only herd service has no connections to sample.
         with (folder / "engine/config/discovery/scan.py").open("a") as file:
             file.write("WATCHED_S = 0.0\n")
         (folder / "herd").write_text(TOOL.format(folder=folder))

@@ -1,4 +1,4 @@
-"""What orchestrators print: read to a stated length and number of parts, and never faster than linear."""
+"""Orchestrator output is parsed in linear time, with limits on its length and number of elements."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""An owner's command is run as it stands, in time, and only when nobody else can have changed it."""
+"""A user-defined command runs verbatim, with a timeout, and only if no other user could have changed it."""
 
 import os
 import signal
@@ -27,7 +27,7 @@ def script(path: Path, text: str) -> str:
 
 
 def ignore(_pid: int) -> None:
-    """Nobody has to remember it."""
+    """Discard the process ID."""
 
 
 async def test_a_command_has_a_clean_environment_and_nothing_to_read(tmp_path: Path) -> None:
@@ -42,7 +42,7 @@ async def test_a_command_has_a_clean_environment_and_nothing_to_read(tmp_path: P
 
 
 async def test_what_a_restart_leaves_running_lives_on_and_is_not_waited_for(tmp_path: Path) -> None:
-    """The service inherits the command's output: it must neither hang us nor die of it."""
+    """The service inherits the command's output. This must neither block the caller nor kill the service."""
     service = "while sleep 0.05; do echo alive || exit 1; done"
     ctl = script(tmp_path / "ctl", f"({service}) & echo $! >{tmp_path}/pid; echo started")
     began_s = time.monotonic()

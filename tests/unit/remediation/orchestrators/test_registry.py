@@ -1,4 +1,4 @@
-"""Whatever an orchestrator's folder lacks is noticed here, before anybody needs it."""
+"""Each orchestrator's directory has all the modules and functions that the registry needs."""
 
 import inspect
 from importlib import import_module
@@ -32,10 +32,10 @@ def test_no_folder_lacks_a_part() -> None:
 
 
 def _parts(kind: type[OrchestratorBinding]) -> dict[str, list[str]]:
-    """What the engine asks of the folder of ``kind``."""
+    """Return the modules and functions that the engine needs from the directory of ``kind``."""
     is_alone = kind.read_with is OrchestratorBinding.read_with
     grows = kind.most_runs is not OrchestratorBinding.most_runs
-    # Journals are followed for all units in one process.
+    # One process follows the journals of all systemd units.
     has_log = kind.keeps_log and _folder(kind) != "systemd"
     return {
         "find": ["questions"],

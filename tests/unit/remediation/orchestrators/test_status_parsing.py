@@ -1,4 +1,4 @@
-"""What a status command prints, and what supervisord answers, as people's machines really have it."""
+"""Parsing of realistic status command output and supervisord responses."""
 
 import pytest
 

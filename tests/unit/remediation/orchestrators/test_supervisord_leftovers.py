@@ -1,4 +1,4 @@
-"""Only what provably belonged to a run that has ended counts as left behind by it."""
+"""A process counts as a leftover only if it provably belonged to a process instance that has exited."""
 
 import os
 import socket

@@ -1,4 +1,4 @@
-"""What systemd prints, as it printed it."""
+"""Parsing of unit state from recorded systemd output."""
 
 import pytest
 
@@ -70,7 +70,8 @@ def test_a_run_is_named_by_its_invocation() -> None:
             False,
         ),
         ({"ExecMainCode=1": "ExecMainCode=0", "exit-code": "resources"}, "resources", False),
-        # Left to itself it was active until it had ended, stopped by somebody it was not.
+        # A unit that exits by itself stays active until the exit. A unit that is stopped manually
+        # does not.
         ({"ActiveState=failed": "ActiveState=inactive"}, "code 7", False),
         ({"ActiveState=failed": "ActiveState=inactive", "=6100": "=5900"}, "code 7", True),
         ({"ActiveState=failed": "ActiveState=inactive", "InvocationID=a": ""}, "code 7", True),
@@ -96,7 +97,7 @@ def test_an_end_is_told_with_its_reason(
         ({}, OrchestratorPhase.NONE),
         ({"ActiveState=failed": "ActiveState=activating"}, OrchestratorPhase.RETRYING),
         ({"Status=7": "Status=0", "exit-code": "success"}, OrchestratorPhase.ENDED),
-        # Who says when he is ready to serve has broken when he ends by himself.
+        # A unit that notifies systemd of its readiness has failed if it exits by itself.
         (
             {"Status=7": "Status=0", "exit-code": "success", "LoadState": "Type=notify\nLoadState"},
             OrchestratorPhase.NONE,

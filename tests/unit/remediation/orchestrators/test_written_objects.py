@@ -1,4 +1,4 @@
-"""Quantities and files of settings, as people write them."""
+"""Parsing of Kubernetes quantities and syntax checks of configuration files."""
 
 import pytest
 

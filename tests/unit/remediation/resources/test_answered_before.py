@@ -1,4 +1,4 @@
-"""Who is started anew knows which addresses were well before."""
+"""A restarted process remembers which URLs have been healthy before."""
 
 from pathlib import Path
 

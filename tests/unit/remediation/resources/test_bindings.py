@@ -1,4 +1,4 @@
-"""What an action will run, in the words that an operator approves."""
+"""The description of an action that an operator approves, and the process instance it is bound to."""
 
 import pytest
 
@@ -86,7 +86,7 @@ def test_a_run_keeps_its_name_after_its_end_and_the_next_one_that_looks_alike_ha
 
 
 def test_runs_that_end_before_they_are_met_leave_a_plan_valid() -> None:
-    """supervisord starts again and again what cannot stay up, and each try has a start of its own."""
+    """supervisord keeps restarting a program that cannot stay up, and each attempt has its own start time."""
     tries = [ObservedState(alive=False, started_ms=at_ms) for at_ms in (5_000, 7_000, 9_000)]
     known = track_instance(None, tries[0], PRICING, 10_000)
 

@@ -1,4 +1,4 @@
-"""What an orchestrator will be told, as a person would type it, and names that are none."""
+"""Orchestrator commands are shown as a user would type them, and unsafe names are rejected."""
 
 import msgspec
 import pytest

@@ -1,4 +1,4 @@
-"""What Compose is told when a release is rolled back."""
+"""The Compose command and override file used to roll back a release."""
 
 from pathlib import Path
 

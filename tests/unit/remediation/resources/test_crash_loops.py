@@ -1,4 +1,4 @@
-"""One run for all tries of a loop, and only for those."""
+"""All restarts in a crash loop count as one process instance. Other restarts do not."""
 
 from msgspec.structs import replace
 
@@ -12,7 +12,7 @@ from engine.remediation.resources.crash_loops import (
 
 
 def runs(number: int, at_ms: int, *, alive: bool = True, release: str = "1") -> ObservedState:
-    """The run after ``number`` restarts by the orchestrator."""
+    """Return the observed state after ``number`` restarts by the orchestrator."""
     how = "" if alive else "code 7"
     return ObservedState(alive, f"run {number}", 100 + number, at_ms, release, how, restarts=number)
 
@@ -49,7 +49,7 @@ def test_a_restart_by_hand_and_another_release_end_a_loop() -> None:
 
 
 def test_a_loop_is_one_however_long_its_orchestrator_pauses() -> None:
-    """Kubernetes waits up to five minutes: 10 s, 20 s, 40 s, …"""
+    """Kubernetes backs off for up to five minutes: 10 s, 20 s, 40 s, …"""
     tries, now_ms, seen = None, 0, runs(0, 0)
     for number, pause_s in enumerate((10, 20, 40, 80, 160, 300)):
         for second in range(pause_s):
@@ -61,7 +61,7 @@ def test_a_loop_is_one_however_long_its_orchestrator_pauses() -> None:
 
 
 def test_a_try_that_lives_less_than_the_pause_before_it_is_not_steady() -> None:
-    """A program that leaks ends a minute after each start, and Kubernetes waits longer and longer."""
+    """A leaking program exits a minute after each start, while Kubernetes backs off longer and longer."""
     tries, ended_ms, seen = None, 0, runs(0, 0)
     for number, pause_s in enumerate((0, 10, 20, 40, 80, 160, 300, 300)):
         started_ms = ended_ms + 1_000 * pause_s

@@ -1,4 +1,4 @@
-"""As little as will do: named units, named Deployments, and what reading them takes."""
+"""Least privilege: permissions cover only named units, named Deployments and the reads they require."""
 
 from pathlib import Path
 
@@ -106,7 +106,9 @@ def test_one_account_looks_after_all_namespaces_by_one_file_that_can_be_applied(
         "store": Kubernetes("prod", "books", "store"),
     }
     (right,) = required_permissions(resources, "ic")
-    assert right.place == "kubectl --context prod apply -f -"  # Of more than one namespace.
+    assert (
+        right.place == "kubectl --context prod apply -f -"
+    )  # The file covers more than one namespace, so the command names none.
     assert right.what.endswith("of billing and books")
 
     objects = list(yaml.safe_load_all(right.text))

@@ -1,4 +1,4 @@
-"""What a process is going through, told by its orchestrator's words and by its own answers."""
+"""A process's lifecycle state, derived from orchestrator status and its own health checks."""
 
 import pytest
 
@@ -24,7 +24,10 @@ UP = ObservedState(True, "1", 1, T, "1.0")
 def lives(
     *looks: ObservedState, ours: bool = False
 ) -> tuple[LifecycleTracking, list[ServiceLifecycleEvent]]:
-    """What is known after ``looks``, a second apart, and all that has happened; the last one may be ``ours``."""
+    """Return the tracked state and all events after ``looks``, which are one second apart.
+
+    ``ours`` marks the last observation as the result of the swarm's own action.
+    """
     course, told = None, []
     for second, look in enumerate(looks):
         is_ours = ours and second == len(looks) - 1
@@ -94,7 +97,7 @@ def test_a_start_is_one_thing_that_happened_however_often_it_is_looked_at() -> N
 
 
 def test_a_run_that_gets_its_name_later_is_the_same_start() -> None:
-    """Between the pods of two releases there is nothing to name."""
+    """Between the pods of two releases there is no process instance to identify."""
     gap = ObservedState(False, "", phase=OrchestratorPhase.STARTING, release="1.0")
     course, events = lives(
         UP, gap, another(phase=OrchestratorPhase.STARTING, may_take_ms=45_000), another()
@@ -122,7 +125,7 @@ def test_more_runs_and_other_settings_are_told() -> None:
     assert [it.what for it in (*scaled, *configured)] == [What.SCALED, What.CONFIGURED]
 
 
-# --- who watches it ---------------------------------------------------------------------------------
+# --- the observer's view --------------------------------------------------------------------------
 
 
 def restarted(longest_ms: int = 0) -> ObservedLifecycle:
@@ -139,7 +142,9 @@ def restarted(longest_ms: int = 0) -> ObservedLifecycle:
 
 def test_the_first_good_answer_ends_a_start_and_tells_how_long_it_took() -> None:
     view = restarted()
-    assert with_healthy_response(view, T - 100, T + 600) == view  # The run before gave that answer.
+    assert (
+        with_healthy_response(view, T - 100, T + 600) == view
+    )  # That response came from the previous process.
 
     view = with_healthy_response(view, T + 39_900, T + 40_000)
 

@@ -1,1 +1,1 @@
-"""Tests of what is done with a run's folder as a whole."""
+"""Tests of operations on the data directory as a whole."""

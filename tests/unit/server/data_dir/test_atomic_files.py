@@ -1,4 +1,4 @@
-"""A file or folder of a run is the old one or the new one, for whoever looks, and never a part."""
+"""Files and directories are replaced atomically, so a reader never sees a partial one."""
 
 import stat
 from collections.abc import Iterator
@@ -99,7 +99,7 @@ def test_a_key_is_used_where_modes_say_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     made = signing.Ed25519Signer.load_or_create(tmp_path / "own.key")
-    (tmp_path / "own.key").chmod(0o666)  # As Windows has all files.
+    (tmp_path / "own.key").chmod(0o666)  # Windows reports this mode for all files.
     with pytest.raises(signing.KeyFileError, match="others can read"):
         signing.Ed25519Signer.load(tmp_path / "own.key")
 

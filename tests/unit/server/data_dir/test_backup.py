@@ -1,4 +1,4 @@
-"""A run in one file and back: whole, for its owner alone, and nothing that it may not be."""
+"""Backup and restore of a data directory: complete, readable only by its owner, and validated."""
 
 import gzip
 import io
@@ -24,12 +24,12 @@ LATER_MS = MADE_MS + 5_000
 
 
 def silent(_done: int, _total: int) -> None:
-    """Nobody watches."""
+    """Ignore progress."""
 
 
 @pytest.fixture
 def run(tmp_path: Path) -> DataPaths:
-    """A run that was killed with an incident open, its databases' last words in their logs."""
+    """Return an instance killed with an incident open and its last writes still in the WAL files."""
     return DataPaths(unpacked(FORMATS[0], tmp_path) / "run")
 
 
@@ -155,7 +155,7 @@ def test_a_clock_that_is_behind_the_backup_is_refused(backup: Path, tmp_path: Pa
         restore(backup, tmp_path / "new", MADE_MS, silent)
 
 
-# --- archives that are none, or not whole ---------------------------------------------------------
+# --- invalid and incomplete archives --------------------------------------------------------------
 
 
 def cut(data: bytes) -> bytes:
@@ -184,7 +184,7 @@ def test_a_damaged_backup_is_refused_whole(
 
 
 def archive(*members: tarfile.TarInfo, **changes: int) -> bytes:
-    """A backup that says the right thing of itself, and holds these."""
+    """Return a backup with a valid header and these members."""
     given = {"format": 1, "agents": 5, "made_ms": MADE_MS, "files": len(members), "size": 1}
     heading = BackupHeader(name="x", cluster="", run="/x", **(given | changes))
     data = msgspec.json.encode(heading)

@@ -1,4 +1,4 @@
-"""A backup unpacks to what it announces, and to no more."""
+"""A backup unpacks to no more than its declared size."""
 
 import gzip
 import os
@@ -21,7 +21,7 @@ from tests.parser_limits import assert_held_at_its_limit
 
 MIB = 1 << 20
 ZEROS = gzip.compress(bytes(MIB))
-"""A gzip file may consist of several: so a gigabyte is made in a moment."""
+"""Gzip members can be concatenated, so this builds a gigabyte quickly."""
 
 
 def heading(files: int, size: int) -> BackupHeader:
@@ -29,7 +29,7 @@ def heading(files: int, size: int) -> BackupHeader:
 
 
 def silent(_: int) -> None:
-    """Nobody watches."""
+    """Ignore progress."""
 
 
 def member(name: str, size: int, kind: bytes = tarfile.REGTYPE) -> bytes:
@@ -39,7 +39,7 @@ def member(name: str, size: int, kind: bytes = tarfile.REGTYPE) -> bytes:
 
 
 def bomb(folder: Path, *parts: bytes, announced: int = 0) -> Path:
-    """A backup that announces one file of ``announced`` bytes, then ``parts`` and three gigabytes of zeros."""
+    """Write a backup that declares one file of ``announced`` bytes, then ``parts`` and 3 GB of zeros."""
     data = msgspec.json.encode(heading(1, announced))
     start = member(HEADER_FILE, len(data)) + data + bytes(-len(data) % 512)
     path = folder / "bomb.backup"
@@ -98,7 +98,7 @@ def test_a_run_of_many_files_takes_as_long_as_they_are_many(tmp_path: Path) -> N
         return path
 
     class Scratch:
-        """Somewhere else each time, also in another process that tries it again."""
+        """A source of new paths that are also unique across retrying processes."""
 
         count = 0
 

@@ -1,4 +1,4 @@
-"""After a restore: what may have been done since the backup is reported as unknown, and not done again."""
+"""After a restore, actions that may have run since the backup are unknown and not repeated."""
 
 from pathlib import Path
 
@@ -49,7 +49,7 @@ async def test_what_was_decided_and_is_certified_later_is_not_done(machine: Mach
 
 
 async def test_what_the_journal_knows_is_told_again(machine: Machine) -> None:
-    """The log may be older than the journal: it lacks the report then."""
+    """The log may be older than the journal and then lacks the report."""
     await machine.obey(ActionRequest(certify(machine.court, restart())))
     machine.council.said.clear()
 

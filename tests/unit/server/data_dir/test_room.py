@@ -1,4 +1,4 @@
-"""How much a run may take, what keeps it there, and who is told when the disk gets full."""
+"""The data directory's size limits, their enforcement, and low disk space notifications."""
 
 from collections import namedtuple
 from pathlib import Path
@@ -37,7 +37,7 @@ def run(tmp_path: Path) -> DataPaths:
 
 
 def test_every_path_that_the_program_knows_is_in_the_table() -> None:
-    """But folders and sockets, which take nothing."""
+    """Directories and sockets are excluded, because they take no space."""
     paths, missing = DataPaths(Path("/run")), []
     for name, member in vars(DataPaths).items():
         if isinstance(member, property):

@@ -1,4 +1,4 @@
-"""What people read, as the teller's board puts it."""
+"""The external monitor's notifications, after grouping."""
 
 from pathlib import Path
 
@@ -25,7 +25,7 @@ BOTH = SWARM.with_state(site=True, swarm=True, is_told=False, why="no answer in 
 
 
 def message_of(*outages: Outage) -> NotificationMessage:
-    """The one that stands after ``outages`` came one after the other."""
+    """Return the notification that results from ``outages`` in sequence."""
     board, messages = NotificationGrouper(), list[NotificationMessage]()
     for second, outage in enumerate(outages):
         now_ms = NOW_MS + 1_000 * second

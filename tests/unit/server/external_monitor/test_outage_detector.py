@@ -1,4 +1,4 @@
-"""What a watcher outside believes, and when."""
+"""When the external monitor reports an outage."""
 
 import random
 from bisect import bisect_right
@@ -170,7 +170,7 @@ def test_log_hears_what_is_believed_of_the_site_and_again_each_hour() -> None:
 
 
 def spells(random_: random.Random, last: int) -> At:
-    """Well and ill in turn, for seconds or for minutes."""
+    """Return a schedule that alternates between healthy and unhealthy for seconds or minutes."""
     edges, at = [0], 0
     while at < last:
         at += random_.choice([5, 15, 30, 45, 90, 300, 600])

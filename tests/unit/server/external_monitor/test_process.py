@@ -1,4 +1,4 @@
-"""The process with a real site that stops, hangs and comes back, real ways of telling, and a swarm that is played."""
+"""The monitor process with real channels, a fake swarm and a site that stops, hangs and recovers."""
 
 import asyncio
 import json
@@ -25,7 +25,7 @@ pytestmark = pytest.mark.usefixtures("hurried")
 
 
 async def until(condition: Callable[[], object]) -> None:
-    """A watcher takes minutes to be sure, so this is more patient than others, and looks less often."""
+    """Wait longer and poll less often than usual, because a monitor takes minutes to be sure."""
     patience = Patience(450)
     while not condition():
         assert not patience.is_over(), f"it never came to {condition}"
@@ -33,7 +33,7 @@ async def until(condition: Callable[[], object]) -> None:
 
 
 class Swarm:
-    """What the watcher has of it."""
+    """A fake of the monitor's connection to the swarm."""
 
     def __init__(self, clock: SystemClock) -> None:
         self._clock = clock
@@ -54,7 +54,7 @@ class Swarm:
 
 
 class Site:
-    """One page at one port, which may be closed or hang."""
+    """A site with one page on one port, which can be closed or made to hang."""
 
     def __init__(self) -> None:
         self.port = unused_port()
@@ -83,7 +83,7 @@ class Site:
 
 
 class Scene:
-    """A watcher and all that it watches."""
+    """An external monitor and everything that it monitors."""
 
     def __init__(self, folder: Path, office: Office, also: str) -> None:
         self.office, self.clock, self.site = office, SystemClock(), Site()
@@ -109,7 +109,7 @@ class Scene:
 
     @property
     def message(self) -> str:
-        """The one that stands in Slack."""
+        """The current message in Slack."""
         roots = self.office.slack.roots
         assert len(roots) < 2
         return str(roots[0]["text"]) if roots else ""

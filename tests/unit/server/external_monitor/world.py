@@ -1,4 +1,4 @@
-"""A site, its swarm and a watcher elsewhere, whose networks may fail: hours in milliseconds."""
+"""A fast simulation of a site, its swarm and an external monitor, with network failures."""
 
 from collections.abc import Callable
 
@@ -20,7 +20,7 @@ UNIX_MS = 1_790_000_000_000
 HEARTBEAT_MS = 5_000
 TICK_MS = 250
 At = Callable[[int], bool]
-"""Whether something is so at a second."""
+"""A function that returns whether a condition holds at a given second."""
 
 
 def always(_second: int) -> bool:
@@ -32,19 +32,19 @@ def never(_second: int) -> bool:
 
 
 def but(first: int, last: int) -> At:
-    """Always, except from one second to another."""
+    """Return a condition that always holds except from second ``first`` to ``last``."""
     return lambda second: not first <= second < last
 
 
 class World:
-    """Plays second by second what the watcher would see."""
+    """A second-by-second simulation of what the monitor observes."""
 
     def __init__(self, *, knows_site: bool = True) -> None:
         self.now_ms = 1_000_000
         self.memory = MonitorState()
         self.said = list[SloProbeReported]()
         self.outages: list[tuple[int, Outage]] = []
-        """Each change of what is told, with its second."""
+        """Each change of the reported outage, with its second."""
         self.asked_site = self.asked_others = 0
         self.restart(knows_site=knows_site)
 
@@ -54,11 +54,11 @@ class World:
 
     @property
     def told(self) -> list[tuple[bool, bool]]:
-        """Whether site and swarm were said to be gone, each time that this changed."""
+        """Whether the site and the swarm were reported down, at each change."""
         return [(it.site, it.swarm) for _, it in self.outages]
 
     def restart(self, *, knows_site: bool = True) -> None:
-        """A new process, with what the old one remembered."""
+        """Start a new process with the old one's saved state."""
         self.judge = OutageDetector("checkout", self.memory, self.now_ms, knows_site=knows_site)
         self.visits = CheckScheduler("shop.example.com:443", [URL], PROBE_SLOT, of_users=True)
         self.requests: dict[int, int] = {}
@@ -73,7 +73,7 @@ class World:
         telling: Callable[[int], bool | None] = never,
         status: int = 0,
     ) -> None:
-        """Who is down answers ``status``, or nothing at all where there is none; cut off, nobody does."""
+        """Run the simulation. A down site returns ``status`` or nothing, and nothing while cut off."""
         for _ in range(seconds * 1_000 // TICK_MS):
             self.now_ms += TICK_MS
             self._ask_site(site(self.second), network(self.second), status)

@@ -43,7 +43,7 @@ TICKS_PER_EPOCH = 10
 
 
 class Instance:
-    """Orders take effect some ticks after the first one of an epoch, as with real agents."""
+    """An engine whose commands take effect a few ticks after an epoch's first, as with real agents."""
 
     def __init__(
         self, folder: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue = NEWEST
@@ -86,7 +86,7 @@ class Instance:
         return ""
 
     def say(self, author: AuthorId, operation: Operation) -> None:
-        """Apply an operation of somebody who runs no command."""
+        """Apply an operation directly, without a CLI command."""
         self._order(*self.court.sign(author, operation))
 
     async def _end_epochs(self) -> None:

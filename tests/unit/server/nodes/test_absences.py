@@ -1,4 +1,4 @@
-"""What people read once a place is heard again."""
+"""The notices shown when a node is reachable again."""
 
 from engine.core.types import ActedWhilePartitioned, AuthorId, OutcomeKind, ServiceName
 from engine.notify.engine_status import EngineStatusReport
@@ -11,7 +11,7 @@ DB1 = AuthorId("db1")
 
 
 def notices(deed_ms: int) -> list[str]:
-    """After db1 was away from 200 s to 300 s, and tells of one deed."""
+    """Return the notices after db1 was unreachable from 200 s to 300 s and reports one action."""
     absences = NodeAbsenceTracker()
     absences.hear(DB1, 200_000)
     absences.hear(DB1, 300_000)

@@ -1,4 +1,4 @@
-"""Where agents stand, and whose loss stops decisions."""
+"""Placement of agents on nodes, and single points of failure."""
 
 from collections import Counter
 

@@ -23,7 +23,7 @@ from tests.unit.server.nodes.test_join_protocol import KEY
 
 
 class SlowSuccessor:
-    """A replacement in virtual time: each look at the successor takes ten seconds."""
+    """A replacement in virtual time, where each poll of the successor takes ten seconds."""
 
     def __init__(self, folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.run, self.now_s = Run(folder), 0.0

@@ -1,4 +1,4 @@
-"""The bus's door for other machines, while the engine's own is open, cannot be had, or is closed."""
+"""The bus listener for other nodes while the engine's listener is open, unavailable or closed."""
 
 from pathlib import Path
 

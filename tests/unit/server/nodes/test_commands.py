@@ -1,4 +1,4 @@
-"""``main.py join`` and ``main.py place``, where a machine says something else than it was asked for."""
+"""``main.py join`` and ``main.py place`` when a node's request differs from what was expected."""
 
 import argparse
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""What the engine takes from a place that has joined: nothing that would keep the bus from starting."""
+"""The engine rejects any data from a joined node that would prevent the bus from starting."""
 
 from pathlib import Path
 from types import SimpleNamespace
@@ -32,7 +32,7 @@ CHARTER = charter_with(Amendments(posts={"db1": EnrolledKey(EnrolledRole.HANDS, 
 @pytest.fixture
 def paths(tmp_path: Path) -> DataPaths:
     paths = DataPaths(tmp_path).make()
-    paths.awaited.mkdir()  # Since the first machine was awaited.
+    paths.awaited.mkdir()  # This exists once the first node has been invited.
     return paths
 
 
@@ -42,7 +42,7 @@ def server(paths: DataPaths) -> RemoteBusServer:
 
 
 def answered(paths: DataPaths, bus_key: str, server: RemoteBusServer | None = None) -> SocketReply:
-    """What the engine says to db1."""
+    """Return the engine's reply to db1."""
     replay = SimpleNamespace(council=SimpleNamespace(genesis=CHARTER, manifest=MANIFEST))
     at_ms = Wall().unix_ms()
     request = NodeRequest(
@@ -53,7 +53,7 @@ def answered(paths: DataPaths, bus_key: str, server: RemoteBusServer | None = No
 
 
 def refusal(paths: DataPaths, bus_key: str, server: RemoteBusServer | None = None) -> str:
-    """Why the engine takes nothing from db1; empty where it does."""
+    """Return why the engine rejects db1's request, or an empty string if it accepts it."""
     answer = answered(paths, bus_key, server)
     return answer.words if answer.refused else ""
 

@@ -1,4 +1,4 @@
-"""What a machine says that wants to be a place, and what the engine makes of it."""
+"""A machine's request to join as a node, and how the engine validates it."""
 
 import zlib
 from pathlib import Path

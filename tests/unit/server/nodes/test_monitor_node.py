@@ -1,4 +1,4 @@
-"""What a watcher in another network takes for a swarm that is there."""
+"""When an external monitor considers the swarm alive."""
 
 from engine.server.nodes.monitor_node import _MonitorSwarmLink
 from tests.court import AGENTS, Court

@@ -1,4 +1,4 @@
-"""An agent that gets a new key leaves whatever machine had its process, and the log says so once."""
+"""An agent that gets a new key leaves its node, and the log records the move once."""
 
 import argparse
 from pathlib import Path
@@ -24,7 +24,7 @@ def paths(tmp_path: Path) -> DataPaths:
 
 @pytest.fixture
 def moved(monkeypatch: pytest.MonkeyPatch, paths: DataPaths) -> list[MemberMoved]:
-    """What is ordered, where every replacement succeeds at once."""
+    """Make every replacement succeed at once, and return the list of submitted moves."""
     ordered: list[MemberMoved] = []
 
     class Replacement:

@@ -1,4 +1,4 @@
-"""No two services of a fleet are called the same, whichever machine comes first."""
+"""Service names in a fleet are unique, whichever node joins first."""
 
 from engine.server.nodes.names import resolve_name_conflicts, unique_service_name
 

@@ -23,7 +23,7 @@ def _home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 def node(monkeypatch: pytest.MonkeyPatch) -> DataPaths:
-    """A node that has no way to the bus."""
+    """Return the data directory of a node that cannot reach the bus."""
     papers = NodeCredentials(DataPaths(node_data_dir("shop")))
     papers.begin(SavedEngine("wss://127.0.0.1:1", M2, make_genesis().cluster))
     monkeypatch.setattr(NodeCredentials, "signer", signer_of(M2))

@@ -1,4 +1,4 @@
-"""Hands that are cut off use a permission as often as it says, and not at once again for the same death."""
+"""A partitioned executor uses a permit only as often as allowed, and once per crash."""
 
 import asyncio
 from collections.abc import Sequence
@@ -20,11 +20,11 @@ from tests.unit.server.nodes.test_permits import DEAD, FLEET
 
 
 class Over(BaseException):
-    """So many looks were taken."""
+    """Raised when the poll limit is reached."""
 
 
 class Looks:
-    """A clock that goes on by a second with each look, and ends after some."""
+    """A clock that advances one second per poll and stops after a limit."""
 
     def __init__(self, most: int) -> None:
         self._left = most
@@ -42,7 +42,7 @@ class Looks:
 
 
 class Nobody:
-    """Who is told, where nobody can be reached."""
+    """A fake for reporting when no peer is reachable."""
 
     async def submit(self, operations: Sequence[Operation]) -> int:
         return len(operations)
@@ -54,7 +54,7 @@ def at_once(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def watched(file: Path, shop: Shop, looks: int) -> None:
-    """Hands that see ``stock`` dead all the time, whatever they do."""
+    """Run an executor that always sees ``stock`` as dead, whatever it does."""
     hands = PartitionedResponder(file, "db1", AgentContacts(("a",), 1, 0), shop, Nobody())
     hands.status = FleetStatus((replace(DEAD, generation=FIRST),))
     with pytest.raises((Over, Killed)):

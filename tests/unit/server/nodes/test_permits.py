@@ -1,4 +1,4 @@
-"""What hands may do at a place that is cut off."""
+"""What an executor may do on a partitioned node."""
 
 import pytest
 from msgspec.structs import replace

@@ -1,4 +1,4 @@
-"""What a place makes of the engine's answers."""
+"""How a node handles the engine's responses."""
 
 import asyncio
 from types import SimpleNamespace

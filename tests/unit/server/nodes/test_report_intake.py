@@ -1,4 +1,4 @@
-"""Who takes in what is told over the bus: the engine's machine is like a place to agents that stand elsewhere."""
+"""Intake of reports from the bus. Remote agents treat the engine's host like any other node."""
 
 import asyncio
 
@@ -33,6 +33,6 @@ async def test_the_engines_word_on_its_own_services_counts_for_agents_elsewhere(
     await heard.listen(bus)
 
     await bus.publish("seen.engine", signed_report(said(charter, author=ENGINE), KEY))
-    await asyncio.sleep(0)  # It is delivered in the next turn.
+    await asyncio.sleep(0)  # Delivery happens in the next loop iteration.
 
     assert [it.service for it in seen if isinstance(it, HealthObservation)] == hears

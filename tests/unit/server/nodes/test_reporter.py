@@ -1,4 +1,4 @@
-"""Whatever is seen at a place at once, others can read."""
+"""A node's reports stay readable however much it observes at once."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""A place's word counts for its own services, at the time when it was said, and once."""
+"""A node's report counts only for its own services, at its own time, and once."""
 
 import pytest
 from msgspec.structs import replace

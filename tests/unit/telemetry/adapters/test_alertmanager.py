@@ -1,4 +1,4 @@
-"""Alertmanager's messages become alerts: who, which rule, firing or not."""
+"""Alertmanager webhooks are parsed into alerts with a service, a rule and a firing state."""
 
 import msgspec
 import pytest

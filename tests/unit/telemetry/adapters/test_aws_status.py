@@ -1,4 +1,4 @@
-"""The fleet's status as AWS tells it: what it refuses to say leaves the rest as it is."""
+"""Fleet status from AWS. A rejected API call does not affect the other services."""
 
 import random
 

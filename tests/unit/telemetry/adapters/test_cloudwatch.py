@@ -1,4 +1,4 @@
-"""What CloudWatch, SNS and its logs say becomes records; what a person wrote into an alarm does not."""
+"""CloudWatch alarms, metrics and logs and SNS messages become records. Free text in alarms is dropped."""
 
 import json
 from datetime import UTC, datetime, timedelta
@@ -47,7 +47,7 @@ def test_an_alarm_names_its_service_by_dimension_or_by_the_settings() -> None:
 
 
 def _on_expression(*services: str) -> dict[str, object]:
-    """What an alarm on an error rate is triggered by."""
+    """Return the trigger of an alarm on an error-rate expression."""
     metrics: list[dict[str, object]] = [{"Id": "e1", "Expression": "m2/m1*100", "ReturnData": True}]
     for place, service in enumerate(services):
         dimensions = [{"name": "Stage", "value": "live"}, {"name": "ServiceName", "value": service}]

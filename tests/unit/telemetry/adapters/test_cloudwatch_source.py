@@ -1,4 +1,4 @@
-"""What CloudWatch tells late is asked for again, and nothing is told twice."""
+"""Late CloudWatch data is fetched again, and no record is delivered twice."""
 
 import json
 import random
@@ -23,7 +23,7 @@ CPU = CloudWatchMetric("orders", "cpu", "AWS/ECS", "CPUUtilization", {"ServiceNa
 
 
 class Watch:
-    """A clock, and CloudWatch with one metric whose values are there ``late_s`` after their minute."""
+    """A clock and a fake CloudWatch with one metric, whose values appear ``late_s`` after their minute."""
 
     def __init__(self, late_s: int) -> None:
         self.now_s = AT_S
@@ -59,7 +59,7 @@ async def test_values_that_are_there_minutes_later_are_told_once_each() -> None:
 
 
 class Logs:
-    """A log group as CloudWatch has it: pages are small, every other one is empty, and some are refused."""
+    """A fake log group whose pages are small. Every second page is empty, and some requests are rejected."""
 
     def __init__(self, events: int, page: int) -> None:
         self.now_s = AT_S
@@ -138,7 +138,7 @@ async def test_each_of_very_many_lines_of_a_minute_is_told_once() -> None:
 
 
 class Alarms:
-    """The alarms of an account; kinds that nobody asks for are not told of."""
+    """The alarms of a fake account. Only the requested alarm types are returned."""
 
     def DescribeAlarms(  # noqa: N802 - as the service calls it
         self,
@@ -169,7 +169,7 @@ async def test_composite_alarms_count_and_one_without_data_tells_nothing() -> No
 
 
 class Queue:
-    """A queue with one alarm that the first reader takes and never deals with."""
+    """A queue with one alarm, which the first reader receives and never processes."""
 
     def __init__(self, watch: Watch) -> None:
         self.is_empty = False

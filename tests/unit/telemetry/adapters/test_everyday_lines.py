@@ -1,4 +1,4 @@
-"""Lines as programs of many kinds print them: how bad each is, and which cause it tells."""
+"""The severity and cause detected in typical log lines from many programs."""
 
 import pytest
 
@@ -398,7 +398,7 @@ error - 2026-12-22 07:12:01.123 [error] <0.12.0> gen_server orders terminated wi
 critical - 2026-12-22 07:12:01.123 [emergency] <0.12.0> lost
 warning - Failed to allocate directory watch: Too many open files
 """
-"""Each has a level, a cause or a dash, and the line as it is printed."""
+"""Each row has a level, a cause or a dash, and the raw log line."""
 
 
 @pytest.mark.parametrize("row", LINES.strip("\n").split("\n"))

@@ -1,4 +1,4 @@
-"""Pages are asked by a real client, which goes when the pure core says so."""
+"""Health checks with a real client, which sends requests when the scheduler decides."""
 
 import asyncio
 
@@ -76,7 +76,8 @@ async def test_a_page_is_asked_as_the_host_that_it_answers() -> None:
 
 
 GREETINGS = {
-    # MySQL's error packet, Redis, memcached, Postfix; and whoever has room, or waits to be spoken to.
+    # Errors from MySQL, Redis, memcached and Postfix, then servers that have capacity or send no
+    # greeting.
     b"\x17\x00\x00\x00\xff\x10\x04Too many connections": HealthCheckResult.UNWELL,
     b"-ERR max number of clients reached\r\n": HealthCheckResult.UNWELL,
     b"ERROR Too many open connections\r\n": HealthCheckResult.UNWELL,

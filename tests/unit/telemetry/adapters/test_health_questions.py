@@ -1,4 +1,4 @@
-"""Health pages of services of one's own: asked by each agent, and believed once they were ever good."""
+"""Each agent runs the health checks of the user's services. A check counts once it has passed once."""
 
 import aiohttp
 from aiohttp import web

@@ -1,4 +1,4 @@
-"""The doors take what real OpenTelemetry exporters send, and keep everybody else outside."""
+"""The ingest endpoints accept data from real OpenTelemetry exporters and reject everything else."""
 
 import asyncio
 import gzip
@@ -42,7 +42,7 @@ ME = Resource.create({"service.name": "orders"})
 
 
 class Open:
-    """Doors on a free port, and what a client needs to knock."""
+    """Ingest endpoints on a free port, with what a client needs to connect."""
 
     def __init__(self, intake: Intake, doors: IngestServer, port: int) -> None:
         self.intake = intake
@@ -52,7 +52,7 @@ class Open:
         self.headers = {"Authorization": f"Bearer {TOKEN}"}
 
     async def post(self, path: str, body: bytes, **headers: str) -> tuple[int, str]:
-        """Status and text of one request, with the token unless ``headers`` say otherwise."""
+        """Send one request and return its status and text. The token is sent unless ``headers`` override it."""
         typed = {"Content-Type": "application/json", **self.headers, **headers}
         async with (
             aiohttp.ClientSession() as session,
@@ -211,7 +211,7 @@ async def test_callers_who_never_finish_cost_the_others_nothing(
     for _, writer in slow:
         writer.write(b"POST /v1/traces HTTP/1.1\r\nHost: loc")
     assert (await opened.post("/v1/traces", b"{}"))[0] == 200
-    # Each of them is cut off; the end of its stream is what it sees.
+    # Each slow client is disconnected and sees the end of its stream.
     for reader, writer in slow:
         async with asyncio.timeout(10):
             with pytest.raises((ConnectionResetError, asyncio.IncompleteReadError)):

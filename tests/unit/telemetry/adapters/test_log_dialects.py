@@ -1,4 +1,4 @@
-"""What programs in wide use print when a disk is full: each at its own level, with the words left whole."""
+"""Disk-full messages from widely used programs are parsed with the right level and intact text."""
 
 import pytest
 
@@ -114,7 +114,7 @@ LINES = [
         "2026-12-20 12:00:00.123+0000 [id=12]\tSEVERE\tshop.Store#save: disk is full",
         "error",
     ),
-    # java.util.logging by the machine's language: German, French, Italian, Swedish, Korean, Japanese, Chinese.
+    # Localised java.util.logging: German, French, Italian, Swedish, Korean, Japanese, Chinese.
     (
         LogFormat.PLAIN,
         "20-Dez-2026 12:00:00.123 SCHWERWIEGEND [main] shop.Store.save disk is full",
@@ -143,7 +143,7 @@ LINES = [
         "20-Dez-2026 12:00:00.123 INFORMATION [main] shop.Store.save disk is full",
         "info",
     ),
-    # PostgreSQL by its language, and what stands beside an error.
+    # Localised PostgreSQL, and the lines that accompany an error.
     (LogFormat.PLAIN, "2026-12-20 12:00:00.123 UTC [7] FEHLER:  disk is full", "error"),
     (LogFormat.PLAIN, "2026-12-20 12:00:00.123 UTC [7] ERREUR:  disk is full", "error"),
     (LogFormat.PLAIN, "2026-12-20 12:00:00.123 UTC [7] ATTENTION:  disk is full", "warning"),
@@ -179,7 +179,7 @@ LINES = [
         "[2026-12-20 12:00:00.123][7][error][main] [source/store.cc:12] disk is full",
         "error",
     ),
-    # PHP, whoever hands it on; Ruby, .NET, Rust, Go, Node, supervisord.
+    # PHP, direct or forwarded; Ruby, .NET, Rust, Go, Node, supervisord.
     (
         LogFormat.PLAIN,
         "[20-Dec-2026 12:00:00 UTC] PHP Fatal error:  disk is full in /srv/a.php on line 8",
@@ -202,7 +202,7 @@ LINES = [
     (LogFormat.PLAIN, "npm ERR! disk is full", "error"),
     (LogFormat.PLAIN, "2026-12-20 12:00:00,123 CRIT disk is full", "critical"),
     (LogFormat.PLAIN, "=ERROR REPORT==== 20-Dec-2026::12:00:00.123 === disk is full", "error"),
-    # Whoever collects the output of several: Compose, foreman, kubectl, syslog.
+    # Tools that merge the output of several programs: Compose, foreman, kubectl, syslog.
     (LogFormat.PLAIN, 'orders-1  | {"level":"error","msg":"disk is full"}', "error"),
     (LogFormat.JSON, 'shop_orders_1   | {"level":50,"msg":"disk is full"}', "error"),
     (LogFormat.PLAIN, '12:00:00 web.1  | {"level":"error","msg":"disk is full"}', "error"),
@@ -222,7 +222,8 @@ LINES = [
         "error",
     ),
     (LogFormat.PLAIN, "ERROR | shop.store | disk is full", "error"),
-    # Names beside numbers, whose scales differ: Monolog, logback, Python; PostgreSQL's, Windows' events.
+    # Level names beside numbers on different scales: Monolog, logback, Python, PostgreSQL, Windows
+    # events.
     (
         LogFormat.JSON,
         '{"message":"disk is full","level":100,"level_name":"DEBUG","channel":"app"}',

@@ -1,4 +1,4 @@
-"""Lines of three kinds of logs become records, dated and graded by what they say."""
+"""Lines in three log formats are parsed into records with a timestamp and a severity."""
 
 import pytest
 from hypothesis import given
@@ -33,20 +33,20 @@ NOW = 1_700_000_000.0
         (LogFormat.JSON, b'{"level":4,"short_message":"hm"}', "warning", "hm", NOW),
         (LogFormat.JSON, b'{"t":{"$date":"2023-11-14T22:13:21.000+00:00"},"s":"W","c":"NETWORK","id":7,"msg":"slow"}', "warning", "slow", NOW + 1),
         (LogFormat.JSON, b'{"s":"F","msg":"gone","attr":{"error":"closed"}}', "critical", "gone [closed]", NOW),
-        # Messages within: tracing, loguru; other letter case: .NET.
+        # Nested messages: tracing, loguru. Different letter case: .NET.
         (LogFormat.JSON, b'{"level":"WARN","fields":{"message":"slow"},"target":"shop"}', "warning", "slow", NOW),
         (LogFormat.JSON, b'{"text":"x","record":{"level":{"name":"ERROR","no":40},"message":"no"}}', "error", "no", NOW),
         (LogFormat.JSON, b'{"LogLevel":"Critical","Message":"gone"}', "critical", "gone", NOW),
         (LogFormat.JSON, b'{"level":"error","msg":"K\xf6ln is full"}', "error", "K\ufffdln is full", NOW),
-        # What containers' runtimes wrap.
+        # Lines wrapped by container runtimes.
         (LogFormat.PLAIN, b'2023-11-14T22:13:21.912345678Z stderr F {"level":"error","msg":"no"}', "error", "no", NOW + 1.912345),
         (LogFormat.JSON, b'2023-11-14T22:13:21Z stdout F {"level":"info","msg":"hi"}', "info", "hi", NOW + 1),
         (LogFormat.PLAIN, b"2023-11-14T22:13:21Z stderr F WARN slow", "warning", "slow", NOW + 1),
         (LogFormat.JSON, b'{"log":"ERROR no\\n","stream":"stderr","time":"2023-11-14T22:13:21Z"}', "error", "no", NOW + 1),
         (LogFormat.PLAIN, b'{"level":"error","msg":"no"}', "error", "no", NOW),
-        # systemd calls whatever a service prints "info".
+        # systemd labels everything that a service prints as "info".
         (LogFormat.JOURNALD, b'{"MESSAGE":"ERROR no","PRIORITY":"6"}', "error", "ERROR no", NOW),
-        # Levels as loggers write them, and the same words in a sentence or an address.
+        # Levels as loggers write them, and the same words inside a sentence or a URL.
         (LogFormat.PLAIN, b"2023/11/14 22:13:20 [error] 7#7: no", "error", "2023/11/14 22:13:20  7#7: no", NOW),
         (LogFormat.PLAIN, b"[Tue Nov 14 22:13:20 2023] [core:warn] [pid 7] hm", "warning", "[Tue Nov 14 22:13:20 2023]  [pid 7] hm", NOW),
         (LogFormat.PLAIN, b"2023-11-14 22:13:21 error: no", "error", "no", NOW + 1),

@@ -1,4 +1,4 @@
-"""OTLP requests become records; damaged ones one error, and bad records do not spoil good ones."""
+"""OTLP requests become records. A damaged request is one error, and bad records do not affect good ones."""
 
 import base64
 
@@ -326,7 +326,7 @@ def test_a_log_record_keeps_what_its_exception_says(attributes: dict, said: str)
 
 
 def _any(value: str | dict) -> dict:
-    """``value`` as OTLP writes it."""
+    """Return ``value`` in its OTLP encoding."""
     if isinstance(value, str):
         return {"stringValue": value}
     return {"kvlistValue": {"values": [{"key": k, "value": _any(it)} for k, it in value.items()]}}

@@ -1,4 +1,4 @@
-"""What a span says of the call that it is: by both conventions, and as the SDK really sends it."""
+"""Call details read from real SDK spans, under both the old and the new semantic conventions."""
 
 import pytest
 from opentelemetry.exporter.otlp.proto.common.trace_encoder import encode_spans
@@ -22,7 +22,7 @@ def sent(
     error: bool = False,
     thrown: str | None = None,
 ) -> TraceSpan:
-    """A span with ``attributes``, made and encoded by the SDK and read by our door."""
+    """Return a span with ``attributes``, created and encoded by the SDK and parsed by the OTLP receiver."""
     exporter = InMemorySpanExporter()
     provider = TracerProvider(resource=Resource({"service.name": "orders"}))
     provider.add_span_processor(SimpleSpanProcessor(exporter))
@@ -44,7 +44,7 @@ def sent(
         ({"http.url": f"http://{'user:secret'}@payments:8080/pay?card=1"}, "payments:8080", ()),
         ({"url.full": "https://payments.shop/pay"}, "payments.shop", ()),
         (
-            # Node's http instrumentation of the old conventions.
+            # Node's HTTP instrumentation with the old conventions.
             {
                 "http.url": "http://localhost:5001/pay",
                 "http.host": "localhost:5001",
@@ -72,7 +72,7 @@ def sent(
             ("payments-api", "Payments"),
         ),
         (
-            # Where the service is looked up is not who is called.
+            # The address of the service registry is not the callee.
             {"server.address": "zookeeper://10.0.0.9:2181/com.shop.Payments:1.0.0:blue"},
             "",
             ("Payments",),
@@ -129,5 +129,5 @@ def test_a_server_says_nothing_of_its_own_address() -> None:
 def test_who_gave_up_or_was_refused_a_row_tells_nothing_against_the_callee(
     thrown: str, error: bool
 ) -> None:
-    """Many libraries give the error in the status alone."""
+    """Many libraries report the error only in the span status."""
     assert sent({}, error=True, thrown=thrown).error is error

@@ -185,7 +185,7 @@ async def test_old_settings_that_only_reach_a_redirect_report_no_result_and_a_wa
         site(redirects_to_https(secure)) as plain,
     ):
         url = f"http://127.0.0.1:{plain}/"
-        before.add(url)  # As an earlier release recorded the 301.
+        before.add(url)  # An earlier release recorded the 301 as healthy in this way.
         arguments = (("nginx", 1_000), seen.append, SystemClock(), 0, register, before)
         await SyntheticProbe(ProbeSource(url), *arguments).ask(session)
         finding = await examine_probe(ProbeConfig(url))

@@ -1,4 +1,4 @@
-"""Answers of Prometheus' HTTP API, with what newer servers put into them."""
+"""Responses of the Prometheus HTTP API, including features of newer servers."""
 
 import msgspec
 

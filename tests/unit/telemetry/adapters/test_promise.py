@@ -1,4 +1,4 @@
-"""Each agent asks as a user would, and what comes of it is counted like calls from outside."""
+"""Each agent probes the site as a user would, and the results count as external calls."""
 
 import aiohttp
 from aiohttp import web
@@ -22,9 +22,9 @@ NOW_MS = 1 << 60
 async def told_by(
     asked_for: str, answers: list[tuple[int, str]], *, begins: int = 0
 ) -> tuple[list[LinkObservation], str]:
-    """What is told of a page or query with these answers, and why it is silent at the end.
+    """Return the observations for a URL or query with these responses, and its final reason for silence.
 
-    Another process begins after so many, and goes on with what the one before has kept.
+    After the given number of responses, a new process takes over with the state that the previous one saved.
     """
     left, seen = iter(answers), list[Observation]()
 

@@ -1,4 +1,4 @@
-"""What ordinary senders leave out or add: nothing of it costs a record its service, level or name."""
+"""A record keeps its service, level and name despite fields that common senders omit or add."""
 
 import msgspec
 import pytest

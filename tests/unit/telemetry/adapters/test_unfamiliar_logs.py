@@ -1,6 +1,6 @@
-"""Lines of loggers that few people have: a collection on which the table of levels was tried.
+"""Level detection on a collection of lines from uncommon loggers.
 
-The forms are those of the samples in lnav's log formats, and of logs in public reports; the words are ours.
+The formats come from lnav's log format samples and from logs in public reports. The message text is our own.
 """
 
 import pytest
@@ -8,7 +8,7 @@ import pytest
 from engine.telemetry.adapters.log_lines import LogFormat, LogReader, read
 
 LINES = {
-    # Servers and tools that have a form of their own.
+    # Servers and tools with their own format.
     "[12:00:00] [Server thread/WARN] [mekanism/]: cannot keep up": "warning",
     "2026/12/20 12:00:00 kid1| ERROR: cannot accept a connection": "error",
     "20-Dec-2026 12:00:00.896 general: error: /etc/bind/db.local: permission denied": "error",
@@ -45,15 +45,15 @@ LINES = {
     "2026-12-20T12:00:00.123Z | error    | cannot save": "error",
     "Sun Dec 20 12:00:00 2026 -> WARNING: slow": "warning",
     "WARN   |zellij_server::pty       | 2026-12-20 12:00:00.123 [main      ] [src/pty.rs:12]: slow": "warning",
-    # Whoever collects: stern, aws logs tail, Docker Swarm, logspout.
+    # Log collectors: stern, aws logs tail, Docker Swarm, logspout.
     'orders-7d9f6c5b8-x2x4z app {"level":"error","msg":"disk is full"}': "error",
     '2026-12-20T12:00:00.123000+00:00 ecs/orders/abc123 {"level":"error","msg":"disk is full"}': "error",
     'shop_orders.1.x2x4zabc@node1    | {"level":"error","msg":"disk is full"}': "error",
     'orders-1|{"level":"error","msg":"disk is full"}': "error",
-    # Objects.
+    # JSON objects.
     '{"reqId":"x","level":3,"remoteAddr":"","user":"--","app":"core","message":"cannot open"}': "error",
     '{"jsonPayload":{"message":"cannot save"},"severity":"CRITICAL"}': "critical",
-    # What only looks like it.
+    # Lines that only appear to have a level.
     "2026-12-20 12:00:00 fetched 12 error reports from the archive": "info",
     "2026-12-20 12:00:00 loaded texts auth.error and mail.warning": "info",
     "checked 12 orders: 0 errors, 0 warnings": "info",

@@ -1,1 +1,1 @@
-"""Services of herd, a made-up process manager."""
+"""Orchestrator support for herd, a fictional process manager used in tests."""

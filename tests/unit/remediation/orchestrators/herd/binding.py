@@ -1,4 +1,4 @@
-"""A service of herd that a service is bound to (pure)."""
+"""The binding of a monitored service to a herd service. No I/O."""
 
 import shlex
 from typing import ClassVar
@@ -10,27 +10,27 @@ __all__ = ["Herd"]
 
 
 class Herd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="herd"):
-    """A service of a herd on this machine."""
+    """A service managed by herd on this machine."""
 
     tool: ClassVar[str] = "herd"
     counts_restarts: ClassVar[bool] = False
 
     home: str
-    """The folder with ``herd.json``."""
+    """The directory that contains ``herd.json``."""
     service: str
-    """As ``herd list`` calls it."""
+    """The service's name in ``herd list``."""
 
     def __post_init__(self) -> None:
-        """Refuse what would depend on where a process was started."""
+        """Reject a relative path, which would depend on the working directory."""
         if not self.home.startswith("/"):
             raise ValueError(f"home is {self.home!r}; write its absolute path")
 
     def argv(self, *words: str) -> tuple[str, ...]:
-        """The command that says ``words`` to its herd."""
+        """Return the ``herd`` command line with ``words`` as its arguments."""
         return ("herd", "--home", self.home, *words)
 
     def line_for(self, action: Action) -> str:
-        """By ``herd``."""
+        """Return the ``herd`` command for ``action``, for display."""
         if isinstance(action, RestartService):
             return shlex.join(self.argv("restart", self.service))
         return "nothing: herd knows no releases"

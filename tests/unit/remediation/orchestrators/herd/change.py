@@ -1,4 +1,4 @@
-"""Services of herd: restart."""
+"""Restarts of herd services."""
 
 from engine.core.types import Action, RestartService
 from engine.remediation.orchestrators import tools
@@ -11,11 +11,11 @@ RESTART_WITHIN_S = 30.0
 
 
 async def change(binding: Herd, action: Action, effect: ActionContext) -> str:
-    """Carry ``action`` out; why that failed, empty when it did not.
+    """Execute ``action`` and return the failure reason, or an empty string on success.
 
     Raises:
-        Refused: it knows no releases.
-        Unreadable: herd does not answer.
+        Refused: The action needs releases, which herd does not support.
+        Unreadable: herd does not respond.
     """
     if not isinstance(action, RestartService):
         raise tools.ActionRefusedError("herd knows no releases")

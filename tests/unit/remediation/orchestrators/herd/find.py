@@ -1,4 +1,4 @@
-"""Asks herd what it runs (a shell)."""
+"""Discovery of the services that herd runs."""
 
 import json
 from collections.abc import Awaitable, Callable
@@ -19,7 +19,7 @@ NAME = "herd"
 def questions(
     _where: DiscoveryOptions, _tell: Callable[[DiscoveryResult], None]
 ) -> list[Awaitable[DiscoveryResult]]:
-    """One, to the herd of this user."""
+    """Return one query, for the current user's herd."""
     return [_look()]
 
 

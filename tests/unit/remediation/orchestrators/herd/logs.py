@@ -1,4 +1,4 @@
-"""The logs of herd's services (pure)."""
+"""Log commands for herd services. No I/O."""
 
 from collections.abc import Callable, Sequence
 
@@ -10,6 +10,6 @@ __all__ = ["follow"]
 def follow(
     binding: Herd, _speaks: Callable[[], str] | None = None
 ) -> tuple[str, Callable[[int], Sequence[str]]]:
-    """One process for each service."""
+    """Describe how to follow a service's log, with one process per service."""
     name = f"of herd's {binding.service}"
     return name, lambda since_s: binding.argv("logs", binding.service, str(since_s))

@@ -1,4 +1,4 @@
-"""Services of herd: the state of each by a question of its own."""
+"""Reads the state of herd services, with one query per service."""
 
 import json
 import shlex
@@ -11,10 +11,10 @@ __all__ = ["look"]
 
 
 async def look(binding: Herd) -> ObservedState:
-    """What herd says of the service now.
+    """Return the service's current state as herd reports it.
 
     Raises:
-        StateUnavailableError: it does not answer, or does not know the service.
+        StateUnavailableError: herd does not respond or does not know the service.
     """
     argv = binding.argv("list")
     listed = json.loads(await tools.tool_stdout(argv, mend=shlex.join(argv)))

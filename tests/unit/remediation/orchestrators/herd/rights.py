@@ -1,4 +1,4 @@
-"""What restarts of herd's services need (pure)."""
+"""The permissions needed to restart herd services. No I/O."""
 
 from collections.abc import Iterable, Iterator
 
@@ -9,6 +9,6 @@ __all__ = ["rights"]
 
 
 def rights(bindings: Iterable[Herd], user: str) -> Iterator[RequiredPermission]:
-    """Its folder for ``user``."""
+    """Yield the permission that gives ``user`` access to herd's directory."""
     for home in sorted({it.home for it in bindings}):
         yield RequiredPermission("restart services of herd", "", f"{user} has to own {home}")
