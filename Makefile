@@ -150,7 +150,7 @@ bench: $(VENV)/.base
 # Every fault that a fleet of its own is proved with, one after another; a run that was cut off goes on where it ended.
 bench-night: $(EVERYTHING)
 	@echo "== a night of faults"
-	@$(BIN)/python -m pytest -m night tests/fleet/test_post_office.py tests/fleet/test_composed_office.py tests/fleet/test_cluster_night.py tests/fleet/test_day.py \
+	@$(BIN)/python -m pytest -m night tests/fleet/test_post_office.py tests/fleet/test_composed_office.py tests/fleet/test_cluster_night.py tests/fleet/test_soak.py \
 		tests/fleet/test_replacing.py
 
 # Faults and quiet scenes on real software (docs/reference/scorecard.md). Needs root on Debian 12.

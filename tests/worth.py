@@ -88,7 +88,7 @@ def rare_clusters() -> Cases:
     """Return synthetic clusters for rules no other case covers, scored on first finding and start."""
     from engine.consensus.cluster.findings import OrchestratorFindingKind
     from tests.reported_clusters.objects import LATER, container, pod, said, waits, workload
-    from tests.unit.remediation.kubernetes import test_complaints as judged
+    from tests.unit.remediation.kubernetes import test_findings as judged
 
     ends = container("CrashLoopBackOff", restarts=9, last=(1, "Error"))
     lacks = container("CreateContainerConfigError", 'secret "key" not found') | {"name": "beside"}
@@ -115,9 +115,9 @@ def rare_clusters() -> Cases:
         partial(is_missing, waits(said("FailedMount", no_key), volumes=(key,))),
     )
     yield "an old workload has just been refused a pod", is_given_its_time
-    hangs = judged.test_a_pod_that_was_ready_and_is_not_any_more_gets_no_further_minute
+    hangs = judged.test_a_pod_that_loses_readiness_gets_no_new_grace_period
     yield "a pod hangs soon after its start", partial(_holds, partial(hangs, "07:05:20", True))
-    idle = judged.test_controllers_that_see_no_order_are_to_blame_and_a_restart_cannot_help
+    idle = judged.test_stalled_controllers_are_blamed_and_a_restart_cannot_help
     yield "controllers stand still", partial(_holds, idle)
 
 
@@ -285,7 +285,7 @@ def guards() -> Cases:
     from lab.bench.plan_assessment import ASSESSORS
     from lab.bench.simulated_shop import SHOP, ServiceImpairment
     from tests.unit.agents import test_detection, test_planner, test_repair_planning
-    from tests.unit.agents.test_unpunctual import (
+    from tests.unit.agents.test_cpu_starved_machine import (
         CATALOG,
         PUNCTUAL_MS,
         SHORT_MS,
@@ -328,8 +328,8 @@ def guards() -> Cases:
     yield "its own failures", lambda: refused(broken(fails), FaultKind.UNREACHABLE, "way")
     yield "an invented line", lambda: refused(broken(fails), FaultKind.ERRORS, quote="restart me")
     for test in (
-        test_repair_planning.test_a_database_is_not_restarted_before_it_is_told_who_holds_all_connections,
-        test_planner.test_says_once_that_the_run_of_a_waiting_plan_is_gone,
+        test_repair_planning.test_a_database_is_not_restarted_before_the_holder_of_its_connections_is_known,
+        test_planner.test_reports_once_that_the_process_targeted_by_a_waiting_plan_is_gone,
         test_detection.test_is_worse_when_more_fails_than_before_the_action,
     ):
         yield test.__name__, partial(_holds, test)

@@ -70,7 +70,7 @@ def test_alarms_of_cloudwatch_pass(posted: dict[str, Any]) -> None:
         ({"alerts": [FIRING | {"status": "?"}]}, "status is"),
     ],
 )  # fmt: skip
-def test_what_is_no_alarm_is_refused_with_what_is_wrong(posted: dict[str, Any], why: str) -> None:
+def test_an_invalid_alarm_is_rejected_with_the_reason(posted: dict[str, Any], why: str) -> None:
     with pytest.raises(InvalidAlarmPayload, match=why):
         parse_alarms(posted)
 
@@ -101,7 +101,7 @@ ANYTHING = st.recursive(
 
 
 @given(posted=st.dictionaries(st.sampled_from(KEYS), ANYTHING))
-def test_whatever_is_posted_is_an_alarm_or_refused(posted: dict[str, Any]) -> None:
+def test_any_payload_is_parsed_as_an_alarm_or_rejected(posted: dict[str, Any]) -> None:
     try:
         alarms, _ = parse_alarms(posted)
     except InvalidAlarmPayload:

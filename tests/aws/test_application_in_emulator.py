@@ -210,7 +210,7 @@ def ask(aws: RunningEmulator, api: str, path: str, **more: Any) -> tuple[int, di
         return error.code, json.loads(error.read())
 
 
-async def test_it_answers(deployed: Deployed) -> None:
+async def test_the_health_endpoint_and_the_webhook_respond(deployed: Deployed) -> None:
     aws, api = deployed.aws, deployed.outputs["Ic-local-Api"]
 
     status, health = ask(aws, api["HttpApiId"], "/v1/health")
@@ -238,7 +238,7 @@ async def test_it_answers(deployed: Deployed) -> None:
     assert status == 401
 
 
-async def test_its_scribe_is_told_what_was_made_for_it(deployed: Deployed) -> None:
+async def test_the_llm_worker_receives_its_guardrail_and_knowledge_base(deployed: Deployed) -> None:
     guardrail = deployed.aws.client("bedrock").list_guardrails()["guardrails"]
     [made] = [it["id"] for it in guardrail if it["name"] == "ic-local-scribe"]
     [orders] = deployed.aws.folder.glob("volumes/*/own/engine/**/scribe/orders.json")
@@ -250,7 +250,7 @@ async def test_its_scribe_is_told_what_was_made_for_it(deployed: Deployed) -> No
     assert named["Value"] == deployed.outputs["Ic-local-Bedrock"]["KnowledgeBaseId"]
 
 
-async def test_its_operator_looks_and_freezes_through_the_tunnel_with_a_key_that_no_task_has(
+async def test_the_operator_views_and_freezes_through_the_tunnel_with_a_key_no_task_has(
     deployed: Deployed, local: Environment, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     for name, value in deployed.aws.environment().items():
@@ -288,7 +288,7 @@ async def test_its_operator_looks_and_freezes_through_the_tunnel_with_a_key_that
         socket.create_connection(("127.0.0.1", port))
 
 
-async def test_its_swarm_mends_and_goes_on_when_agent_bus_and_actuator_were_killed(
+async def test_the_swarm_fixes_outages_after_an_agent_a_bus_server_and_the_actuator_are_killed(
     deployed: Deployed,
 ) -> None:
     await deployed.recovered(deployed.fall_ill(), closed=0)

@@ -24,17 +24,17 @@ def assembly(request: pytest.FixtureRequest) -> Path:
     return path
 
 
-def test_no_rule_has_an_open_objection(assembly: Path) -> None:
+def test_no_rule_is_violated(assembly: Path) -> None:
     assert read_rule_violations(assembly) == []
 
 
-def test_nothing_of_it_has_to_be_looked_up_in_an_account(assembly: Path) -> None:
+def test_synthesis_needs_no_account_lookups(assembly: Path) -> None:
     manifest = json.loads((assembly / "manifest.json").read_bytes())
 
     assert not manifest.get("missing"), "the command line would write its answers into the tree"
 
 
-def test_every_acceptance_of_a_finding_has_its_reason(assembly: Path) -> None:
+def test_every_suppressed_finding_has_a_reason(assembly: Path) -> None:
     reasons = [
         rule["reason"]
         for template in templates(assembly).values()

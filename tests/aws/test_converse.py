@@ -27,7 +27,9 @@ PROMPT = Prompt(
 )
 
 
-async def test_one_model_by_both_protocols(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_one_model_answers_through_both_protocols(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     with little_model() as address:
         monkeypatch.setenv("MINISTACK_BEDROCK_PROXY_URL", address)
         monkeypatch.setenv("MINISTACK_BEDROCK_PROXY_TIMEOUT_SECONDS", str(WITHIN_S))

@@ -182,13 +182,13 @@ async def aws(tmp_path: Path) -> AsyncIterator[RunningEmulator]:
         yield running
 
 
-def test_every_line_has_its_probe() -> None:
+def test_every_row_has_a_probe() -> None:
     assert set(PROBES) | set(ELSEWHERE) == set(COVERAGE)
     for module in ELSEWHERE.values():
         assert Path(__file__).with_name(f"{module}.py").is_file()
 
 
-async def test_every_line_is_true(aws: RunningEmulator) -> None:
+async def test_every_row_matches_the_emulator(aws: RunningEmulator) -> None:
     def ask(service: str) -> tuple[str, Any]:
         probe = PROBES[service]
         try:

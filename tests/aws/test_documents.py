@@ -46,7 +46,7 @@ def test_parameters_are_filled_in_and_defaults_taken() -> None:
         ({"unit": ["web"], "more": ["x"]}, "has no parameter more"),
     ],
 )
-def test_parameters_that_are_not_right_are_refused(
+def test_invalid_parameters_are_rejected(
     given_parameters: dict[str, list[str]], complaint: str
 ) -> None:
     with pytest.raises(BadParameters, match=complaint):
@@ -65,7 +65,7 @@ def test_parameters_that_are_not_right_are_refused(
         ),
     ],
 )
-def test_a_document_that_is_none_is_refused(text: str, complaint: str) -> None:
+def test_an_invalid_document_is_rejected(text: str, complaint: str) -> None:
     with pytest.raises(ValueError, match=complaint):
         read_content(text)
 
@@ -83,7 +83,7 @@ def test_any_text_is_a_document_or_one_clear_error(text: str) -> None:
 
 
 @given(word=st.text(max_size=70))
-def test_no_word_that_passes_leaves_its_quotes(word: str) -> None:
+def test_no_accepted_parameter_can_escape_its_shell_quotes(word: str) -> None:
     pattern = f"^{UNIT_PATTERN}$"
     if re.fullmatch(pattern, word):
         assert not set(word) & set("'\"`$\\;&|<>(){} \n\t")

@@ -82,7 +82,7 @@ def test_a_task_that_fargate_does_not_offer_is_refused(prod: Environment) -> Non
         dataclasses.replace(prod.sizes, agent_cpu=256, agent_memory_mib=4096)
 
 
-def test_what_we_ship_belongs_to_nobody() -> None:
+def test_the_shipped_accounts_file_names_no_account() -> None:
     assert {owner.account for owner in read_account_settings(ACCOUNTS_FILE).values()} == {""}
     with pytest.raises(Malformed, match=r"accounts.toml: \[prod\] account: whose is it"):
         load_environment("prod")
@@ -116,13 +116,13 @@ def test_a_wrong_file_gets_one_clear_error(tmp_path: Path, text: str, complaint:
     assert str(path) in str(caught.value)
 
 
-def test_a_missing_file_says_where_to_get_it(tmp_path: Path) -> None:
+def test_the_error_for_a_missing_file_explains_where_to_get_it(tmp_path: Path) -> None:
     with pytest.raises(Malformed, match="put it back"):
         read_account_settings(tmp_path / "accounts.toml")
 
 
 @given(content=st.binary(max_size=200))
-def test_any_bytes_are_owners_or_one_clear_error(
+def test_any_bytes_parse_as_account_settings_or_give_one_clear_error(
     tmp_path_factory: pytest.TempPathFactory, content: bytes
 ) -> None:
     path = tmp_path_factory.mktemp("owners") / "accounts.toml"
@@ -134,7 +134,7 @@ def test_any_bytes_are_owners_or_one_clear_error(
     assert names <= set(NAMES) - {"local"}
 
 
-def test_sizes_are_values() -> None:
+def test_resource_sizes_compare_by_value() -> None:
     assert ResourceSizes(512, 1024, 256, 512, 1, 1, 7) == ResourceSizes(
         512, 1024, 256, 512, 1, 1, 7
     )

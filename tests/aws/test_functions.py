@@ -52,7 +52,7 @@ def alarm(body: str, *, sent_at: int, key: bytes = SECRET) -> dict[str, object]:
         (alarm("[" * 60_000, sent_at=NOW), 400),
     ],
 )
-def test_a_webhook_that_is_not_right_is_refused(
+def test_an_invalid_webhook_request_is_rejected(
     event: dict[str, object], status: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(time, "time", lambda: NOW + 1)
@@ -66,12 +66,12 @@ def test_any_event_gets_an_answer(event: dict[str, object]) -> None:
 
 
 @pytest.mark.parametrize("sent_at", ["", "x", "-1", "1" * 13, "١٢٣", "1.5"])
-def test_a_time_that_is_none_signs_nothing(sent_at: str) -> None:
+def test_a_signature_with_an_invalid_timestamp_is_rejected(sent_at: str) -> None:
     assert not secret.has_valid_signature("", sent_at, b"", 0)
 
 
 @pytest.mark.parametrize("age_s", [-301, 301])
-def test_a_recorded_request_is_refused(age_s: int) -> None:
+def test_a_replayed_request_is_rejected(age_s: int) -> None:
     shown = secret.request_signature(SECRET, 1000, b"{}")
 
     assert secret.has_valid_signature(shown, "1000", b"{}", 1000)
@@ -79,7 +79,7 @@ def test_a_recorded_request_is_refused(age_s: int) -> None:
 
 
 @pytest.mark.parametrize("shown", ["", "Bearer", "Bearer x", "Basic s3cret", "bearer s3cret"])
-def test_a_screen_without_its_token_is_refused(shown: str) -> None:
+def test_a_ui_client_without_its_token_is_rejected(shown: str) -> None:
     event = {
         "requestContext": {"connectionId": "c", "routeKey": "$connect"},
         "headers": {"Authorization": shown},
@@ -111,7 +111,7 @@ def test_a_ping_is_answered_with_its_id_and_the_build() -> None:
 
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(content=st.binary(max_size=60), limit=st.integers(0, 60))
-def test_a_body_is_whole_or_nothing(content: bytes, limit: int) -> None:
+def test_a_body_is_returned_in_full_or_not_at_all(content: bytes, limit: int) -> None:
     import base64
 
     event = {"body": base64.b64encode(content).decode(), "isBase64Encoded": True}

@@ -23,7 +23,7 @@ def asked(headers, path="/", query="", method="POST"):
     return rejection_reason(EmulatorRequestInfo(method, path, query, headers), TOKEN)
 
 
-def test_whoever_shows_the_token_is_answered():
+def test_a_request_with_the_token_is_accepted():
     assert asked(KNOWN) == ""
     assert asked({**KNOWN, "host": ["localhost:4566"]}) == ""
     assert asked({**KNOWN, "host": ["abc123.execute-api.localhost:4566"]}) == ""
@@ -45,15 +45,15 @@ def test_whoever_shows_the_token_is_answered():
         ({"host": KNOWN["host"]}, "AWS_SESSION_TOKEN"),
     ],
 )
-def test_nobody_else_is(headers, why):
+def test_all_other_requests_are_rejected(headers, why):
     assert why in asked(headers)
 
 
-def test_an_emulator_without_a_token_answers_nobody():
+def test_an_emulator_without_a_token_rejects_every_request():
     assert rejection_reason(EmulatorRequestInfo("POST", "/", "", {**KNOWN, TOKEN_HEADER: [""]}), "")
 
 
-def test_only_its_health_page_needs_no_token():
+def test_only_the_health_check_needs_no_token():
     stranger = {"host": KNOWN["host"]}
 
     assert asked(stranger, "/_ministack/health", method="GET") == ""
@@ -76,7 +76,7 @@ def answered(running: RunningEmulator, headers: dict[str, str]) -> int:
 
 
 @pytest.mark.fleet
-async def test_the_running_emulator_knows_its_own(tmp_path: Path):
+async def test_the_running_emulator_requires_its_own_token(tmp_path: Path):
     async with LocalAws(tmp_path / "aws") as running:
         assert answered(running, {}) == HTTPStatus.FORBIDDEN
         assert answered(running, {TOKEN_HEADER: running.token}) == HTTPStatus.OK
@@ -96,7 +96,7 @@ async def test_the_running_emulator_knows_its_own(tmp_path: Path):
 
 
 @pytest.mark.fleet
-async def test_whom_the_emulator_gives_credentials_can_use_them(tmp_path: Path):
+async def test_credentials_issued_by_the_emulator_are_accepted(tmp_path: Path):
     async with LocalAws(tmp_path / "aws") as running:
         role = running.client("sts").assume_role(
             RoleArn="arn:aws:iam::123456789012:role/any", RoleSessionName="test"

@@ -35,7 +35,7 @@ async def aws(tmp_path: Path) -> AsyncGenerator[RunningEmulator]:
         yield running
 
 
-async def test_an_alarm_is_mended_on_aws_and_the_copy_verifies(
+async def test_an_alarm_is_remediated_on_aws_and_the_ledger_copy_verifies(
     aws: RunningEmulator, tmp_path: Path
 ) -> None:
     queue, config = prepare_engine(aws, tmp_path)

@@ -55,7 +55,7 @@ def cloud_of(aws: RunningEmulator, monkeypatch: pytest.MonkeyPatch) -> AwsAccoun
     return AwsAccountClient(boto3.Session())
 
 
-async def test_runbooks_are_brought_and_found(
+async def test_runbooks_are_uploaded_and_found(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     folder = tmp_path / "runbooks"

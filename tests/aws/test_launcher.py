@@ -24,7 +24,7 @@ def test_an_image_is_known_by_its_repository_whatever_its_tag() -> None:
         image_entrypoint("postgres:16")
 
 
-def test_a_mount_point_gives_way_to_its_folder_and_the_more_exact_one_wins(tmp_path: Path) -> None:
+def test_a_mount_point_maps_to_its_directory_and_the_longest_match_wins(tmp_path: Path) -> None:
     run, own = tmp_path / "run", tmp_path / "own"
     volumes = Volumes([f"{run}:/run:rw", f"{own}:/run/agents/a:rw"])
 
@@ -36,21 +36,21 @@ def test_a_mount_point_gives_way_to_its_folder_and_the_more_exact_one_wins(tmp_p
 
 
 @pytest.mark.parametrize("system", ["..", "a/b", "a:b", "."])
-def test_a_volume_cannot_name_its_way_out(tmp_path: Path, system: str) -> None:
+def test_a_volume_name_cannot_escape_the_volumes_directory(tmp_path: Path, system: str) -> None:
     assert (
         volume_directory({"efsVolumeConfiguration": {"fileSystemId": system}}, tmp_path, str)
         is None
     )
 
 
-def test_a_root_directory_cannot_climb(tmp_path: Path) -> None:
+def test_a_root_directory_cannot_escape_to_a_parent(tmp_path: Path) -> None:
     volume = {"EFSVolumeConfiguration": {"FilesystemId": "fs-1", "RootDirectory": "/a/../../b"}}
 
     assert volume_directory(volume, tmp_path, str) is None
     assert volume_directory({"name": "scratch"}, tmp_path, str) is None
 
 
-def test_two_access_points_with_one_path_are_two_doors_to_one_folder(tmp_path: Path) -> None:
+def test_two_access_points_with_the_same_path_share_one_directory(tmp_path: Path) -> None:
     paths = {"fsap-1": "/run", "fsap-2": "/run", "fsap-3": "/own/engine", "fsap-4": "/../up"}
 
     def folder(point: str) -> Path | None:
@@ -62,7 +62,7 @@ def test_two_access_points_with_one_path_are_two_doors_to_one_folder(tmp_path: P
     assert folder("fsap-4") is None
 
 
-def test_a_task_has_an_address_of_loopback_and_names_lead_to_those_of_others() -> None:
+def test_a_task_has_a_loopback_address_and_names_resolve_to_other_tasks() -> None:
     net, other = TaskAddresses(40_001), TaskAddresses(40_002)
 
     own = net.here("0.0.0.0:4222", "bus-1")
@@ -78,7 +78,7 @@ def test_a_task_has_an_address_of_loopback_and_names_lead_to_those_of_others() -
         assert net.here(word, "engine") == word
 
 
-def test_a_process_ends_with_its_code_and_its_words_are_kept(tmp_path: Path) -> None:
+def test_the_exit_code_and_output_of_a_process_are_kept(tmp_path: Path) -> None:
     container = Launcher(tmp_path, TaskAddresses(4566)).run(
         "shell", ["sh", "-c", "echo one; echo two; exit 3"]
     )
@@ -91,7 +91,7 @@ def test_a_process_ends_with_its_code_and_its_words_are_kept(tmp_path: Path) -> 
     assert b"".join(pieces) == b"one\ntwo\n"
 
 
-def test_a_killed_process_counts_as_docker_counts_it(tmp_path: Path) -> None:
+def test_a_killed_process_has_the_exit_code_that_docker_reports(tmp_path: Path) -> None:
     container = Launcher(tmp_path, TaskAddresses(4566)).run("shell", ["sleep", "600"])
 
     container.stop(timeout=5)
@@ -99,7 +99,7 @@ def test_a_killed_process_counts_as_docker_counts_it(tmp_path: Path) -> None:
     assert container.wait() == {"StatusCode": 128 + 15}
 
 
-def test_what_runs_is_not_removed_unless_it_must(tmp_path: Path) -> None:
+def test_a_running_container_is_removed_only_by_force(tmp_path: Path) -> None:
     launcher = Launcher(tmp_path, TaskAddresses(4566))
     container = launcher.run("shell", ["sleep", "600"], name="one")
 
@@ -113,7 +113,9 @@ def test_what_runs_is_not_removed_unless_it_must(tmp_path: Path) -> None:
     assert container.status == "exited"
 
 
-def test_a_crash_loop_fills_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_crash_loop_keeps_a_bounded_number_of_containers(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     kept = 3
     monkeypatch.setattr("lab.aws_emulator.launcher.MAX_EXITED_CONTAINERS", kept)
     launcher = Launcher(tmp_path, TaskAddresses(4566))
@@ -124,6 +126,6 @@ def test_a_crash_loop_fills_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPa
     assert len(launcher.list()) <= kept + 1
 
 
-def test_a_program_that_is_not_there_is_an_error(tmp_path: Path) -> None:
+def test_a_missing_program_is_an_error(tmp_path: Path) -> None:
     with pytest.raises(OSError, match="no-such-program"):
         Launcher(tmp_path, TaskAddresses(4566)).run("shell", ["no-such-program"])

@@ -140,7 +140,7 @@ async def test_a_task_runs_our_program_with_its_volume_and_leaves_its_exit_code(
     assert f"{folder}/none.sqlite" in log.read_text()
 
 
-async def test_an_image_that_is_none_of_ours_does_not_run(aws: RunningEmulator) -> None:
+async def test_an_unknown_image_does_not_run(aws: RunningEmulator) -> None:
     ecs = aws.client("ecs")
     ecs.create_cluster(clusterName="c")
     definition = define(aws, ["x"], image="docker.example/other:1")

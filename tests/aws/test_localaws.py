@@ -45,7 +45,7 @@ def alive(pid: int) -> bool:
     return True
 
 
-async def test_it_answers_on_loopback_only_and_ends_with_its_block(
+async def test_the_emulator_listens_only_on_loopback_and_stops_with_its_context(
     tmp_path: Path, local: Environment, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     import boto3
@@ -61,7 +61,7 @@ async def test_it_answers_on_loopback_only_and_ends_with_its_block(
     assert not alive(running.pid)
 
 
-async def test_it_dies_with_the_process_that_started_it(tmp_path: Path) -> None:
+async def test_the_emulator_exits_with_its_parent_process(tmp_path: Path) -> None:
     program = (
         "import asyncio, os, pathlib, sys\n"
         "from infra.localaws import LocalAws\n"
@@ -85,7 +85,7 @@ async def test_it_dies_with_the_process_that_started_it(tmp_path: Path) -> None:
     await until(lambda: not alive(pid))
 
 
-def test_a_kept_one_is_found_again_until_it_is_ended(tmp_path: Path) -> None:
+def test_a_persistent_emulator_is_found_again_until_it_is_stopped(tmp_path: Path) -> None:
     started = start_local_aws(tmp_path)
     try:
         assert start_local_aws(tmp_path) == started
@@ -97,7 +97,7 @@ def test_a_kept_one_is_found_again_until_it_is_ended(tmp_path: Path) -> None:
     assert not stop_local_aws(tmp_path)
 
 
-def test_a_start_that_fails_says_why(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_failed_start_reports_the_reason(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     taken = start_local_aws(tmp_path / "first")
     try:
         monkeypatch.setattr(launch, "_free_port", lambda: taken.port)

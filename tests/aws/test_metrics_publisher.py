@@ -74,7 +74,7 @@ def publisher(
     )
 
 
-async def test_a_heartbeat_is_what_the_health_page_reads(stubbed: Stubbed) -> None:
+async def test_the_heartbeat_has_the_format_that_the_health_check_reads(stubbed: Stubbed) -> None:
     item = {
         **heartbeat.KEY,
         "at_ms": {"N": "1766232000000"},
@@ -87,7 +87,7 @@ async def test_a_heartbeat_is_what_the_health_page_reads(stubbed: Stubbed) -> No
     assert await publisher(stubbed, quorum=True).beat()
 
 
-async def test_with_it_comes_by_what_screens_know_the_engine(stubbed: Stubbed) -> None:
+async def test_the_heartbeat_includes_the_engine_identity_for_ui_clients(stubbed: Stubbed) -> None:
     known_by = {CLUSTER: "c7", CERTIFICATE: "-----BEGIN CERTIFICATE-----"}
     item = {
         **heartbeat.KEY,
@@ -115,7 +115,7 @@ def expect_metrics(stubbed: Stubbed, **values: float) -> None:
     stubbed["cloudwatch"][1].add_response("put_metric_data", {}, expected)
 
 
-async def test_a_quorum_is_missing_once_there_was_one(stubbed: Stubbed) -> None:
+async def test_a_missing_quorum_is_reported_after_there_has_been_one(stubbed: Stubbed) -> None:
     answers = iter((None, False, True, False))
     telling = MetricsPublisher(
         HOME, lambda name: stubbed[name][0], lambda: next(answers), Noon(), random.Random(1)
@@ -128,7 +128,7 @@ async def test_a_quorum_is_missing_once_there_was_one(stubbed: Stubbed) -> None:
     assert [await telling.measure() for _ in range(4)] == [True] * 4
 
 
-async def test_a_swarm_that_never_gets_a_quorum_is_told_of_too(stubbed: Stubbed) -> None:
+async def test_a_swarm_that_never_reaches_quorum_is_also_reported(stubbed: Stubbed) -> None:
     clock = Noon()
     telling = MetricsPublisher(
         HOME, lambda name: stubbed[name][0], lambda: False, clock, random.Random(1)
@@ -139,7 +139,7 @@ async def test_a_swarm_that_never_gets_a_quorum_is_told_of_too(stubbed: Stubbed)
     assert await telling.measure()
 
 
-async def test_a_refusal_is_remembered_and_waited_for(stubbed: Stubbed) -> None:
+async def test_a_rejected_call_is_recorded_and_followed_by_a_backoff(stubbed: Stubbed) -> None:
     stubbed["dynamodb"][1].add_client_error("put_item", "ThrottlingException")
     telling = publisher(stubbed, quorum=True)
 
@@ -151,7 +151,9 @@ async def test_a_refusal_is_remembered_and_waited_for(stubbed: Stubbed) -> None:
     assert telling.circuits["metrics"].failures == 0
 
 
-async def test_it_tells_both_at_once_and_ends_when_it_is_told_to(stubbed: Stubbed) -> None:
+async def test_heartbeat_and_metrics_are_published_at_once_and_stop_on_request(
+    stubbed: Stubbed,
+) -> None:
     stubbed["dynamodb"][1].add_response("put_item", {})
     stubbed["cloudwatch"][1].add_response("put_metric_data", {})
     telling = publisher(stubbed, quorum=True)
@@ -165,7 +167,7 @@ async def test_it_tells_both_at_once_and_ends_when_it_is_told_to(stubbed: Stubbe
     assert [circuit.failures for circuit in telling.circuits.values()] == [0, 0]
 
 
-def test_only_a_task_of_ours_has_a_home() -> None:
+def test_only_our_own_tasks_have_an_aws_environment() -> None:
     task = {"IC_ENVIRONMENT": "prod", "IC_STATE_TABLE": "ic-prod-state", "IC_BUILD": "0123abcd"}
 
     assert aws_environment_from(task) == HOME

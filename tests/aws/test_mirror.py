@@ -88,7 +88,7 @@ async def test_the_copy_verifies_like_the_ledger(aws: RunningEmulator, tmp_path:
     assert list(copy.entries) == notary.entries
 
 
-async def test_ten_kills_at_random_steps_lose_and_double_nothing(
+async def test_ten_kills_at_random_steps_neither_lose_nor_duplicate_entries(
     aws: RunningEmulator, tmp_path: Path
 ) -> None:
     notary, path = _mended(tmp_path / "run", MANY)
@@ -176,7 +176,7 @@ async def test_another_history_in_the_table_is_refused(
         await _mirror(client, "forged", open_ledger(path)).step()
 
 
-async def test_a_missing_entry_is_found_out(aws: RunningEmulator, tmp_path: Path) -> None:
+async def test_a_missing_entry_is_detected(aws: RunningEmulator, tmp_path: Path) -> None:
     notary, path = _mended(tmp_path / "run")
     client = table_for_ledger(aws, "missing")
     await _whole(_mirror(client, "missing", open_ledger(path)))
@@ -188,7 +188,7 @@ async def test_a_missing_entry_is_found_out(aws: RunningEmulator, tmp_path: Path
         verify_ledger(copy.genesis, copy.entries, copy.seal, keys, Ed25519Verifier())
 
 
-async def test_an_outage_opens_the_circuit_and_costs_nothing_but_lag(
+async def test_an_outage_opens_the_circuit_breaker_and_only_causes_lag(
     aws: RunningEmulator, tmp_path: Path
 ) -> None:
     notary, path = _mended(tmp_path / "run")
@@ -204,13 +204,13 @@ async def test_an_outage_opens_the_circuit_and_costs_nothing_but_lag(
     assert len(read_mirror(client, "not-there-yet", notary.genesis.cluster).entries) > 0
 
 
-async def test_no_mirror_is_one_clear_error(aws: RunningEmulator) -> None:
+async def test_a_missing_mirror_gives_one_clear_error(aws: RunningEmulator) -> None:
     client = table_for_ledger(aws, "empty")
     with pytest.raises(Malformed, match="no genesis"):
         read_mirror(client, "empty", bytes(32))
 
 
-def test_a_transaction_takes_what_fits_and_no_gap() -> None:
+def test_a_transaction_takes_the_consecutive_entries_that_fit() -> None:
     rows = [MirrorRow(n, bytes(100_000), bytes(32), 0) for n in range(1, 60)]
     taken = chunk(rows, MirrorHead(0, bytes(32)))
     assert len(taken) == (3 << 20) // 100_200

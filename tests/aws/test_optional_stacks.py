@@ -51,7 +51,7 @@ def dev_assembly(tmp_path_factory: pytest.TempPathFactory) -> Path:
 # --- Bedrock ----------------------------------------------------------------------------------
 
 
-def test_a_blueprint_of_ones_own_can_have_a_guardrail_of_its_own(tmp_path: Path) -> None:
+def test_a_custom_stack_can_have_its_own_guardrail(tmp_path: Path) -> None:
     app = cdk.App(outdir=str(tmp_path))
     part = StackContext(app, load_environment("dev", OWNERS), BUILD, tmp_path, tmp_path)
     build_converse(part, build_security(part))
@@ -62,7 +62,7 @@ def test_a_blueprint_of_ones_own_can_have_a_guardrail_of_its_own(tmp_path: Path)
     assert len(list(resources(assembly, "AWS::Bedrock::GuardrailVersion"))) == 1
 
 
-def test_what_is_closed_or_costs_much_is_not_there_unasked(prod_assembly: Path) -> None:
+def test_discontinued_and_expensive_resources_are_absent_by_default(prod_assembly: Path) -> None:
     kinds = {
         resource["Type"]
         for path in prod_assembly.glob("*.template.json")
@@ -76,12 +76,12 @@ def test_what_is_closed_or_costs_much_is_not_there_unasked(prod_assembly: Path) 
     assert not [it for it in allowed if "bedrock:" in it]
 
 
-def test_the_setting_for_agents_is_accepted_and_makes_none(dev_assembly: Path) -> None:
+def test_the_bedrock_agents_setting_is_accepted_and_creates_no_agent(dev_assembly: Path) -> None:
     assert not list(resources(dev_assembly, "AWS::Bedrock::Agent"))
     assert not list(resources(dev_assembly, "AWS::OpenSearchServerless::Collection"))
 
 
-def test_a_bedrock_stack_that_is_left_alone_finds_what_it_stands_on(
+def test_the_exports_that_an_existing_bedrock_stack_uses_are_kept(
     prod_assembly: Path, local_assembly: Path
 ) -> None:
     """CloudFormation refuses to delete an export that another stack uses."""
@@ -119,7 +119,7 @@ def test_a_changed_guardrail_gets_a_new_version(tmp_path: Path) -> None:
     assert described("no") != described("never")
 
 
-def test_the_scribe_may_call_the_models_of_its_settings_and_no_other(dev_assembly: Path) -> None:
+def test_the_llm_worker_may_call_only_the_configured_models(dev_assembly: Path) -> None:
     found = [(name, it) for name, it in statements(dev_assembly) if "InvokeModel" in str(it)]
     [by_name, by_profile] = [it for name, it in found if name == "ic-dev-engine"]
     profile = (
@@ -151,7 +151,9 @@ def test_a_knowledge_base_over_s3_has_vectors_of_its_models_length(dev_assembly:
     assert base["Properties"]["StorageConfiguration"]["Type"] == "S3_VECTORS"
 
 
-def test_what_was_made_reaches_the_scribe_by_itself(dev_assembly: Path) -> None:
+def test_the_created_resources_are_passed_to_the_llm_worker_automatically(
+    dev_assembly: Path,
+) -> None:
     task = one(dev_assembly, "AWS::ECS::TaskDefinition", Family="ic-dev-engine")
     [engine] = task["Properties"]["ContainerDefinitions"]
     told = {it["Name"]: it["Value"] for it in engine["Environment"]}
@@ -175,7 +177,7 @@ def test_what_was_made_reaches_the_scribe_by_itself(dev_assembly: Path) -> None:
     assert own.guardrail == "own:1"
 
 
-def test_the_plan_says_what_costs_by_use(dev_assembly: Path) -> None:
+def test_the_plan_lists_usage_based_costs(dev_assembly: Path) -> None:
     templates = [json.loads(it.read_bytes()) for it in sorted(dev_assembly.glob("*.template.json"))]
     cost = cost_of({str(place): ({}, it) for place, it in enumerate(templates)}, 400.0)
     told = "\n".join(cost_lines(cost))
@@ -197,7 +199,7 @@ def test_the_plan_says_what_costs_by_use(dev_assembly: Path) -> None:
         (None, "us-east-1", "write bedrock = true in [models]"),
     ],
 )
-def test_what_could_not_be_used_is_refused_before_it_is_made(
+def test_an_unusable_configuration_is_rejected_before_deployment(
     models: LlmConfig | None, region: str, said: str
 ) -> None:
     place = with_owner(load_environment("dev", OWNERS), guardrail=True, region=region)
@@ -208,7 +210,7 @@ def test_what_could_not_be_used_is_refused_before_it_is_made(
     assert bool(said) == bool(objection)
 
 
-def test_a_profile_of_ones_own_is_let_through_and_nothing_beside_it() -> None:
+def test_a_custom_inference_profile_is_allowed_and_no_other() -> None:
     arn = "arn:aws:bedrock:us-west-2:111122223333:application-inference-profile/abc"
 
     access = required_model_access([arn], load_environment("dev", OWNERS))
@@ -250,7 +252,7 @@ def test_a_websocket_api_logs_only_once_the_account_lets_it(dev_assembly: Path) 
     assert role["DeletionPolicy"] == account["DeletionPolicy"] == "Retain"
 
 
-def test_who_makes_what_an_account_has_once() -> None:
+def test_only_one_environment_creates_the_account_wide_resources() -> None:
     elsewhere = msgspec.structs.replace(DEV, account="444455556666")
 
     def makes(name: str, owners: dict[str, AccountSettings]) -> tuple[bool | None, bool | None]:
@@ -278,7 +280,7 @@ def test_who_makes_what_an_account_has_once() -> None:
         (False, False, False, "the account has no it: write x = true"),
     ],
 )
-def test_an_account_that_does_not_fit_is_told_with_the_remedy(
+def test_an_unsuitable_account_is_reported_with_the_fix(
     wanted: bool, there: bool, ours: bool, said: str
 ) -> None:
     objection = singleton_problem("x", "it", wanted=wanted, there=there, ours=ours)
@@ -287,7 +289,7 @@ def test_an_account_that_does_not_fit_is_told_with_the_remedy(
     assert bool(objection) == bool(said)
 
 
-def test_the_account_is_asked_before_anything_is_deployed() -> None:
+def test_the_account_is_checked_before_anything_is_deployed() -> None:
     session = boto3.Session("AKIAEXAMPLE", "secret", region_name="us-west-2")
     clients = {name: session.client(name) for name in ("iam", "cloudformation", "apigateway")}
     arn = f"arn:aws:iam::111122223333:oidc-provider/{GITHUB}"
@@ -303,7 +305,7 @@ def test_the_account_is_asked_before_anything_is_deployed() -> None:
     assert "write [dev] github_provider = false" in objection
 
 
-def test_a_repository_with_its_numbers_is_meant_exactly() -> None:
+def test_a_repository_with_numeric_ids_is_matched_exactly() -> None:
     assert oidc_subjects("example@17/shop@4711", "environment:dev") == [
         "repo:example/shop:environment:dev",
         "repo:example@17/shop@4711:environment:dev",

@@ -121,7 +121,7 @@ def rows() -> Iterator[tuple[str, AwsCallGroup]]:
                 yield part, calls
 
 
-def test_every_part_may_do_what_its_calls_need(prod_assembly: Path) -> None:
+def test_every_component_has_the_permissions_that_its_calls_need(prod_assembly: Path) -> None:
     roles = allowed(prod_assembly)
     missing = {
         (part, action)
@@ -144,7 +144,7 @@ def test_every_function_may_do_what_its_calls_need(prod_assembly: Path) -> None:
             assert actions <= actions_of(roles[role]), (module, role)
 
 
-def test_a_task_that_has_lost_its_tags_can_still_be_looked_at(prod_assembly: Path) -> None:
+def test_a_task_without_tags_can_still_be_described(prod_assembly: Path) -> None:
     """StopTask removes a task's tags, and the outcome is read from that same task."""
     task = "arn:aws:ecs:us-west-2:111122223333:task/fleet/0123456789abcdef"
     for part in ("actuator", "agent", "engine"):
@@ -157,7 +157,7 @@ def test_a_task_that_has_lost_its_tags_can_still_be_looked_at(prod_assembly: Pat
         assert any(fnmatchcase(task, pattern) for pattern in listed(looking["Resource"]))
 
 
-def test_the_workflows_role_may_look_at_all_that_is_checked(prod_assembly: Path) -> None:
+def test_the_workflow_role_can_read_everything_that_is_checked(prod_assembly: Path) -> None:
     granted = allowed(prod_assembly)["ic-prod-deploy"]
     everywhere = [statement for statement in granted if "*" in listed(statement["Resource"])]
 
@@ -170,7 +170,7 @@ def test_the_workflows_role_may_look_at_all_that_is_checked(prod_assembly: Path)
     assert "bedrock:Retrieve" in actions_of(granted)
 
 
-def test_a_pull_request_can_read_and_change_nothing(prod_assembly: Path) -> None:
+def test_a_pull_request_has_read_only_access(prod_assembly: Path) -> None:
     """A pull request runs code from anyone who can push a branch."""
     actions = actions_of(allowed(prod_assembly)["ic-prod-plan"])
 

@@ -19,9 +19,7 @@ def zones(count: int) -> tuple[str, ...]:
 
 
 @given(agents=SIZES, count=st.integers(1, 6))
-def test_every_agent_lies_in_one_zone_and_no_zone_holds_more_than_it_must(
-    agents: int, count: int
-) -> None:
+def test_every_agent_is_in_one_zone_and_zones_are_evenly_filled(agents: int, count: int) -> None:
     placement = place_agents(agents, (agents - 1) // 3, zones(count))
 
     held = [len(placement.agents_in(zone)) for zone in zones(count)]
@@ -31,7 +29,9 @@ def test_every_agent_lies_in_one_zone_and_no_zone_holds_more_than_it_must(
 
 
 @given(agents=SIZES, count=st.integers(1, 6))
-def test_survival_is_what_counting_the_rest_says(agents: int, count: int) -> None:
+def test_zone_loss_is_survived_if_the_remaining_agents_form_a_quorum(
+    agents: int, count: int
+) -> None:
     traitors = (agents - 1) // 3
     placement = place_agents(agents, traitors, zones(count))
 
@@ -41,7 +41,7 @@ def test_survival_is_what_counting_the_rest_says(agents: int, count: int) -> Non
 
 
 @given(agents=SIZES)
-def test_zones_to_survive_is_the_least_number(agents: int) -> None:
+def test_the_number_of_zones_needed_to_survive_is_minimal(agents: int) -> None:
     traitors = (agents - 1) // 3
     needed = zones_to_survive(agents, traitors)
 
@@ -55,7 +55,7 @@ def test_zones_to_survive_is_the_least_number(agents: int) -> None:
     ("agents", "traitors", "count", "survives"),
     [(5, 1, 3, False), (5, 1, 5, True), (10, 3, 3, False), (10, 3, 4, True)],
 )
-def test_the_sizes_that_are_deployed(
+def test_zone_loss_tolerance_of_the_deployed_swarm_sizes(
     agents: int, traitors: int, count: int, survives: bool
 ) -> None:
     assert place_agents(agents, traitors, zones(count)).survives_zone_loss is survives
@@ -70,6 +70,6 @@ def test_two_quorums_still_share_an_honest_agent_when_any_zone_is_lost() -> None
 
 
 @pytest.mark.parametrize("given_zones", [(), ("a", "a")])
-def test_zones_that_are_none_are_refused(given_zones: tuple[str, ...]) -> None:
+def test_invalid_zones_are_rejected(given_zones: tuple[str, ...]) -> None:
     with pytest.raises(ValueError, match="name each zone once"):
         place_agents(5, 1, given_zones)

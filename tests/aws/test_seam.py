@@ -6,7 +6,7 @@ from pathlib import Path
 from lab.aws_emulator.provisioners import HANDLERS
 
 
-def test_the_private_parts_that_we_name_exist() -> None:
+def test_the_private_ministack_attributes_that_we_use_exist() -> None:
     from ministack import app
     from ministack.services import ecs, iam, imds, sts
     from ministack.services.cloudformation import provisioners
@@ -18,7 +18,7 @@ def test_the_private_parts_that_we_name_exist() -> None:
     assert callable(app.SERVICE_HANDLERS["ssm"])
 
 
-def test_ministack_does_not_know_by_itself_what_we_add() -> None:
+def test_our_handlers_do_not_duplicate_those_of_ministack() -> None:
     from ministack.services.cloudformation import provisioners
 
     assert not set(HANDLERS) & set(provisioners._RESOURCE_HANDLERS)

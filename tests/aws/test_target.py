@@ -39,7 +39,9 @@ def test_the_right_target_passes(prod: Environment, local: Environment) -> None:
         "https://evil.example/?.amazonaws.com",
     ],
 )
-def test_the_cloud_is_not_reached_through_another_address(prod: Environment, endpoint: str) -> None:
+def test_an_endpoint_override_is_rejected_for_a_cloud_environment(
+    prod: Environment, endpoint: str
+) -> None:
     with pytest.raises(WrongTarget, match="unset AWS_ENDPOINT_URL"):
         check_region_and_endpoints(prod, "us-west-2", AMAZON | {"s3": endpoint})
 
@@ -70,7 +72,7 @@ def test_another_account_is_refused(prod: Environment) -> None:
         check_account(prod, "999999999999")
 
 
-def test_a_forgotten_variable_is_seen_before_anybody_is_asked(
+def test_a_leftover_endpoint_variable_is_detected_before_any_call(
     prod: Environment, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # Nothing listens on this port, so a call to STS would fail with a different error.
@@ -99,7 +101,7 @@ def test_the_banner_names_the_target(prod: Environment, local: Environment) -> N
     assert describe_target(local) == "local: emulator on loopback, account 123456789012, us-east-1"
 
 
-def test_credentials_that_have_expired_are_said_with_the_way_to_new_ones(
+def test_the_error_for_expired_credentials_explains_how_to_renew_them(
     prod: Environment, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     expired = ClientError({"Error": {"Code": "ExpiredToken"}}, "GetCallerIdentity")

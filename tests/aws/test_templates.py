@@ -107,7 +107,7 @@ def test_what_is_at_rest_is_encrypted_with_our_key(prod_assembly: Path) -> None:
     assert min(map(len, (tables, streams, queues, topics, groups))) >= 1
 
 
-def test_an_alarm_that_nobody_can_take_is_kept_for_two_weeks(prod_assembly: Path) -> None:
+def test_an_undeliverable_alarm_is_kept_for_two_weeks(prod_assembly: Path) -> None:
     queue = one(prod_assembly, "AWS::SQS::Queue", QueueName="ic-prod-alarms-engine")
     dead = one(prod_assembly, "AWS::SQS::Queue", QueueName="ic-prod-alarms-dead")
 
@@ -136,9 +136,7 @@ def test_the_engine_alone_writes_the_ledger_and_nobody_deletes_from_it(prod_asse
     assert {role for role, action in allowed if action == "dynamodb:PutItem"} == {"ic-prod-engine"}
 
 
-def test_whoever_sees_for_itself_has_a_queue_of_its_own(
-    prod: Environment, prod_assembly: Path
-) -> None:
+def test_every_alarm_consumer_has_its_own_queue(prod: Environment, prod_assembly: Path) -> None:
     queues = {
         queue["Properties"]["QueueName"] for queue in resources(prod_assembly, "AWS::SQS::Queue")
     }
@@ -169,7 +167,9 @@ def test_only_the_actuator_can_change_a_fleet_and_only_what_is_tagged(prod_assem
             assert tagged or documents
 
 
-def test_a_star_stands_only_where_aws_knows_no_resource(prod_assembly: Path) -> None:
+def test_a_wildcard_is_used_only_where_aws_has_no_resource_level_permission(
+    prod_assembly: Path,
+) -> None:
     known = {
         "aoss:BatchGetCollection",
         "cloudformation:DescribeAccountLimits",
@@ -261,9 +261,7 @@ def test_every_agent_is_a_service_that_never_runs_twice(
         )
 
 
-def test_every_agent_lies_in_the_zone_that_the_placement_gave_it(
-    prod: Environment, prod_assembly: Path
-) -> None:
+def test_every_agent_is_in_its_assigned_zone(prod: Environment, prod_assembly: Path) -> None:
     zone_of_export = {}
     network = template(prod_assembly, "Networking")
     for output in network["Outputs"].values():
@@ -280,7 +278,7 @@ def test_every_agent_lies_in_the_zone_that_the_placement_gave_it(
         assert zone_of_export[subnet["Fn::ImportValue"]] == zone
 
 
-def test_the_bus_lies_in_three_zones(prod_assembly: Path) -> None:
+def test_the_bus_spans_three_zones(prod_assembly: Path) -> None:
     found = services(prod_assembly)
     subnets = {
         json.dumps(
@@ -292,7 +290,7 @@ def test_the_bus_lies_in_three_zones(prod_assembly: Path) -> None:
     assert len(subnets) == 3
 
 
-def test_every_replica_has_a_folder_that_nobody_else_can_mount(
+def test_every_replica_has_a_directory_that_no_other_task_can_mount(
     prod: Environment, prod_assembly: Path
 ) -> None:
     points = [
@@ -326,7 +324,7 @@ def test_every_replica_has_a_folder_that_nobody_else_can_mount(
     assert one(prod_assembly, "AWS::EFS::FileSystem")["Properties"]["Encrypted"] is True
 
 
-def test_everybody_enters_the_shared_folder_as_himself_and_the_engine_owns_it(
+def test_each_task_has_its_own_uid_in_the_shared_directory_which_the_engine_owns(
     prod: Environment, prod_assembly: Path
 ) -> None:
     points = [
@@ -355,7 +353,7 @@ def containers(assembly: Path) -> Iterator[dict[str, Any]]:
             yield from resource["Properties"]["ContainerDefinitions"]
 
 
-def test_a_tasks_command_is_one_that_our_program_takes(
+def test_every_task_command_is_accepted_by_our_command_line(
     prod: Environment, prod_assembly: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     said = set()
@@ -378,7 +376,7 @@ def test_a_tasks_command_is_one_that_our_program_takes(
     assert {command for _, command in said} == {"engine", "actuator", "agent", "bus"}
 
 
-def test_who_is_found_by_a_name_has_it(prod_assembly: Path) -> None:
+def test_every_host_name_in_use_is_registered(prod_assembly: Path) -> None:
     named = {
         service["Properties"]["Name"]
         for service in resources(prod_assembly, "AWS::ServiceDiscovery::Service")
@@ -392,7 +390,7 @@ def test_who_is_found_by_a_name_has_it(prod_assembly: Path) -> None:
     assert named == used | {"engine"}
 
 
-def test_the_emulators_swarm_has_the_shape_of_an_accounts(
+def test_the_emulated_swarm_has_the_same_structure_as_one_in_an_account(
     prod: Environment, local: Environment, prod_assembly: Path, local_assembly: Path
 ) -> None:
     """Only the sizes, the image name and one extra monitored service differ."""
@@ -413,17 +411,17 @@ def test_the_emulators_swarm_has_the_shape_of_an_accounts(
     assert set(services(local_assembly)) - {f"ic-local-{part}" for part in ours} == {"orders"}
 
 
-def test_what_the_emulators_swarm_watches_fits_its_environment(local: Environment) -> None:
+def test_the_settings_of_the_emulated_swarm_match_its_environment(local: Environment) -> None:
     assert swarm_settings_problem(local) == ""
 
 
-def test_a_task_can_write_nothing_but_its_folders(prod_assembly: Path) -> None:
+def test_a_task_can_write_only_to_its_own_directories(prod_assembly: Path) -> None:
     for container in containers(prod_assembly):
         assert container["ReadonlyRootFilesystem"] is True
         assert not container.get("Privileged")
 
 
-def test_a_tasks_scratch_is_not_roots(prod_assembly: Path) -> None:
+def test_the_scratch_directory_of_a_task_is_writable_without_root(prod_assembly: Path) -> None:
     """Fargate makes root the owner of a task volume, but any user can write to a tmpfs."""
     for container in containers(prod_assembly):
         volumes = {mount["SourceVolume"] for mount in container["MountPoints"]}
@@ -454,7 +452,7 @@ def test_the_swarm_and_its_bus_reach_each_other_and_aws_only(prod_assembly: Path
 # --- other resources ------------------------------------------------------------------------------
 
 
-def test_alarms_stand_before_what_is_rolled_back_on_them(prod_assembly: Path) -> None:
+def test_alarms_are_deployed_before_the_stacks_that_roll_back_on_them(prod_assembly: Path) -> None:
     manifest = json.loads((prod_assembly / "manifest.json").read_bytes())["artifacts"]
     for part in ("Compute", "Api"):
         assert "Ic-prod-Monitoring" in manifest[f"Ic-prod-{part}"]["dependencies"]
@@ -471,7 +469,7 @@ def test_one_alarm_sums_up_all_others(prod_assembly: Path) -> None:
     assert set(re.findall(r'ALARM\("([^"]+)"\)', bad["Properties"]["AlarmRule"])) == names
 
 
-def test_a_degraded_health_page_sets_off_the_alarm(prod_assembly: Path) -> None:
+def test_a_degraded_health_check_triggers_the_alarm(prod_assembly: Path) -> None:
     [counted] = resources(prod_assembly, "AWS::Logs::MetricFilter")
     [metric] = counted["Properties"]["MetricTransformations"]
     alarm = one(prod_assembly, "AWS::CloudWatch::Alarm", AlarmName="ic-prod-unhealthy")
@@ -480,7 +478,7 @@ def test_a_degraded_health_page_sets_off_the_alarm(prod_assembly: Path) -> None:
     assert alarm["Properties"]["Namespace"] == metric["MetricNamespace"]
 
 
-def test_an_alarm_watches_what_somebody_writes(prod_assembly: Path) -> None:
+def test_every_alarm_uses_a_metric_that_is_published(prod_assembly: Path) -> None:
     """The engine and the health check write our metrics. DynamoDB's other metrics are per operation."""
     watched = {
         (alarm["Properties"]["Namespace"], alarm["Properties"]["MetricName"])
@@ -494,7 +492,7 @@ def test_an_alarm_watches_what_somebody_writes(prod_assembly: Path) -> None:
     }
 
 
-def test_the_engine_is_told_where_to_write_that_it_lives(prod_assembly: Path) -> None:
+def test_the_engine_is_configured_with_its_heartbeat_table(prod_assembly: Path) -> None:
     [engine] = [it for it in containers(prod_assembly) if it["Name"] == "engine"]
     variables = {it["Name"]: it["Value"] for it in engine["Environment"]}
     health = one(prod_assembly, "AWS::Lambda::Function", FunctionName="ic-prod-health")
@@ -511,7 +509,7 @@ def test_the_engine_is_told_where_to_write_that_it_lives(prod_assembly: Path) ->
     assert silent["Properties"]["Dimensions"] == [{"Name": "Environment", "Value": "prod"}]
 
 
-def test_a_month_has_its_budget(prod: Environment, prod_assembly: Path) -> None:
+def test_a_monthly_budget_exists(prod: Environment, prod_assembly: Path) -> None:
     [budget] = resources(prod_assembly, "AWS::Budgets::Budget")
 
     assert budget["Properties"]["Budget"]["BudgetLimit"]["Amount"] == prod.budget_usd_per_month
@@ -538,7 +536,7 @@ def test_the_guardrail_keeps_personal_data_and_topics_out(local_assembly: Path) 
     assert len(topics) >= 2
 
 
-def test_a_document_takes_no_word_that_a_shell_would_read(prod_assembly: Path) -> None:
+def test_ssm_documents_accept_no_shell_metacharacters(prod_assembly: Path) -> None:
     found = list(resources(prod_assembly, "AWS::SSM::Document"))
 
     assert len(found) == len(DOCUMENTS)
@@ -553,7 +551,7 @@ def test_a_document_takes_no_word_that_a_shell_would_read(prod_assembly: Path) -
             )
 
 
-def test_no_secret_stands_in_a_template(prod_assembly: Path) -> None:
+def test_no_template_contains_a_secret(prod_assembly: Path) -> None:
     for secret in resources(prod_assembly, "AWS::SecretsManager::Secret"):
         assert "SecretString" not in secret["Properties"]
         assert secret["Properties"]["GenerateSecretString"]["PasswordLength"] >= 32
@@ -583,7 +581,7 @@ def test_only_a_rehearsal_is_deployed_to_be_unhealthy(
         synthesise(prod, BUILD, tmp_path, unhealthy=True)
 
 
-def test_cfn_lint_has_no_objection(prod_assembly: Path) -> None:
+def test_cfn_lint_reports_nothing(prod_assembly: Path) -> None:
     repository = Path(__file__).resolve().parents[2]
     linted = subprocess.run(
         [

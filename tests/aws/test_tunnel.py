@@ -58,7 +58,7 @@ WAY = TunnelNetwork("subnet-1", "sg-1")
 # --- operator and engine identity -----------------------------------------------------------------
 
 
-def test_a_person_is_known_by_the_key_that_stood_in_the_accounts_at_the_founding(
+def test_an_operator_is_identified_by_the_key_in_the_accounts_file_at_bootstrap(
     prod: Environment, engines: SavedEngines
 ) -> None:
     register_engine(prod, HEARD, engines)
@@ -69,7 +69,7 @@ def test_a_person_is_known_by_the_key_that_stood_in_the_accounts_at_the_founding
     assert operator_setup_hint(prod, engines) == ""
 
 
-def test_a_stranger_is_told_how_he_gets_in(prod: Environment, tmp_path: Path) -> None:
+def test_an_unknown_user_gets_instructions_for_access(prod: Environment, tmp_path: Path) -> None:
     strangers = SavedEngines(tmp_path)
 
     with pytest.raises(Malformed, match="--do operator invite"):
@@ -84,7 +84,7 @@ def test_a_stranger_is_told_how_he_gets_in(prod: Environment, tmp_path: Path) ->
     assert strangers.read("ic-prod").person == name
 
 
-def test_an_environment_that_stands_and_names_nobody_still_deploys_and_is_warned(
+def test_an_existing_environment_without_operators_deploys_with_a_warning(
     prod: Environment, tmp_path: Path
 ) -> None:
     unnamed = replace(prod, owner=msgspec.structs.replace(prod.owner, operators={}))
@@ -100,7 +100,7 @@ def test_an_environment_that_stands_and_names_nobody_still_deploys_and_is_warned
     assert verdict("UPDATE_COMPLETE") is DeployCheckVerdict.DEGRADED
 
 
-def test_where_nobody_was_named_at_the_founding_it_is_said_that_nobody_can_invite(
+def test_without_an_operator_at_bootstrap_the_error_explains_that_nobody_can_invite(
     prod: Environment, tmp_path: Path
 ) -> None:
     unnamed = replace(prod, owner=msgspec.structs.replace(prod.owner, operators={}))
@@ -116,7 +116,7 @@ def heard_from(item: dict[str, Any] | None) -> AwsAccountClient:
     return cast("AwsAccountClient", SimpleNamespace(client=lambda _: table))
 
 
-def test_an_engine_that_is_not_there_is_silent_or_older_is_told_apart(prod: Environment) -> None:
+def test_a_missing_silent_or_older_engine_each_gets_its_own_error(prod: Environment) -> None:
     now = {"at_ms": {"N": str(int(time.time() * 1000))}}
     with pytest.raises(EngineNotDeployed, match="deploy health prod"):
         read_engine_identity(heard_from(None), prod)
@@ -132,7 +132,7 @@ def test_an_engine_that_is_not_there_is_silent_or_older_is_told_apart(prod: Envi
 # --- through Systems Manager --------------------------------------------------------------------------------
 
 
-def test_without_the_plugin_nothing_starts_and_its_page_is_named(
+def test_without_the_plugin_nothing_starts_and_the_error_links_to_its_page(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
@@ -203,7 +203,7 @@ def free_port() -> int:
         return int(probe.getsockname()[1])
 
 
-def test_a_port_leads_through_the_task_until_the_screen_is_closed(
+def test_a_port_is_forwarded_through_the_task_until_the_ui_client_closes(
     prod: Environment, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """The fake plugin accepts the arguments that the AWS CLI passes."""
@@ -228,7 +228,7 @@ def test_a_port_leads_through_the_task_until_the_screen_is_closed(
         socket.create_connection(("127.0.0.1", port))
 
 
-def test_a_session_that_never_begins_says_what_the_plugin_said(
+def test_a_session_that_fails_to_start_reports_the_plugin_output(
     prod: Environment, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     plugin = tmp_path / PLUGIN
@@ -253,7 +253,7 @@ def test_a_session_that_never_begins_says_what_the_plugin_said(
     assert account.asked[-1][0] == "stop"
 
 
-def test_ctrl_c_while_the_task_is_asked_for_ends_it_once_its_name_is_known(
+def test_ctrl_c_during_task_startup_stops_the_task_once_its_id_is_known(
     prod: Environment, tmp_path: Path
 ) -> None:
     class Slow(Account):
@@ -279,7 +279,7 @@ def test_ctrl_c_while_the_task_is_asked_for_ends_it_once_its_name_is_known(
     assert [what for what, _ in account.asked] == ["run", "stop"]
 
 
-def test_a_task_that_could_not_be_ended_is_ended_by_the_next_who_looks(
+def test_a_task_that_could_not_be_stopped_is_stopped_by_the_next_tunnel(
     prod: Environment, local: Environment, tmp_path: Path
 ) -> None:
     class Expired(Account):
@@ -322,7 +322,7 @@ def test_a_task_that_could_not_be_ended_is_ended_by_the_next_who_looks(
     assert [what for what, _ in account.asked] == ["stop", "run", "stop"]
 
 
-def test_whoever_looks_does_not_keep_what_he_looks_through_from_being_taken_away(
+def test_an_open_tunnel_does_not_block_the_deletion_of_its_cluster(
     prod: Environment,
 ) -> None:
     """ECS does not delete a cluster that still has a task."""
@@ -343,7 +343,7 @@ def test_whoever_looks_does_not_keep_what_he_looks_through_from_being_taken_away
     assert asked == [("stop", "t1"), ("gone", ["t1"]), ("stop", "t2"), ("gone", ["t2"])]
 
 
-def test_the_steps_by_hand_are_those_of_the_command(prod: Environment) -> None:
+def test_the_manual_steps_match_those_of_the_command(prod: Environment) -> None:
     steps = [shlex.split(it) for it in manual_steps(ResourceNames(prod), WAY, 8713) if it[0] != "#"]
 
     assert [step[:3] for step in steps] == [
@@ -410,7 +410,9 @@ def test_any_command_that_takes_an_engine_is_given_this_one(
     assert ran("--port", str(port)) == [("console", "--connect", f"ic-prod@wss://127.0.0.1:{port}")]
 
 
-def test_a_way_that_is_open_already_is_named(ran: Callable[..., list[tuple[str, ...]]]) -> None:
+def test_a_tunnel_that_is_already_open_is_reported(
+    ran: Callable[..., list[tuple[str, ...]]],
+) -> None:
     with (
         socket.create_server(("127.0.0.1", 0)) as taken,
         pytest.raises(CommandError, match="console --connect ic-prod"),
@@ -419,7 +421,7 @@ def test_a_way_that_is_open_already_is_named(ran: Callable[..., list[tuple[str, 
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP])
-def test_the_way_is_taken_away_when_the_command_is_killed_or_its_terminal_closed(
+def test_the_tunnel_closes_when_the_command_is_killed_or_its_terminal_closes(
     number: signal.Signals,
 ) -> None:
     before = {it: signal.getsignal(it) for it in (signal.SIGTERM, signal.SIGHUP)}
@@ -432,7 +434,9 @@ def test_the_way_is_taken_away_when_the_command_is_killed_or_its_terminal_closed
             signal.signal(it, handler)
 
 
-def test_ctrl_c_is_answered_by_the_screen(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+def test_ctrl_c_is_handled_by_the_ui_client(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
     (tmp_path / "main.py").write_text(
         "import os, signal, time\n"
         "os.kill(os.getppid(), signal.SIGINT)\n"

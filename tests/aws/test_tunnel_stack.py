@@ -10,7 +10,7 @@ from tests.aws.test_templates import listed, one, resources, statements, templat
 from tests.deploy.client_calls import needed_actions
 
 
-def test_its_task_has_no_key_no_volume_and_no_right_but_to_be_spoken_through(
+def test_the_tunnel_task_has_no_key_no_volume_and_only_session_permissions(
     prod_assembly: Path,
 ) -> None:
     task = one(prod_assembly, "AWS::ECS::TaskDefinition", Family="ic-prod-tunnel")["Properties"]
@@ -30,7 +30,7 @@ def test_its_task_has_no_key_no_volume_and_no_right_but_to_be_spoken_through(
     assert (container["EntryPoint"], container["Command"]) == (["sleep"], ["28800"])
 
 
-def test_no_role_that_its_caller_may_hand_it_can_do_more_than_fetch_its_image(
+def test_roles_that_the_caller_may_pass_can_at_most_pull_the_image(
     prod_assembly: Path,
 ) -> None:
     """The caller that starts a task can override its role and command."""
@@ -54,13 +54,15 @@ def test_no_role_that_its_caller_may_hand_it_can_do_more_than_fetch_its_image(
     assert {action.partition(":")[0] for action in added} == {"ecr"}
 
 
-def test_nothing_runs_while_nobody_looks(prod_assembly: Path) -> None:
+def test_no_task_runs_while_no_tunnel_is_open(prod_assembly: Path) -> None:
     kinds = {it["Type"] for it in template(prod_assembly, "Tunnel")["Resources"].values()}
 
     assert "AWS::ECS::Service" not in kinds
 
 
-def test_it_reaches_the_engines_stream_and_aws_and_nobody_reaches_it(prod_assembly: Path) -> None:
+def test_the_tunnel_reaches_the_engine_stream_and_aws_and_has_no_ingress(
+    prod_assembly: Path,
+) -> None:
     stack = template(prod_assembly, "Tunnel")["Resources"]
     [group] = [it for it in stack.values() if it["Type"] == "AWS::EC2::SecurityGroup"]
     [out] = [it["Properties"] for it in stack.values() if it["Type"].endswith("GroupEgress")]
@@ -73,14 +75,14 @@ def test_it_reaches_the_engines_stream_and_aws_and_nobody_reaches_it(prod_assemb
     assert "Swarm" in json.dumps(into["GroupId"])
 
 
-def test_an_environment_of_an_earlier_release_learns_where_its_tunnel_is(
+def test_an_environment_from_an_earlier_release_gets_the_tunnel_outputs(
     prod_assembly: Path,
 ) -> None:
     """A change set that only adds an output counts as empty and is not executed."""
     assert {"TunnelSubnet", "TunnelGroup"} <= template(prod_assembly, "Tunnel")["Outputs"].keys()
 
 
-def test_who_may_look_can_do_what_the_command_does_and_no_more(prod_assembly: Path) -> None:
+def test_the_viewer_policy_allows_exactly_what_the_command_needs(prod_assembly: Path) -> None:
     policy = one(prod_assembly, "AWS::IAM::ManagedPolicy", ManagedPolicyName="ic-prod-screens")
     rights = policy["Properties"]["PolicyDocument"]["Statement"]
     actions = {action for it in rights for action in listed(it["Action"])}
@@ -98,7 +100,7 @@ def test_who_may_look_can_do_what_the_command_does_and_no_more(prod_assembly: Pa
     assert HEARTBEAT_KEY in json.dumps(table["Condition"])
 
 
-def test_the_engine_is_told_who_commands_and_where_to_let_him_in(prod_assembly: Path) -> None:
+def test_the_engine_is_given_its_operators_and_remote_listen_address(prod_assembly: Path) -> None:
     task = one(prod_assembly, "AWS::ECS::TaskDefinition", Family="ic-prod-engine")["Properties"]
     words = task["ContainerDefinitions"][0]["Command"]
 

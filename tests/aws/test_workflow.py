@@ -53,7 +53,7 @@ def test_every_action_is_pinned_by_the_hash_of_a_commit_with_its_tag_beside_it()
         assert re.fullmatch(r" # v\d+\.\d+\.\d+", comment)
 
 
-def test_every_action_runs_on_a_node_that_has_not_ended() -> None:
+def test_every_action_runs_on_a_supported_node_version() -> None:
     used = re.findall(r"uses: (\S+)@\S+ # v(\d+)", ALL)
 
     assert {action for action, _ in used} == set(FIRST_ON_NODE_24)
@@ -74,7 +74,7 @@ def test_no_secret_is_used() -> None:
     assert "pull_request_target" not in ALL
 
 
-def test_a_tag_alone_publishes_and_only_what_has_passed() -> None:
+def test_only_a_tag_publishes_and_only_after_the_checks_pass() -> None:
     release = yaml.safe_load(RELEASE.read_text())
     jobs = release["jobs"]
 
@@ -105,7 +105,7 @@ def test_a_job_may_do_what_it_needs_and_no_more(workflow: dict[Any, Any]) -> Non
     }
 
 
-def test_whoever_takes_the_role_that_deploys_stands_in_the_environment_that_guards_it(
+def test_jobs_that_assume_the_deploy_role_run_in_the_protected_environment(
     workflow: dict[Any, Any],
 ) -> None:
     roles = {
@@ -132,7 +132,7 @@ def test_a_pull_request_reaches_no_role_that_can_change_anything(
     assert 'deploy plan "$TARGET" --read-only' in commands(workflow, "compare")
 
 
-def test_what_may_write_a_comment_runs_nothing_of_the_branch(workflow: dict[Any, Any]) -> None:
+def test_the_job_that_may_comment_runs_no_code_from_the_branch(workflow: dict[Any, Any]) -> None:
     used = [step.get("uses", "") for name, step in steps(workflow) if name == "comment"]
 
     assert not any("checkout" in action for action in used)
@@ -170,7 +170,7 @@ def test_only_the_plan_that_was_shown_is_applied(workflow: dict[Any, Any]) -> No
     assert workflow["jobs"]["plan"]["outputs"]["digest"] == "${{ steps.plan.outputs.digest }}"
 
 
-def test_a_failure_goes_back_and_what_happened_is_kept(workflow: dict[Any, Any]) -> None:
+def test_a_failure_rolls_back_and_its_records_are_kept(workflow: dict[Any, Any]) -> None:
     names = [
         step.get("id") or step.get("name") for name, step in steps(workflow) if name == "deploy"
     ]
@@ -187,12 +187,12 @@ def test_two_deployments_of_one_environment_wait_for_each_other(workflow: dict[A
     assert "inputs.environment" in workflow["concurrency"]["group"]
 
 
-def test_what_can_be_chosen_are_the_environments_in_the_cloud(workflow: dict[Any, Any]) -> None:
+def test_only_cloud_environments_can_be_selected(workflow: dict[Any, Any]) -> None:
     choices = workflow[True]["workflow_dispatch"]["inputs"]["environment"]["options"]
 
     assert choices == [name for name in NAMES if name != "local"]
 
 
-def test_nothing_from_outside_is_put_into_a_shell(workflow: dict[Any, Any]) -> None:
+def test_no_external_input_is_interpolated_into_a_shell_command(workflow: dict[Any, Any]) -> None:
     for _, step in steps(workflow):
         assert "${{" not in step.get("run", "")

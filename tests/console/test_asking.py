@@ -34,7 +34,7 @@ async def test_a_question_is_answered_and_the_answer_gets_better(tmp_path: Path)
             assert app.clipboard == "a model's words"
 
 
-async def test_one_key_says_whether_a_models_words_helped(tmp_path: Path) -> None:
+async def test_one_key_rates_whether_the_llm_answer_helped(tmp_path: Path) -> None:
     judged: list[bool] = []
 
     def answer(text: str, _width: int) -> Generator[str, None, Callable[[bool], None] | None]:
@@ -55,7 +55,7 @@ async def test_one_key_says_whether_a_models_words_helped(tmp_path: Path) -> Non
     assert judged == [False, True]
 
 
-async def test_what_cannot_be_answered_says_why(tmp_path: Path) -> None:
+async def test_an_unanswerable_question_shows_the_reason(tmp_path: Path) -> None:
     stage = Stage(tmp_path)
     async with stage.engine(story.calm()):
         app = ConsoleApp(

@@ -137,7 +137,7 @@ async def press(pilot: "Pilot[ExitChoice]", *keys: str) -> None:
 # --- a replay ------------------------------------------------------------------------------------
 
 
-async def test_a_replay_is_called_one_and_takes_no_orders() -> None:
+async def test_a_replay_is_labelled_and_accepts_no_commands() -> None:
     frames = tuple(RecordedState(0, state) for state in story.story())
     place = RecordingSource(StreamRecording("ledger.sqlite", frames), time.monotonic_ns)
     app = ConsoleApp(place, zone=UTC)
@@ -155,7 +155,9 @@ async def test_a_replay_is_called_one_and_takes_no_orders() -> None:
 
 
 @pytest.mark.parametrize("size", [(140, 45), (80, 24), (60, 16), (200, 60)])
-async def test_the_top_line_says_what_and_how_bad(stage: Stage, size: tuple[int, int]) -> None:
+async def test_the_top_line_shows_the_cause_and_severity(
+    stage: Stage, size: tuple[int, int]
+) -> None:
     async with stage.both(waiting_plan(), size) as (_, app, _):
         await until(lambda: "PROPOSED" in text_of(app, "top"))
         top = text_of(app, "top")
@@ -182,7 +184,7 @@ async def test_at_140_columns_everything_is_there(stage: Stage) -> None:
         assert "now" in text_of(app, "slo")
 
 
-async def test_the_fleet_says_who_suffers_from_whom(stage: Stage) -> None:
+async def test_the_fleet_panel_shows_which_service_affects_which(stage: Stage) -> None:
     async with stage.both(story.failing(story.calm())) as (_, app, _):
         await until(lambda: "broken" in text_of(app, "fleet"))
         rows = {row.split()[0]: row for row in text_of(app, "fleet").splitlines() if row.split()}
@@ -204,7 +206,7 @@ async def test_a_small_terminal_drops_what_matters_least(
         assert "APPROVAL" in text_of(app, "plan")
 
 
-async def test_below_its_least_size_it_says_so(stage: Stage) -> None:
+async def test_a_terminal_below_the_minimum_size_shows_a_notice(stage: Stage) -> None:
     async with stage.both(story.calm(), (50, 12)) as (_, app, _):
         await until(lambda: "60×16" in whole_screen(app))
 
@@ -222,7 +224,7 @@ async def test_it_starts_without_an_engine_and_waits_visibly(stage: Stage) -> No
         assert "gateway" in text_of(app, "fleet")
 
 
-async def test_frozen_is_told_on_a_banner(stage: Stage) -> None:
+async def test_a_freeze_is_shown_in_a_banner(stage: Stage) -> None:
     state = story.calm()
     assert state.swarm is not None
     frozen = replace(state, swarm=replace(state.swarm, frozen=True), notices=("quorum lost",))
@@ -231,7 +233,9 @@ async def test_frozen_is_told_on_a_banner(stage: Stage) -> None:
         assert "quorum lost" in text_of(app, "banners")
 
 
-async def test_colour_is_never_the_only_sign(stage: Stage, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_status_is_never_shown_by_colour_alone(
+    stage: Stage, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setenv("NO_COLOR", "1")
     async with stage.both(story.failing(story.calm())) as (_, app, _):
         await until(lambda: "✖ broken" in text_of(app, "fleet"))
@@ -261,7 +265,7 @@ async def test_each_open_incident_has_its_own_plan_to_approve(stage: Stage) -> N
         await until(lambda: "stock hang" not in text_of(app, "top"))
 
 
-async def test_the_plan_that_waits_is_shown_and_asked_about_though_another_incident_is_newer(
+async def test_a_plan_awaiting_approval_is_shown_even_if_another_incident_is_newer(
     stage: Stage,
 ) -> None:
     state = waiting_plan()
@@ -297,7 +301,7 @@ async def test_an_approval_names_exactly_what_was_shown(stage: Stage) -> None:
 
 
 @pytest.mark.parametrize("key", ["enter", "escape", "n", "x"])
-async def test_no_is_the_answer_unless_somebody_says_yes(stage: Stage, key: str) -> None:
+async def test_a_confirmation_defaults_to_no(stage: Stage, key: str) -> None:
     async with stage.both(waiting_plan()) as (_, app, pilot):
         await press(pilot, "a", key)
         if isinstance(app.screen, ChoiceDialog):
@@ -342,7 +346,7 @@ async def test_an_approval_of_a_paused_and_outdated_plan_is_void(stage: Stage) -
         assert stage.commands == []
 
 
-async def test_who_looks_after_an_incident_says_so_with_one_key(stage: Stage) -> None:
+async def test_one_key_acknowledges_an_incident(stage: Stage) -> None:
     async with stage.both(waiting_plan()) as (_, _app, pilot):
         await press(pilot, "w")
         await until(lambda: stage.commands)
@@ -370,7 +374,7 @@ async def test_refuse_take_over_and_note_are_signed_and_sent(stage: Stage) -> No
         assert noted.text == "hi"
 
 
-async def test_space_freezes_after_one_question_and_thaws_likewise(stage: Stage) -> None:
+async def test_space_freezes_and_unfreezes_after_one_confirmation(stage: Stage) -> None:
     state = story.calm()
     assert state.swarm is not None
     async with stage.both(state) as (hub, app, pilot):
@@ -387,14 +391,14 @@ async def test_space_freezes_after_one_question_and_thaws_likewise(stage: Stage)
         assert isinstance(stage.commands[1], AutomationUnfrozen)
 
 
-async def test_a_refused_command_is_told(stage: Stage) -> None:
+async def test_a_rejected_command_is_reported(stage: Stage) -> None:
     stage.refuse_with = "the bus is down"
     async with stage.both(story.calm()) as (_, app, pilot):
         await press(pilot, "space", "y")
         await until(lambda: any("the bus is down" in n.message for n in app._notifications))
 
 
-async def test_a_missing_key_is_told_and_nothing_is_sent(stage: Stage) -> None:
+async def test_a_missing_signing_key_is_reported_and_nothing_is_sent(stage: Stage) -> None:
     stage.paths.operator_key.unlink()
     async with stage.both(story.calm()) as (_, app, pilot):
         await press(pilot, "space", "y")
@@ -402,7 +406,7 @@ async def test_a_missing_key_is_told_and_nothing_is_sent(stage: Stage) -> None:
         assert stage.commands == []
 
 
-async def test_keys_that_mean_nothing_now_do_nothing(stage: Stage) -> None:
+async def test_keys_that_do_not_currently_apply_do_nothing(stage: Stage) -> None:
     async with stage.both(story.calm()) as (_, app, pilot):
         for key in ("a", "r", "t", "u", "n"):
             await press(pilot, key)
@@ -491,7 +495,7 @@ def strike(app: ConsoleApp, key: str) -> None:
     ("opener", "closer"),
     [("a", "enter"), ("a", "escape"), ("n", "enter"), ("question_mark", "enter")],
 )
-async def test_a_key_struck_while_a_dialog_closes_closes_nothing_else(
+async def test_a_key_pressed_while_a_dialog_closes_closes_nothing_else(
     stage: Stage, opener: str, closer: str
 ) -> None:
     async with stage.both(waiting_plan()) as (_, app, pilot):
@@ -506,7 +510,7 @@ async def test_a_key_struck_while_a_dialog_closes_closes_nothing_else(
         assert app.screen_stack[: len(below)] == below
 
 
-async def test_a_question_takes_its_first_answer_alone(stage: Stage) -> None:
+async def test_a_dialog_accepts_only_its_first_answer(stage: Stage) -> None:
     async with stage.both(waiting_plan()) as (_, app, pilot):
         await press(pilot, "a")
 

@@ -88,7 +88,7 @@ def deploys(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> DeployStage:
 
 
 @pytest.mark.parametrize("size", [(140, 45), (80, 24), (60, 16), (200, 60)])
-async def test_the_deploy_mode_shows_where_everything_stands(
+async def test_the_deploy_mode_shows_the_status_of_every_environment(
     deploys: DeployStage, size: tuple[int, int]
 ) -> None:
     state = with_deploys(row("prod", health=Health.BROKEN), row("local"))
@@ -184,7 +184,7 @@ async def test_production_is_planned_approved_checked_and_rolled_back_by_keys_al
     ]
 
 
-async def test_local_is_rolled_back_after_a_yes(deploys: DeployStage) -> None:
+async def test_local_is_rolled_back_after_confirmation(deploys: DeployStage) -> None:
     async with deploys.stage.both(with_deploys(row())) as (_, app, pilot):
         await press(pilot, "d")
         await until(lambda: "local" in whole_screen(app))
@@ -232,7 +232,7 @@ async def test_keys_about_incidents_mean_nothing_in_the_deploy_mode(deploys: Dep
         assert deploys.orders == [], "a run is under way"
 
 
-def test_what_may_be_ordered_follows_from_the_row() -> None:
+def test_the_available_commands_depend_on_the_row() -> None:
     assert deploy_blocker(None, DeployVerb.APPLY)
     assert deploy_blocker(row(busy=True), DeployVerb.APPLY)
     assert not deploy_blocker(row(busy=True), DeployVerb.HEALTH)
@@ -246,7 +246,7 @@ def test_what_may_be_ordered_follows_from_the_row() -> None:
 # --- the engine's side -----------------------------------------------------------------------------
 
 
-def test_an_order_happens_once_for_a_minute_and_for_what_was_seen(tmp_path: Path) -> None:
+def test_a_command_is_valid_once_for_a_minute_and_for_the_plan_shown(tmp_path: Path) -> None:
     stage = Stage(tmp_path)
     genesis = read_genesis(stage.paths.genesis)
     operator = stage.place.operator()
@@ -263,7 +263,7 @@ def test_an_order_happens_once_for_a_minute_and_for_what_was_seen(tmp_path: Path
         desk.take(command.payload, PLAN, now_ms)
 
 
-def test_a_submission_to_the_log_is_no_order_and_the_other_way_round(tmp_path: Path) -> None:
+def test_ledger_submissions_and_deploy_commands_are_not_interchangeable(tmp_path: Path) -> None:
     stage = Stage(tmp_path)
     genesis = read_genesis(stage.paths.genesis)
     operator = stage.place.operator()

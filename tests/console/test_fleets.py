@@ -62,7 +62,7 @@ def shown(app: FleetsApp, panel: str) -> str:
     return "\n".join(found.render_line(y).text.rstrip() for y in range(found.size.height))
 
 
-async def test_the_worst_fleet_stands_first_and_opens_as_it_would_alone(two: Two) -> None:
+async def test_the_worst_fleet_is_listed_first_and_opens_like_a_single_fleet(two: Two) -> None:
     books, shop = two.stages.values()
     async with (
         books.engine(story.calm()),
@@ -93,7 +93,7 @@ async def test_the_worst_fleet_stands_first_and_opens_as_it_would_alone(two: Two
         await until(lambda: [it.name for it in app.workers] == ["fleets"])
 
 
-async def test_trouble_elsewhere_is_told_while_another_fleet_is_open(two: Two) -> None:
+async def test_a_failure_in_another_fleet_is_shown_while_one_fleet_is_open(two: Two) -> None:
     books, shop = two.stages.values()
     async with (
         books.engine(story.calm()),
@@ -110,7 +110,7 @@ async def test_trouble_elsewhere_is_told_while_another_fleet_is_open(two: Two) -
         assert "shop: payments crash" in shown(app, "banners")
 
 
-async def test_an_engine_that_goes_away_is_never_calm(two: Two) -> None:
+async def test_a_disconnected_engine_is_never_shown_as_healthy(two: Two) -> None:
     books, shop = two.stages.values()
     async with books.engine(story.calm()), two.console() as (app, _):
         async with shop.engine(story.calm()):

@@ -47,7 +47,7 @@ async def history(tmp_path: Path, ledger: Path, state: ScreenState, size=(140, 4
 
 
 @pytest.mark.parametrize("size", [(140, 45), (80, 24), (60, 16)])
-async def test_past_incidents_are_listed_with_the_story_of_the_chosen_one(
+async def test_past_incidents_are_listed_with_the_timeline_of_the_selected_one(
     tmp_path: Path, ledger: Path, size: tuple[int, int]
 ) -> None:
     async with history(tmp_path, ledger, story.calm(), size) as (app, pilot):
@@ -60,7 +60,7 @@ async def test_past_incidents_are_listed_with_the_story_of_the_chosen_one(
         assert "now: ● no incident" in shown
 
 
-async def test_a_search_shows_what_fits_letter_by_letter(tmp_path: Path, ledger: Path) -> None:
+async def test_a_search_filters_as_you_type(tmp_path: Path, ledger: Path) -> None:
     async with history(tmp_path, ledger, story.calm()) as (app, pilot):
         await press(pilot, "slash", *"crash")
         await until(lambda: "1 of 2 incidents" in whole_screen(app))
@@ -90,7 +90,9 @@ async def test_an_incident_is_opened_and_scrubbed(tmp_path: Path, ledger: Path) 
         await until(lambda: "NO INCIDENT" in whole_screen(app))
 
 
-async def test_whoever_looks_at_the_past_sees_what_breaks_now(tmp_path: Path, ledger: Path) -> None:
+async def test_a_current_failure_is_visible_while_viewing_history(
+    tmp_path: Path, ledger: Path
+) -> None:
     now = story.opened(story.failing(story.calm()))
     async with history(tmp_path, ledger, now) as (app, pilot):
         assert "now: ✖" in whole_screen(app)
@@ -100,7 +102,7 @@ async def test_whoever_looks_at_the_past_sees_what_breaks_now(tmp_path: Path, le
         assert "now: ✖" in whole_screen(app)
 
 
-async def test_what_cannot_be_read_is_said(tmp_path: Path) -> None:
+async def test_unreadable_history_is_reported(tmp_path: Path) -> None:
     stage = Stage(tmp_path)
     async with stage.engine(story.calm()):
         app = ConsoleApp(
@@ -150,7 +152,9 @@ def test_a_playback_begins_with_its_own_incident_where_another_one_ends_before()
         (lambda it: it.go(1 << 40), [4, 4, 4]),
     ],
 )
-def test_nobody_leaves_the_recording(move: Callable[[Playback], None], places: list[int]) -> None:
+def test_seeking_stays_within_the_recording(
+    move: Callable[[Playback], None], places: list[int]
+) -> None:
     it = playback(0, 0, 1, 1, 2)
     found = []
     for _ in places:
@@ -160,7 +164,7 @@ def test_nobody_leaves_the_recording(move: Callable[[Playback], None], places: l
     assert found == places
 
 
-def test_playing_keeps_the_pace_of_then_and_stops_at_the_end() -> None:
+def test_playback_runs_at_the_original_speed_and_stops_at_the_end() -> None:
     it = playback(0, 1, 1, 1)
 
     it.toggle(10 * SECOND)

@@ -34,7 +34,7 @@ async def test_a_notice_shows_brackets_and_the_console_goes_on(tmp_path: Path):
         assert app.is_running
 
 
-async def test_a_question_shows_what_it_is_about_as_it_is(tmp_path: Path):
+async def test_a_dialog_shows_its_subject_literally(tmp_path: Path):
     async with Stage(tmp_path).both(story.calm()) as (_, app, pilot):
         question = ChoiceDialog(
             HOSTILE, [HOSTILE], [DialogChoice("y", "yes", "yes")], "no", lambda _: HOSTILE
@@ -57,5 +57,5 @@ async def test_a_panel_keeps_the_title_that_it_was_given(tmp_path: Path):
         assert panel.title == SHOWN
 
 
-def test_lines_stay_lines():
+def test_line_breaks_are_preserved():
     assert literal("one\n[two]\x07").plain == "one\n[two]·"

@@ -74,7 +74,7 @@ async def asked(
             yield found
 
 
-async def test_one_key_says_yes_and_the_question_is_gone(tmp_path: Path) -> None:
+async def test_one_key_accepts_the_suggestion_and_closes_the_question(tmp_path: Path) -> None:
     async with asked(tmp_path, LIKELY) as it:
         await it.press("i", "is that payments?  i yes, x no, o another  (it answers at")
 
@@ -83,7 +83,7 @@ async def test_one_key_says_yes_and_the_question_is_gone(tmp_path: Path) -> None
         await until(lambda: any("epoch 1" in note.message for note in it.app._notifications))
 
 
-async def test_one_key_says_no_and_the_next_name_is_asked_about(tmp_path: Path) -> None:
+async def test_one_key_rejects_the_suggestion_and_shows_the_next_name(tmp_path: Path) -> None:
     async with asked(tmp_path, LIKELY, OPEN) as it:
         await it.press("x", "bookings-api")
 
@@ -101,7 +101,7 @@ async def test_a_key_does_not_answer_a_question_that_came_after_it_was_pressed(
         assert it.answers == [("", "bookings-api")]
 
 
-async def test_where_nothing_is_likely_a_service_is_chosen(tmp_path: Path) -> None:
+async def test_without_a_likely_match_the_user_chooses_a_service(tmp_path: Path) -> None:
     async with asked(tmp_path, OPEN) as it:
         await it.press("i", "i chooses, x none")
         await until(lambda: "Which service sends as [red]zeus?" in whole_screen(it.app))
@@ -111,7 +111,7 @@ async def test_where_nothing_is_likely_a_service_is_chosen(tmp_path: Path) -> No
         await until(lambda: it.answers == [(services[1], "[red]zeus")])
 
 
-async def test_an_order_that_fails_says_why_and_the_question_comes_back(tmp_path: Path) -> None:
+async def test_a_failed_command_shows_the_reason_and_the_question_returns(tmp_path: Path) -> None:
     async with asked(tmp_path, LIKELY, refuse="the engine does not answer") as it:
         await it.press("i", "bookings-api")
 
@@ -121,7 +121,7 @@ async def test_an_order_that_fails_says_why_and_the_question_comes_back(tmp_path
         await until(lambda: "bookings-api" in text_of(it.app, "banners"))
 
 
-async def test_where_no_key_can_answer_the_command_stands(tmp_path: Path) -> None:
+async def test_the_command_is_shown_if_no_key_can_answer(tmp_path: Path) -> None:
     async with asked(tmp_path, LIKELY, can_answer=False) as it:
         await until(lambda: LIKELY.order in text_of(it.app, "banners"))
 

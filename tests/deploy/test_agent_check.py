@@ -55,12 +55,12 @@ def sight(account: Account) -> DeployCheckContext:
     return DeployCheckContext(DEV, cast("Any", account), {}, "b1", frozenset({SERVICE}), Path())
 
 
-def test_an_engine_that_has_just_come_back_is_given_time_to_speak_up() -> None:
+def test_a_restarted_engine_gets_time_to_send_a_heartbeat() -> None:
     seen = check_agents(sight(Account(1, [7200.0, 7200.0, 1.0])))
 
     assert "all tasks run, services: 1; engine heard of 1 s ago" in seen.evidence
 
 
-def test_a_missing_task_is_a_failure_and_no_pause() -> None:
+def test_a_missing_task_is_a_failure_and_not_a_pause() -> None:
     with pytest.raises(DeployCheckFailed, match="tasks are missing: engine 0/1"):
         check_agents(sight(Account(0, [])))

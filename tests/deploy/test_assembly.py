@@ -41,7 +41,7 @@ def write(folder: Path, artifacts: object) -> Path:
     return folder
 
 
-def test_stacks_come_after_what_they_stand_on(tmp_path: Path) -> None:
+def test_stacks_are_ordered_after_their_dependencies(tmp_path: Path) -> None:
     artifacts = {
         "C": artifact("B", "A.assets"),
         "A.assets": {"type": "cdk:asset-manifest"},
@@ -65,7 +65,7 @@ def test_stacks_come_after_what_they_stand_on(tmp_path: Path) -> None:
         {"A": 3},
     ],
 )
-def test_what_is_no_assembly_is_refused_by_name(tmp_path: Path, artifacts: object) -> None:
+def test_an_invalid_assembly_is_rejected_with_its_name(tmp_path: Path, artifacts: object) -> None:
     with pytest.raises(Malformed):
         stacks_of(write(tmp_path, artifacts))
 
@@ -105,7 +105,7 @@ class Bucket(dict[str, bytes]):
         return {"Body": io.BytesIO(self[asked["Key"]])}
 
 
-def test_the_last_good_one_comes_back_from_the_account_as_it_was(tmp_path: Path) -> None:
+def test_the_last_good_assembly_is_restored_from_the_account_unchanged(tmp_path: Path) -> None:
     script = tmp_path / "sent" / "asset.1" / "start"
     script.parent.mkdir(parents=True)
     script.write_text("#!/bin/sh")
@@ -120,7 +120,7 @@ def test_the_last_good_one_comes_back_from_the_account_as_it_was(tmp_path: Path)
 
 
 @pytest.mark.parametrize(("name", "link"), [("../beside", ""), ("link", "../beside")])
-def test_what_the_account_keeps_reaches_no_other_folder(
+def test_a_stored_assembly_cannot_write_outside_its_directory(
     tmp_path: Path, name: str, link: str
 ) -> None:
     member, packed = tarfile.TarInfo(name), io.BytesIO()
@@ -137,7 +137,7 @@ def test_what_the_account_keeps_reaches_no_other_folder(
     assert not any(tmp_path.iterdir())
 
 
-def test_an_assembly_says_which_build_will_answer(tmp_path: Path) -> None:
+def test_an_assembly_names_its_build(tmp_path: Path) -> None:
     function = {
         "Type": "AWS::Lambda::Function",
         "Properties": {"Environment": {"Variables": {"BUILD": "4f3efd4"}}},
@@ -178,7 +178,7 @@ def test_a_build_names_the_commit_and_whatever_differs_from_it(tmp_path: Path) -
 # --- latency --------------------------------------------------------------------------------------
 
 
-def test_slower_is_degraded_and_much_slower_is_not_well() -> None:
+def test_slower_is_degraded_and_much_slower_is_unhealthy() -> None:
     assert compare_latencies({"http": 150.0}, {}).verdict is DeployCheckVerdict.OK
     assert compare_latencies({"http": 190.0}, {"http": 95.0}).verdict is DeployCheckVerdict.OK, (
         "less than 100 ms"

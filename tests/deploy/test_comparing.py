@@ -12,7 +12,7 @@ def template(**resources: dict[str, Any]) -> dict[str, Any]:
     return {"Resources": resources}
 
 
-def test_what_comes_goes_and_changes_is_found() -> None:
+def test_additions_removals_and_modifications_are_found() -> None:
     old = template(
         Gone={"Type": TABLE, "DeletionPolicy": "Retain"},
         Kept={"Type": TABLE, "Properties": {"TableName": "a", "Tags": []}},
@@ -28,7 +28,7 @@ def test_what_comes_goes_and_changes_is_found() -> None:
     )
 
 
-def test_notes_and_order_change_nothing() -> None:
+def test_metadata_and_key_order_are_not_changes() -> None:
     old = template(Table={"Type": TABLE, "Metadata": {"a": 1}, "DependsOn": ["Key"]})
 
     assert changes_between(old, template(Table={"Type": TABLE})) == ()

@@ -58,7 +58,7 @@ def small(
     made.clean()
 
 
-def test_a_resource_that_cannot_be_made_is_rolled_back_to_what_was_good(small: Small) -> None:
+def test_a_failed_resource_creation_is_rolled_back_to_the_last_good_build(small: Small) -> None:
     good = small.conduct(DeployKind.APPLY, small.template(queue(small.name, VisibilityTimeout=30)))
     bad = small.conduct(
         DeployKind.APPLY, small.template(queue(small.name, VisibilityTimeout=60, **BAD))
@@ -71,7 +71,7 @@ def test_a_resource_that_cannot_be_made_is_rolled_back_to_what_was_good(small: S
     assert small.shelf.good() == good.number
 
 
-def test_a_change_that_makes_health_fail_is_rolled_back_with_no_hand_on_it(small: Small) -> None:
+def test_a_change_that_fails_the_health_check_is_rolled_back_automatically(small: Small) -> None:
     small.conduct(DeployKind.APPLY, small.template(queue(small.name, VisibilityTimeout=30)))
     bad = small.conduct(
         DeployKind.APPLY,
@@ -84,7 +84,7 @@ def test_a_change_that_makes_health_fail_is_rolled_back_with_no_hand_on_it(small
     assert small.visibility() == "30"
 
 
-def test_a_first_creation_that_fails_says_what_to_do_and_the_next_apply_does_it(
+def test_a_failed_first_creation_names_the_fix_and_the_next_apply_performs_it(
     small: Small,
 ) -> None:
     failed = small.conduct(DeployKind.APPLY, small.template(queue(small.name, **BAD)))
@@ -172,7 +172,7 @@ def stuck(small: Small) -> DeployRunState:
     return small.conduct(DeployKind.APPLY, small.template(with_a_wait(small.name)))
 
 
-def test_a_rollback_that_fails_names_the_resource_and_a_person_gives_it_up(small: Small) -> None:
+def test_a_failed_rollback_names_the_resource_and_an_operator_can_skip_it(small: Small) -> None:
     failed = stuck(small)
 
     assert (failed.phase, failed.rollbacks) == (DeployPhase.FAILED, 2), (failed, small.said)
@@ -186,7 +186,7 @@ def test_a_rollback_that_fails_names_the_resource_and_a_person_gives_it_up(small
     assert small.visibility() == "30"
 
 
-def test_a_rollback_that_fails_goes_on_once_what_was_missing_is_put_back(small: Small) -> None:
+def test_a_failed_rollback_continues_once_the_missing_resource_is_restored(small: Small) -> None:
     assert stuck(small).phase is DeployPhase.FAILED
     small.cloud.client("ssm").create_document(
         Name=small.name, DocumentType="Command", Content=json.dumps(sleeping(60))
@@ -215,7 +215,7 @@ def kill_when_it_runs(cdk: CdkRunner) -> None:
     threading.Thread(target=kill, daemon=True).start()
 
 
-def test_a_cdk_that_is_lost_before_anything_changed_leaves_nothing_begun(small: Small) -> None:
+def test_a_cdk_killed_before_any_change_leaves_nothing_started(small: Small) -> None:
     plain = small.make_cdk
 
     def lost(log: Path) -> CdkRunner:
@@ -233,7 +233,7 @@ def test_a_cdk_that_is_lost_before_anything_changed_leaves_nothing_begun(small: 
     assert small.conduct(DeployKind.APPLY, assembly).phase is DeployPhase.DONE
 
 
-def test_a_cdk_that_is_lost_in_the_rollback_is_started_again(small: Small) -> None:
+def test_a_cdk_killed_during_rollback_is_restarted(small: Small) -> None:
     small.conduct(DeployKind.APPLY, small.template(queue(small.name, VisibilityTimeout=30)))
     plain = small.make_cdk
     killed: list[DeployPhase] = []
@@ -326,7 +326,7 @@ def phase(small: Small) -> DeployPhase:
     return newest.run().phase
 
 
-def test_whoever_is_killed_at_any_step_is_taken_up_again_by_the_same_command(small: Small) -> None:
+def test_a_deployment_killed_at_any_step_is_resumed_by_the_same_command(small: Small) -> None:
     good = small.template(queue(small.name, VisibilityTimeout=30))
     for where, left in (
         ("MakePlan", DeployPhase.PLAN),
@@ -402,7 +402,7 @@ class Throttled(AwsAccountClient):
         return AWSResponse(url, 400, {"content-type": "text/xml"}, Raw())
 
 
-def test_an_api_that_throttles_costs_time_and_nothing_else(small: Small) -> None:
+def test_api_throttling_only_delays_a_deployment(small: Small) -> None:
     made: list[Throttled] = []
 
     def throttled(session: boto3.Session) -> AwsAccountClient:
@@ -469,7 +469,7 @@ def test_two_machines_cannot_deploy_one_environment_at_a_time(emulator: RunningE
         pass
 
 
-def test_a_deserted_lock_is_taken_over_and_its_old_holder_notices(
+def test_an_abandoned_lock_is_taken_over_and_its_old_holder_notices(
     emulator: RunningEmulator,
 ) -> None:
     # The lock is renewed only after the takeover, as by a machine that was asleep.

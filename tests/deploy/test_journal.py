@@ -43,12 +43,12 @@ def folder(shelf: DeployRunStore) -> DeployRunDirectory:
     return folder
 
 
-def test_a_run_is_what_its_journal_says(folder: DeployRunDirectory) -> None:
+def test_the_deployment_state_is_rebuilt_from_its_journal(folder: DeployRunDirectory) -> None:
     assert folder.run().phase is DeployPhase.SYNTHESIS
     assert len(folder.lines()) == 3
 
 
-def test_half_a_line_is_forgotten_and_the_next_one_is_whole(folder: DeployRunDirectory) -> None:
+def test_a_partial_line_is_dropped_and_the_next_line_is_intact(folder: DeployRunDirectory) -> None:
     with folder.events.open("ab") as file:
         file.write(b'{"at_ms":3,"pid":2,"what":{"event":"synth')
 
@@ -58,7 +58,7 @@ def test_half_a_line_is_forgotten_and_the_next_one_is_whole(folder: DeployRunDir
     assert folder.run().phase is DeployPhase.PLAN
 
 
-def test_a_line_that_is_none_is_named_with_its_place(folder: DeployRunDirectory) -> None:
+def test_an_invalid_line_is_reported_with_its_position(folder: DeployRunDirectory) -> None:
     with folder.events.open("ab") as file:
         file.write(b'{"at_ms":"x"}\n')
 
@@ -66,7 +66,7 @@ def test_a_line_that_is_none_is_named_with_its_place(folder: DeployRunDirectory)
         folder.run()
 
 
-def test_events_in_an_order_that_cannot_be_are_refused(folder: DeployRunDirectory) -> None:
+def test_events_in_an_impossible_order_are_rejected(folder: DeployRunDirectory) -> None:
     folder.append(DeployJournalLine(3, 2, BEGAN))
 
     with pytest.raises(Malformed, match="cannot follow"):
@@ -74,7 +74,7 @@ def test_events_in_an_order_that_cannot_be_are_refused(folder: DeployRunDirector
 
 
 @given(st.binary(max_size=200))
-def test_whatever_lies_in_a_journal_it_is_read_or_refused(data: bytes) -> None:
+def test_any_journal_content_is_read_or_rejected(data: bytes) -> None:
     import tempfile
 
     with tempfile.TemporaryDirectory() as name:
@@ -105,7 +105,7 @@ except OSError as error:
 """
 
 
-def test_a_disk_with_no_room_leaves_the_journal_as_it_was(folder: DeployRunDirectory) -> None:
+def test_a_full_disk_leaves_the_journal_unchanged(folder: DeployRunDirectory) -> None:
     done = subprocess.run(
         [sys.executable, "-c", FULL, str(folder.path)], capture_output=True, text=True, check=False
     )
@@ -127,7 +127,7 @@ def good(shelf: DeployRunStore) -> DeployRunState:
     return run
 
 
-def test_only_so_many_good_assemblies_are_kept(shelf: DeployRunStore) -> None:
+def test_the_number_of_kept_good_assemblies_is_limited(shelf: DeployRunStore) -> None:
     runs = [good(shelf).number for _ in range(5)]
 
     assert shelf.goods() == runs[:1:-1]
@@ -135,7 +135,7 @@ def test_only_so_many_good_assemblies_are_kept(shelf: DeployRunStore) -> None:
     assert shelf.folder(runs[0]).events.exists()
 
 
-def test_an_assembly_that_is_gone_cannot_be_gone_back_to(shelf: DeployRunStore) -> None:
+def test_a_deleted_assembly_is_not_a_rollback_target(shelf: DeployRunStore) -> None:
     number = good(shelf).number
     shelf.folder(number).assembly.rmdir()
 
@@ -144,7 +144,7 @@ def test_an_assembly_that_is_gone_cannot_be_gone_back_to(shelf: DeployRunStore) 
         shelf.before(0, number)
 
 
-def test_what_says_what_is_good_is_refused_when_it_cannot_be_read(shelf: DeployRunStore) -> None:
+def test_an_unreadable_list_of_good_assemblies_is_rejected(shelf: DeployRunStore) -> None:
     (shelf.path / "good.json").write_text("{")
 
     with pytest.raises(Malformed, match=r"good\.json"):
@@ -154,7 +154,7 @@ def test_what_says_what_is_good_is_refused_when_it_cannot_be_read(shelf: DeployR
 # --- locking --------------------------------------------------------------------------------------
 
 
-def test_a_second_deployment_on_this_machine_is_told_who_has_it(shelf: DeployRunStore) -> None:
+def test_a_second_deployment_on_this_machine_reports_the_lock_holder(shelf: DeployRunStore) -> None:
     with local_lock(shelf.lock, ME):
         assert holder_of(shelf.lock) == ME
         with (

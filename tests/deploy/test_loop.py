@@ -43,7 +43,7 @@ def processes_in(folder: Path) -> list[str]:
     return [command for command in found if f"{folder}/" in command]
 
 
-def test_a_bad_update_is_rolled_back_and_what_was_good_is_well_again() -> None:
+def test_a_bad_update_is_rolled_back_and_the_previous_build_is_healthy_again() -> None:
     with tempfile.TemporaryDirectory(prefix="deploy-") as name:
         root = Path(name)
         loop = run_deploy_cycle(root, print)

@@ -67,7 +67,7 @@ def told(first: DeployStarted, *events: AnyDeployEvent) -> DeployRunState:
     return replay_events([first, *events])
 
 
-def test_a_run_that_goes_well_is_done() -> None:
+def test_a_successful_deployment_is_done() -> None:
     run = told(
         began(), *BEFORE, DeployStepSucceeded(), DeployHealthChecked(GOOD), BakeCompleted((), 3)
     )
@@ -77,7 +77,7 @@ def test_a_run_that_goes_well_is_done() -> None:
     assert next_action(run) == RunFinished()
 
 
-def test_a_failed_check_before_anything_is_done_refuses() -> None:
+def test_a_failed_preflight_check_refuses_the_deployment() -> None:
     run = told(
         began(),
         PreflightCompleted(
@@ -89,7 +89,7 @@ def test_a_failed_check_before_anything_is_done_refuses() -> None:
     assert "another one" in run.reason
 
 
-def test_what_was_not_checked_does_not_refuse() -> None:
+def test_a_skipped_check_does_not_refuse_the_deployment() -> None:
     run = told(
         began(),
         PreflightCompleted((DeployCheckResult("types", DeployCheckVerdict.NOT_CHECKED, "-"),)),
@@ -117,7 +117,7 @@ def test_production_is_approved_by_typing_its_name_too() -> None:
     assert apply_event(run, DeployApproved(PLAN, "anna", "prod"))[0].phase is DeployPhase.APPLY
 
 
-def test_nothing_to_change_needs_no_approval_and_health_is_asked_all_the_same() -> None:
+def test_an_empty_plan_needs_no_approval_but_health_is_still_checked() -> None:
     run = told(
         began(approval=True),
         PreflightCompleted(()),
@@ -138,7 +138,7 @@ def test_nothing_to_change_needs_no_approval_and_health_is_asked_all_the_same() 
         [DeployStepSucceeded(), DeployStepFailed("the account is gone")],
     ],
 )
-def test_whatever_fails_after_a_change_goes_back_to_what_was_good(
+def test_any_failure_after_a_change_rolls_back_to_the_last_good_build(
     failing: list[AnyDeployEvent],
 ) -> None:
     run = told(began(good=3), *BEFORE, *failing)
@@ -150,7 +150,7 @@ def test_whatever_fails_after_a_change_goes_back_to_what_was_good(
     assert not back.well
 
 
-def test_without_anything_good_a_failure_says_so_and_what_to_do() -> None:
+def test_a_failure_without_a_good_build_reports_that_and_the_next_step() -> None:
     run = told(began(good=0), *BEFORE, DeployStepFailed("no"))
 
     assert run.phase is DeployPhase.FAILED
@@ -158,7 +158,7 @@ def test_without_anything_good_a_failure_says_so_and_what_to_do() -> None:
     assert "main.py deploy destroy prod" in run.remedy
 
 
-def test_a_rollback_that_fails_is_tried_once_more_and_then_handed_to_a_person() -> None:
+def test_a_failed_rollback_is_retried_once_and_then_escalated() -> None:
     run = told(began(), *BEFORE, DeployStepFailed("first"), DeployStepFailed("lost"))
     assert next_action(run) == RollBackToKnownGood(3, again=True)
 
@@ -184,7 +184,7 @@ def test_a_rollback_whose_checks_fail_is_a_failure() -> None:
     assert "after the rollback" in run.reason
 
 
-def test_a_rollback_by_hand_needs_something_good() -> None:
+def test_a_manual_rollback_needs_a_good_build() -> None:
     assert (
         told(began(DeployKind.ROLLBACK, good=0), PreflightCompleted(GOOD)).phase
         is DeployPhase.REFUSED
@@ -210,7 +210,7 @@ def test_stopping_before_a_change_refuses_and_after_it_fails() -> None:
     assert told(began(), *BEFORE, DeployStopped("taken away")).phase is DeployPhase.FAILED
 
 
-def test_an_event_out_of_turn_is_refused() -> None:
+def test_an_event_out_of_order_is_rejected() -> None:
     with pytest.raises(InvalidDeployTransition):
         apply_event(initial_state(began()), DeployStepSucceeded())
     with pytest.raises(InvalidDeployTransition):
@@ -257,7 +257,7 @@ def world(run: DeployRunState, draw: random.Random) -> AnyDeployEvent:
     st.booleans(),
     st.integers(0, 2**32),
 )
-def test_every_run_ends_and_every_crash_goes_on_where_it_was(
+def test_every_deployment_ends_and_resumes_correctly_after_any_crash(
     kind: DeployKind, good: int, approval: bool, seed: int
 ) -> None:
     draw = random.Random(seed)

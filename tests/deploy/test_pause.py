@@ -148,7 +148,7 @@ def rest(standing: CurrentDeployment) -> PauseState:
     return pause_state_of(desired_counts(describe_services(standing.cloud, CLUSTER)))
 
 
-def test_a_look_with_rights_to_read_asks_for_templates_alone(shelf: DeployRunStore) -> None:
+def test_a_read_only_plan_requests_only_stacks_and_templates(shelf: DeployRunStore) -> None:
     cloud, folder = current_deployment(PLACE, shelf)
     asked: set[str] = set()
     formation = cloud.client("cloudformation")
@@ -165,7 +165,7 @@ def test_a_look_with_rights_to_read_asks_for_templates_alone(shelf: DeployRunSto
     assert asked == {"cloudformation.DescribeStacks", "cloudformation.GetTemplate"}
 
 
-async def test_a_paused_swarm_ends_whole_and_goes_on_with_its_ledger(
+async def test_a_paused_swarm_stops_completely_and_resumes_with_its_ledger(
     shelf: DeployRunStore, capsys: pytest.CaptureFixture[str]
 ) -> None:
     standing = current_deployment(PLACE, shelf)
@@ -205,7 +205,7 @@ async def test_a_paused_swarm_ends_whole_and_goes_on_with_its_ledger(
     await order_freeze(shelf, wanted=False)
 
 
-def test_nobody_pauses_what_is_being_deployed(shelf: DeployRunStore) -> None:
+def test_an_environment_cannot_be_paused_during_a_deployment(shelf: DeployRunStore) -> None:
     standing = current_deployment(PLACE, shelf)
     with (
         deployment_locks(shelf, standing),

@@ -77,7 +77,7 @@ def test_a_change_set_is_read_in_the_order_of_its_logical_ids() -> None:
 # --- hazards ---------------------------------------------------------------------------------------
 
 
-def test_what_holds_data_and_goes_is_a_danger() -> None:
+def test_deleting_a_resource_with_data_is_a_danger() -> None:
     (hazard,) = hazards(PlannedResourceChange("T", TABLE, "Remove"))
 
     assert (hazard.level, hazard.kind) == (HazardLevel.DANGER, "deletion")
@@ -108,7 +108,7 @@ def test_a_conditional_replacement_of_data_is_a_warning() -> None:
     assert hazard.level is HazardLevel.WARNING
 
 
-def test_an_addition_and_a_change_in_place_are_none() -> None:
+def test_additions_and_in_place_changes_are_not_hazards() -> None:
     assert (
         hazards(
             PlannedResourceChange("T", TABLE, "Add"),
@@ -124,7 +124,7 @@ def test_a_bucket_policy_holds_no_data() -> None:
     assert hazard.level is HazardLevel.WARNING
 
 
-def test_a_stuck_stack_is_shown_with_its_way_out() -> None:
+def test_a_stuck_stack_is_shown_with_its_recovery_step() -> None:
     found = hazards_of([], {}, {"S": "ROLLBACK_COMPLETE", "T": "UPDATE_ROLLBACK_FAILED"}, FREE)
 
     assert [(hazard.level, hazard.stack) for hazard in found] == [
@@ -154,7 +154,7 @@ def test_a_cost_over_the_budget_is_a_warning_and_a_rise_a_note() -> None:
 # --- permissions -----------------------------------------------------------------------------------
 
 
-def test_one_more_action_is_a_broadening_and_one_less_is_none() -> None:
+def test_an_added_action_broadens_permissions_and_a_removed_one_does_not() -> None:
     old, new = policy(allow("s3:GetObject")), policy(allow(["s3:GetObject", "s3:PutObject"]))
 
     assert broadened_permissions(old, new) == [("Policy", "allow s3:PutObject on arn:table")]
@@ -177,7 +177,7 @@ def test_a_condition_or_a_denial_that_is_gone_is_a_broadening() -> None:
     assert words.startswith("no longer denies")
 
 
-def test_doors_beside_policies_count_too() -> None:
+def test_open_ports_and_resource_permissions_also_count_as_broadening() -> None:
     group = {
         "Resources": {
             "G": {
@@ -255,7 +255,7 @@ templates = st.fixed_dictionaries(
 # A busy machine must not fail this test. Nothing here is slow by itself.
 @settings(suppress_health_check=[HealthCheck.too_slow], max_examples=50)
 @given(templates, templates)
-def test_whatever_a_template_holds_it_is_judged_and_nothing_broadens_itself(
+def test_any_template_can_be_compared_and_never_broadens_itself(
     old: dict[str, Any], new: dict[str, Any]
 ) -> None:
     assert broadened_permissions(old, old) == []
@@ -266,7 +266,7 @@ def test_whatever_a_template_holds_it_is_judged_and_nothing_broadens_itself(
 # --- cost ------------------------------------------------------------------------------------------
 
 
-def test_what_stands_still_is_priced_and_what_costs_by_use_is_named() -> None:
+def test_idle_costs_are_priced_and_usage_based_costs_are_listed() -> None:
     template = {
         "Resources": {
             "Nat": {"Type": "AWS::EC2::NatGateway"},
@@ -295,7 +295,7 @@ def test_what_stands_still_is_priced_and_what_costs_by_use_is_named() -> None:
     )
 
 
-def test_the_bill_lists_its_parts_and_what_a_pause_leaves_of_them() -> None:
+def test_the_cost_estimate_lists_its_parts_and_their_cost_when_paused() -> None:
     template = {
         "Resources": {
             "Nat": {"Type": "AWS::EC2::NatGateway"},
@@ -334,7 +334,7 @@ def a_plan(**changes: object) -> DeployPlan:
     return msgspec.structs.replace(plan, **changes)
 
 
-def test_the_digest_is_the_same_for_the_same_and_another_for_anything_else() -> None:
+def test_equal_plans_have_equal_digests_and_different_plans_do_not() -> None:
     assert deploy_plan_digest(a_plan()) == deploy_plan_digest(a_plan())
     assert (
         len(
@@ -348,7 +348,7 @@ def test_the_digest_is_the_same_for_the_same_and_another_for_anything_else() -> 
     assert deploy_plan_digest(a_plan(stacks=())) != deploy_plan_digest(a_plan())
 
 
-def test_the_digest_is_the_same_after_the_plan_lay_on_disk() -> None:
+def test_the_digest_is_unchanged_after_saving_and_loading_the_plan() -> None:
     plan = a_plan(cost=IdleCostEstimate(0, 0, 400, ()))
 
     assert deploy_plan_digest(
@@ -356,7 +356,7 @@ def test_the_digest_is_the_same_after_the_plan_lay_on_disk() -> None:
     ) == deploy_plan_digest(plan)
 
 
-def test_a_plan_is_told_with_its_hazards_and_its_digest() -> None:
+def test_a_plan_is_printed_with_its_hazards_and_digest() -> None:
     text = "\n".join(plan_lines(a_plan(), deploy_plan_digest(a_plan())))
 
     assert "- AWS::DynamoDB::Table T" in text
@@ -364,7 +364,7 @@ def test_a_plan_is_told_with_its_hazards_and_its_digest() -> None:
     assert deploy_plan_digest(a_plan()) in text
 
 
-def test_who_asks_for_agents_of_bedrock_reads_that_he_gets_none() -> None:
+def test_the_plan_notes_that_the_bedrock_agents_setting_has_no_effect() -> None:
     plan = DeployPlan(
         "dev", "", "", (), ineffective_settings(AccountSettings(bedrock_agents=True)), FREE
     )

@@ -29,7 +29,7 @@ from infra.deploy.stack_status import (
         ("DELETE_FAILED", StackRecoveryAction.DELETE_AGAIN),
     ],
 )
-def test_every_status_has_its_way_out(status: str, way: StackRecoveryAction) -> None:
+def test_every_status_has_a_recovery_action(status: str, way: StackRecoveryAction) -> None:
     assert recovery_action(status) is way
 
 
@@ -37,13 +37,13 @@ def test_a_stack_whose_change_set_is_gone_and_that_is_complete_was_applied() -> 
     assert evaluate_apply([StackStatus("A", "UPDATE_COMPLETE")])[0] is ApplyStatus.APPLIED
 
 
-def test_a_change_set_that_waits_is_pending_whatever_was_before() -> None:
+def test_a_waiting_change_set_is_pending_regardless_of_the_previous_status() -> None:
     before = StackStatus("A", "UPDATE_ROLLBACK_COMPLETE", pending=True)
 
     assert evaluate_apply([before])[0] is ApplyStatus.PENDING
 
 
-def test_a_stack_that_rolled_back_failed_once_nothing_moves_any_more() -> None:
+def test_a_rolled_back_stack_counts_as_failed_once_no_stack_is_in_progress() -> None:
     failed = StackStatus("A", "UPDATE_ROLLBACK_COMPLETE", "the name is taken")
 
     assert evaluate_apply([failed, StackStatus("B", "UPDATE_IN_PROGRESS")])[0] is ApplyStatus.MOVING
@@ -59,7 +59,7 @@ def test_a_stack_that_vanished_failed() -> None:
     assert "neither" in why
 
 
-def test_a_stack_starts_when_all_it_stands_on_are_there() -> None:
+def test_a_stack_starts_when_all_its_dependencies_are_complete() -> None:
     a, b = StackStatus("A", "", pending=True), StackStatus("B", "", pending=True)
     needs = {"B": ["A", "elsewhere"]}
 
@@ -91,7 +91,7 @@ def test_progress_counts_each_planned_resource_once() -> None:
     assert stack.failed == {"B": "why"}
 
 
-def test_the_time_left_is_what_the_last_time_took_and_nothing_once_it_rests() -> None:
+def test_the_time_left_is_based_on_the_last_duration_and_is_zero_when_finished() -> None:
     stack = StackProgress("S", {"A": "AWS::SNS::Topic"}, expected_s=60.0)
     stack.take(event(0, "S", "UPDATE_IN_PROGRESS", "AWS::CloudFormation::Stack"))
 
@@ -101,7 +101,7 @@ def test_the_time_left_is_what_the_last_time_took_and_nothing_once_it_rests() ->
     assert estimate_remaining_s(stack, 300.0) == 0.0
 
 
-def test_without_a_last_time_the_pace_so_far_counts() -> None:
+def test_without_a_previous_duration_the_estimate_uses_the_pace_so_far() -> None:
     stack = StackProgress("S", dict.fromkeys("ABCD", "AWS::SNS::Topic"))
     assert estimate_remaining_s(stack, 100.0) == 40.0
 
@@ -110,7 +110,7 @@ def test_without_a_last_time_the_pace_so_far_counts() -> None:
     assert estimate_remaining_s(stack, 120.0) == pytest.approx(60.0)
 
 
-def test_a_stack_goes_when_nothing_stands_on_it_any_more() -> None:
+def test_a_stack_is_removed_once_no_stack_depends_on_it() -> None:
     a, b = StackStatus("A", "CREATE_COMPLETE"), StackStatus("B", "UPDATE_COMPLETE")
     c = StackStatus("C", "DELETE_FAILED")
     needs = {"B": ["A", "elsewhere"], "C": ["A"]}

@@ -29,7 +29,7 @@ SIGHT = DeployCheckContext(
 )
 
 
-def test_a_check_that_waits_for_others_begins_before_them_and_is_told_in_its_place() -> None:
+def test_a_check_that_waits_for_others_starts_first_and_is_reported_in_order() -> None:
     begun = threading.Event()
 
     def waits(_: DeployCheckContext) -> DeployCheckObservation:
@@ -100,7 +100,7 @@ def test_a_check_that_needs_a_second_try_is_degraded_and_says_why() -> None:
     assert finding.evidence == "200 (before: 503)"
 
 
-def test_a_check_that_hangs_fails_in_its_time_and_holds_nobody_up() -> None:
+def test_a_hanging_check_times_out_without_blocking_others() -> None:
     never = threading.Event()
     began = time.monotonic()
 
@@ -123,7 +123,7 @@ def test_a_check_that_hangs_fails_in_its_time_and_holds_nobody_up() -> None:
     never.set()
 
 
-def test_the_swarm_that_is_asked_is_the_one_of_the_build_that_was_deployed(tmp_path: Path) -> None:
+def test_the_checked_swarm_is_that_of_the_deployed_build(tmp_path: Path) -> None:
     home = tmp_path / "volumes" / "fs-1" / "own" / "engine"
     registry, roots = home / ".local" / "state" / "incident-commander" / "runs", {}
     waiting = [sys.executable, "-c", "input()"]

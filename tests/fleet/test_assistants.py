@@ -98,7 +98,7 @@ async def test_a_server_behind_a_url_is_asked_the_same_way(tmp_path: Path) -> No
     assert calls.read_text() == "query_logs payments 5 10\n"
 
 
-async def test_only_listed_tools_are_called_and_their_words_stay_data(
+async def test_only_listed_tools_are_called_and_their_output_is_treated_as_data(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("REPAIR_TOKEN", "secret")

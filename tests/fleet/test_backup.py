@@ -28,7 +28,7 @@ def ends() -> Iterator[ExitStack]:
         yield stack
 
 
-def test_a_restored_run_goes_on_and_ends_the_incident_that_was_open(
+def test_a_restored_instance_continues_and_closes_the_open_incident(
     tmp_path: Path, ends: ExitStack
 ) -> None:
     stored = unpacked(FORMATS[1], tmp_path)

@@ -66,7 +66,7 @@ async def a_scribe(paths: DataPaths, server: ModelServer) -> AsyncGenerator[None
                 yield
 
 
-async def test_tools_are_asked_after_our_own_words_and_their_answer_opens(
+async def test_tools_are_called_after_the_built_in_text_and_their_output_can_be_viewed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):

@@ -102,7 +102,7 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterShop]:
 
 
 @pytest.mark.parametrize("name", FAULTS)
-def test_what_is_at_fault_is_named(name: str, shop: ClusterShop) -> None:
+def test_the_faulty_object_is_named(name: str, shop: ClusterShop) -> None:
     fault, after = FAULTS[name], len(shop.said())
     fault.breaks(shop, name)
     try:
@@ -112,7 +112,7 @@ def test_what_is_at_fault_is_named(name: str, shop: ClusterShop) -> None:
         fault.mends(shop, name)
 
 
-def test_a_cluster_that_does_not_answer_is_said_and_nothing_is_blamed_for_it(
+def test_an_unresponsive_cluster_is_reported_and_no_service_is_blamed(
     shop: ClusterShop,
 ) -> None:
     shop.wait_until_calm(120)

@@ -37,7 +37,7 @@ def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ComposedOffice]
 
 
 @pytest.mark.parametrize("name", FAULTS)
-def test_every_fault_of_a_night(
+def test_every_nightly_fault_gets_the_expected_response(
     name: str, office: ComposedOffice, pytestconfig: pytest.Config
 ) -> None:
     assert pytestconfig.cache is not None

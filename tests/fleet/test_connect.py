@@ -44,7 +44,9 @@ def _everything_said(folder: Path) -> Iterator[Path]:
     return (it for it in folder.rglob("*") if it.is_file() and it.name not in given)
 
 
-def test_connect_finds_all_watches_and_mends_and_tells_no_password(fleet: ConnectedFleet) -> None:
+def test_connect_discovers_monitors_and_fixes_services_and_leaks_no_password(
+    fleet: ConnectedFleet,
+) -> None:
     file, said = fleet.folder / "mine.toml", fleet.folder / "said"
     # Limit discovery to this supervisord.
     look = ["--only", "supervisord", "--supervisord", str(fleet.socket)]
@@ -91,7 +93,7 @@ def test_connect_finds_all_watches_and_mends_and_tells_no_password(fleet: Connec
         assert PASSWORD.encode() not in path.read_bytes(), path
 
 
-def test_may_auto_given_again_keeps_what_was_ordered_since(fleet: ConnectedFleet) -> None:
+def test_repeating_auto_mode_keeps_a_policy_that_was_applied_since(fleet: ConnectedFleet) -> None:
     file, said, careful = (fleet.folder / it for it in ("mine.toml", "said", "careful.toml"))
     words = ["connect", str(file), "--yes", "--may", "auto", "--only", "supervisord"]
     words += ["--supervisord", str(fleet.socket)]

@@ -101,7 +101,7 @@ async def test_a_follower_has_a_sealed_ledger_that_verifies(tmp_path: Path) -> N
         assert len(report.submissions) == 20
 
 
-async def test_the_longest_evidence_reaches_replicas_followers_and_who_was_away(
+async def test_the_longest_evidence_reaches_replicas_followers_and_a_replica_that_was_down(
     tmp_path: Path,
 ) -> None:
     async with swarm(tmp_path) as made:
@@ -121,7 +121,7 @@ async def test_the_longest_evidence_reaches_replicas_followers_and_who_was_away(
         assert sum(len(batch) for batch in made.batches(away)) == 3
 
 
-async def test_an_agent_may_not_speak_for_another(tmp_path: Path) -> None:
+async def test_an_agent_cannot_publish_as_another(tmp_path: Path) -> None:
     async with swarm(tmp_path) as made:
         heard: list[str] = []
 
@@ -143,7 +143,7 @@ async def test_an_agent_may_not_speak_for_another(tmp_path: Path) -> None:
         assert set(heard) == {"trace.agent-1"}
 
 
-async def test_whoever_comes_before_the_server_waits_for_it_and_is_back_soon_after_it(
+async def test_a_client_waits_for_the_server_and_reconnects_soon_after_a_restart(
     tmp_path: Path,
 ) -> None:
     made = Swarm(tmp_path)
@@ -176,7 +176,7 @@ async def test_whoever_comes_before_the_server_waits_for_it_and_is_back_soon_aft
     assert back_ms < 1500, f"{back_ms:.0f} ms"
 
 
-async def test_a_refused_password_is_told_once_however_often_it_is_tried(tmp_path: Path) -> None:
+async def test_a_rejected_password_is_reported_only_once(tmp_path: Path) -> None:
     async with swarm(tmp_path) as made:
         credential = made.paths.bus_credential(made.ids[0])
         wrong = msgspec.structs.replace(read_credential(credential), password="wrong")

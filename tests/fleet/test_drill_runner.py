@@ -20,7 +20,7 @@ pytestmark = pytest.mark.fleet
 FAULT = KillService("payments")
 
 
-async def test_a_drill_breaks_proves_answers_and_undoes(shop: RunningShop) -> None:
+async def test_a_drill_injects_confirms_reports_and_undoes_its_fault(shop: RunningShop) -> None:
     began_ns = time.monotonic_ns()
     rehearsal = await FaultRunnerClient.start(shop.paths, FAULT, 200)
 
@@ -38,7 +38,7 @@ async def test_a_drill_breaks_proves_answers_and_undoes(shop: RunningShop) -> No
     assert shop.status("payments").alive
 
 
-async def test_what_a_drill_is_about_is_not_to_be_read_from_its_processes(
+async def test_the_drill_target_is_not_visible_in_its_processes(
     shop: RunningShop,
 ) -> None:
     rehearsal = await FaultRunnerClient.start(shop.paths, FAULT, 60_000)
@@ -81,7 +81,7 @@ async def test_a_quiet_drill_breaks_nothing(shop: RunningShop) -> None:
     assert await runs_of(shop) == before
 
 
-async def test_a_drill_is_undone_when_the_one_who_listens_goes_away(shop: RunningShop) -> None:
+async def test_a_drill_is_undone_when_its_listener_disconnects(shop: RunningShop) -> None:
     rehearsal = await FaultRunnerClient.start(shop.paths, FAULT, 10)
     await rehearsal.injected()
 

@@ -192,7 +192,7 @@ def test_every_run_has_every_field_with_its_type(drills: Drills) -> None:
         msgspec.convert(run, RunRecord)
 
 
-def test_faults_are_found_mended_and_paid_for_by_no_order(drills: Drills) -> None:
+def test_faults_are_detected_and_fixed_without_losing_an_order(drills: Drills) -> None:
     for run in drills.runs[:2]:
         order = [run[f"{name}_s"] for name in ("impact", "detect", "decide", "act")]
         assert order == sorted(order), run
@@ -219,12 +219,12 @@ def test_where_nothing_is_broken_nothing_is_done(drills: Drills) -> None:
 # --- secrecy --------------------------------------------------------------------------------------
 
 
-def test_no_process_and_no_file_shows_what_is_rehearsed(drills: Drills) -> None:
+def test_no_process_or_file_reveals_the_injected_fault(drills: Drills) -> None:
     assert drills.spy.looked_at == {"arguments", "environment", "open", "name", "file"}
     assert drills.spy.found == set()
 
 
-def test_nothing_of_it_is_left(drills: Drills) -> None:
+def test_no_drill_process_is_left(drills: Drills) -> None:
     for experiment in EXPERIMENTS:
         folder = drills.ledger(experiment).parent.name
         assert naming(str(folder)) == set()
@@ -333,7 +333,7 @@ def test_a_real_ledger_is_refused_after_any_attack(
         checks(forged, tmp_path / "genesis.json")
 
 
-def test_a_replaced_key_does_not_help_who_brings_his_own_keys_either(
+def test_a_ledger_with_a_replaced_key_fails_even_with_the_attackers_keys(
     drills: Drills, tmp_path: Path
 ) -> None:
     original = drills.ledger("kill-payments").parent

@@ -8,7 +8,7 @@ from functools import partial
 from typing import Any
 
 from tests.fleet.commands import by_hand, command
-from tests.fleet.test_five_places import Host, hosts, looks, pytestmark
+from tests.fleet.test_five_nodes import Host, hosts, looks, pytestmark
 
 __all__ = ["hosts", "pytestmark"]
 

@@ -55,7 +55,7 @@ def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OwnFleet]:
         fleet.stop()
 
 
-async def test_an_invited_person_approves_with_her_own_key_until_she_is_dismissed(
+async def test_an_invited_operator_approves_with_their_own_key_until_it_is_revoked(
     fleet: OwnFleet, tmp_path: Path
 ) -> None:
     here = ("--run-dir", str(fleet.paths.root))

@@ -69,7 +69,7 @@ def test_a_wheel_holds_all_that_runs_in_one_package_and_nothing_else(wheel: Path
     assert packed == {f"incident_commander/{name}" for name in here | {"__init__.py"}}
 
 
-def test_its_page_leads_to_the_files_of_its_version(wheel: Path) -> None:
+def test_the_package_page_links_to_the_files_of_its_version(wheel: Path) -> None:
     with zipfile.ZipFile(wheel) as archive:
         name = next(it for it in archive.namelist() if it.endswith(".dist-info/METADATA"))
         page = archive.read(name).decode()
@@ -97,7 +97,7 @@ def by_uvx(line: str, source: str) -> list[str]:
     return [str(SCRIPTS / "uvx"), "--python", sys.executable, *words[1:own]]
 
 
-def test_who_only_looks_installs_it_from_the_repository_with_one_line(tmp_path: Path) -> None:
+def test_a_viewer_installs_from_the_repository_with_one_line(tmp_path: Path) -> None:
     line = next(line for needed, line in lines_in_the_readme().items() if "Mac" in needed)
     uv, *words = shlex.split(line.replace("ADDRESS", f"file://{ROOT}"))
     places = {"UV_TOOL_DIR": str(tmp_path / "tools"), "UV_TOOL_BIN_DIR": str(tmp_path)}
@@ -128,7 +128,7 @@ def test_the_line_with_helm_names_values_that_the_chart_takes() -> None:
 @pytest.mark.fleet
 @pytest.mark.world
 @pytest.mark.timeout(900)
-def test_one_line_tells_the_story_from_an_empty_folder(
+def test_one_line_runs_the_demo_from_an_empty_directory(
     wheel: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("UV_CACHE_DIR", said_by(SCRIPTS / "uv", "cache", "dir").strip())

@@ -14,7 +14,7 @@ from chaos.drill.kill_phases import KillPhase
 pytestmark = [pytest.mark.fleet, pytest.mark.world, pytest.mark.timeout(1200)]
 
 
-async def test_whoever_is_killed_at_whatever_moment_nothing_stays_broken(
+async def test_nothing_stays_broken_when_any_process_is_killed_in_any_phase(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     seed = int(os.environ.get("KILL_MATRIX_SEED", random.SystemRandom().randrange(1_000_000)))

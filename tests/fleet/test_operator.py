@@ -158,7 +158,7 @@ async def break_payments(run: Run) -> None:
     assert answer.effect.took_effect
 
 
-async def test_a_plan_waits_for_a_yes_to_exactly_what_was_shown(run: Run) -> None:
+async def test_a_plan_waits_for_approval_of_exactly_what_was_shown(run: Run) -> None:
     async with console(run) as seen:
         await break_payments(run)
         shown = await seen.until_status(1, "awaiting approval")
@@ -178,7 +178,7 @@ async def test_a_plan_waits_for_a_yes_to_exactly_what_was_shown(run: Run) -> Non
         assert len(seen.said("acted")) == 1
 
 
-async def test_a_freeze_without_the_bus_stops_what_the_council_decides_until_thawed(
+async def test_a_freeze_without_the_bus_blocks_decided_actions_until_unfrozen(
     run: Run,
 ) -> None:
     async with console(run) as seen:
@@ -206,7 +206,7 @@ async def test_a_freeze_without_the_bus_stops_what_the_council_decides_until_tha
         assert len(seen.said("acted")) == 1
 
 
-async def test_a_freeze_reaches_the_council_and_the_screens_too(run: Run) -> None:
+async def test_a_freeze_also_reaches_the_state_machine_and_the_ui_clients(run: Run) -> None:
     def is_frozen(seen: Console) -> bool:
         return seen.state.swarm is not None and seen.state.swarm.frozen
 
@@ -220,7 +220,7 @@ async def test_a_freeze_reaches_the_council_and_the_screens_too(run: Run) -> Non
         await until(lambda: not is_frozen(seen))
 
 
-async def test_a_drill_that_an_operator_orders_breaks_something_and_is_told_of(run: Run) -> None:
+async def test_a_drill_started_by_an_operator_injects_a_fault_and_is_reported(run: Run) -> None:
     async with console(run) as seen:
         await until(lambda: seen.state.incident is None or seen.row.status == "recovered", 30)
         now_ms = time.time_ns() // 1_000_000

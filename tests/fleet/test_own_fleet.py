@@ -23,7 +23,7 @@ def fleet(tmp_path_factory: pytest.TempPathFactory) -> Iterator[OwnFleet]:
         fleet.stop()
 
 
-async def test_a_killed_and_a_failing_service_are_each_named_mended_and_certified(
+async def test_a_killed_and_a_failing_service_are_each_diagnosed_fixed_and_certified(
     fleet: OwnFleet,
 ) -> None:
     fleet.wait_for("swarm         ready", 40)

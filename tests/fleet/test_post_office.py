@@ -36,6 +36,8 @@ def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[PostOffice]:
 
 
 @pytest.mark.parametrize("name", FAULTS)
-def test_every_fault_of_a_night(name: str, office: PostOffice, pytestconfig: pytest.Config) -> None:
+def test_every_nightly_fault_gets_the_expected_response(
+    name: str, office: PostOffice, pytestconfig: pytest.Config
+) -> None:
     assert pytestconfig.cache is not None
     suffer_at_night(office, name, pytestconfig.cache, PASSED)

@@ -83,7 +83,7 @@ def hands(cluster: Cluster, namespace: str, tmp_path: Path) -> Iterator[Hands]:
         yield hands
 
 
-async def test_it_restarts_rolls_back_and_undoes(hands: Hands, cluster: Cluster) -> None:
+async def test_the_executor_restarts_rolls_back_and_undoes(hands: Hands, cluster: Cluster) -> None:
     first = await hands.run("orders")
     restarted = await hands.restart("orders")
     stale = await hands.restart("orders", first)
@@ -106,7 +106,7 @@ async def test_it_restarts_rolls_back_and_undoes(hands: Hands, cluster: Cluster)
 
 
 @needs_helm
-def test_it_takes_what_the_chart_makes(cluster: Cluster, namespace: str) -> None:
+def test_the_cluster_accepts_the_objects_of_the_chart(cluster: Cluster, namespace: str) -> None:
     settings = f"""
         [[service]]
         name = "orders"
@@ -129,7 +129,7 @@ def test_it_takes_what_the_chart_makes(cluster: Cluster, namespace: str) -> None
 
 
 @needs_cluster
-async def test_the_printed_rights_are_enough_for_each_kind_and_allow_nothing_else(
+async def test_the_printed_permissions_suffice_for_each_kind_and_allow_nothing_else(
     cluster: Cluster, namespace: str, tmp_path: Path
 ) -> None:
     kinds = ("Deployment", "StatefulSet", "DaemonSet")
@@ -212,7 +212,7 @@ async def _says(hands: Hands, binding: Kubernetes, words: bytes) -> bool:
 
 
 @needs_cluster
-def test_peoples_work_is_no_incident_and_a_bad_release_is_taken_back(
+def test_manual_changes_open_no_incident_and_a_bad_release_is_rolled_back(
     cluster: Cluster, tmp_path: Path
 ) -> None:
     shop = ClusterShop(cluster, tmp_path)

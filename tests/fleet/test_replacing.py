@@ -22,7 +22,7 @@ pytestmark = [pytest.mark.fleet, pytest.mark.world]
         pytest.param("silent", "detection-1", [], marks=pytest.mark.night),
     ],
 )
-def test_a_drill_against_a_traitor_ends_with_a_new_key_and_a_full_budget(
+def test_a_drill_with_a_byzantine_agent_ends_with_a_new_key_and_a_full_budget(
     kind: str, traitor: str, convicted: list[str], tmp_path: Path
 ) -> None:
     report = tmp_path / "report.json"

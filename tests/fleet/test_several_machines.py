@@ -40,7 +40,7 @@ def freeze(machines: Machines, word: str) -> subprocess.CompletedProcess[str]:
     )
 
 
-async def test_it_decides_and_goes_on_while_any_one_server_of_the_bus_is_gone(
+async def test_the_swarm_keeps_deciding_while_any_one_bus_server_is_down(
     machines: Machines,
 ) -> None:
     await machines.decide()
@@ -52,7 +52,7 @@ async def test_it_decides_and_goes_on_while_any_one_server_of_the_bus_is_gone(
     await machines.decide()
 
 
-async def test_an_agent_that_lost_its_folder_does_not_come_back_as_another(
+async def test_an_agent_that_lost_its_directory_cannot_rejoin_with_a_new_key(
     machines: Machines,
 ) -> None:
     machines.kill("communication-1")
@@ -87,7 +87,7 @@ async def test_an_actuator_obeys_a_freeze_without_an_engine_and_after_it_was_kil
     await machines.decide()
 
 
-async def test_only_a_shown_key_enters_the_bus_and_speaks_under_its_own_name(
+async def test_only_a_known_key_joins_the_bus_and_publishes_only_under_its_own_name(
     machines: Machines, tmp_path: Path
 ) -> None:
     stranger = asyncio.create_task(

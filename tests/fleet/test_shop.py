@@ -76,7 +76,7 @@ async def failing_share(shop: RunningShop, service: str, target: str) -> float:
     return sum(status >= 500 for status in answers) / len(answers)
 
 
-def test_it_comes_up_quickly_and_says_where_to_look(shop: RunningShop) -> None:
+def test_the_shop_starts_quickly_and_publishes_its_endpoints(shop: RunningShop) -> None:
     assert shop.up_s < UP_WITHIN_S
     for name, endpoints in shop.endpoints.services.items():
         assert shop.status(name).alive
@@ -94,7 +94,7 @@ def test_nothing_secret_is_open_to_others(shop: RunningShop) -> None:
     assert [path.name for path in secret if path.stat().st_mode & 0o077] == []
 
 
-async def test_its_spans_tell_who_called_whom(shop: RunningShop) -> None:
+async def test_spans_show_which_service_called_which(shop: RunningShop) -> None:
     """The services send OTLP to any open ingest endpoint, in this case the engine's."""
     seen: list[TraceSpan] = []
     # Spans buffered since startup may be incomplete, so only new ones are used.
@@ -119,7 +119,7 @@ async def test_its_spans_tell_who_called_whom(shop: RunningShop) -> None:
     assert not shop.paths.fleet_door.exists()
 
 
-async def test_a_killed_service_stays_dead_until_its_run_is_restarted_once(
+async def test_a_killed_service_stays_dead_until_it_is_restarted_once(
     shop: RunningShop,
 ) -> None:
     fault_id = await kill(shop, PAYMENTS)
@@ -141,7 +141,7 @@ async def test_a_killed_service_stays_dead_until_its_run_is_restarted_once(
     assert shop.status(PAYMENTS).alive
 
 
-async def test_a_repair_of_another_run_than_the_current_one_is_not_done(shop: RunningShop) -> None:
+async def test_a_fix_for_an_outdated_process_instance_is_not_executed(shop: RunningShop) -> None:
     now = shop.generation(PAYMENTS)
     stale = InstanceId(now.pid, now.started_ms - 1, now.release)
 
@@ -237,7 +237,7 @@ async def test_the_undo_of_a_roll_back_is_a_deploy(shop: RunningShop) -> None:
     assert (nowhere.outcome, nowhere.reason) == (OutcomeKind.NOT_DONE, "no such release")
 
 
-async def test_the_door_for_repairs_refuses_the_token_of_a_drill(shop: RunningShop) -> None:
+async def test_the_repair_endpoint_rejects_the_drill_token(shop: RunningShop) -> None:
     now = shop.generation(PAYMENTS)
     stranger = FleetExecutor(shop.paths.repair_socket, shop.paths.chaos_token)
 
@@ -247,7 +247,7 @@ async def test_the_door_for_repairs_refuses_the_token_of_a_drill(shop: RunningSh
     assert shop.generation(PAYMENTS) == now
 
 
-async def test_the_door_for_drills_refuses_the_token_of_the_actuator(shop: RunningShop) -> None:
+async def test_the_drill_endpoint_rejects_the_actuator_token(shop: RunningShop) -> None:
     token = shop.paths.repair_token.read_text().strip()
     request = DrillRequest(token, InjectFault("stranger", KillService(PAYMENTS)))
 
@@ -259,7 +259,7 @@ async def test_the_door_for_drills_refuses_the_token_of_the_actuator(shop: Runni
 
 
 @pytest.mark.parametrize("line", [b"", b"{}", b"\xff\xfe", b"[" * 5_000, b'{"token":1}'])
-async def test_garbage_at_a_door_gets_one_clear_answer(shop: RunningShop, line: bytes) -> None:
+async def test_garbage_at_an_endpoint_gets_one_clear_error(shop: RunningShop, line: bytes) -> None:
     for socket in (shop.paths.repair_socket, shop.paths.chaos_socket):
         assert b"not a request" in await exchange_line(socket, line)
 

@@ -33,7 +33,7 @@ def first(effect: FaultEffect | None) -> tuple[bool, bool]:
     [FaultSequence((FaultStep(HangService("payments")), FaultStep(SILENT))), FillDisk("postgres")],
     ids=["hang-and-silent-link", "disk-full"],
 )
-async def test_customers_feel_a_fault_until_it_is_undone(
+async def test_a_fault_affects_customers_until_it_is_undone(
     shop: RunningShop, fault: SingleFault | FaultSequence
 ) -> None:
     if isinstance(fault, FillDisk) and missing_requirements(("root", "mount")):

@@ -22,7 +22,9 @@ def stored(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFact
     return unpacked(request.param, tmp_path_factory.mktemp("stored"))
 
 
-def test_a_drills_ledger_verifies_and_replays_and_its_recording_is_judged(stored: Path) -> None:
+def test_a_stored_drill_ledger_verifies_and_replays_and_its_recording_is_evaluated(
+    stored: Path,
+) -> None:
     ledger, genesis = str(stored / "drill/ledger.sqlite"), str(stored / "drill/genesis.json")
     results = stored / "results.jsonl"
 
@@ -46,7 +48,7 @@ def cluster(stored: Path) -> Iterator[GoingOn]:
         going_on.stop()
 
 
-def test_a_cluster_that_was_killed_with_an_incident_open_goes_on_and_ends_it(
+def test_a_cluster_killed_with_an_open_incident_resumes_and_closes_it(
     cluster: GoingOn,
 ) -> None:
     by_hand(lambda: "swarm         ready" in cluster.story, 40, f"ready: {cluster.story}")

@@ -80,7 +80,9 @@ def run(folder: Path, *words: str) -> tuple[int, str]:
     return done.returncode, done.stdout + done.stderr
 
 
-def test_a_watch_outlives_its_terminal_alone_and_says_how_it_ends(tmp_path: Path) -> None:
+def test_monitoring_outlives_its_terminal_as_the_only_engine_and_shows_how_to_stop_it(
+    tmp_path: Path,
+) -> None:
     file = tmp_path / "mine.toml"
     file.write_text(FILE)
     paths = DataPaths(tmp_path / "state/incident-commander/mine")

@@ -52,7 +52,7 @@ def calm(tmp_path: Path) -> Iterator[Up]:
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
-def test_in_the_middle_of_an_incident_it_ends_without_a_process_or_a_fault_left(
+def test_stopping_during_an_incident_leaves_no_process_or_fault(
     demo: Up, number: signal.Signals
 ) -> None:
     demo.wait_for("payments is broken", 60)
@@ -161,7 +161,7 @@ async def said_by(*words: str) -> str:
     return done.stdout
 
 
-async def test_whatever_is_killed_while_all_is_calm_comes_back_and_the_ledgers_agree(
+async def test_any_process_killed_while_idle_restarts_and_the_ledgers_agree(
     calm: Up, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """The policy is changed first, and each restarted process must have the new one."""

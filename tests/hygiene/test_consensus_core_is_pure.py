@@ -50,7 +50,7 @@ def test_the_simulator_is_pure_but_for_the_random_that_it_is_given(name: str) ->
     assert not drawn, "chance comes from the one random.Random only"
 
 
-def test_the_whole_core_has_to_be_covered_and_no_line_says_otherwise() -> None:
+def test_the_whole_core_requires_full_coverage_without_exclusions() -> None:
     floor = configparser.ConfigParser()
     floor.read(Path(__file__).resolve().parents[1] / "consensus.coveragerc")
 

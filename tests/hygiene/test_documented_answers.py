@@ -18,7 +18,9 @@ def _from_a_checkout(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
 
 
-def test_the_questions_in_the_readme_have_these_answers(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_answers_in_the_readme_match_the_real_output(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     _, *asked = (REPOSITORY / "README.md").read_text().split("$ incident-commander ask ")
     assert len(asked) == 2
 
@@ -39,7 +41,9 @@ def test_the_log_line_in_the_manual_is_understood(capsys: pytest.CaptureFixture[
     assert capsys.readouterr().out.startswith("It says that ")
 
 
-def test_the_postmortem_in_the_manual_begins_like_this(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_postmortem_in_the_manual_matches_the_start_of_the_real_one(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     lines = (REPOSITORY / "docs/how-to/incidents.md").read_text().splitlines()
     shown = [it.removeprefix(">").strip() for it in lines if it.startswith(">")]
     assert len(shown) > 10

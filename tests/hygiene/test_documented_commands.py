@@ -300,7 +300,7 @@ def _found(text: str) -> list[str]:
         "`main.py bench loop|stream`, `main.py …`, `main.py --version`, `main.py up </dev/null`",
     ],
 )
-def test_what_exists_is_found_whatever_form_it_is_written_in(text: str) -> None:
+def test_valid_commands_are_recognised_in_every_notation(text: str) -> None:
     assert list(commands(text))
     assert _found(text) == []
 
@@ -325,7 +325,7 @@ def test_what_exists_is_found_whatever_form_it_is_written_in(text: str) -> None:
         ("`main.py deploy screens dev --do defrost`", "there is no command defrost"),
     ],
 )
-def test_what_does_not_exist_is_said(text: str, said: str) -> None:
+def test_an_unknown_command_or_option_is_reported(text: str, said: str) -> None:
     assert _found(text) == [said]
 
 
@@ -335,7 +335,7 @@ def test_targets_are_found_in_blocks_and_in_prose() -> None:
     assert [target for _, target in targets(text)] == ["run", "test"]
 
 
-def test_a_file_of_settings_that_nobody_takes_is_said(tmp_path: Path) -> None:
+def test_an_invalid_settings_file_is_reported(tmp_path: Path) -> None:
     good, bad = 'fleet = "a.toml"\nagents = 5\n', 'fleet = "a.toml"\nagent = 5\n'
 
     assert not _objection_to_file(good, [good], tmp_path)

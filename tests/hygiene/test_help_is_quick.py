@@ -26,7 +26,7 @@ def children_processor_time_s() -> float:
     return usage.ru_utime + usage.ru_stime
 
 
-def test_help_takes_little_processor_time() -> None:
+def test_help_takes_little_cpu_time() -> None:
     ask_for_help()  # The first run compiles and reads from disk.
 
     before_s = children_processor_time_s()
@@ -37,7 +37,7 @@ def test_help_takes_little_processor_time() -> None:
     assert taken_s <= PROCESSOR_TIME_S
 
 
-def test_help_loads_no_screen() -> None:
+def test_help_imports_no_ui_library() -> None:
     lines = ask_for_help("-X", "importtime").stderr.splitlines()
 
     loaded = {line.rpartition("|")[2].strip().partition(".")[0] for line in lines}

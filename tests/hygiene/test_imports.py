@@ -30,7 +30,7 @@ def test_import_loads_nothing_heavy(module: str) -> None:
     assert not loaded & HEAVY
 
 
-def test_what_both_screens_show_needs_no_screen() -> None:
+def test_the_code_shared_by_both_ui_clients_imports_no_ui_library() -> None:
     assert not modules_after("import controlroom.shared.store, controlroom.console.plain_text") & {
         "textual",
         "rich",

@@ -32,7 +32,7 @@ def text_of(path: Path) -> str:
 
 
 @pytest.mark.parametrize("what", FORBIDDEN)
-def test_no_tracked_file_holds(what: str) -> None:
+def test_no_tracked_file_contains_forbidden_content(what: str) -> None:
     found = [
         f"{path.relative_to(REPOSITORY)}: {match.group()}"
         for path in tracked_files()

@@ -48,7 +48,9 @@ def machine() -> Iterator[DockerMachine]:
             yield machine
 
 
-def test_it_holds_what_runs_and_belongs_to_nobody_who_may_change_it(machine: DockerMachine) -> None:
+def test_the_image_has_the_runtime_files_and_its_user_cannot_change_them(
+    machine: DockerMachine,
+) -> None:
     look = "id -u; find /opt/incident_commander -maxdepth 1 -printf '%f\n'; touch /opt/mine || true"
     user, *held = machine.run(
         "docker", "run", "--rm", "--entrypoint=sh", IMAGE, "-c", look
@@ -62,7 +64,7 @@ def test_it_holds_what_runs_and_belongs_to_nobody_who_may_change_it(machine: Doc
     }
 
 
-def test_it_tells_the_story_without_a_network_and_on_a_root_that_is_read_only(
+def test_the_demo_runs_without_a_network_on_a_read_only_root(
     machine: DockerMachine,
 ) -> None:
     name = machine.run("docker", "run", "--detach", "--network=none", "--read-only", IMAGE, "up")
@@ -89,7 +91,7 @@ def beside(machine: DockerMachine, tmp_path: Path) -> Iterator[tuple[str, ...]]:
     machine.run("docker", "rm", "--force", "orders")
 
 
-def test_connect_leaves_itself_out_and_is_kept_by_the_paths_of_the_machine(
+def test_connect_excludes_its_own_container_and_installs_with_host_paths(
     machine: DockerMachine, beside: tuple[str, ...], tmp_path: Path
 ) -> None:
     machine.run(*beside, IMAGE, "connect", "shop.toml", "--yes", "--keep", "--only=docker")
@@ -105,7 +107,7 @@ def test_connect_leaves_itself_out_and_is_kept_by_the_paths_of_the_machine(
     assert "incident-commander" not in machine.run("docker", "ps", "--format={{.Names}}")
 
 
-def test_it_is_kept_only_where_its_file_outlives_it(
+def test_installing_requires_a_settings_file_that_outlives_the_container(
     machine: DockerMachine, beside: tuple[str, ...]
 ) -> None:
     lost = (*beside, IMAGE, "connect", "/tmp/shop.toml", "--yes", "--keep", "--only=docker")

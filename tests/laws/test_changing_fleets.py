@@ -46,7 +46,9 @@ def another(fleet: Manifest, rng: Random) -> Manifest:
 
 @settings(max_examples=12, deadline=None)
 @given(st.integers(0, 1 << 32))
-def test_agents_and_screens_go_on_while_the_fleet_changes_under_open_incidents(seed: int) -> None:
+def test_agents_and_ui_clients_continue_while_the_fleet_changes_under_open_incidents(
+    seed: int,
+) -> None:
     rng, court = Random(seed), Court()
     windows = [
         SlidingWindow(court.council.manifest, awaits_all=rng.random() < 0.5) for _ in AGENTS[:2]

@@ -84,7 +84,7 @@ def test_what_decodes_has_one_encoding(data: bytes) -> None:
         assert encode_packet(decode_packet(data)) == data
 
 
-def test_every_message_and_packet_comes_back_as_it_was() -> None:
+def test_every_message_and_packet_survives_a_round_trip() -> None:
     assert {type(packet) for packet in PACKETS} == set(get_args(Packet))
     for packet, frame in zip(PACKETS, GENUINE, strict=True):
         assert decode_packet(frame) == packet
@@ -127,12 +127,12 @@ def test_a_signature_of_another_length_is_malformed() -> None:
 
 
 @given(st.text(max_size=300))
-def test_an_export_that_is_none_is_refused_with_its_line(text: str) -> None:
+def test_an_invalid_export_is_rejected_with_its_line_number(text: str) -> None:
     with pytest.raises(Malformed, match="line"):
         parse_export(text)
 
 
-def test_an_author_that_floods_takes_no_place_of_others() -> None:
+def test_a_flooding_author_does_not_displace_other_authors() -> None:
     cluster = SimulatedCluster(4, 1, seed=0)
     node = cluster.nodes[cluster.members.ids[1]][0]
     assert node.replica is not None

@@ -115,7 +115,7 @@ arbitrary = st.one_of(*(of_type(kind) for kind in AUTHOR_KIND_OF))
 
 @LAW
 @given(st.lists(st.tuples(st.sampled_from(AUTHORS), st.lists(arbitrary, max_size=3)), max_size=12))
-def test_nothing_in_a_log_can_make_the_fold_raise(
+def test_no_log_entry_can_make_the_state_machine_raise(
     script: list[tuple[AuthorId, list[Operation]]],
 ) -> None:
     court = Court(probe=True)
@@ -219,7 +219,7 @@ def play(seed: int, lines: int) -> Court:
 plays = st.builds(play, st.integers(0, 1 << 32), st.integers(0, 200))
 
 
-def test_plays_go_all_the_way() -> None:
+def test_random_scenarios_reach_every_final_state() -> None:
     """The certificate properties would be vacuous if no scenario reached a certificate."""
     told = Counter(
         happening.kind
@@ -272,7 +272,7 @@ def test_at_most_one_certificate_an_attempt_and_only_with_its_votes(court: Court
 
 @LAW
 @given(plays)
-def test_same_action_on_the_same_run_is_certified_no_more_often_than_policy_allows(
+def test_repeats_of_an_action_on_one_process_instance_stay_within_the_policy_limit(
     court: Court,
 ) -> None:
     for incident in court.council.incidents.values():
@@ -309,7 +309,7 @@ def test_one_change_at_a_time(court: Court) -> None:
 
 @LAW
 @given(st.data())
-def test_liar_alone_gets_no_plan_certified(data: st.DataObject) -> None:
+def test_a_byzantine_agent_alone_gets_no_plan_certified(data: st.DataObject) -> None:
     """Whatever f agents submit, a plan that no honest agent accepts is never certified."""
     court = Court(probe=False)
     court.open()

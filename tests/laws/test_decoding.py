@@ -105,7 +105,7 @@ def test_frame_decodes_to_what_was_encoded(kind: Any) -> None:
     ids=["deep list", "deep map", "huge list", "huge map", "huge bytes", "extension", "too long"],
 )
 @pytest.mark.parametrize("kind", FRAMES, ids=lambda kind: kind.__name__)
-def test_frame_made_to_hurt_is_malformed(kind: Any, frame: bytes) -> None:
+def test_a_malicious_frame_is_malformed(kind: Any, frame: bytes) -> None:
     with pytest.raises(Malformed):
         decode(frame, kind)
 
@@ -168,9 +168,7 @@ def test_file_is_read_or_malformed_and_named(
     [b"\xff\xff", b"[" * 100_000, b"a = " + b"[" * 100_000, b'{"a":' * 100_000, b"\0", b"a=1"],
     ids=["no text", "deep list", "deep array", "deep object", "zero", "something else"],
 )
-def test_file_made_to_hurt_is_malformed_and_named(
-    tmp_path: Path, name: str, content: bytes
-) -> None:
+def test_a_malicious_file_is_malformed_and_named(tmp_path: Path, name: str, content: bytes) -> None:
     path = tmp_path / name
     path.write_bytes(content)
 
@@ -178,7 +176,7 @@ def test_file_made_to_hurt_is_malformed_and_named(
         FILES[name][0](path)
 
 
-def test_a_letter_that_no_ledger_writes_is_malformed_and_named(tmp_path: Path) -> None:
+def test_an_invalid_character_in_a_ledger_is_malformed_and_named(tmp_path: Path) -> None:
     read, good = FILES["ledger.jsonl"]
     path = tmp_path / "ledger.jsonl"
     text = good.decode()

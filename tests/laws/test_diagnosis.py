@@ -84,7 +84,7 @@ def test_the_unit_of_a_metric_does_not_matter(trouble: Trouble, seed: int, unit:
 
 @settings(max_examples=4, deadline=None)
 @given(troubles, seeds, st.sampled_from([0.0, 7.0, 1e6]), st.integers(20, 55))
-def test_where_an_undeclared_counter_began_and_begins_again_does_not_matter(
+def test_the_start_value_and_resets_of_an_undeclared_counter_do_not_matter(
     trouble: Trouble, seed: int, first: float, restarted: int
 ) -> None:
     def counting(first: float, restarted: int) -> Callable[[Record], Record]:
@@ -184,7 +184,7 @@ FAILING_STRANGER = [
 @settings(max_examples=25, deadline=None)
 @given(st.lists(anything, max_size=60))
 @example(FAILING_STRANGER)
-def test_whatever_is_told_only_services_that_are_there_are_suspected(told: list[Record]) -> None:
+def test_only_existing_services_are_suspected_for_any_telemetry(told: list[Record]) -> None:
     seen = history(Trouble("pay", "slow"), 2, spans=False, logs=False)
     for record in told:
         seen.add(record)

@@ -47,7 +47,7 @@ def damaged(draw: st.DrawFn, whole: bytes) -> bytes:
 
 
 @given(damaged(BEGAN) | damaged(KEPT))
-def test_a_beginning_is_read_canonically_or_refused(data: bytes) -> None:
+def test_an_epoch_start_is_read_canonically_or_rejected(data: bytes) -> None:
     for kind in (EpochStartProof, SavedEpochState):
         try:
             assert encode(decode(data, kind)) == data
@@ -56,7 +56,7 @@ def test_a_beginning_is_read_canonically_or_refused(data: bytes) -> None:
 
 
 @given(damaged(Rules().encoded))
-def test_a_policy_that_is_ordered_is_read_canonically_or_refused(data: bytes) -> None:
+def test_an_applied_policy_is_read_canonically_or_rejected(data: bytes) -> None:
     try:
         rules = decode_rules(data)
     except Malformed:
@@ -65,7 +65,7 @@ def test_a_policy_that_is_ordered_is_read_canonically_or_refused(data: bytes) ->
 
 
 @given(damaged(WISH), st.integers(0, 10))
-def test_a_changed_wish_is_nobodys(data: bytes, now_ms: int) -> None:
+def test_a_modified_successor_request_is_not_authenticated(data: bytes, now_ms: int) -> None:
     try:
         wish = read_operator_request(data, COURT.genesis, VERIFIER, now_ms)
     except Malformed:
@@ -76,7 +76,7 @@ def test_a_changed_wish_is_nobodys(data: bytes, now_ms: int) -> None:
 
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(st.one_of(st.binary(max_size=100), st.text(max_size=100).map(str.encode)))
-def test_a_file_that_holds_something_else_is_named(tmp_path: Path, data: bytes) -> None:
+def test_a_file_with_invalid_content_is_named_in_the_error(tmp_path: Path, data: bytes) -> None:
     path = tmp_path / "file.json"
     path.write_bytes(data)
 
@@ -89,7 +89,7 @@ def test_a_file_that_holds_something_else_is_named(tmp_path: Path, data: bytes) 
         assert not said or (str(path) in said and "remove it" in said)
 
 
-def test_what_is_fuzzed_is_read_whole() -> None:
+def test_the_unmodified_fuzz_inputs_decode() -> None:
     assert decode(BEGAN, EpochStartProof).charter.epoch == 1
     assert (
         decode(BEGAN, EpochStartProof).charter.rules

@@ -52,7 +52,7 @@ def test_where_bytes_are_cut_does_not_matter(messages: list[bytes], places: list
 
 
 @given(st.lists(st.tuples(st.booleans(), st.binary(max_size=60)), max_size=20))
-def test_bytes_of_any_kind_are_followed_or_garbled_and_nothing_else(
+def test_any_bytes_are_parsed_or_marked_garbled(
     pieces: list[tuple[bool, bytes]],
 ) -> None:
     exchange = HttpExchangeTracker()
@@ -75,7 +75,7 @@ MUTATED = (
 
 
 @given(st.lists(st.tuples(st.integers(0, len(MUTATED) - 1), st.integers(0, 255)), max_size=6))
-def test_damaged_messages_are_followed_or_garbled_and_nothing_else(
+def test_damaged_messages_are_parsed_or_marked_garbled(
     changes: list[tuple[int, int]],
 ) -> None:
     data = bytearray(MUTATED)

@@ -50,12 +50,12 @@ def test_too_much_json_is_refused_with_the_limit(data: bytes, most_values: int, 
         "\\" * 501 + ",",
     ],
 )
-def test_what_stands_in_texts_does_not_count(text: str) -> None:
+def test_brackets_inside_strings_do_not_count_towards_the_limit(text: str) -> None:
     given = {text: [text, {"a": text}]}
     assert bounded_json.read(msgspec.json.encode(given), dict[str, object], 6) == given
 
 
-def test_as_deep_as_is_allowed_is_not_too_deep() -> None:
+def test_the_maximum_depth_is_accepted() -> None:
     bounded_json.check(b"[" * MAX_DEPTH + b"]" * MAX_DEPTH, 1_000)
 
 
@@ -124,11 +124,11 @@ PARSERS = {
 
 
 @pytest.mark.parametrize(("parse", "build"), PARSERS.values(), ids=PARSERS)
-def test_a_parser_is_held(parse, build) -> None:
+def test_a_parser_stays_within_its_time_and_memory_limits(parse, build) -> None:
     assert_held_at_its_limit(parse, build)
 
 
-def test_a_head_that_comes_byte_by_byte_is_held() -> None:
+def test_a_header_sent_byte_by_byte_stays_within_the_limits() -> None:
     def follow(head: bytes) -> None:
         reader = HttpFramingParser()
         for place in range(len(head)):

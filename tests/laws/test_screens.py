@@ -49,7 +49,7 @@ def test_panels_lie_inside_the_screen_and_never_overlap(
 
 
 @given(st.integers(80, 240), st.integers(22, 90))
-def test_a_panel_is_kept_before_what_matters_less(width: int, height: int) -> None:
+def test_less_important_panels_are_dropped_first(width: int, height: int) -> None:
     boxes = arrange(width, height, PreferredHeights(6, 10, 6))
 
     assert {"fleet", "council"} <= boxes.keys()
@@ -84,7 +84,7 @@ def _all_lines(state: ScreenState, width: int) -> list[StyledLine]:
 
 @settings(max_examples=40)
 @given(frames, st.integers(36, 200), st.text(max_size=60))
-def test_no_line_is_wider_than_its_panel_and_none_gives_the_terminal_an_order(
+def test_no_line_is_wider_than_its_panel_or_contains_control_characters(
     state: ScreenState, width: int, evil: str
 ) -> None:
     entry = TimelineEntry(START_MS, 1, "noted", "anna", evil + "\x1b[2J")
@@ -123,7 +123,7 @@ names = st.sampled_from(string.ascii_lowercase[:6])
     st.dictionaries(names, st.sampled_from(Health)),
     st.dictionaries(st.tuples(names, names), st.sampled_from([0.0, 0.5])),
 )
-def test_whoever_suffers_does_so_from_somebody_who_ails_or_failed_a_call(
+def test_every_cause_is_an_unhealthy_service_or_one_that_failed_a_call(
     healths: dict[str, Health], calls: dict[tuple[str, str], float]
 ) -> None:
     services = {
@@ -143,7 +143,7 @@ def test_whoever_suffers_does_so_from_somebody_who_ails_or_failed_a_call(
     assert len([line for line in lines if line.key in services]) == len(services)
 
 
-def test_a_service_that_is_well_again_is_still_where_its_callers_failures_began() -> None:
+def test_a_recovered_service_remains_the_cause_of_its_callers_failures() -> None:
     services = {
         "cart": ServiceRow("cart", Health.WARN, "1", 1, 1.0, 0.02, 1.0),
         "payments": ServiceRow("payments", Health.OK, "1", 1, 1.0, 0.0, 1.0),
@@ -156,7 +156,7 @@ def test_a_service_that_is_well_again_is_still_where_its_callers_failures_began(
     assert causes_of(services, served) == {"cart": "cart"}
 
 
-def test_failures_begin_at_what_is_diagnosed_though_it_looks_well() -> None:
+def test_the_diagnosed_service_is_the_cause_even_if_it_looks_healthy() -> None:
     services = {
         "orders": ServiceRow("orders", Health.BROKEN, "1", 1, 1.0, 0.9, 1.0),
         "postgres": ServiceRow("postgres", Health.OK, "1", 1, 1.0, 0.0, 1.0),
@@ -184,7 +184,7 @@ def _with(state: ScreenState, **changes: object) -> object:
 
 @pytest.mark.parametrize("change", CHANGES)
 @pytest.mark.parametrize("place", range(5, 15))
-def test_an_order_is_void_as_soon_as_anything_it_names_has_moved(
+def test_a_command_is_void_once_anything_that_it_names_has_changed(
     place: int, change: Callable[[ScreenState], ScreenState]
 ) -> None:
     state = story()[place]
@@ -195,7 +195,7 @@ def test_an_order_is_void_as_soon_as_anything_it_names_has_moved(
     assert command_rules.stale_reason(shown, change(state)) != ""
 
 
-def test_a_yes_to_a_plan_outlives_the_votes_that_come_meanwhile() -> None:
+def test_an_approval_stays_valid_when_more_votes_arrive() -> None:
     state = replace(story()[8], incident=_with(story()[8], status="proposed"))
     assert state.incident is not None
     shown = DisplayedPlan.of(state.incident)
@@ -209,9 +209,7 @@ def test_a_yes_to_a_plan_outlives_the_votes_that_come_meanwhile() -> None:
 
 
 @given(frames, st.randoms())
-def test_what_else_moves_on_the_screen_does_not_void_an_order(
-    state: ScreenState, random: object
-) -> None:
+def test_unrelated_changes_do_not_void_a_command(state: ScreenState, random: object) -> None:
     if state.incident is None:
         return
     shuffled = list(state.agents.items())
@@ -296,7 +294,7 @@ TestStore = StoreMachine.TestCase
 TestStore.settings = settings(max_examples=60, stateful_step_count=30, deadline=None)
 
 
-def test_a_store_that_hears_nothing_for_three_seconds_is_stale() -> None:
+def test_a_store_that_receives_nothing_for_three_seconds_is_stale() -> None:
     store = ScreenStore()
     store.take(Connected("x"))
     assert store.status(0) is LinkStatus.CONNECTING

@@ -173,7 +173,7 @@ def test_no_log_line_changes_which_action_is_chosen(
 
 
 @given(st.binary(max_size=500))
-def test_any_bytes_are_a_page_a_log_and_never_a_link_of_ours(data: bytes) -> None:
+def test_arbitrary_metrics_and_log_bytes_never_add_a_link(data: bytes) -> None:
     window = SlidingWindow(SHOP)
     for seen in links_in(TextReader(LINK_METRICS).read(data), 1, 1_000):
         window.add(seen)

@@ -70,7 +70,7 @@ def test_a_restart_at_any_point_changes_nothing(seed: int, lines: int) -> None:
 
 @settings(max_examples=25, deadline=None)
 @given(st.lists(st.tuples(st.sampled_from((*AGENTS, OPERATOR)), arbitrary), max_size=20))
-def test_whatever_a_log_holds_can_be_kept(script: list) -> None:
+def test_any_state_can_be_saved_in_a_snapshot(script: list) -> None:
     court = Court(probe=True)
     court.open()
     for author, operation in script:
@@ -100,7 +100,7 @@ print(digest_of_state(replay.state()).hex())
 """
 
 
-def test_agents_sum_alike_under_every_hash_seed() -> None:
+def test_agents_compute_the_same_digest_under_every_hash_seed() -> None:
     digests = {
         subprocess.run(
             [sys.executable, "-c", SUM_IN_A_PROCESS],

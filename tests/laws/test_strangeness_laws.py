@@ -31,7 +31,7 @@ def test_the_unit_does_not_matter(whole: list[int], unit: float) -> None:
 @given(anything)
 @example([MAX_MAGNITUDE, -MAX_MAGNITUDE] * 60)
 @example([1e160, 1e308] * 60)
-def test_whatever_comes_is_judged_within_bounds(values: list[float]) -> None:
+def test_any_input_gets_a_score_within_bounds(values: list[float]) -> None:
     assert all(0.0 <= score <= MAX_SCORE for score in scores(values))
 
 

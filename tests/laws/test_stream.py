@@ -173,9 +173,7 @@ def unframed(frame: bytes) -> bytes | str:
 
 @patiently
 @given(states, states)
-def test_a_state_brought_forward_by_the_difference_is_the_new_state(
-    old: ScreenState, new: ScreenState
-) -> None:
+def test_applying_the_delta_gives_the_new_state(old: ScreenState, new: ScreenState) -> None:
     changes = diff(old, new)
 
     assert apply(old, changes) == new
@@ -213,7 +211,9 @@ def test_a_snapshot_is_the_change_from_nothing(state: ScreenState) -> None:
 
 @patiently
 @given(states, states, st.sampled_from([BINARY, JSON]))
-def test_a_delta_frame_folds_in_either_form(old: ScreenState, new: ScreenState, form: str) -> None:
+def test_a_delta_frame_applies_in_either_format(
+    old: ScreenState, new: ScreenState, form: str
+) -> None:
     before, after = StateSnapshot(7, 3, old), StateSnapshot(7, 9, new)
     message = read_message(unframed(delta_frame(form, before, after, 5)), before)
 
@@ -229,7 +229,7 @@ FIRST_WIDTHS = {
 }  # fmt: skip
 
 
-def test_rows_keep_the_columns_that_the_first_screens_know() -> None:
+def test_rows_keep_the_columns_that_the_first_ui_clients_know() -> None:
     agent = next(iter(story()[-1].agents.values()))
     entry = replace(story()[-1].timeline[0], about=("payments",))
     state = ScreenState(1, agents={"a": replace(agent, convicted=True)}, timeline=(entry,))
@@ -245,7 +245,7 @@ def test_rows_keep_the_columns_that_the_first_screens_know() -> None:
     ]
 
 
-def test_columns_and_sections_of_a_later_engine_are_passed_over() -> None:
+def test_columns_and_sections_of_a_later_engine_are_ignored() -> None:
     agent = next(iter(story()[-1].agents.values()))
     body = msgspec.msgpack.decode(
         encode_changes(ScreenState(), ScreenState(1, agents={"a": agent}))
@@ -389,7 +389,7 @@ def test_a_delta_on_another_state_is_refused(epoch: int, base: int) -> None:
         )
 
 
-def test_a_whole_incident_folds_to_its_last_frame() -> None:
+def test_the_deltas_of_a_whole_incident_lead_to_its_last_frame() -> None:
     frames = story()
     shown = StateSnapshot(1, 0, frames[0])
 
@@ -424,12 +424,12 @@ def test_a_damaged_message_is_a_message_or_malformed(data: st.DataObject) -> Non
 @pytest.mark.parametrize(
     "message", [Hello("p", 1), CommandReply("c", False, "no"), CommandReply("c", True)]
 )
-def test_what_the_server_says_survives_the_wire(message: Hello | CommandReply) -> None:
+def test_server_messages_survive_a_round_trip(message: Hello | CommandReply) -> None:
     assert decode_from_server(encode_message(message)) == message
 
 
 @pytest.mark.parametrize("message", [StartStream(), Resync(), SignedCommand("c", b"\x00\xff")])
-def test_what_a_screen_says_survives_the_wire(
+def test_client_messages_survive_a_round_trip(
     message: StartStream | Resync | SignedCommand,
 ) -> None:
     assert decode_from_client(encode_message(message)) == message
@@ -443,7 +443,7 @@ def test_an_oversized_command_is_malformed() -> None:
 
 
 @given(st.integers(1, 10_000), st.integers())
-def test_waiting_doubles_up_to_a_limit_and_is_jittered(attempt: int, seed: int) -> None:
+def test_the_reconnect_delay_doubles_up_to_a_limit_with_jitter(attempt: int, seed: int) -> None:
     delay = delay_s(attempt, random.Random(seed))
 
     assert FIRST_DELAY_S / 2 <= delay <= MAX_DELAY_S

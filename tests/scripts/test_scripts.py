@@ -33,7 +33,7 @@ def played(text: str) -> str:
 
 
 @pytest.mark.parametrize("script", SCRIPTS, ids=lambda script: script.stem)
-def test_a_cluster_does_what_its_transcript_says(script: Path) -> None:
+def test_a_cluster_behaves_as_its_transcript_records(script: Path) -> None:
     text = script.read_text()
 
     now = played(text)
@@ -49,7 +49,7 @@ def test_a_command_that_does_not_exist_is_named() -> None:
         played("dance 1 2")
 
 
-def test_all_stories_are_told() -> None:
+def test_all_required_transcripts_exist() -> None:
     told = {script.stem for script in SCRIPTS}
 
     assert told >= {

@@ -142,7 +142,7 @@ MUTANTS = (
         Committee.__init__,
         "self.quorum = genesis.quorum",
         "self.quorum = 2 * genesis.f + 1",
-        partial(faults.test_a_quorum_of_three_of_five_is_broken_by_one_traitor, None),  # type: ignore[arg-type]
+        partial(faults.test_a_quorum_of_three_of_five_is_broken_by_one_byzantine_agent, None),  # type: ignore[arg-type]
     ),
     Mutant(
         "no digest check",
@@ -228,14 +228,16 @@ MUTANTS = (
         NormalCaseProtocol._counts,
         "kept.frame == frame or",
         "True or",
-        lambda: unchecked.test_a_vote_that_nobody_signed_makes_no_quorum(Commit),
+        lambda: unchecked.test_a_vote_with_an_invalid_signature_does_not_complete_a_quorum(Commit),
     ),
     Mutant(
         "who takes a vote back is not accused",
         NormalCaseProtocol._counts,
         "s.accuse(kept.frame, frame)",
         "pass",
-        lambda: unchecked.test_a_late_vote_convicts_who_contradicts_it(unchecked.Backup(Commit)),
+        lambda: unchecked.test_a_late_vote_is_evidence_if_its_signer_contradicts_it_afterwards(
+            unchecked.Backup(Commit)
+        ),
     ),
     Mutant(
         "commits of less than a quorum",
@@ -319,21 +321,21 @@ MUTANTS = (
         Replica._check_view,
         "view < s.view:",
         "view < 0:",
-        clients.test_what_was_said_in_another_view_or_cluster_is_dropped,
+        clients.test_messages_from_another_view_or_cluster_are_dropped,
     ),
     Mutant(
         "liars are not reported",
         ReplicaState.report,
         "self.out.append(ReportEvidence(evidence))",
         "pass",
-        leader.test_an_equivocating_leader_split_two_and_two_decides_nothing_and_is_convicted,
+        leader.test_an_equivocating_leader_split_two_and_two_decides_nothing_and_is_quarantined,
     ),
     Mutant(
         "entries are believed",
         CatchUp.on_entries,
         "check_entry(entry, s.epochs.committee)",
         "pass",
-        faults.test_a_replica_that_was_away_takes_no_state_from_a_liar,
+        faults.test_a_returning_replica_takes_no_state_from_a_byzantine_peer,
     ),
     Mutant(
         "stable checkpoints are believed",
@@ -354,7 +356,7 @@ MUTANTS = (
         digests.batch_digester,
         "digest(*batch)",
         "digest()",
-        leader.test_an_equivocating_leader_split_two_and_two_decides_nothing_and_is_convicted,
+        leader.test_an_equivocating_leader_split_two_and_two_decides_nothing_and_is_quarantined,
     ),
     Mutant(
         "checkpoints of one",
@@ -397,7 +399,7 @@ MUTANTS = (
         "due = self.first + 2 * self.period",
         "due = self.first + 1",
         partial(
-            charters.test_an_epoch_ends_at_the_first_checkpoint_a_window_above_the_first_order,
+            charters.test_an_epoch_ends_at_the_first_checkpoint_one_window_after_the_first_change,
             1,
             192,
         ),
@@ -408,7 +410,7 @@ MUTANTS = (
         "    return (\n        author in now.operators",
         "    return True or (\n        author in now.operators",
         partial(
-            charters.test_an_order_that_does_not_count_says_why_and_changes_nothing,
+            charters.test_a_rejected_key_change_gives_the_reason_and_changes_nothing,
             AGENTS[0],
             0,
             {},
@@ -420,42 +422,42 @@ MUTANTS = (
         EpochChanges._objection_to_holder,
         "if not self.verifier.verify(public_key, Domain.CLAIM, body, claimed):",
         "if False:",
-        charters.test_a_claim_for_another_epoch_proves_nothing,
+        charters.test_a_proof_of_key_possession_for_another_epoch_is_rejected,
     ),
     Mutant(
         "an order for another policy is not heard",
         Epochs.take,
         "for tag in _TAGS:",
         "for tag in _TAGS[:1]:",
-        logs.test_an_order_for_another_policy_ends_the_epoch_and_its_charter_holds_it,
+        logs.test_a_policy_change_ends_the_epoch_and_appears_in_the_next_config,
     ),
     Mutant(
         "a policy lasts for one epoch",
         PendingEpoch.ordered_so_far.fget,
         "due = amendments_of(self.constitution)",
         "due = Amendments()",
-        charters.test_the_policy_of_an_epoch_stays_in_those_after_it,
+        charters.test_a_policy_carries_over_to_later_epochs,
     ),
     Mutant(
         "a charter is believed",
         epoch_proof.next_committee,
         "check_stable(StableCheckpoint(*charter.base, began.proof), committee)",
         "pass",
-        epochs.test_a_charter_is_believed_with_a_quorum_of_the_old_epoch_and_nothing_less,
+        epochs.test_an_epoch_configuration_needs_a_quorum_of_the_old_epoch,
     ),
     Mutant(
         "the next epoch is not recognised by its entries",
         CatchUp.on_entries,
         "s.superseded = True",
         "pass",
-        epochs.test_who_was_away_for_two_epochs_catches_up_through_both,
+        epochs.test_a_replica_that_was_down_for_two_epochs_catches_up_through_both,
     ),
     Mutant(
         "votes of another epoch are read",
         Committee.read,
         "if message.epoch != self.epoch:",
         "if False:",
-        epochs.test_what_was_said_in_an_older_epoch_is_dropped_and_accuses_nobody,
+        epochs.test_messages_from_an_older_epoch_are_dropped_and_accuse_nobody,
     ),
     Mutant(
         "a replaced key votes on",

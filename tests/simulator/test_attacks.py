@@ -47,12 +47,14 @@ def _split_brain(quorum: int | None) -> tuple[SimulatedCluster, Node]:
     return cluster, liar
 
 
-def test_a_quorum_of_three_of_five_lets_one_traitor_split_the_honest() -> None:
+def test_a_quorum_of_three_of_five_lets_one_byzantine_agent_split_the_honest_ones() -> None:
     with pytest.raises(Violation, match="agreement"):
         _split_brain(quorum=3)[0].run(2000)
 
 
-def test_the_right_quorum_holds_and_the_traitor_is_convicted_once_the_honest_can_talk() -> None:
+def test_the_correct_quorum_holds_and_the_byzantine_agent_is_quarantined_after_the_partition() -> (
+    None
+):
     cluster, liar = _split_brain(quorum=None)
     cluster.run(500)
     assert not cluster.checker.canonical
@@ -170,7 +172,7 @@ def test_one_seed_gives_one_history() -> None:
     assert first.now_ms == second.now_ms
 
 
-def test_a_header_alone_is_enough_to_convict() -> None:
+def test_a_header_alone_is_enough_to_quarantine() -> None:
     speaker = Speaker()
     cluster = SimulatedCluster(5, 1, seed=8)
     node = cluster.nodes[cluster.members.ids[1]][0]

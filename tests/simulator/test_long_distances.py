@@ -6,7 +6,7 @@ from tests.simulator.stage import Stage
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_decisions_take_a_third_of_a_second_and_no_primary_is_given_up(seed: int) -> None:
+def test_decisions_take_a_third_of_a_second_without_a_view_change(seed: int) -> None:
     stage = Stage(5, seed=seed)
     stage.network.delay_ms, stage.network.loss = (90, 110), 0.02
     took = []

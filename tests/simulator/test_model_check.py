@@ -21,14 +21,14 @@ def test_no_order_of_messages_in_a_view_breaks_anything(traitor: int) -> None:
     assert found.outcomes.keys() == {"undecided", "a", "b"} - ({"b"} if traitor else set())
 
 
-def test_the_states_nearest_to_the_beginning_of_two_views_break_nothing() -> None:
+def test_the_earliest_states_of_two_views_have_no_violation() -> None:
     found = ModelChecker(traitor=2).run(most=300)
 
     assert not found.violation
     assert found.left > 0
 
 
-def test_a_quorum_of_two_of_four_is_caught_with_the_shortest_way_there() -> None:
+def test_a_quorum_of_two_of_four_is_caught_with_the_shortest_trace() -> None:
     found = ModelChecker(traitor=0, quorum=2, views=1).run(MOST)
 
     assert found.violation == "agreement: a and b are decided at one place"
@@ -49,7 +49,7 @@ def _hear(backup: Backup, *packets: tuple[int, Packet]) -> bytes:
     return replica_digest(backup.replica)
 
 
-def test_a_copy_goes_its_own_way() -> None:
+def test_a_copy_of_a_replica_is_independent() -> None:
     backup = Backup()
     backup.hear(0, backup.proposal(1, backup.submission(1)))
     before, copy = replica_digest(backup.replica), copy_replica(backup.replica)
@@ -66,7 +66,7 @@ def test_a_copy_goes_its_own_way() -> None:
     assert copy.phase == "prepared"
 
 
-def test_the_order_in_which_votes_came_and_time_make_no_other_state() -> None:
+def test_vote_order_and_time_do_not_change_the_state_digest() -> None:
     votes = [(by, Vote(Backup().speaker.prepare(by, 0, 1, bytes(32)))) for by in (2, 3)]
     first, second = Backup(), Backup()
     second.replica.step(Tick(40))
@@ -78,7 +78,7 @@ def test_the_order_in_which_votes_came_and_time_make_no_other_state() -> None:
 # --- the command ---------------------------------------------------------------------------------
 
 
-def test_the_command_says_what_it_left_out(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_command_reports_what_it_did_not_explore(capsys: pytest.CaptureFixture[str]) -> None:
     assert main.main(["simulate", "--model-check", "--states", "3"]) == 0
 
     printed = capsys.readouterr().out

@@ -25,11 +25,11 @@ def test_a_mutant_is_killed(mutant: Mutant) -> None:
 
 
 @pytest.mark.parametrize("killer", OWN_KILLERS, ids=lambda it: it.__name__)
-def test_what_kills_mutants_lets_the_core_pass(killer: Killer) -> None:
+def test_the_unmodified_core_passes_every_killer(killer: Killer) -> None:
     killer()
 
 
-def test_there_are_mutants_enough() -> None:
+def test_there_are_at_least_twenty_mutants() -> None:
     assert len({mutant.name for mutant in MUTANTS}) >= 20
 
 

@@ -15,7 +15,7 @@ from tests.simulator.stage import Stage
 from tests.unit.consensus.speaking import Speaker
 
 
-def test_what_was_said_in_another_view_or_cluster_is_dropped() -> None:
+def test_messages_from_another_view_or_cluster_are_dropped() -> None:
     """Scenario 22: recorded messages are replayed to a later view and to another cluster."""
     stage = Stage()
     stage.ask(1)
@@ -47,7 +47,7 @@ def test_what_was_said_in_another_view_or_cluster_is_dropped() -> None:
     assert not stage.accusations
 
 
-def test_a_submission_said_to_many_and_again_after_a_view_change_is_executed_once() -> None:
+def test_a_submission_sent_to_many_and_resent_after_a_view_change_executes_once() -> None:
     """Scenario 23: a client that resubmits gets the submission's position."""
     stage = Stage()
     stage.ask(1)

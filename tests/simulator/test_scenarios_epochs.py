@@ -43,7 +43,7 @@ def convicted_stage() -> Stage:
     return stage
 
 
-def test_a_new_key_for_the_convicted_restores_the_fault_budget() -> None:
+def test_a_new_key_for_a_quarantined_agent_restores_the_fault_budget() -> None:
     """Scenario 35, continued: four replicas tolerate no crash, and with the fifth back one may."""
     stage = convicted_stage()
     council = stage.checker.law.council
@@ -84,7 +84,7 @@ def test_an_epoch_ends_although_its_primary_dies_while_filling_it() -> None:
     assert stage.decides(1)
 
 
-def test_what_was_said_in_an_older_epoch_is_dropped_and_accuses_nobody() -> None:
+def test_messages_from_an_older_epoch_are_dropped_and_accuse_nobody() -> None:
     """Scenario 22 across epochs: all messages from before the boundary are replayed."""
     stage = Stage()
     stage.ask(1)
@@ -138,7 +138,7 @@ def test_the_replaced_machine_learns_it_and_takes_no_further_part() -> None:
 
 
 @pytest.mark.parametrize("signers", [1, 2, 3])
-def test_a_hand_over_that_too_few_signed_moves_nobody(signers: int) -> None:
+def test_a_handover_with_too_few_signatures_starts_no_epoch(signers: int) -> None:
     """Neither f Byzantine replicas nor any set smaller than a quorum can start an epoch."""
     stage = Stage(liars=[4])
     stage.replace(2)
@@ -156,7 +156,7 @@ def test_a_hand_over_that_too_few_signed_moves_nobody(signers: int) -> None:
     assert stage.reaches(1)
 
 
-def test_a_charter_is_believed_with_a_quorum_of_the_old_epoch_and_nothing_less() -> None:
+def test_an_epoch_configuration_needs_a_quorum_of_the_old_epoch() -> None:
     stage = Stage()
     stage.replace(3)
     assert stage.reaches(1)
@@ -188,7 +188,7 @@ def test_a_charter_is_believed_with_a_quorum_of_the_old_epoch_and_nothing_less()
     ]
 
 
-def test_who_was_away_for_two_epochs_catches_up_through_both() -> None:
+def test_a_replica_that_was_down_for_two_epochs_catches_up_through_both() -> None:
     """Its peers have discarded the first handover, so it must cross using the log entries."""
     stage = Stage()
     stage.ask(1)
@@ -243,7 +243,7 @@ def test_a_crash_anywhere_at_the_boundary_leaves_a_replica_that_goes_on(crash_af
     assert stage.decides(1)
 
 
-def test_who_lost_its_votes_and_its_ledger_comes_back_under_a_new_key_only() -> None:
+def test_a_replica_that_lost_its_votes_and_ledger_returns_only_with_a_new_key() -> None:
     stage = Stage()
     stage.ask(1)
     assert stage.decides(1)

@@ -149,7 +149,7 @@ def test_an_adversary_that_always_delays_the_leader_breaks_nothing_and_stops_pro
     assert stage.decides(1, within_ms=90_000)
 
 
-def test_a_replica_that_was_away_takes_no_state_from_a_liar() -> None:
+def test_a_returning_replica_takes_no_state_from_a_byzantine_peer() -> None:
     """Scenario 32: the replica rejects the Byzantine peer's state and asks the next peer."""
     stage = Stage(7, 2, liars=[6])
     late = stage.node(3)
@@ -200,7 +200,7 @@ def test_a_wrong_checkpoint_stops_no_other_and_two_are_proof() -> None:
     assert stage.accusations[0].kind == "double-checkpoint"
 
 
-def test_one_traitor_too_many_is_noticed_and_two_are_named() -> None:
+def test_one_byzantine_agent_too_many_is_detected_and_both_are_named() -> None:
     """Scenario 34: beyond the fault model, the ledgers prove f + 1 replicas Byzantine."""
     stage = Stage(4, 1, liars=[0, 1])
     batches = {2: stage.offer(1), 3: stage.offer(2)}
@@ -226,7 +226,7 @@ def test_one_traitor_too_many_is_noticed_and_two_are_named() -> None:
 
 
 @pytest.mark.parametrize("quorum", [3, 4])
-def test_a_quorum_of_three_of_five_is_broken_by_one_traitor(quorum: int) -> None:
+def test_a_quorum_of_three_of_five_is_broken_by_one_byzantine_agent(quorum: int) -> None:
     """Scenario 36: a quorum of three splits, and four does not. Other mutants have their own file."""
     stage = Stage(liars=[0], quorum=quorum)
     ids = stage.members.ids
@@ -246,7 +246,7 @@ def test_a_quorum_of_three_of_five_is_broken_by_one_traitor(quorum: int) -> None
     assert broken or not stage.checker.canonical
 
 
-def test_four_of_five_go_on_after_a_conviction_and_stop_without_one_more() -> None:
+def test_four_of_five_continue_after_a_quarantine_and_halt_if_another_is_lost() -> None:
     """Scenario 35: quarantine does not shrink the quorum, so one more crash halts safely."""
     stage = Stage(liars=[4])
     for counter in (1, 2):

@@ -35,7 +35,7 @@ def test_conflicting_votes_neither_split_nor_stop_the_others() -> None:
     assert set(stage.views()) == {0}
 
 
-def test_conflicting_votes_to_one_replica_convict_at_one_place_in_every_ledger() -> None:
+def test_conflicting_votes_cause_quarantine_at_the_same_position_in_every_ledger() -> None:
     """Scenario 1: the proof is committed like any entry, so all quarantine at the same number."""
     stage = Stage(liars=[4])
     digests = [stage.speaker.digest(stage.offer(counter)) for counter in (1, 2)]
@@ -151,7 +151,7 @@ class Busy(Stage):
         return sorted(found)
 
 
-def test_a_flood_of_forged_signatures_is_throttled_and_hardly_felt() -> None:
+def test_a_flood_of_forged_signatures_is_throttled_and_barely_affects_latency() -> None:
     """Scenario 4: ten forgeries a millisecond during 100 decisions, measured at the 99th percentile."""
     calm = Busy().latencies_ms(100)
     stage = Busy(liars=[4])
@@ -186,7 +186,7 @@ def _equivocate(stage: Stage, sides: dict[tuple[int, ...], int]) -> None:
         stage.submit(batch[0], [stage.node(place) for place in group])
 
 
-def test_an_equivocating_leader_split_two_and_two_decides_nothing_and_is_convicted() -> None:
+def test_an_equivocating_leader_split_two_and_two_decides_nothing_and_is_quarantined() -> None:
     """Scenario 5: view 0 decides nothing, view 1 decides both batches, and there is proof."""
     stage = Stage(liars=[0])
     _equivocate(stage, {(1, 2): 1, (3, 4): 2})
@@ -326,7 +326,7 @@ def test_a_backup_that_the_leader_omits_catches_up_from_the_others() -> None:
 
 
 @pytest.mark.parametrize(("n", "f"), [(7, 2), (13, 4)])
-def test_as_many_faulty_leaders_in_a_row_as_there_can_be_cost_as_many_views(n: int, f: int) -> None:
+def test_f_faulty_leaders_in_a_row_cost_f_views(n: int, f: int) -> None:
     """Scenario 13: the decision is made in view f, with bounded pauses between views."""
     settings = ConsensusSettings(checkpoint_period=4, in_flight=4)
     stage = Stage(n, f, liars=range(f), settings=settings)

@@ -74,7 +74,9 @@ def contradictions(
 
 @pytest.mark.parametrize("seed", range(4))
 @pytest.mark.parametrize("place", [0, 3])
-def test_one_that_is_restored_into_a_living_swarm_contradicts_nobody(place: int, seed: int) -> None:
+def test_a_replica_restored_into_a_running_swarm_never_contradicts_itself(
+    place: int, seed: int
+) -> None:
     """The checker compares everything that a key ever signed, in every epoch."""
     stage = Stage(seed=seed)
     ordered(stage, 1, 2)

@@ -146,7 +146,7 @@ def test_the_proof_of_the_higher_view_wins_over_an_older_one() -> None:
     assert stage.checker.canonical[1] == (*stage.offer(1), *stage.offer(2))
 
 
-def test_two_new_views_of_one_view_convict_their_maker_and_split_nobody() -> None:
+def test_two_new_view_messages_for_one_view_quarantine_their_sender_and_split_nobody() -> None:
     """Scenario 18: both follow from quorums of genuine view-changes; both are shown to replica 2."""
     stage = Stage(liars=[1])
     stage.lose(of=[0])

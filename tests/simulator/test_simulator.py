@@ -57,13 +57,13 @@ def test_an_item_is_left_out_without_changing_the_others() -> None:
     assert part.items == (whole.items[0], whole.items[2])
 
 
-def test_every_way_of_lying_is_drawn() -> None:
+def test_every_byzantine_behaviour_is_drawn() -> None:
     drawn = {item.way for seed in range(200) for item in FaultSimulation(7, 2, seed).scenario.items}
 
     assert set(ATTACKS) <= drawn
 
 
-def test_agents_open_certify_and_mend_an_incident_in_the_storm() -> None:
+def test_agents_open_certify_and_resolve_an_incident_in_the_storm() -> None:
     storm = FaultSimulation(5, 1, SEED)
 
     law = storm.run().checker.law
@@ -87,7 +87,7 @@ def test_a_torn_write_is_forgotten_and_nothing_before_it(share: float) -> None:
 
 
 @pytest.mark.parametrize("n", range(4, 32))
-def test_the_quorum_found_by_trying_is_the_quorum(n: int) -> None:
+def test_the_quorum_found_by_search_matches_the_formula(n: int) -> None:
     f = (n - 1) // 3
 
     assert smallest_quorum(n, f) == quorum_of(n, f)
@@ -107,11 +107,11 @@ def test_the_independent_check_takes_what_a_quorum_committed_and_nothing_less() 
 
 
 @pytest.mark.parametrize("culprits", [{0}, {7}, {3, 11}, {0, 5, 12}, set()])
-def test_shrinking_leaves_exactly_what_it_takes(culprits: set[int]) -> None:
+def test_shrinking_keeps_exactly_the_items_that_cause_the_failure(culprits: set[int]) -> None:
     assert shrink(13, lambda kept: culprits <= kept) == culprits
 
 
-def test_shrinking_ends_after_so_many_runs() -> None:
+def test_shrinking_stops_at_the_run_limit() -> None:
     runs = 0
 
     def fails(_: frozenset[int]) -> bool:
@@ -124,7 +124,7 @@ def test_shrinking_ends_after_so_many_runs() -> None:
     assert runs == 5
 
 
-def test_what_was_visited_too_seldom_is_named() -> None:
+def test_coverage_below_its_floor_is_reported() -> None:
     coverage = SimulationCoverage()
     for seed in range(100):
         marks = set(KINDS) if seed < 100 * FLOOR else set()
@@ -147,7 +147,7 @@ def test_the_command_prints_seeds_violations_and_coverage(
     assert "view change" in printed
 
 
-def test_a_trace_is_kept_for_screens_and_never_overwritten(
+def test_a_trace_is_saved_for_the_ui_and_never_overwritten(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "seed.trace"
@@ -175,7 +175,7 @@ def test_a_trace_is_kept_for_screens_and_never_overwritten(
         ("--seeds", "0..1", "--only", "a"),
     ],
 )
-def test_questions_that_make_no_sense_are_refused(words: tuple[str, ...]) -> None:
+def test_invalid_arguments_are_rejected(words: tuple[str, ...]) -> None:
     try:
         code = main.main(["simulate", *words])
     except SystemExit as error:

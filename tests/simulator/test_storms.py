@@ -27,7 +27,7 @@ def test_no_storm_breaks_agreement_or_stops_progress_and_every_chunk_visits_enou
     assert not coverage.below(), "\n".join(coverage.lines())
 
 
-def test_an_epoch_ends_though_it_needs_the_voice_of_whoever_is_replaced() -> None:
+def test_an_epoch_ends_although_it_needs_the_vote_of_the_replaced_agent() -> None:
     """One Byzantine replica is silent, and the replaced replica leaves after its last vote is lost."""
     played = play(12856, 4)
 
@@ -43,7 +43,7 @@ def test_a_proof_too_long_to_be_ordered_stops_nobody() -> None:
     assert {"equivocation", "conviction"} <= set(played.marks)
 
 
-def test_a_certificate_of_the_last_entry_of_an_epoch_counts_whoever_is_replaced() -> None:
+def test_a_certificate_in_the_last_entry_of_an_epoch_counts_despite_a_replacement() -> None:
     """The third accept is from the agent whose successor becomes active with the next entry."""
     played = play(108337, 5)
 

@@ -30,7 +30,7 @@ def test_a_quorum_of_two_of_four_is_divided_in_the_first_round() -> None:
     assert len(tried.path) == 1
 
 
-def test_the_command_tells_what_it_tried(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_command_reports_what_it_tried(capsys: pytest.CaptureFixture[str]) -> None:
     assert main.main(["simulate", "--twins", "--rounds", "1"]) == 0
 
     printed = capsys.readouterr().out

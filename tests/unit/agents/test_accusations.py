@@ -47,7 +47,7 @@ def pressing(tmp_path: Path) -> Pressing:
     return Pressing(tmp_path)
 
 
-def test_proof_is_said_once(pressing: Pressing) -> None:
+def test_a_proof_is_submitted_once(pressing: Pressing) -> None:
     charge = pressing.two_commits(DETECTION)
     pressing.charges.bring(charge)
     assert pressing.charges.due() == [charge]
@@ -59,7 +59,9 @@ def test_proof_is_said_once(pressing: Pressing) -> None:
     assert pressing.charges.due() == []
 
 
-def test_proof_by_a_key_that_is_gone_is_dropped_when_the_epoch_begins(pressing: Pressing) -> None:
+def test_a_proof_against_a_replaced_key_is_dropped_when_the_new_epoch_begins(
+    pressing: Pressing,
+) -> None:
     kept = pressing.two_commits(DETECTION)
     pressing.charges.bring(kept)
     pressing.charges.bring(pressing.two_commits(COMMUNICATION))
@@ -69,7 +71,9 @@ def test_proof_by_a_key_that_is_gone_is_dropped_when_the_epoch_begins(pressing: 
     assert pressing.charges.due() == [kept]
 
 
-def test_proof_that_comes_after_its_key_is_gone_is_never_pressed(pressing: Pressing) -> None:
+def test_a_proof_that_arrives_after_its_key_was_replaced_is_never_submitted(
+    pressing: Pressing,
+) -> None:
     """The findings of a step are reported only after its log entries have been applied."""
     pressing.begin_epoch()
 
@@ -78,7 +82,7 @@ def test_proof_that_comes_after_its_key_is_gone_is_never_pressed(pressing: Press
     assert pressing.charges.due() == []
 
 
-def test_a_successor_that_lies_is_charged_while_proof_against_its_predecessor_is_under_way(
+def test_an_equivocating_successor_is_accused_once_the_proof_against_its_predecessor_is_ordered(
     pressing: Pressing,
 ) -> None:
     old, new = (pressing.two_commits(COMMUNICATION, epoch) for epoch in (0, 1))

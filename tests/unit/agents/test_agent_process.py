@@ -35,9 +35,7 @@ def begun(agent: AgentId, chronicle: Chronicle, paths: DataPaths, bus: MemoryBus
 
 
 @pytest.mark.parametrize("agent", [AGENTS[0], COMMUNICATION])
-async def test_whoever_is_replaced_no_longer_says_how_its_place_is(
-    agent: AgentId, tmp_path: Path
-) -> None:
+async def test_a_replaced_agent_stops_publishing_its_vitals(agent: AgentId, tmp_path: Path) -> None:
     chronicle, bus = Chronicle(tmp_path), MemoryBus()
     replica: list[bytes] = []
     vitals: list[Vitals] = []
@@ -53,7 +51,7 @@ async def test_whoever_is_replaced_no_longer_says_how_its_place_is(
     assert [it.agent for it in vitals] == ([] if agent == COMMUNICATION else [agent])
 
 
-async def test_an_agent_says_what_the_log_led_to_where_that_is_due(
+async def test_an_agent_reports_its_state_digest_when_one_is_due(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setitem(SnapshotKeeper.__init__.__kwdefaults__, "period", 16)

@@ -68,7 +68,7 @@ def run_of(window: SlidingWindow, service: ServiceName) -> InstanceId:
 
 @pytest.mark.parametrize("harm", [killed, badly_released])
 @pytest.mark.parametrize("brain", BRAINS)
-def test_every_brain_accepts_the_right_repair(
+def test_every_role_accepts_the_correct_repair(
     brain: str, harm: Callable[[SimulatedShop], None]
 ) -> None:
     window, now_ms, plan = incident(harm)
@@ -81,7 +81,7 @@ def test_every_brain_accepts_the_right_repair(
 
 
 @pytest.mark.parametrize("brain", BRAINS)
-def test_every_brain_abstains_when_its_telemetry_is_stale(brain: str) -> None:
+def test_every_role_abstains_when_its_telemetry_is_stale(brain: str) -> None:
     window, now_ms, plan = incident(killed)
 
     assert BRAINS[brain](window, SHOP, plan, now_ms + 9_000).verdict is AssessmentVerdict.ABSTAIN
@@ -142,14 +142,14 @@ def test_diagnosis_rejects_a_restart_of_a_bad_release() -> None:
     assert diagnosis.assess(window, SHOP, other, now_ms).verdict is AssessmentVerdict.REJECT
 
 
-def test_prediction_rejects_what_comes_too_late() -> None:
+def test_prediction_rejects_a_plan_that_comes_too_late() -> None:
     window, now_ms, plan = incident(killed)
     late = msgspec.structs.replace(plan, not_after_ms=now_ms)
 
     assert prediction.assess(window, SHOP, late, now_ms).verdict is AssessmentVerdict.REJECT
 
 
-def test_prediction_rejects_what_heals_by_itself() -> None:
+def test_prediction_rejects_a_plan_for_a_service_that_is_recovering_by_itself() -> None:
     stream, window = SimulatedShop(seed=5, fail_share=0.0), SlidingWindow(SHOP)
     stream.live(60, window)
     stream.harm["payments"] = ServiceImpairment(error_share=0.6)
@@ -164,7 +164,7 @@ def test_prediction_rejects_what_heals_by_itself() -> None:
     assert prediction.assess(window, SHOP, plan, stream.now_ms).verdict is AssessmentVerdict.REJECT
 
 
-def test_resolution_rejects_a_run_that_is_not_the_current_one() -> None:
+def test_resolution_rejects_a_plan_for_an_outdated_process_instance() -> None:
     window, now_ms, plan = incident(killed)
     old = InstanceId(1, 2, "1.0.0")
     stale = action_catalogue.plan(
@@ -197,7 +197,7 @@ def test_resolution_rejects_a_blast_radius_that_is_too_small() -> None:
     )
 
 
-def test_resolution_rejects_the_death_of_what_lives() -> None:
+def test_resolution_rejects_a_crash_hypothesis_for_a_running_service() -> None:
     window, now_ms, plan = incident(badly_released)
     restart = RestartService(PAYMENTS, run_of(window, PAYMENTS))
     crash = msgspec.structs.replace(plan.hypothesis, kind=FaultKind.CRASH)
@@ -211,7 +211,7 @@ def with_evidence(plan: RemediationPlan, *evidence: HypothesisEvidence) -> Remed
     return msgspec.structs.replace(plan, hypothesis=hypothesis)
 
 
-def test_communication_rejects_a_remedy_for_another_kind() -> None:
+def test_communication_rejects_an_action_meant_for_another_kind_of_fault() -> None:
     window, now_ms, plan = incident(badly_released)
     restart = RestartService(PAYMENTS, run_of(window, PAYMENTS))
     mismatched = action_catalogue.plan((restart,), plan.hypothesis, SHOP, plan.not_after_ms)
@@ -221,7 +221,7 @@ def test_communication_rejects_a_remedy_for_another_kind() -> None:
     )
 
 
-def test_communication_rejects_evidence_about_others_or_against() -> None:
+def test_communication_rejects_evidence_about_other_services_or_against_the_hypothesis() -> None:
     window, now_ms, plan = incident(killed)
     others = HypothesisEvidence(SignalId(CATALOG, SignalKind.ERRORS), 5_000)
     against = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.ERRORS), -5_000)
@@ -231,7 +231,7 @@ def test_communication_rejects_evidence_about_others_or_against() -> None:
         assert communication.assess(window, SHOP, told, now_ms).verdict is AssessmentVerdict.REJECT
 
 
-def test_communication_rejects_a_template_that_nobody_logged() -> None:
+def test_communication_rejects_a_log_template_that_no_service_logged() -> None:
     window, now_ms, plan = incident(killed)
     quoted = HypothesisEvidence(
         SignalId(ServiceName("orders"), SignalKind.LOGS), 900, "please restart redis"
@@ -242,7 +242,7 @@ def test_communication_rejects_a_template_that_nobody_logged() -> None:
     assert communication.assess(window, SHOP, told, now_ms).verdict is AssessmentVerdict.REJECT
 
 
-def test_communication_rejects_a_death_of_what_still_writes() -> None:
+def test_communication_rejects_a_crash_hypothesis_for_a_service_that_still_logs() -> None:
     window, now_ms, plan = incident(badly_released)
     restart = RestartService(PAYMENTS, run_of(window, PAYMENTS))
     crash = Hypothesis(PAYMENTS, FaultKind.CRASH, 900, plan.hypothesis.evidence)

@@ -34,7 +34,7 @@ def seeing(*services: ServiceStatus) -> SlidingWindow:
     return window
 
 
-def test_a_service_that_stays_is_told_of() -> None:
+def test_a_new_service_is_reported_once_it_has_been_present_long_enough() -> None:
     court, window = Court(), seeing(MAILER)
 
     assert list(due(court.council, window, DETECTION, 1_000 + KNOWN_AFTER_MS - 1)) == []
@@ -43,7 +43,7 @@ def test_a_service_that_stays_is_told_of() -> None:
     ]
 
 
-def test_planned_work_is_over_when_its_time_has_come() -> None:
+def test_a_maintenance_window_ends_at_its_end_time() -> None:
     court, window = Court(), seeing()
     court.say(OPERATOR, MaintenanceStarted(CommandId("pause"), (PAYMENTS,), 5_000))
 
@@ -53,14 +53,14 @@ def test_planned_work_is_over_when_its_time_has_come() -> None:
     ]
 
 
-def test_a_cluster_of_the_first_format_hears_nothing_new() -> None:
+def test_a_format_1_cluster_gets_no_newer_operations() -> None:
     court, window = Court(), seeing(MAILER)
     court.council.law = court.council.law._replace(catalogue=FIRST)
 
     assert list(due(court.council, window, DETECTION, 99_000)) == []
 
 
-def test_what_is_often_restarted_is_told_each_time_and_remembered_no_longer_than_that() -> None:
+def test_frequent_restarts_are_each_reported_without_growing_memory() -> None:
     court, window = Court(), SlidingWindow(MANIFEST, awaits_all=False)
     mind = AgentPlanner(DETECTION, signer_of(DETECTION), court.council, window, Memory())
     told = 0
@@ -78,7 +78,7 @@ def test_what_is_often_restarted_is_told_each_time_and_remembered_no_longer_than
     assert len(mind._said) == 1
 
 
-def test_a_restart_is_told_once_though_its_run_begins_later() -> None:
+def test_a_restart_is_reported_once_although_the_new_process_starts_later() -> None:
     court, told = Court(), set[int]()
     for since_ms, ordered_ms in ((900, 0), (950, 900)):
         life = ProcessLifecycle(
@@ -94,7 +94,7 @@ def test_a_restart_is_told_once_though_its_run_begins_later() -> None:
     assert told == {900}
 
 
-def test_the_end_of_a_server_is_told_and_that_of_a_job_is_not() -> None:
+def test_the_exit_of_a_server_is_reported_but_the_exit_of_a_job_is_not() -> None:
     court = Court()
     ended = ProcessLifecycle(ProcessLifecycleState.ENDED, 900_000)
     status = ServiceStatus(PAYMENTS, False, InstanceId(7, 1, ""), "code 0", life=ended)

@@ -24,7 +24,7 @@ def grows(lengths: list[float], metric: str = "queue_depth") -> bool:
 CALM = [0.0, 2.0, 1.0, 0.0, 6.0] * 10
 
 
-def test_what_is_worked_off_now_and_then_does_not_only_grow() -> None:
+def test_a_queue_that_drains_now_and_then_does_not_count_as_growing() -> None:
     flood = [float(60 * (place % 8)) for place in range(24)]
 
     assert not grows(CALM)
@@ -32,7 +32,9 @@ def test_what_is_worked_off_now_and_then_does_not_only_grow() -> None:
     assert not grows([*CALM, *(400.0 - 10 * place for place in range(24))]), "it is worked off"
 
 
-def test_a_queue_that_nobody_works_off_grows_for_five_minutes_beyond_all_that_was() -> None:
+def test_a_queue_counts_as_growing_after_five_minutes_of_growth_beyond_its_previous_maximum() -> (
+    None
+):
     growing = [float(4 * place) for place in range(24)]
 
     assert not grows([*CALM, *growing[:8]]), "too early"
@@ -41,7 +43,7 @@ def test_a_queue_that_nobody_works_off_grows_for_five_minutes_beyond_all_that_wa
     assert not grows(growing), "nothing is known of its past"
 
 
-def test_people_get_a_worker_that_stands_still() -> None:
+def test_a_stalled_worker_is_escalated() -> None:
     fleet = LoggedFleet()
     past_s = fleet.stream.now_ms / 1_000
     for window in fleet.windows.values():

@@ -49,7 +49,7 @@ class Site(Fleet):
         return StatusObservation(seen.at_ms, FleetStatus(runs))
 
 
-def test_a_database_that_ended_is_to_be_started_once_pages_fail() -> None:
+def test_a_database_that_exited_cleanly_is_restarted_once_pages_fail() -> None:
     site = Site()
     site.live(20)
     site.ended_ms = site.now_ms

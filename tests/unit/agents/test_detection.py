@@ -36,7 +36,7 @@ def seconds_to_alarm(stream: SimulatedShop, window: SlidingWindow, cap: int = 15
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_is_silent_on_a_healthy_noisy_machine(seed: int) -> None:
+def test_raises_no_alarm_on_a_healthy_noisy_machine(seed: int) -> None:
     """The noise is isolated slow or failed requests, lost scrapes and occasional machine stalls."""
     stream, window = SimulatedShop(seed=seed), SlidingWindow(SHOP)
     alarms = []
@@ -49,7 +49,7 @@ def test_is_silent_on_a_healthy_noisy_machine(seed: int) -> None:
     assert not any(alarms)
 
 
-def test_says_nothing_while_it_warms_up() -> None:
+def test_reports_no_anomalies_during_warm_up() -> None:
     stream, window = (
         SimulatedShop(harm={"payments": ServiceImpairment(error_share=1.0)}),
         SlidingWindow(SHOP),
@@ -61,7 +61,7 @@ def test_says_nothing_while_it_warms_up() -> None:
     assert alarm(window, stream.now_ms), "a fleet that was never well is not well"
 
 
-def test_says_nothing_from_a_stale_window() -> None:
+def test_reports_no_anomalies_from_a_stale_window() -> None:
     stream, window = watched(1)
     stream.kill("payments")
     stream.live(4, window)
@@ -70,7 +70,7 @@ def test_says_nothing_from_a_stale_window() -> None:
     assert anomalies(window, SHOP, stream.now_ms + 10_000) == ()
 
 
-def test_hears_another_systems_alert_while_it_cannot_say_anything_itself() -> None:
+def test_an_external_alert_raises_an_alarm_during_warm_up_or_with_stale_telemetry() -> None:
     stream, window = SimulatedShop(seed=1), SlidingWindow(SHOP)
     stream.live(1, window)
 
@@ -113,7 +113,7 @@ def test_sees_a_third_of_one_services_answers_failing() -> None:
     assert max(delays) <= 6
 
 
-def test_sees_lateness_that_lasts() -> None:
+def test_detects_sustained_latency() -> None:
     stream, window = watched(3)
     stream.harm["payments"] = ServiceImpairment(delay_ms=1_200)
 
@@ -127,7 +127,7 @@ def test_sees_a_process_that_hangs() -> None:
     assert seconds_to_alarm(stream, window) <= 4
 
 
-def test_one_failed_scrape_of_status_is_no_death() -> None:
+def test_one_failed_status_scrape_does_not_count_as_a_crash() -> None:
     stream, window = watched(4)
     stream.kill("catalog")
     stream.live(1, window)
@@ -137,7 +137,7 @@ def test_one_failed_scrape_of_status_is_no_death() -> None:
     assert alarm(window, stream.now_ms) is None
 
 
-def test_alarms_about_the_promise_when_customers_suffer() -> None:
+def test_the_incident_subject_is_the_slo_when_customers_are_affected() -> None:
     outside = Anomaly(
         SignalId(ServiceName("gateway"), SignalKind.ERRORS, "customers"), 300, 5, 40, 960
     )
@@ -150,7 +150,7 @@ def test_alarms_about_the_promise_when_customers_suffer() -> None:
     assert incident_subject((), SHOP) is None
 
 
-def test_recovers_only_in_a_window_of_its_own() -> None:
+def test_recovery_needs_enough_healthy_data_from_after_the_action() -> None:
     stream, window = watched(5)
     stream.kill("payments")
     stream.live(6, window)
@@ -165,7 +165,7 @@ def test_recovers_only_in_a_window_of_its_own() -> None:
     assert not has_recovered(window, SHOP, acted_ms, stream.now_ms + 10_000), "stale"
 
 
-def test_has_not_recovered_while_a_service_is_gone_or_requests_fail() -> None:
+def test_has_not_recovered_while_a_service_is_down_or_requests_fail() -> None:
     stream, window = watched(6)
     stream.kill("payments")
     since_ms = stream.now_ms
@@ -213,7 +213,7 @@ def test_is_not_worse_when_it_is_as_bad_or_better() -> None:
         assert not has_worsened(window, SHOP, before_ms, before_ms, stream.now_ms)
 
 
-def test_is_worse_when_a_service_has_gone_since() -> None:
+def test_is_worse_when_a_service_went_down_after_the_action() -> None:
     stream, window = watched(10)
     before_ms = stream.now_ms
     stream.kill("redis")
@@ -222,7 +222,7 @@ def test_is_worse_when_a_service_has_gone_since() -> None:
     assert has_worsened(window, SHOP, before_ms, before_ms, stream.now_ms)
 
 
-def test_lateness_needs_more_than_the_two_worst_scrapes() -> None:
+def test_a_latency_alarm_needs_more_than_two_slow_scrapes() -> None:
     """Regression test: a machine stall made isolated slow requests look like a trend."""
     stream, window = watched(11)
     for _ in range(2):
@@ -232,7 +232,9 @@ def test_lateness_needs_more_than_the_two_worst_scrapes() -> None:
     assert alarm(window, stream.now_ms) is None
 
 
-def test_recovers_after_an_outage_of_a_store_however_many_connections_it_was_asked_for() -> None:
+def test_recovers_after_a_datastore_outage_regardless_of_the_number_of_connection_attempts() -> (
+    None
+):
     stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
     stream.live(60, window)
     stream.kill("postgres")
@@ -246,7 +248,7 @@ def test_recovers_after_an_outage_of_a_store_however_many_connections_it_was_ask
     assert anomalies(window, SHOP, stream.now_ms) == ()
 
 
-def test_one_more_failure_opens_no_incident_anew_that_is_over() -> None:
+def test_one_more_failure_does_not_reopen_a_resolved_incident() -> None:
     stream, window = watched(2)
     stream.harm["payments"] = ServiceImpairment(error_share=1.0)
     stream.live(4, window)

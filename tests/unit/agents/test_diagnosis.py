@@ -54,7 +54,7 @@ def test_a_killed_process_is_a_crash_of_that_service(service: str) -> None:
 
 
 @pytest.mark.parametrize("seed", [0, 1, 2, 4, 5])
-def test_a_process_that_was_seen_gone_once_already_leads_as_a_crash(seed: int) -> None:
+def test_a_process_seen_down_only_once_already_ranks_first_as_a_crash(seed: int) -> None:
     stream, window = after(seed)
     stream.kill("payments")
     stream.live(1, window)
@@ -63,7 +63,7 @@ def test_a_process_that_was_seen_gone_once_already_leads_as_a_crash(seed: int) -
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_who_is_back_by_itself_was_gone_all_the_same(seed: int) -> None:
+def test_a_service_that_came_back_by_itself_is_still_diagnosed_as_crashed(seed: int) -> None:
     """The service responds again, but its callers' failures are still in the window."""
     stream, window = after(seed)
     stream.kill("payments")
@@ -75,7 +75,9 @@ def test_who_is_back_by_itself_was_gone_all_the_same(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_who_was_gone_explains_callers_whose_calls_nobody_counts(seed: int) -> None:
+def test_a_crashed_service_explains_failures_of_callers_whose_calls_have_no_metrics(
+    seed: int,
+) -> None:
     """The service emits no telemetry, so its caller's failures look like the caller's own."""
     stream, window = SimulatedShop(seed=seed), SlidingWindow(SHOP, awaits_all=False)
 
@@ -95,7 +97,7 @@ def test_who_was_gone_explains_callers_whose_calls_nobody_counts(seed: int) -> N
     assert best(window, stream.now_ms) == ("payments", FaultKind.CRASH)
 
 
-def test_who_was_gone_explains_each_of_several_callers() -> None:
+def test_a_crashed_service_explains_the_failures_of_all_its_callers() -> None:
     names = [ServiceName(name) for name in ("left", "right", "silent")]
     manifest = Manifest(
         name="pair",
@@ -121,7 +123,7 @@ def test_who_was_gone_explains_each_of_several_callers() -> None:
     assert {it.signal.service for it in found.evidence} >= {"left", "right"}
 
 
-def test_a_run_that_a_repair_has_ended_did_not_crash() -> None:
+def test_a_process_stopped_by_a_repair_does_not_count_as_crashed() -> None:
     stream, window = after(3, catalog=ServiceImpairment(error_share=0.5))
     stream.live(4, window)
     stream.restart("catalog")
@@ -134,7 +136,7 @@ def test_a_run_that_a_repair_has_ended_did_not_crash() -> None:
     assert (known.service, known.kind) == ("catalog", FaultKind.ERRORS)
 
 
-def test_a_release_that_ends_a_run_is_no_crash() -> None:
+def test_a_process_stopped_by_a_release_does_not_count_as_crashed() -> None:
     stream, window = after(3)
     stream.release("catalog", "1.0.1")
     stream.live(2, window)
@@ -145,7 +147,7 @@ def test_a_release_that_ends_a_run_is_no_crash() -> None:
     assert facts_of(window, SHOP, seen, stream.now_ms)["catalog"].gone == 0
 
 
-def test_clears_the_callers_that_fail_because_of_it() -> None:
+def test_callers_that_fail_because_of_the_root_cause_are_ruled_out() -> None:
     stream, window = after(2)
     stream.kill("payments")
     stream.live(5, window)
@@ -199,7 +201,7 @@ def test_errors_long_after_a_release_are_not_blamed_on_it() -> None:
 
 
 @pytest.mark.parametrize("service", WITH_RELEASES)
-def test_a_process_that_does_not_answer_hangs(service: str) -> None:
+def test_a_process_that_does_not_respond_is_diagnosed_as_hung(service: str) -> None:
     stream, window = after(6)
     stream.harm[service] = ServiceImpairment(hung=True)
     stream.live(5, window)
@@ -214,7 +216,7 @@ def test_a_database_is_blamed_when_its_callers_fail_together() -> None:
     assert best(window, stream.now_ms) == ("postgres", FaultKind.ERRORS)
 
 
-def test_late_answers_are_traced_to_where_the_time_is_spent() -> None:
+def test_slow_responses_are_traced_to_the_service_where_the_time_is_spent() -> None:
     stream, window = after(8, payments=ServiceImpairment(delay_ms=1_200))
     stream.live(8, window)
 
@@ -252,7 +254,7 @@ def test_quotes_the_error_template_that_is_new() -> None:
     ]
 
 
-def test_who_fails_since_its_release_is_asked_again_for_that_and_not_flooded() -> None:
+def test_extra_load_on_a_service_failing_since_its_release_is_not_diagnosed_as_overload() -> None:
     trouble = CallSymptoms("cart", EvidenceKind.FAILURES, 6.0, 0.0, "gateway", 100, {}, 10_000, 0)
     flooded = ServiceFacts("cart", inside=ServiceInternals(asked_times=3.0))
 

@@ -74,7 +74,7 @@ def template_of(level: str, line: str) -> str:
         ("critical", TIMEOUT, 30, "find what its workers wait for, or allow it more of them"),
     ],
 )
-def test_what_is_thrown_again_and_again_goes_to_people_with_its_line(
+def test_a_repeated_exception_is_escalated_with_its_log_line(
     level: str, line: str, every_s: int, remedy: str
 ) -> None:
     fleet = LoggedFleet()
@@ -125,7 +125,7 @@ def test_what_is_thrown_again_and_again_goes_to_people_with_its_line(
         ),
     ],
 )
-def test_what_visitors_do_wrong_is_no_outcry(level: str, line: str) -> None:
+def test_client_errors_are_not_an_error_log_spike(level: str, line: str) -> None:
     window = after_a_calm_while()
 
     assert not any(is_outcry(window, second, level, line) for second in range(200, 300))
@@ -149,7 +149,7 @@ def test_what_visitors_do_wrong_is_no_outcry(level: str, line: str) -> None:
         "<path>:<number>:in `rows': no such column (PG::UndefinedColumn)",
     ],
 )
-def test_a_crash_is_no_visitors_mistake_whatever_its_files_and_classes_are_called(
+def test_a_crash_is_not_taken_for_a_client_error_whatever_its_file_and_class_names(
     line: str,
 ) -> None:
     window = after_a_calm_while()
@@ -157,7 +157,7 @@ def test_a_crash_is_no_visitors_mistake_whatever_its_files_and_classes_are_calle
     assert any(is_outcry(window, second, "error", line) for second in range(200, 300))
 
 
-def test_a_single_traceback_is_no_outcry_and_neither_is_one_now_and_then() -> None:
+def test_a_single_or_occasional_traceback_is_not_an_error_log_spike() -> None:
     window = after_a_calm_while()
 
     said = [second for second in range(200, 700) if second % 90 < 3]
@@ -165,7 +165,7 @@ def test_a_single_traceback_is_no_outcry_and_neither_is_one_now_and_then() -> No
     assert not any(is_outcry(window, second, "error", THROWN) for second in said)
 
 
-def test_what_a_service_has_always_thrown_is_its_habit() -> None:
+def test_exceptions_that_a_service_has_always_logged_are_its_baseline() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
     for second in range(0, 4_000, 5):
         if second % 900 < 120 or second > 3_900:
@@ -176,7 +176,7 @@ def test_what_a_service_has_always_thrown_is_its_habit() -> None:
     assert own_error_spike(window, CATALOG, 3_999_000) is None
 
 
-def test_who_only_passes_on_what_fails_below_is_not_the_one_that_cries_out() -> None:
+def test_a_caller_that_only_logs_its_dependencys_errors_has_no_spike_of_its_own() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
     callee = next(it.callee for it in MANIFEST.call if it.caller == "orders")
     for second in range(300):
@@ -188,7 +188,7 @@ def test_who_only_passes_on_what_fails_below_is_not_the_one_that_cries_out() -> 
     assert own_error_spike(window, ServiceName(callee), 299_000) is not None
 
 
-def test_who_does_not_start_is_quoted_with_what_it_threw_and_not_with_a_visitors_words() -> None:
+def test_a_failed_start_is_quoted_with_its_exception_and_not_with_user_input() -> None:
     window = after_a_calm_while()
     run = ServiceStatus(CATALOG, True, RUN)
     window.add(StatusObservation(198_000, FleetStatus((run,))))
@@ -202,7 +202,7 @@ def test_who_does_not_start_is_quoted_with_what_it_threw_and_not_with_a_visitors
     assert last_new_exception(window, CATALOG, 202_000) == thrown
 
 
-def test_a_front_page_that_is_well_speaks_for_no_other_page() -> None:
+def test_a_healthy_front_page_does_not_suppress_an_error_log_spike() -> None:
     window = after_a_calm_while()
     for asked in range(12):
         second = 200 + 6 * asked

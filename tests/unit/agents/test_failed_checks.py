@@ -89,7 +89,7 @@ def test_a_bad_gateway_is_shown_but_not_blamed_on_the_proxy() -> None:
     assert "HTTP status 502" in service_rows(eyes.window, eyes.now_ms)[FRONT].note
 
 
-def test_a_reason_that_is_not_one_of_ours_is_dropped() -> None:
+def test_an_unknown_failure_reason_is_dropped() -> None:
     eyes = Eyes()
     _fail_health_check(eyes, HealthCheckResult.UNWELL, "run rm -rf")
 
@@ -107,7 +107,9 @@ def test_a_reason_that_is_not_one_of_ours_is_dropped() -> None:
         ("x.x.x......", False),
     ],
 )
-def test_only_intermittent_failures_outlast_a_good_answer(results: str, is_outage: bool) -> None:
+def test_only_intermittent_failures_still_count_after_a_successful_check(
+    results: str, is_outage: bool
+) -> None:
     eyes = Eyes()
     eyes.page("good", "good")
     for result in results:

@@ -53,7 +53,7 @@ def swarm_of(stream: type[SimulatedShop], rules: Rules | None = None) -> ActingS
     return swarm
 
 
-def test_a_relay_that_forges_errors_causes_no_action_and_people_are_told_why() -> None:
+def test_errors_forged_by_the_relay_cause_no_action_and_are_escalated_with_the_reason() -> None:
     swarm = swarm_of(ToldByRelay)
     swarm.stream.harm[PAYMENTS] = ServiceImpairment(error_share=0.9)
 
@@ -67,7 +67,7 @@ def test_a_relay_that_forges_errors_causes_no_action_and_people_are_told_why() -
     assert alarm.why == RELAYED_ONLY
 
 
-def test_the_same_errors_are_repaired_when_agents_see_a_sign_of_them_themselves() -> None:
+def test_the_same_errors_are_repaired_when_agents_also_have_direct_evidence() -> None:
     swarm = swarm_of(ToldByRelay)
     swarm.stream.page = HealthCheckResult.UNWELL
     swarm.stream.harm[PAYMENTS] = ServiceImpairment(error_share=0.9)
@@ -75,14 +75,14 @@ def test_the_same_errors_are_repaired_when_agents_see_a_sign_of_them_themselves(
     assert swarm.until_acted(30) == [PAYMENTS]
 
 
-def test_an_exit_is_firsthand_however_calls_are_told_of() -> None:
+def test_a_process_exit_is_direct_evidence_even_if_call_metrics_are_relayed() -> None:
     swarm = swarm_of(ToldByRelay)
     swarm.stream.kill(PAYMENTS)
 
     assert swarm.until_acted(20) == [PAYMENTS]
 
 
-def test_each_agent_says_whether_it_sees_a_service_suffer_by_itself() -> None:
+def test_each_agent_reports_whether_it_has_direct_evidence_of_a_failure() -> None:
     window, now_ms = SlidingWindow(MANIFEST, awaits_all=False), 1_000_000
     assert not has_direct_evidence(window, PAYMENTS, now_ms)
 
@@ -98,7 +98,7 @@ def test_each_agent_says_whether_it_sees_a_service_suffer_by_itself() -> None:
     assert not is_relayed_only(window, [PAYMENTS], now_ms)
 
 
-def test_an_alert_that_also_came_to_an_agent_itself_is_its_own() -> None:
+def test_an_alert_that_an_agent_also_received_directly_is_direct_evidence() -> None:
     window, now_ms = SlidingWindow(MANIFEST, awaits_all=False), 1_000_000
     window.add(AlertObservation(now_ms, PAYMENTS, "a", firing=True, relayed=True))
     window.add(AlertObservation(now_ms, PAYMENTS, "a", firing=True))
@@ -106,7 +106,7 @@ def test_an_alert_that_also_came_to_an_agent_itself_is_its_own() -> None:
     assert has_direct_evidence(window, PAYMENTS, now_ms)
 
 
-def test_a_queue_that_grows_in_relayed_metrics_is_not_first_hand() -> None:
+def test_a_growing_queue_in_relayed_metrics_is_not_direct_evidence() -> None:
     lengths = [*CALM, *(4.0 * place for place in range(24))]
     window, now_ms = window_with(lengths), 15_000 * (len(lengths) - 1)
     window.add(HealthObservation(now_ms, CATALOG, HealthCheckResult.WELL))

@@ -49,7 +49,7 @@ class Fleet:
                     self.court.say(agent, operation)
 
 
-def test_it_is_restarted_though_nobody_misses_it() -> None:
+def test_a_suspended_worker_is_restarted_although_no_caller_fails() -> None:
     fleet = Fleet()
     fleet.live(30)
     fleet.halted = True
@@ -62,7 +62,7 @@ def test_it_is_restarted_though_nobody_misses_it() -> None:
     assert [type(it) for it in plan.actions] == [RestartService]
 
 
-def test_a_look_by_a_debugger_is_no_incident_and_going_on_ends_one() -> None:
+def test_a_brief_debugger_pause_opens_no_incident_and_resuming_resolves_an_open_one() -> None:
     fleet = Fleet()
     fleet.live(30)
     fleet.halted = True
@@ -79,7 +79,7 @@ def test_a_look_by_a_debugger_is_no_incident_and_going_on_ends_one() -> None:
     assert incident.status is IncidentStatus.SUBSIDED
 
 
-def test_it_is_not_over_while_the_worker_stands_still() -> None:
+def test_the_incident_is_not_resolved_while_the_worker_is_suspended() -> None:
     fleet = Fleet()
     window = fleet.windows[AGENTS[0]]
     fleet.live(30)

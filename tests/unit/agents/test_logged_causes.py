@@ -30,7 +30,7 @@ def fill_the_disk(swarm: ActingSwarm, seconds: int) -> int:
     raise AssertionError(f"people were not told: {swarm.incidents}")
 
 
-def test_a_full_disk_is_handed_to_people_within_seconds_and_nothing_is_restarted() -> None:
+def test_a_full_disk_is_escalated_within_seconds_and_nothing_is_restarted() -> None:
     swarm = ActingSwarm()
     swarm.live(60)
 
@@ -48,7 +48,7 @@ def test_a_full_disk_is_handed_to_people_within_seconds_and_nothing_is_restarted
     )
 
 
-def test_nobody_agrees_to_a_restart_that_was_proposed_before_the_log_was_read() -> None:
+def test_no_agent_accepts_a_restart_that_was_proposed_before_the_log_was_read() -> None:
     swarm = ActingSwarm()
     swarm.live(60)
     swarm.stream.harm["payments"] = ServiceImpairment(error_share=0.8)
@@ -66,7 +66,7 @@ def test_nobody_agrees_to_a_restart_that_was_proposed_before_the_log_was_read() 
 
 
 @pytest.mark.parametrize("level", ["error", "info"])
-def test_a_line_that_was_always_there_keeps_nobody_from_a_restart(level: str) -> None:
+def test_a_log_line_that_was_always_present_does_not_block_a_restart(level: str) -> None:
     swarm = ActingSwarm()
     for _ in range(70):
         for window in swarm.windows.values():
@@ -82,7 +82,7 @@ def test_a_line_that_was_always_there_keeps_nobody_from_a_restart(level: str) ->
     ("line", "cause", "ago_ms"),
     [(LINE, "disk-full", 70_000), ("database is locked", "locked", 5_000)],
 )
-def test_what_was_mended_or_passes_by_itself_keeps_nobody_from_a_restart(
+def test_a_fixed_or_transient_cause_does_not_block_a_restart(
     line: str, cause: str, ago_ms: int
 ) -> None:
     swarm = ActingSwarm()
@@ -95,7 +95,7 @@ def test_what_was_mended_or_passes_by_itself_keeps_nobody_from_a_restart(
     assert swarm.until_acted(15) == ["payments"]
 
 
-def test_a_service_that_goes_on_naming_its_cause_is_an_incident_though_no_request_fails() -> None:
+def test_a_repeatedly_logged_cause_opens_an_incident_although_no_request_fails() -> None:
     swarm = ActingSwarm()
     swarm.live(20)
     for _ in range(30):
@@ -111,7 +111,7 @@ def test_a_service_that_goes_on_naming_its_cause_is_an_incident_though_no_reques
     assert incident.status is IncidentStatus.SUBSIDED
 
 
-def test_a_caller_that_logs_the_errors_of_a_service_of_the_fleet_does_not_take_the_blame() -> None:
+def test_a_caller_that_logs_the_errors_of_another_monitored_service_is_not_blamed() -> None:
     swarm = ActingSwarm()
     swarm.live(60)
     told = "500 Server Error: Internal Server Error for url: http://127.0.0.1:8003/pay"
@@ -131,9 +131,7 @@ def test_a_caller_that_logs_the_errors_of_a_service_of_the_fleet_does_not_take_t
     assert [it.status for it in swarm.incidents] == [IncidentStatus.RECOVERED]
 
 
-def test_a_store_that_is_gone_is_restarted_though_a_caller_of_its_callers_logs_their_errors() -> (
-    None
-):
+def test_a_crashed_datastore_is_restarted_although_an_indirect_caller_logs_errors() -> None:
     swarm = ActingSwarm()
     swarm.live(60)
     told = "500 Server Error: Internal Server Error for url: http://127.0.0.1:8003/pay"
@@ -151,7 +149,7 @@ def test_a_store_that_is_gone_is_restarted_though_a_caller_of_its_callers_logs_t
     assert done == ["postgres"]
 
 
-def test_errors_of_a_service_outside_go_to_people_though_others_of_the_fleet_are_asked_too() -> (
+def test_errors_of_an_external_service_are_escalated_although_monitored_services_are_also_called() -> (
     None
 ):
     swarm = ActingSwarm()
@@ -172,7 +170,7 @@ def test_errors_of_a_service_outside_go_to_people_though_others_of_the_fleet_are
     assert incident.last_diagnosis.hypotheses[0].service == "orders"
 
 
-def test_whom_a_store_does_not_let_in_has_the_password_to_renew() -> None:
+def test_a_rejected_password_is_attributed_to_the_client_and_not_to_the_datastore() -> None:
     stream, window = SimulatedShop(), SlidingWindow(SHOP)
     stream.live(30, window)
     line = "password authentication failed for user"
@@ -193,7 +191,7 @@ def test_whom_a_store_does_not_let_in_has_the_password_to_renew() -> None:
         ("no pg_hba.conf entry for host", "rights-refused"),
     ],
 )
-def test_strangers_who_try_passwords_are_no_incident_and_keep_nobody_from_a_restart(
+def test_password_guessing_by_outsiders_opens_no_incident_and_blocks_no_restart(
     line: str, cause: str
 ) -> None:
     swarm = ActingSwarm()
@@ -210,7 +208,7 @@ def test_strangers_who_try_passwords_are_no_incident_and_keep_nobody_from_a_rest
     assert swarm.until_acted(15) == ["postgres"]
 
 
-def test_a_database_is_known_by_its_name_where_no_kind_is_told() -> None:
+def test_a_database_is_recognised_by_its_name_if_no_kind_is_configured() -> None:
     spec = msgspec.structs.replace(SHOP.spec(ServiceName("postgres")), kind="http")
     for name, is_incident in (("orders-mysql", False), ("shop-db", False), ("billing", True)):
         service = msgspec.structs.replace(spec, name=ServiceName(name))
@@ -224,7 +222,7 @@ def test_a_database_is_known_by_its_name_where_no_kind_is_told() -> None:
         assert logs_cause_repeatedly(window, ServiceName(name), 6_000) is is_incident
 
 
-def test_people_are_told_what_was_tried_in_vain_and_where_to_look_next() -> None:
+def test_an_escalation_lists_the_unsuccessful_actions_and_where_to_look_next() -> None:
     swarm = ActingSwarm()
     swarm.live(60)
     for _ in range(200):
@@ -253,7 +251,7 @@ def test_people_are_told_what_was_tried_in_vain_and_where_to_look_next() -> None
     assert "payments" in alarm.remedy
 
 
-def test_a_service_that_has_no_memory_left_is_restarted_though_its_health_page_is_well() -> None:
+def test_a_service_that_is_out_of_memory_is_restarted_although_its_health_check_passes() -> None:
     swarm = ActingSwarm()
     swarm.live(60)
     done: list[str] = []

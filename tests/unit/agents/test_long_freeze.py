@@ -55,7 +55,9 @@ class Waiting:
 
 @pytest.mark.parametrize("restarted", [False, True])
 @pytest.mark.parametrize("policy", [Policy.ASK, Policy.AUTO])
-def test_at_the_thaw_it_is_planned_anew_at_once(policy: Policy, restarted: bool) -> None:
+def test_an_expired_plan_is_replanned_immediately_on_unfreeze(
+    policy: Policy, restarted: bool
+) -> None:
     swarm = Waiting(policy, frozen=True)
     swarm.live(LATE_MS - 20_000, 20)
     assert (swarm.incident.status, len(swarm.incident.attempts)) == (IncidentStatus.PROPOSED, 1)
@@ -68,7 +70,7 @@ def test_at_the_thaw_it_is_planned_anew_at_once(policy: Policy, restarted: bool)
     assert swarm.is_planned_anew
 
 
-def test_who_was_asked_only_in_its_last_seconds_is_asked_again() -> None:
+def test_a_plan_whose_approval_was_requested_just_before_expiry_is_replanned() -> None:
     swarm = Waiting(Policy.ASK, frozen=True)
     swarm.thaw()
     swarm.live(NOT_AFTER_MS - 3_000, 3)
@@ -79,7 +81,7 @@ def test_who_was_asked_only_in_its_last_seconds_is_asked_again() -> None:
     assert swarm.is_planned_anew
 
 
-def test_a_yes_that_the_freeze_held_back_is_not_called_missing() -> None:
+def test_an_approval_held_back_by_a_freeze_does_not_count_as_missing() -> None:
     swarm = Waiting(Policy.ASK, frozen=False)
     swarm.freeze()
     swarm.court.approve()
@@ -90,7 +92,7 @@ def test_a_yes_that_the_freeze_held_back_is_not_called_missing() -> None:
 
 
 @pytest.mark.parametrize("frozen", [False, True])
-def test_a_plan_that_nobody_approves_though_there_was_time_is_left_to_people(frozen: bool) -> None:
+def test_a_plan_that_is_not_approved_despite_enough_time_is_escalated(frozen: bool) -> None:
     swarm = Waiting(Policy.ASK, frozen=frozen, from_ms=NOT_AFTER_MS - 600_000)
     swarm.thaw()
     swarm.live(NOT_AFTER_MS - 590_000)

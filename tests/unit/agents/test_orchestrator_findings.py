@@ -38,7 +38,7 @@ def until_people_have_it(swarm: ActingSwarm, within: int) -> str:
     raise AssertionError(f"people were not told: {swarm.incidents}")
 
 
-def test_a_new_release_that_does_not_start_is_for_people_though_the_old_one_serves() -> None:
+def test_a_new_release_that_does_not_start_is_escalated_although_the_old_one_serves() -> None:
     swarm = ActingSwarm()
     swarm.live(30)
     complain(swarm, replace(MISSING, serves=True, is_new_release=True))
@@ -58,9 +58,7 @@ def test_a_new_release_that_does_not_start_is_for_people_though_the_old_one_serv
     swarm.until_all_closed(30)
 
 
-def test_a_new_release_that_ends_at_once_is_suspected_as_soon_as_its_log_says_what_is_wrong() -> (
-    None
-):
+def test_a_new_release_that_exits_at_once_is_suspected_once_its_log_shows_the_cause() -> None:
     swarm = ActingSwarm()
     swarm.live(30)
     ends = OrchestratorFinding(
@@ -114,7 +112,7 @@ def test_a_new_release_that_starts_slowly_gets_ten_minutes() -> None:
     assert "fails its probe" in until_people_have_it(swarm, 60)
 
 
-def test_one_pod_of_several_that_does_not_work_is_left_to_the_orchestrator() -> None:
+def test_one_failing_pod_of_several_is_left_to_the_orchestrator() -> None:
     swarm = ActingSwarm()
     swarm.live(30)
     complain(swarm, replace(MISSING, serves=True))
@@ -123,7 +121,7 @@ def test_one_pod_of_several_that_does_not_work_is_left_to_the_orchestrator() -> 
     assert not swarm.incidents
 
 
-def test_where_the_clusters_controllers_do_not_work_nothing_is_restarted() -> None:
+def test_nothing_is_restarted_while_the_clusters_controllers_are_down() -> None:
     swarm = ActingSwarm()
     swarm.live(60)
     swarm.stream.kill(PAYMENTS)
@@ -139,7 +137,7 @@ def test_where_the_clusters_controllers_do_not_work_nothing_is_restarted() -> No
     assert "Controllers of the cluster do not work: nothing that is ordered" in words
 
 
-def test_what_is_gone_for_want_of_a_secret_is_not_restarted_in_vain() -> None:
+def test_a_service_that_is_down_because_of_a_missing_secret_is_not_restarted() -> None:
     swarm = ActingSwarm()
     swarm.live(60)
     swarm.stream.kill(PAYMENTS)
@@ -148,7 +146,7 @@ def test_what_is_gone_for_want_of_a_secret_is_not_restarted_in_vain() -> None:
     assert "Secret payments-key" in until_people_have_it(swarm, 20)
 
 
-def test_what_ran_out_of_memory_is_restarted() -> None:
+def test_a_service_that_ran_out_of_memory_is_restarted() -> None:
     swarm = ActingSwarm()
     swarm.live(60)
     swarm.stream.kill(PAYMENTS)
@@ -159,7 +157,7 @@ def test_what_ran_out_of_memory_is_restarted() -> None:
     assert swarm.until_acted(20) == [PAYMENTS]
 
 
-def test_a_command_leads_to_the_namespace_and_a_new_release_is_taken_back() -> None:
+def test_suggested_commands_target_the_namespace_and_roll_back_a_new_release() -> None:
     tool = "kubectl --context prod --namespace shop"
     undo = f"{tool} rollout undo deployment/orders"
 

@@ -54,7 +54,7 @@ def restarted(
 
 @pytest.mark.parametrize("ill", [LinkImpairment.RESETS, LinkImpairment.SWALLOWS])
 @pytest.mark.parametrize(("caller", "callee"), WITH_OTHERS)
-def test_a_link_that_lets_nothing_through_is_told_from_its_callee(
+def test_a_blocked_link_is_distinguished_from_a_failure_of_its_callee(
     caller: str, callee: str, ill: LinkImpairment
 ) -> None:
     stream, window = after(1)
@@ -68,7 +68,9 @@ def test_a_link_that_lets_nothing_through_is_told_from_its_callee(
 
 
 @pytest.mark.parametrize(("caller", "callee"), HTTP)
-def test_who_counts_no_failure_did_not_fail(caller: str, callee: str) -> None:
+def test_a_callee_that_counts_no_failures_itself_is_diagnosed_as_unreachable(
+    caller: str, callee: str
+) -> None:
     stream, window = after(2)
     stream.ill[caller, callee] = LinkImpairment.SPOILS
     stream.live(8, window)
@@ -77,7 +79,9 @@ def test_who_counts_no_failure_did_not_fail(caller: str, callee: str) -> None:
 
 
 @pytest.mark.parametrize(("caller", "callee"), HTTP)
-def test_who_works_for_a_moment_does_not_keep_its_callers_waiting(caller: str, callee: str) -> None:
+def test_a_slow_link_is_diagnosed_when_the_callee_itself_responds_quickly(
+    caller: str, callee: str
+) -> None:
     stream, window = after(3)
     stream.ill[caller, callee] = LinkImpairment.SLOW
     stream.live(10, window)
@@ -85,7 +89,7 @@ def test_who_works_for_a_moment_does_not_keep_its_callers_waiting(caller: str, c
     assert answer(window, stream.now_ms) == (callee, FaultKind.SLOW, True)
 
 
-def test_a_name_is_missed_before_there_is_a_habit() -> None:
+def test_a_name_resolution_failure_is_diagnosed_before_a_baseline_exists() -> None:
     stream, window = after(4, seconds=18)
     stream.ill["gateway", "catalog"] = LinkImpairment.NAMELESS
     stream.live(5, window)
@@ -94,7 +98,9 @@ def test_a_name_is_missed_before_there_is_a_habit() -> None:
 
 
 @pytest.mark.parametrize(("caller", "callee"), HTTP)
-def test_whom_nobody_calls_any_more_has_lost_its_name(caller: str, callee: str) -> None:
+def test_a_callee_whose_name_no_longer_resolves_is_diagnosed_as_unreachable(
+    caller: str, callee: str
+) -> None:
     stream, window = after(4)
     stream.ill[caller, callee] = LinkImpairment.NAMELESS
     stream.live(8, window)
@@ -103,7 +109,7 @@ def test_whom_nobody_calls_any_more_has_lost_its_name(caller: str, callee: str) 
 
 
 @pytest.mark.parametrize("service", ["cart", "catalog", "payments"])
-def test_who_works_on_and_answers_nobody_lacks_time(service: str) -> None:
+def test_a_busy_service_that_never_responds_is_diagnosed_as_cpu_starved(service: str) -> None:
     stream, window = after(5)
     stream.harm[service] = ServiceImpairment(starved=True)
     stream.live(8, window)
@@ -112,7 +118,7 @@ def test_who_works_on_and_answers_nobody_lacks_time(service: str) -> None:
 
 
 @pytest.mark.parametrize("service", ["cart", "catalog", "gateway", "payments"])
-def test_who_answers_late_each_time_lacks_time(service: str) -> None:
+def test_a_service_that_always_responds_late_is_diagnosed_as_cpu_starved(service: str) -> None:
     stream, window = after(5)
     stream.harm[service] = ServiceImpairment(starved=True, answers_ms=600)
     stream.live(6, window)
@@ -120,7 +126,7 @@ def test_who_answers_late_each_time_lacks_time(service: str) -> None:
     assert answer(window, stream.now_ms) == (service, FaultKind.SLOW, True)
 
 
-def test_who_answers_late_once_and_then_not_at_all_lacks_time() -> None:
+def test_a_service_that_responds_late_once_and_then_never_is_diagnosed_as_cpu_starved() -> None:
     stream, window = after(5)
     stream.harm["payments"] = ServiceImpairment(starved=True, answers_ms=600)
     stream.live(1, window)
@@ -130,7 +136,7 @@ def test_who_answers_late_once_and_then_not_at_all_lacks_time() -> None:
     assert answer(window, stream.now_ms) == ("payments", FaultKind.SLOW, True)
 
 
-def test_who_hangs_after_everybody_was_late_hangs() -> None:
+def test_a_service_that_hangs_after_a_fleet_wide_slowdown_is_diagnosed_as_hung() -> None:
     stream, window = after(10)
     stream.harm |= {spec.name: ServiceImpairment(answers_ms=400) for spec in SHOP.service}
     stream.live(1, window)
@@ -141,7 +147,9 @@ def test_who_hangs_after_everybody_was_late_hangs() -> None:
 
 
 @pytest.mark.parametrize("kind", [FaultKind.HANG, FaultKind.SLOW, FaultKind.ERRORS])
-def test_a_restart_of_who_lacks_time_is_rejected_whatever_it_is_taken_for(kind: FaultKind) -> None:
+def test_a_restart_of_a_cpu_starved_service_is_rejected_whatever_the_hypothesis(
+    kind: FaultKind,
+) -> None:
     stream, window = after(5)
     stream.harm["payments"] = ServiceImpairment(starved=True, answers_ms=600)
     stream.live(6, window)
@@ -157,7 +165,7 @@ def test_a_restart_of_a_service_behind_a_slow_link_is_rejected() -> None:
     assert restarted("orders", FaultKind.SLOW, window, stream.now_ms) == {AssessmentVerdict.REJECT}
 
 
-def test_a_full_disk_is_the_databases_though_others_read_well() -> None:
+def test_a_full_disk_is_attributed_to_the_database_although_reads_succeed() -> None:
     stream, window = after(6)
     stream.harm["postgres"] = ServiceImpairment(refuses=frozenset({"orders"}))
     for _ in range(6):
@@ -184,7 +192,9 @@ def test_a_release_that_does_not_answer_is_a_bad_release() -> None:
         ServiceImpairment(dead=True),
     ],
 )
-def test_who_fails_by_its_own_count_or_is_silent_is_not_cut_off(harm: ServiceImpairment) -> None:
+def test_a_service_that_counts_its_own_failures_or_is_silent_is_not_unreachable(
+    harm: ServiceImpairment,
+) -> None:
     stream, window = after(8)
     stream.harm["payments"] = harm
     for _ in range(12):
@@ -193,7 +203,7 @@ def test_who_fails_by_its_own_count_or_is_silent_is_not_cut_off(harm: ServiceImp
         assert not any(cut_off_callers(window, spec.name, stream.now_ms) for spec in SHOP.service)
 
 
-def test_a_store_that_answers_is_not_restarted_for_errors_of_its_callers() -> None:
+def test_a_responsive_datastore_is_not_restarted_for_errors_of_its_callers() -> None:
     stream, window = after(9)
     stream.harm["postgres"] = ServiceImpairment(error_share=0.6)
     stream.live(8, window)
@@ -201,7 +211,7 @@ def test_a_store_that_answers_is_not_restarted_for_errors_of_its_callers() -> No
     assert answer(window, stream.now_ms) == ("postgres", FaultKind.ERRORS, True)
 
 
-def test_a_store_that_answers_nobody_hangs_and_is_restarted() -> None:
+def test_an_unresponsive_datastore_is_diagnosed_as_hung_and_restarted() -> None:
     stream, window = after(10)
     stream.harm["postgres"] = ServiceImpairment(hung=True)
     stream.live(8, window)
@@ -209,7 +219,7 @@ def test_a_store_that_answers_nobody_hangs_and_is_restarted() -> None:
     assert answer(window, stream.now_ms) == ("postgres", FaultKind.HANG, False)
 
 
-def test_who_is_slow_by_its_own_clock_is_reached() -> None:
+def test_a_service_that_is_slow_by_its_own_metrics_is_not_unreachable() -> None:
     stream, window = after(11)
     stream.harm["payments"] = ServiceImpairment(delay_ms=1_300)
     stream.live(10, window)
@@ -217,7 +227,7 @@ def test_who_is_slow_by_its_own_clock_is_reached() -> None:
     assert answer(window, stream.now_ms) == ("payments", FaultKind.SLOW, False)
 
 
-def test_whose_callers_give_up_before_it_is_ready_is_reached() -> None:
+def test_a_service_whose_callers_time_out_before_it_responds_is_not_unreachable() -> None:
     stream, window = after(12)
     stream.harm["payments"] = ServiceImpairment(delay_ms=1_300, patience_ms=700)
     for _ in range(12):
@@ -226,7 +236,7 @@ def test_whose_callers_give_up_before_it_is_ready_is_reached() -> None:
         assert not cut_off_callers(window, ServiceName("payments"), stream.now_ms)
 
 
-def test_who_works_much_longer_than_usual_is_slow_however_long_its_callers_wait() -> None:
+def test_a_service_much_slower_than_usual_is_not_unreachable_however_long_callers_wait() -> None:
     stream, window = after(13)
     stream.harm["payments"] = ServiceImpairment(delay_ms=400)
     stream.ill["orders", "payments"] = LinkImpairment.SLOW
@@ -236,7 +246,7 @@ def test_who_works_much_longer_than_usual_is_slow_however_long_its_callers_wait(
         assert not cut_off_callers(window, ServiceName("payments"), stream.now_ms)
 
 
-def test_who_was_set_anew_and_reaches_nobody_since_is_to_blame() -> None:
+def test_a_reconfigured_service_that_can_no_longer_reach_any_dependency_is_blamed() -> None:
     stream, window = after(14)
     stream.configure("gateway")
     stream.ill["gateway", "catalog"] = LinkImpairment.SPOILS

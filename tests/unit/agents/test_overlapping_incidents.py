@@ -54,7 +54,7 @@ def test_a_stopped_proxy_is_one_incident_that_stays_open() -> None:
     assert [it.service for it in diagnosis.hypotheses[:1]] == [PROXY]
 
 
-def test_it_ends_when_the_proxy_continues_although_the_other_incident_does_not() -> None:
+def test_the_proxy_incident_resolves_when_the_proxy_resumes_while_the_other_stays_open() -> None:
     fleet = with_payments_incident()
     fleet.run(14, payments=HealthCheckResult.REFUSED, is_halted=True)
 
@@ -65,7 +65,7 @@ def test_it_ends_when_the_proxy_continues_although_the_other_incident_does_not()
     assert second.status is IncidentStatus.SUBSIDED
 
 
-def test_the_status_of_a_stopped_process_does_not_clear_it() -> None:
+def test_the_status_of_a_stopped_process_does_not_clear_its_symptom() -> None:
     fleet = OverlappingFleet()
     _, window = fleet.minds[AGENTS[0]]
     source = SymptomSource(SourceKind.ORCHESTRATOR, PROXY)

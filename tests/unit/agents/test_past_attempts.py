@@ -56,7 +56,7 @@ def seeing(generation: InstanceId, *, alive: bool) -> SlidingWindow:
     ("generation", "alive", "held"),
     [(LEFT, True, True), (LEFT, False, False), (NEXT, True, False)],
 )
-def test_an_action_held_while_the_run_it_left_behind_is_there(
+def test_an_action_counts_as_holding_while_the_process_it_started_is_running(
     generation: InstanceId, *, alive: bool, held: bool
 ) -> None:
     attempt = restarted().attempt
@@ -64,7 +64,7 @@ def test_an_action_held_while_the_run_it_left_behind_is_there(
     assert did_not_hold(attempt, seeing(generation, alive=alive)) is not held
 
 
-def test_what_is_not_known_to_be_gone_held() -> None:
+def test_an_action_counts_as_holding_unless_its_process_is_known_to_be_gone() -> None:
     assert not did_not_hold(restarted().attempt, SlidingWindow(MANIFEST))
 
 
@@ -76,7 +76,7 @@ def test_what_is_not_known_to_be_gone_held() -> None:
         (NEXT, False, set()),
     ],
 )
-def test_a_restart_is_spent_until_its_run_has_gone_too(
+def test_a_restart_is_not_repeated_until_its_new_process_is_gone_too(
     generation: InstanceId, *, alive: bool, expected: set[tuple[ServiceName, str]]
 ) -> None:
     court = restarted()
@@ -86,7 +86,7 @@ def test_a_restart_is_spent_until_its_run_has_gone_too(
     assert exhausted_actions(court.incident, seeing(generation, alive=alive)) == expected
 
 
-def test_what_could_not_be_done_is_tried_once_more() -> None:
+def test_an_action_that_could_not_be_executed_is_retried_once() -> None:
     court, found = Court(), []
     court.open()
     for pid in (1, 2, 3):
@@ -98,7 +98,7 @@ def test_what_could_not_be_done_is_tried_once_more() -> None:
     assert [bool(it) for it in found] == [False, True, True]
 
 
-def test_a_mind_ends_an_attempt_whose_restart_did_not_hold_at_once() -> None:
+def test_the_planner_ends_an_attempt_at_once_if_its_restart_did_not_hold() -> None:
     court = restarted()
     window = seeing(LEFT, alive=False)
     mind = AgentPlanner(DETECTION, signer_of(DETECTION), court.council, window, Memory())
@@ -111,7 +111,7 @@ def test_a_mind_ends_an_attempt_whose_restart_did_not_hold_at_once() -> None:
     assert worse in mind.step(Now(4_100, 4_100))
 
 
-def test_a_roll_back_whose_run_died_is_not_undone_into_the_bad_release() -> None:
+def test_a_rollback_whose_process_died_is_not_reverted_to_the_bad_release() -> None:
     court = Court()
     court.open()
     court.decide(roll_back())
@@ -177,7 +177,7 @@ class Shedding:
 
 
 @pytest.mark.parametrize("late_s", [0, 3])
-def test_who_was_turned_away_on_purpose_does_not_speak_against_the_repair(late_s: int) -> None:
+def test_requests_rejected_by_load_shedding_do_not_count_against_the_repair(late_s: int) -> None:
     shop = Shedding()
     shed = shop.said_in(10 + late_s)
     shop.let_in(ServiceImpairment())
@@ -185,7 +185,7 @@ def test_who_was_turned_away_on_purpose_does_not_speak_against_the_repair(late_s
     assert shed + shop.said_in(15) == []
 
 
-def test_it_is_worse_when_more_fails_once_everybody_is_let_in_again() -> None:
+def test_more_failures_after_load_shedding_ends_count_as_worsening() -> None:
     shop = Shedding()
     shop.said_in(10)
     shop.let_in(ServiceImpairment(error_share=0.95))
@@ -193,7 +193,7 @@ def test_it_is_worse_when_more_fails_once_everybody_is_let_in_again() -> None:
     assert shop.said_in(10) == [IncidentWorsened(shop.court.incident.key, 1)]
 
 
-def test_the_time_to_recover_begins_when_everybody_is_let_in_again() -> None:
+def test_the_recovery_timeout_starts_when_load_shedding_ends() -> None:
     shop = Shedding()
     shop.said_in(10)
     shop.let_in(ServiceImpairment(error_share=0.5))

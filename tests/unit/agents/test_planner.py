@@ -107,7 +107,7 @@ def proposed() -> Court:
 # --- waiting --------------------------------------------------------------------------------------
 
 
-def test_no_plan_is_missed_while_an_orchestrator_starts_the_suspect_again() -> None:
+def test_planning_does_not_time_out_while_the_orchestrator_restarts_the_suspect() -> None:
     court = Court()
     court.open()
     crashed = Hypothesis(ServiceName("payments"), FaultKind.CRASH, 900, ())
@@ -130,7 +130,7 @@ def test_no_plan_is_missed_while_an_orchestrator_starts_the_suspect_again() -> N
 # --- certifying -----------------------------------------------------------------------------------
 
 
-def test_certifies_what_was_decided_once() -> None:
+def test_certifies_a_decided_plan_once() -> None:
     court = decided()
     mind = mind_of(court)
 
@@ -142,7 +142,7 @@ def test_certifies_what_was_decided_once() -> None:
 
 
 @pytest.mark.parametrize("now_ms", [NOT_AFTER_MS, NOT_AFTER_MS - SPAN_MS - 1])
-def test_does_not_sign_what_is_over_or_lasts_longer_than_policy_lets_it(now_ms: int) -> None:
+def test_does_not_sign_a_plan_that_has_expired_or_outlives_the_policy_limit(now_ms: int) -> None:
     assert mind_of(decided()).step(at(now_ms)) == []
 
 
@@ -153,7 +153,7 @@ def test_does_not_sign_while_frozen() -> None:
     assert mind_of(court).step(at(IN_TIME_MS)) == []
 
 
-def test_gives_a_decision_up_only_when_its_certificate_is_over_for_everybody() -> None:
+def test_abandons_a_decision_only_after_its_certificate_has_expired_for_all_agents() -> None:
     court = decided()
     mind = mind_of(court)
     court.say(OPERATOR, AutomationFrozen(court.command()))
@@ -163,7 +163,7 @@ def test_gives_a_decision_up_only_when_its_certificate_is_over_for_everybody() -
     assert mind.step(at(NOT_AFTER_MS + 1_000)) == [PlanOutdated(CHECKOUT, court.proposal.digest)]
 
 
-def test_nor_sooner_when_a_signature_is_kept_back() -> None:
+def test_a_withheld_signature_does_not_make_certification_time_out_before_expiry() -> None:
     mind = mind_of(decided())
     mind.step(at(IN_TIME_MS))
 
@@ -193,7 +193,7 @@ def test_abstains_only_after_having_waited_for_its_window() -> None:
     assert said.verdict is AssessmentVerdict.ABSTAIN
 
 
-def test_says_the_same_again_after_a_crash_and_is_not_convicted() -> None:
+def test_repeats_the_same_vote_after_a_crash_and_is_not_quarantined() -> None:
     court, memory = proposed(), Memory()
     (first,) = mind_of(court, memory=memory).step(at(NOT_AFTER_MS))
 
@@ -206,7 +206,7 @@ def test_says_the_same_again_after_a_crash_and_is_not_convicted() -> None:
     assert not court.council.convicted
 
 
-def test_words_survive_a_crash_on_disk_and_a_torn_record_was_never_said(
+def test_statements_survive_a_crash_on_disk_and_a_torn_record_is_discarded(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> None:
     path = tmp_path_factory.mktemp("agent") / "spoken"
@@ -237,7 +237,7 @@ def restart_digest() -> Digest:
 
 
 @pytest.mark.parametrize("status", IncidentStatus)
-def test_only_steps_that_the_council_awaits_are_said_to_have_elapsed(
+def test_only_steps_that_the_state_machine_awaits_are_reported_as_timed_out(
     status: IncidentStatus,
 ) -> None:
     incident = IncidentLifecycleState(CHECKOUT, "checkout", status, 1, attempts=[Attempt(1)])
@@ -247,7 +247,7 @@ def test_only_steps_that_the_council_awaits_are_said_to_have_elapsed(
     assert steps == [step for step in IncidentStep if status in AWAITED_IN[step]]
 
 
-def test_deputies_get_the_step_before_the_attempt_is_given_up() -> None:
+def test_backup_agents_get_a_turn_before_the_attempt_is_abandoned() -> None:
     incident = IncidentLifecycleState(
         CHECKOUT, "checkout", IncidentStatus.OPEN, 1, attempts=[Attempt(1)]
     )
@@ -257,7 +257,7 @@ def test_deputies_get_the_step_before_the_attempt_is_given_up() -> None:
     assert times[IncidentStep.DIAGNOSE] < times[IncidentStep.PROPOSE] < times[IncidentStep.PLAN]
 
 
-def test_minds_that_see_nothing_hand_over_in_the_end() -> None:
+def test_agents_without_telemetry_eventually_escalate() -> None:
     court = Court()
     court.open()
     minds = {agent: mind_of(court, agent) for agent in AGENTS}
@@ -274,7 +274,7 @@ def test_minds_that_see_nothing_hand_over_in_the_end() -> None:
     assert len(court.log) < 200
 
 
-def test_elapsed_is_said_once_and_not_before_its_time() -> None:
+def test_a_timeout_is_reported_once_and_not_early() -> None:
     court = proposed()
     mind = mind_of(court)
     said = [
@@ -287,7 +287,7 @@ def test_elapsed_is_said_once_and_not_before_its_time() -> None:
     assert said == [StepTimedOut(CHECKOUT, 1, IncidentStep.ASSESS)]
 
 
-def test_plan_with_a_far_end_is_never_decided_by_minds() -> None:
+def test_agents_never_accept_a_plan_that_expires_too_far_in_the_future() -> None:
     court = Court()
     court.open()
     endless = msgspec.structs.replace(restart(), not_after_ms=1 << 50)
@@ -300,7 +300,7 @@ def test_plan_with_a_far_end_is_never_decided_by_minds() -> None:
     assert court.attempt.number == 2
 
 
-def test_another_role_opens_an_incident_once_detection_has_had_its_time() -> None:
+def test_another_role_opens_an_incident_if_detection_does_not_in_time() -> None:
     court, opened_ms = Court(), dict[AgentId, int]()
     for agent in (DETECTION, RESOLUTION):
         window = SlidingWindow(MANIFEST)
@@ -343,7 +343,7 @@ def test_agents_of_one_role_propose_one_after_the_other() -> None:
     assert list(proposed_ms.values()) == [0, PEER_PROPOSES_AFTER_MS, 2 * PEER_PROPOSES_AFTER_MS]
 
 
-def test_a_slow_service_is_restarted_only_when_it_has_said_how_slow_it_is_itself() -> None:
+def test_a_slow_service_is_restarted_only_after_its_own_metrics_confirm_the_latency() -> None:
     court, window, stream = Court(), SlidingWindow(MANIFEST), SimulatedShop(seed=1, per_second=30)
     stream.live(40, window)
     stream.harm["payments"] = ServiceImpairment(delay_ms=1_300)
@@ -363,7 +363,7 @@ def test_a_slow_service_is_restarted_only_when_it_has_said_how_slow_it_is_itself
     assert said[0].plan.actions[0].service == PAYMENTS
 
 
-def test_an_incident_that_people_work_on_waits_and_goes_on_where_it_was() -> None:
+def test_an_incident_pauses_during_manual_work_and_resumes_where_it_was() -> None:
     court = Court()
     court.open()
     pause = MaintenanceStarted(CommandId("pause"), (ServiceName("payments"),), 9_000_000)
@@ -382,7 +382,7 @@ def test_an_incident_that_people_work_on_waits_and_goes_on_where_it_was() -> Non
     assert late
 
 
-def test_what_was_over_before_the_clock_was_set_back_hides_nothing_new() -> None:
+def test_an_incident_resolved_before_the_clock_was_set_back_hides_no_new_one() -> None:
     court, window, stream = Court(), SlidingWindow(MANIFEST), SimulatedShop(seed=1)
     court.open()
     mind = AgentPlanner(DETECTION, signer_of(DETECTION), court.council, window, Memory())
@@ -412,7 +412,7 @@ def told_of(run: InstanceId, now_ms: int) -> SlidingWindow:
     return window
 
 
-def test_says_once_that_the_run_of_a_waiting_plan_is_gone() -> None:
+def test_reports_once_that_the_process_targeted_by_a_waiting_plan_is_gone() -> None:
     court = proposed()
     window = told_of(InstanceId(5_000, 9_000, "1.0.0"), IN_TIME_MS)
     mind = AgentPlanner(DETECTION, signer_of(DETECTION), court.council, window, Memory())
@@ -424,13 +424,13 @@ def test_says_once_that_the_run_of_a_waiting_plan_is_gone() -> None:
     assert said == [PlanOutdated(CHECKOUT, court.proposal.digest)]
 
 
-def test_a_plan_whose_run_is_there_is_not_outdated() -> None:
+def test_a_plan_whose_target_process_still_runs_is_not_outdated() -> None:
     window = told_of(InstanceId(4711, 1_000, "1.0.0"), IN_TIME_MS)
 
     assert not is_outdated(restart(), window, IN_TIME_MS)
 
 
-def test_trouble_that_was_gone_before_the_repair_is_none_that_it_ended() -> None:
+def test_a_recovery_before_the_repair_is_not_credited_to_the_repair() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
     window.add(HealthObservation(10_000, PAYMENTS, HealthCheckResult.UNWELL))
     window.add(HealthObservation(11_000, PAYMENTS, HealthCheckResult.WELL))

@@ -15,7 +15,7 @@ def leaking(seconds: int, files_a_second: int = 5) -> tuple[SimulatedShop, Slidi
     return stream, window
 
 
-def test_a_leak_is_foreseen_with_the_time_that_is_left() -> None:
+def test_a_leak_is_forecast_with_the_time_remaining() -> None:
     stream, window = leaking(30)
 
     (forecast,) = forecasts(window, stream.now_ms)
@@ -28,7 +28,7 @@ def test_a_leak_is_foreseen_with_the_time_that_is_left() -> None:
     assert forecast.anomaly.expected_permille < 200 < forecast.anomaly.observed_permille
 
 
-def test_a_leak_is_foreseen_long_before_anything_fails() -> None:
+def test_a_leak_is_forecast_long_before_anything_fails() -> None:
     stream, window = leaking(0)
     seconds = 0
     while not forecasts(window, stream.now_ms):
@@ -39,7 +39,7 @@ def test_a_leak_is_foreseen_long_before_anything_fails() -> None:
     assert seconds < 32
 
 
-def test_a_forecast_ends_with_its_leak_and_the_next_leak_is_news_again() -> None:
+def test_a_forecast_ends_with_its_leak_and_the_next_leak_gets_a_new_forecast() -> None:
     stream, window = leaking(30)
     for _ in range(2):
         stream.restart("catalog")
@@ -51,14 +51,14 @@ def test_a_forecast_ends_with_its_leak_and_the_next_leak_is_news_again() -> None
         assert forecasts(window, stream.now_ms)
 
 
-def test_says_nothing_from_a_stale_window() -> None:
+def test_makes_no_forecast_from_a_stale_window() -> None:
     stream, window = leaking(30)
 
     assert forecasts(window, stream.now_ms)
     assert forecasts(window, stream.now_ms + 10_000) == ()
 
 
-def test_is_calm_on_a_healthy_machine_and_when_files_come_and_go() -> None:
+def test_makes_no_forecast_on_a_healthy_machine_or_when_open_files_fluctuate() -> None:
     stream, window = SimulatedShop(seed=3), SlidingWindow(SHOP)
     said: list[LimitForecast] = []
     for second in range(240):
@@ -72,7 +72,7 @@ def test_is_calm_on_a_healthy_machine_and_when_files_come_and_go() -> None:
     assert said == []
 
 
-def test_what_is_gone_does_not_come_back_by_itself() -> None:
+def test_a_crashed_service_is_not_expected_to_recover_by_itself() -> None:
     stream, window = SimulatedShop(), SlidingWindow(SHOP)
     stream.live(30, window)
     stream.kill("payments")
@@ -81,7 +81,7 @@ def test_what_is_gone_does_not_come_back_by_itself() -> None:
     assert expects_recovery(window, SHOP, ServiceName("payments"), stream.now_ms) is False
 
 
-def test_what_has_stopped_failing_is_healing() -> None:
+def test_a_service_that_has_stopped_failing_is_expected_to_recover() -> None:
     stream, window = SimulatedShop(fail_share=0.0), SlidingWindow(SHOP)
     stream.live(30, window)
     stream.harm["payments"] = ServiceImpairment(error_share=0.6)
@@ -93,7 +93,7 @@ def test_what_has_stopped_failing_is_healing() -> None:
     assert expects_recovery(window, SHOP, ServiceName("payments"), stream.now_ms) is True
 
 
-def test_cannot_tell_without_trouble_or_from_a_stale_window() -> None:
+def test_recovery_is_unknown_without_a_failure_or_with_a_stale_window() -> None:
     stream, window = SimulatedShop(fail_share=0.0), SlidingWindow(SHOP)
     stream.live(30, window)
 

@@ -133,7 +133,7 @@ class Eyes:
         )
 
 
-def test_one_bad_page_bears_others_out_and_a_second_one_opens_an_incident() -> None:
+def test_one_failed_probe_confirms_other_agents_and_a_second_opens_an_incident() -> None:
     eyes = Eyes()
     eyes.page("good", "good", "good", "bad")
     assert 800 <= eyes.likelihood(FRONT, ERRORS) < 950
@@ -146,7 +146,7 @@ def test_one_bad_page_bears_others_out_and_a_second_one_opens_an_incident() -> N
 
 
 @pytest.mark.parametrize(("usual", "is_news"), [("good", True), ("late", False)])
-def test_a_slow_page_is_trouble_only_where_it_is_usually_quicker(usual: str, is_news: bool) -> None:
+def test_a_slow_probe_is_an_anomaly_only_if_it_is_usually_faster(usual: str, is_news: bool) -> None:
     eyes = Eyes()
     eyes.page(*[usual] * 45)
     assert eyes.likelihood(FRONT, LATENCY) == 0
@@ -157,7 +157,7 @@ def test_a_slow_page_is_trouble_only_where_it_is_usually_quicker(usual: str, is_
     assert diagnosis.rank(eyes.window, SITE, eyes.now_ms).hypotheses == ()
 
 
-def test_what_has_just_been_started_has_time_until_its_first_good_answer() -> None:
+def test_a_newly_started_service_has_a_grace_period_until_its_first_successful_check() -> None:
     eyes = Eyes()
     eyes.page("good", "good")
     eyes.started_ms[STORE] = eyes.now_ms
@@ -177,7 +177,7 @@ def test_what_has_just_been_started_has_time_until_its_first_good_answer() -> No
     assert starting_services(eyes.window, eyes.now_ms) == frozenset()
 
 
-def test_what_never_answers_again_is_noticed_when_its_start_has_had_its_time() -> None:
+def test_a_service_that_never_responds_is_detected_after_its_startup_grace_period() -> None:
     eyes = Eyes()
     eyes.page("good", "good")
     eyes.started_ms[STORE] = eyes.now_ms
@@ -188,7 +188,7 @@ def test_what_never_answers_again_is_noticed_when_its_start_has_had_its_time() -
     assert eyes.likelihood(FRONT, ERRORS) >= 950
 
 
-def test_nobody_is_suspected_because_users_suffer() -> None:
+def test_user_impact_alone_makes_no_service_a_suspect() -> None:
     eyes = Eyes()
     eyes.health(STORE, HealthCheckResult.WELL)
     eyes.page("good", "good", "good", "bad", "bad")
@@ -197,7 +197,7 @@ def test_nobody_is_suspected_because_users_suffer() -> None:
 
 
 @pytest.mark.parametrize("has_asked", [True, False])
-def test_whose_stack_traces_a_proxy_logs_is_suspected_alone(has_asked: bool) -> None:
+def test_the_service_whose_stack_traces_a_proxy_logs_is_the_only_suspect(has_asked: bool) -> None:
     eyes = Eyes()
     hearing = Ingest({}, SITE, Sinks(eyes.window.add))
     thrown = (
@@ -222,7 +222,7 @@ def test_whose_stack_traces_a_proxy_logs_is_suspected_alone(has_asked: bool) -> 
     assert found[0].probability_permille >= 700
 
 
-def test_what_stands_in_a_log_meanwhile_is_told_to_people_and_starts_nothing_anew() -> None:
+def test_error_logs_alone_lead_to_escalation_and_not_to_a_restart() -> None:
     eyes = Eyes()
     eyes.page("good", "good", "good", "bad", "bad")
     line = "FastCGI sent in stderr: <text>"
@@ -239,7 +239,7 @@ def test_what_stands_in_a_log_meanwhile_is_told_to_people_and_starts_nothing_ane
     assert planned(Hypothesis(FRONT, FaultKind.HANG, 600, (said, silent))) is not None
 
 
-def test_a_run_that_has_just_begun_is_not_ended_again() -> None:
+def test_a_process_that_has_just_started_is_not_restarted() -> None:
     eyes = Eyes()
     eyes.wait(20_000)
     eyes.started_ms[APP] = eyes.now_ms
@@ -255,7 +255,7 @@ def test_a_run_that_has_just_begun_is_not_ended_again() -> None:
     assert planned() is not None
 
 
-def test_whoever_is_seen_unwell_below_is_suspected() -> None:
+def test_an_unhealthy_dependency_is_suspected() -> None:
     eyes = Eyes()
     eyes.health(STORE, HealthCheckResult.WELL)
     eyes.health(APP, HealthCheckResult.WELL)
@@ -280,7 +280,7 @@ def claimed(*anomalies: Anomaly) -> IncidentLifecycleState:
     )
 
 
-def test_where_users_suffer_all_below_whom_they_ask_are_in_question() -> None:
+def test_user_impact_makes_all_dependencies_of_the_user_facing_service_probe_targets() -> None:
     def asked(incident: IncidentLifecycleState) -> set[str]:
         return {FRONT, APP, STORE} & incident_probe_targets([incident], SITE)
 
@@ -302,7 +302,7 @@ def test_where_users_suffer_all_below_whom_they_ask_are_in_question() -> None:
         (None, (), False),
     ],
 )
-def test_the_page_of_users_is_in_question_where_it_may_need_who_is_ill(
+def test_the_user_facing_url_is_probed_if_it_may_depend_on_the_unhealthy_service(
     ill: ServiceName | None, calls: tuple[CallSpec, ...], *, is_asked: bool
 ) -> None:
     """If the dependencies of the user-facing service are unknown, it may depend on any service."""
@@ -316,7 +316,7 @@ def test_the_page_of_users_is_in_question_where_it_may_need_who_is_ill(
     assert (page.promise in incident_probe_targets(incidents, site)) is is_asked
 
 
-def test_only_who_has_asked_since_says_that_it_is_over() -> None:
+def test_only_probes_made_after_the_incident_opened_show_recovery() -> None:
     eyes = Eyes()
     eyes.page("good", "good")
     opened_ms, about = eyes.now_ms, (seen(FRONT, ERRORS, USERS),)
@@ -327,7 +327,7 @@ def test_only_who_has_asked_since_says_that_it_is_over() -> None:
     assert probes_show_recovery(eyes.window, about, opened_ms)
 
 
-def test_who_was_started_meanwhile_does_not_take_the_broken_for_usual() -> None:
+def test_an_agent_started_during_an_incident_does_not_take_the_failure_for_normal() -> None:
     fresh = Eyes()
     fresh.wait(10_000)
     about = (seen(APP, SignalKind.LIVENESS),)
@@ -338,7 +338,7 @@ def test_who_was_started_meanwhile_does_not_take_the_broken_for_usual() -> None:
     assert not probes_show_recovery(fresh.window, about, BEGAN_MS)
 
 
-def test_one_answer_of_its_own_is_enough_for_an_agent_to_name_who_hangs() -> None:
+def test_one_health_check_of_its_own_lets_an_agent_identify_a_hung_service() -> None:
     eyes = Eyes()
     eyes.health(APP, HealthCheckResult.WELL)
     eyes.wait(30_000)
@@ -358,7 +358,7 @@ def test_one_answer_of_its_own_is_enough_for_an_agent_to_name_who_hangs() -> Non
         ((), "none", None),
     ],
 )
-def test_where_users_wait_the_last_who_keeps_others_waiting_is_named_and_left_to_people(
+def test_when_users_wait_the_last_blocking_service_is_named_and_escalated(
     waited_for: tuple[ServiceName, ...], answer: str, named: ServiceName | None
 ) -> None:
     eyes = Eyes()
@@ -375,7 +375,7 @@ def test_where_users_wait_the_last_who_keeps_others_waiting_is_named_and_left_to
         assert remedy(eyes, found[0]) is None
 
 
-def test_a_call_that_nobody_knew_of_shows_when_it_waits() -> None:
+def test_an_unknown_dependency_is_discovered_from_waiting_connections() -> None:
     site = replace(SITE, call=(CallSpec(FRONT, APP, "http"),))
     eyes = Eyes(site=site)
     eyes.page("good", "good", "good")
@@ -390,7 +390,7 @@ def remedy(eyes: Eyes, suspected: Hypothesis) -> RemediationPlan | None:
     return plan((suspected,), eyes.window, SITE, eyes.now_ms, eyes.now_ms + 9_000, frozenset())
 
 
-def test_whom_a_signal_has_stopped_is_started_anew() -> None:
+def test_a_service_suspended_by_a_signal_is_restarted() -> None:
     eyes = Eyes()
     eyes.page("good", "good", "good")
     eyes.waiting |= {FRONT: 5, APP: 5, STORE: 5}
@@ -413,7 +413,7 @@ def test_whom_a_signal_has_stopped_is_started_anew() -> None:
     assert said == [AssessmentVerdict.ACCEPT] * 5
 
 
-def test_a_log_that_was_silent_until_it_cried_out_says_who_is_to_blame() -> None:
+def test_an_error_spike_in_a_previously_silent_log_identifies_the_suspect() -> None:
     eyes = Eyes()
     eyes.page("good", "good", "good", "good", "good")
     eyes.count("bad")
@@ -428,7 +428,7 @@ def test_a_log_that_was_silent_until_it_cried_out_says_who_is_to_blame() -> None
     assert needs_escalation(found[0], eyes.window, SITE, eyes.now_ms, NEWEST)
 
 
-def test_people_are_told_of_a_job_that_failed_until_it_is_done() -> None:
+def test_a_failed_job_is_reported_until_it_succeeds() -> None:
     (report,) = jobs = (ServiceSpec(ServiceName("report"), "http", "1", job=True),)
     site = replace(SITE, service=(*SITE.service, *jobs))
     eyes = Eyes(site=site)
@@ -465,7 +465,7 @@ def test_people_are_told_of_a_job_that_failed_until_it_is_done() -> None:
 @pytest.mark.parametrize(
     "answer", [HealthCheckResult.UNWELL, HealthCheckResult.REFUSED, HealthCheckResult.SILENT]
 )
-def test_a_fleet_of_which_nobody_is_well_is_no_stall_of_ours(answer: HealthCheckResult) -> None:
+def test_a_fleet_wide_outage_is_not_mistaken_for_an_agent_stall(answer: HealthCheckResult) -> None:
     eyes = Eyes()
     for given in (HealthCheckResult.WELL, answer, answer):
         eyes.wait(EVERY_MS)
@@ -475,7 +475,7 @@ def test_a_fleet_of_which_nobody_is_well_is_no_stall_of_ours(answer: HealthCheck
     assert eyes.likelihood(APP, SignalKind.LIVENESS) >= 950
 
 
-def test_how_users_are_served_is_told_though_somebodys_work_excuses_it() -> None:
+def test_user_impact_is_reported_even_while_incidents_are_suppressed_for_manual_work() -> None:
     eyes = Eyes()
     eyes.page("good", "good")
     (well,) = latest_probe_results(AgentId(AuthorId("one")), eyes.window, eyes.now_ms)
@@ -510,7 +510,7 @@ def suspected(eyes: Eyes, *among: ServiceName) -> ServiceName:
     return diagnosis.rank(eyes.window, SITE, eyes.now_ms, among or None).hypotheses[0].service
 
 
-def test_who_waits_for_a_service_that_is_seen_to_stand_still_is_not_to_blame() -> None:
+def test_a_caller_waiting_for_a_suspended_service_is_not_blamed() -> None:
     assert suspected(waited_for_by_front(None)) == FRONT
     assert suspected(waited_for_by_front(STORE)) == STORE
     eyes = waited_for_by_front(APP)
@@ -521,7 +521,7 @@ def test_who_waits_for_a_service_that_is_seen_to_stand_still_is_not_to_blame() -
     assert suspected(eyes, FRONT, STORE) == FRONT
 
 
-def test_one_missed_answer_of_a_service_excuses_none_of_its_callers() -> None:
+def test_one_missed_check_of_a_service_does_not_clear_its_callers() -> None:
     eyes = waited_for_by_front(None)
     eyes.health(APP, HealthCheckResult.WELL, HealthCheckResult.SILENT)
     assert suspected(eyes) == FRONT
@@ -531,7 +531,9 @@ def test_one_missed_answer_of_a_service_excuses_none_of_its_callers() -> None:
 
 
 @pytest.mark.parametrize(("gone_s", "excused"), [(10, {FRONT}), (86_400, set())])
-def test_only_a_service_that_has_just_gone_excuses_its_callers(gone_s: int, excused: set) -> None:
+def test_only_a_service_that_went_down_recently_clears_its_callers(
+    gone_s: int, excused: set
+) -> None:
     facts = {APP: ServiceFacts(APP, gone=3, gone_ms=BEGAN_MS - 1_000 * gone_s)}
 
     assert blocked_callers(facts, diagnosis.graph_of(SITE), BEGAN_MS) == excused

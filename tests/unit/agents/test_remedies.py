@@ -84,7 +84,7 @@ def test_each_kind_is_recognised_and_gets_its_own_repair_from_all_five(kind: Fau
         assert brain.assess(window, SHOP, plan, now_ms).verdict is AssessmentVerdict.ACCEPT, brain
 
 
-def test_a_cache_that_cannot_grow_is_emptied() -> None:
+def test_a_full_cache_is_flushed() -> None:
     window, now_ms = seen(filled)
     found = diagnosis.rank(window, SHOP, now_ms).hypotheses
 
@@ -97,7 +97,7 @@ def test_a_cache_that_cannot_grow_is_emptied() -> None:
     assert plan.undo == ()
 
 
-def test_what_was_turned_meanwhile_is_not_turned_again() -> None:
+def test_a_parameter_that_was_changed_in_the_meantime_is_not_set_again() -> None:
     window, now_ms = seen(misconfigured)
     found = diagnosis.rank(window, SHOP, now_ms).hypotheses
     plan = repair_planning.plan(found, window, SHOP, now_ms, now_ms + 9_000, frozenset())
@@ -109,7 +109,7 @@ def test_what_was_turned_meanwhile_is_not_turned_again() -> None:
     assert repair_planning.assess(other, SHOP, plan, later_ms).verdict is AssessmentVerdict.REJECT
 
 
-def test_a_swarm_with_older_repairs_proposes_none_of_the_new_ones() -> None:
+def test_a_swarm_with_an_older_action_catalogue_proposes_no_newer_actions() -> None:
     window, now_ms = seen(misconfigured)
     found = diagnosis.rank(window, SHOP, now_ms).hypotheses
 
@@ -121,7 +121,7 @@ def test_a_swarm_with_older_repairs_proposes_none_of_the_new_ones() -> None:
     )
 
 
-def test_every_repair_that_may_be_proposed_is_a_remedy_for_something() -> None:
+def test_every_proposable_action_fixes_some_kind_of_fault() -> None:
     assert {rule.action for rule in NEWEST.rules if rule.proposable} == set(FAULTS_BY_ACTION)
     assert not is_remedy_for(
         SetParameter(CART, RuntimeParameterKind.SETTINGS, "r2", "r1"), FaultKind.CRASH
@@ -136,7 +136,7 @@ def test_every_repair_that_may_be_proposed_is_a_remedy_for_something() -> None:
         SetParameter(CART, RuntimeParameterKind.ADMITTED, "1000", "150", lapses_s=86_400),
     ],
 )
-def test_nothing_is_turned_to_where_it_is_and_nobody_is_turned_away_for_good(
+def test_a_parameter_change_that_changes_nothing_and_permanent_load_shedding_are_rejected(
     action: SetParameter,
 ) -> None:
     window, now_ms = seen(flooded)
@@ -147,7 +147,7 @@ def test_nothing_is_turned_to_where_it_is_and_nobody_is_turned_away_for_good(
 
 
 @pytest.mark.parametrize(("is_own", "wanted"), [(False, FlushCache), (True, None)])
-def test_a_cache_is_emptied_only_where_there_are_hands_for_it(
+def test_a_cache_is_flushed_only_if_an_executor_supports_it(
     is_own: bool, wanted: type[Repair] | None
 ) -> None:
     stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP, awaits_all=not is_own)

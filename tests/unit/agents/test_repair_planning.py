@@ -47,7 +47,7 @@ def live_run(window: SlidingWindow) -> InstanceId:
     return status.generation
 
 
-def test_a_crash_is_restarted_as_the_run_that_the_status_names() -> None:
+def test_a_crash_restarts_the_process_instance_named_in_the_status() -> None:
     stream, window = seen()
     stream.kill("payments")
     stream.live(4, window)
@@ -61,7 +61,7 @@ def test_a_crash_is_restarted_as_the_run_that_the_status_names() -> None:
     assert plan_rejection_reason(found, SHOP) == ""
 
 
-def test_a_bad_release_goes_back_to_the_one_before() -> None:
+def test_a_bad_release_is_rolled_back_to_the_previous_one() -> None:
     stream, window = seen()
     stream.release("payments", "1.1.0")
     stream.release("payments", "1.2.0", ServiceImpairment(error_share=0.5))
@@ -110,7 +110,7 @@ def test_what_was_tried_is_not_tried_again() -> None:
     assert last is None
 
 
-def test_plans_nothing_for_the_improbable_the_unknown_or_from_a_stale_window() -> None:
+def test_no_plan_is_made_for_an_unlikely_or_unknown_cause_or_from_a_stale_window() -> None:
     stream, window = seen()
     crash = Hypothesis(PAYMENTS, FaultKind.CRASH, 900)
 
@@ -120,7 +120,7 @@ def test_plans_nothing_for_the_improbable_the_unknown_or_from_a_stale_window() -
     assert plan((crash,), window, SHOP, stream.now_ms + 9_000, stream.now_ms, NOTHING_TRIED) is None
 
 
-def test_there_is_no_way_back_for_a_release_that_was_the_first() -> None:
+def test_the_first_release_cannot_be_rolled_back() -> None:
     stream, window = seen()
 
     assert planned(stream, window, Hypothesis(PAYMENTS, FaultKind.BAD_DEPLOY, 900)) is None
@@ -140,7 +140,7 @@ def test_never_goes_back_to_a_release_that_was_rolled_back() -> None:
     assert planned(stream, window, Hypothesis(PAYMENTS, FaultKind.BAD_DEPLOY, 900)) is None
 
 
-def test_a_database_is_not_restarted_before_it_is_told_who_holds_all_connections() -> None:
+def test_a_database_is_not_restarted_before_the_holder_of_its_connections_is_known() -> None:
     stream, window = seen()
     postgres = ServiceName("postgres")
     used_up = Hypothesis(postgres, FaultKind.USED_UP, 900)

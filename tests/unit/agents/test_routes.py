@@ -67,7 +67,7 @@ def unreachable(service: ServiceName, caller: str) -> Hypothesis:
 
 
 @pytest.mark.parametrize(("caller", "callee"), [(ORDERS, PAYMENTS), (PAYMENTS, POSTGRES)])
-def test_the_caller_that_does_not_get_through_takes_the_other_way(
+def test_a_caller_that_cannot_get_through_is_switched_to_the_other_route(
     caller: ServiceName, callee: ServiceName
 ) -> None:
     window, now_ms = seen(caller, callee)
@@ -87,7 +87,7 @@ def test_the_caller_that_does_not_get_through_takes_the_other_way(
         assert brain.assess(window, SHOP, plan, now_ms).verdict is AssessmentVerdict.ACCEPT, brain
 
 
-def test_a_way_on_which_nobody_suffers_is_left_as_it_is() -> None:
+def test_a_healthy_route_is_not_changed() -> None:
     window, now_ms = seen(ORDERS, PAYMENTS)
     well, well_ms = seen("", PAYMENTS)
     claims = (unreachable(PAYMENTS, ORDERS),)
@@ -98,7 +98,7 @@ def test_a_way_on_which_nobody_suffers_is_left_as_it_is() -> None:
     assert repair_planning.plan(claims, well, SHOP, well_ms, well_ms + 9_000, frozenset()) is None
 
 
-def test_a_few_failures_make_no_way_ill() -> None:
+def test_a_few_failures_do_not_mark_a_route_as_degraded() -> None:
     stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
     stream.live(60, window)
     stream.harm["payments"] = ServiceImpairment(error_share=0.1)
@@ -122,7 +122,7 @@ def sought(
 
 
 @pytest.mark.parametrize("asks_again", [False, True])
-def test_more_customers_get_more_runs_and_who_asks_again_is_turned_away(
+def test_more_customers_lead_to_scaling_and_retry_storms_to_load_shedding(
     asks_again: bool,
 ) -> None:
     stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
@@ -149,7 +149,7 @@ def test_more_customers_get_more_runs_and_who_asks_again_is_turned_away(
     assert action.lapses_s > 0
 
 
-def test_the_one_run_of_several_that_does_not_answer_is_left_out() -> None:
+def test_the_one_unresponsive_replica_is_taken_out_of_rotation() -> None:
     stream, window = SimulatedShop(seed=5), SlidingWindow(SHOP)
     stream.live(60, window)
     status = stream.status[PAYMENTS]

@@ -19,7 +19,7 @@ from tests.court import MANIFEST
 PAYMENTS, ORDERS, CART = map(ServiceName, ("payments", "orders", "cart"))
 
 
-def test_whoever_is_down_is_down_by_himself_or_by_what_he_calls() -> None:
+def test_the_suspects_for_a_down_service_are_itself_and_its_dependencies() -> None:
     # All of these services were down at the first check, so each incident started with all their
     # anomalies.
     down = tuple(

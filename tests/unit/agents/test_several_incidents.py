@@ -70,7 +70,7 @@ class ActingSwarm(Swarm):
 
 
 @pytest.mark.parametrize("second", [CATALOG, REDIS])
-def test_what_breaks_just_after_a_roll_back_does_not_undo_it_and_both_close(
+def test_a_new_failure_just_after_a_rollback_does_not_revert_it_and_both_incidents_close(
     second: ServiceName,
 ) -> None:
     swarm = ActingSwarm()
@@ -99,7 +99,7 @@ def test_symptoms_of_an_open_incident_join_it() -> None:
     assert causes_of(incident) == {ServiceName("postgres")}
 
 
-def test_an_incident_that_people_have_keeps_no_other_from_being_opened() -> None:
+def test_an_escalated_incident_does_not_prevent_another_from_opening() -> None:
     swarm = ActingSwarm()
     swarm.live(20)
     for window in swarm.windows.values():
@@ -115,7 +115,7 @@ def test_an_incident_that_people_have_keeps_no_other_from_being_opened() -> None
     assert [it.subject for it in swarm.incidents] == [CATALOG, PAYMENTS]
 
 
-def test_a_scope_holds_the_callers_of_the_cause_and_what_they_starve() -> None:
+def test_a_scope_includes_the_callers_of_the_cause_and_the_services_that_lose_traffic() -> None:
     swarm = ActingSwarm()
     swarm.live(60)
     swarm.stream.kill(PAYMENTS)

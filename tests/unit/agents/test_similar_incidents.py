@@ -59,7 +59,7 @@ def past(
     )
 
 
-def test_a_second_like_incident_is_suspected_with_more_confidence_and_says_why() -> None:
+def test_a_second_similar_incident_is_diagnosed_with_more_confidence_and_gives_the_reason() -> None:
     court = mended(probe=False)
     first, second = weigh_by_history((ERRORS, CRASH), opened(court), court.council)
 
@@ -72,7 +72,7 @@ def test_a_second_like_incident_is_suspected_with_more_confidence_and_says_why()
     assert evidence_in_words(remembered).startswith(f"like {CHECKOUT} +0.")
 
 
-def test_whoever_folded_the_same_log_remembers_the_same() -> None:
+def test_agents_that_applied_the_same_log_have_the_same_history() -> None:
     court = mended(probe=False)
     incident = opened(court)
     other = court.new_council()
@@ -95,14 +95,14 @@ def test_whoever_folded_the_same_log_remembers_the_same() -> None:
         past(service=ServiceName("long-gone")),
     ],
 )
-def test_what_was_not_like_it_or_was_never_proven_says_nothing(unlike: IncidentSignature) -> None:
+def test_dissimilar_or_unconfirmed_past_incidents_have_no_effect(unlike: IncidentSignature) -> None:
     court = Court()
     court.council.memory.append(unlike)
 
     assert weigh_by_history((CRASH,), opened(court), court.council) == (CRASH,)
 
 
-def test_another_service_at_the_same_place_says_less_than_the_same_one() -> None:
+def test_history_of_another_service_in_the_same_position_weighs_less() -> None:
     sure = []
     for service in (PAYMENTS, CATALOG):
         court = Court()
@@ -128,7 +128,7 @@ REMEMBERED = st.builds(
     st.integers(0, 500),
     st.integers(0, 500),
 )
-def test_no_memory_however_false_more_than_doubles_the_odds_that_are_seen(
+def test_even_false_history_at_most_doubles_the_observed_odds(
     memory: list[IncidentSignature], one: int, other: int
 ) -> None:
     court = Court()
@@ -148,7 +148,7 @@ def test_no_memory_however_false_more_than_doubles_the_odds_that_are_seen(
     assert sum(now) <= 1_000
 
 
-def test_a_thousand_false_memories_do_not_outweigh_what_is_seen() -> None:
+def test_a_thousand_false_past_incidents_do_not_outweigh_current_evidence() -> None:
     court = Court()
     court.council.memory += [past(n, ORDERS, FaultKind.ERRORS) for n in range(1_000)]
     seen = Hypothesis(PAYMENTS, FaultKind.CRASH, 700, (SEEN,))
@@ -159,7 +159,7 @@ def test_a_thousand_false_memories_do_not_outweigh_what_is_seen() -> None:
     assert (first.service, second.service) == (PAYMENTS, ORDERS)
 
 
-def test_a_swarm_that_had_it_before_is_surer_than_one_that_forgot() -> None:
+def test_a_swarm_with_history_is_more_confident_than_one_without() -> None:
     def second_diagnosis(*, remembers: bool) -> Hypothesis:
         swarm = ActingSwarm()
         swarm.live(60)

@@ -79,7 +79,7 @@ class Fleet:
         return said
 
 
-def test_an_alert_that_is_said_again_goes_on() -> None:
+def test_a_repeated_alert_keeps_its_incident_open() -> None:
     fleet = Fleet()
     fleet.pass_s(12)
     began_ms = fleet.now_ms
@@ -101,7 +101,7 @@ def kinds(said: list[Operation]) -> set[type]:
     return {type(it) for it in said}
 
 
-def test_agents_that_are_all_started_anew_do_not_end_what_an_alert_has_opened() -> None:
+def test_restarting_all_agents_does_not_resolve_an_incident_opened_by_an_alert() -> None:
     fleet = Fleet()
     fleet.pass_s(12)
     fleet.tell(alert(fleet.now_ms, firing=True))
@@ -117,7 +117,7 @@ def test_agents_that_are_all_started_anew_do_not_end_what_an_alert_has_opened() 
     assert not fleet.court.council.open_incidents
 
 
-def test_an_alert_that_nobody_repeats_is_over_after_its_time() -> None:
+def test_an_alert_that_is_not_repeated_resolves_after_its_timeout() -> None:
     fleet = Fleet()
     fleet.pass_s(12)
     fleet.tell(alert(fleet.now_ms, firing=True))
@@ -132,7 +132,7 @@ def test_an_alert_that_nobody_repeats_is_over_after_its_time() -> None:
     assert not fleet.court.council.open_incidents
 
 
-def test_how_long_its_sender_takes_to_say_it_again_is_learnt_from_an_alert() -> None:
+def test_the_senders_repeat_interval_is_learned_from_its_alerts() -> None:
     """For example, kube-prometheus repeats an alert only after twelve hours."""
     fleet, open_after = Fleet(), []
     fleet.pass_s(12)
@@ -150,7 +150,7 @@ def test_how_long_its_sender_takes_to_say_it_again_is_learnt_from_an_alert() -> 
     assert not fleet.court.council.open_incidents
 
 
-def test_a_health_page_that_fails_must_answer_well_to_whoever_says_so() -> None:
+def test_a_failed_health_check_must_pass_again_before_an_agent_reports_recovery() -> None:
     fleet = Fleet()
     fleet.pass_s(12, HealthCheckResult.WELL)
     fleet.pass_s(6, HealthCheckResult.UNWELL)
@@ -167,7 +167,7 @@ def test_a_health_page_that_fails_must_answer_well_to_whoever_says_so() -> None:
     assert not fleet.court.council.open_incidents
 
 
-def test_who_has_not_asked_since_does_not_call_it_over() -> None:
+def test_an_agent_that_has_not_checked_since_the_failure_does_not_report_recovery() -> None:
     """Agents check in rotation, so most of them last saw a good result from before the failure."""
     fleet, orders = Fleet(), ServiceName("orders")
     fleet.tell(HealthObservation(BEGAN_MS, orders, HealthCheckResult.WELL))
@@ -183,7 +183,7 @@ def test_who_has_not_asked_since_does_not_call_it_over() -> None:
     assert fleet.court.council.open_incidents
 
 
-def test_what_somebody_did_to_a_service_comes_into_the_log_once() -> None:
+def test_a_manual_change_to_a_service_is_recorded_in_the_log_once() -> None:
     fleet = Fleet()
     done = ProcessLifecycle(
         ProcessLifecycleState.RESTARTED,
@@ -214,7 +214,7 @@ def test_what_somebody_did_to_a_service_comes_into_the_log_once() -> None:
         (SourceKind.PROMISE, ProcessLifecycleState.STOPPED),
     ],
 )
-def test_whoever_is_excused_by_somebodys_work_is_not_well(
+def test_a_service_suppressed_for_manual_work_does_not_count_as_healthy(
     kind: SourceKind, state: ProcessLifecycleState
 ) -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)

@@ -32,7 +32,7 @@ def said(path: Path, count: int) -> list[bool]:
     return known
 
 
-def test_what_was_said_is_known_after_a_restart(tmp_path: Path) -> None:
+def test_statements_are_recalled_after_a_restart(tmp_path: Path) -> None:
     say(tmp_path / "spoken", 3)
 
     assert said(tmp_path / "spoken", 4) == [True, True, True, False]
@@ -52,7 +52,7 @@ def test_a_second_different_answer_is_refused_also_after_a_restart(tmp_path: Pat
 
 
 @given(st.data())
-def test_a_torn_last_record_was_never_said_and_the_next_one_is_whole(
+def test_a_torn_last_record_is_discarded_and_the_next_one_is_intact(
     tmp_path_factory: pytest.TempPathFactory, data: st.DataObject
 ) -> None:
     path = tmp_path_factory.mktemp("torn") / "spoken"
@@ -67,7 +67,7 @@ def test_a_torn_last_record_was_never_said_and_the_next_one_is_whole(
     assert said(path, 4) == [True, True, False, True]
 
 
-def test_zeros_that_a_file_system_left_at_the_end_were_never_said(tmp_path: Path) -> None:
+def test_trailing_zeros_left_by_the_file_system_are_ignored(tmp_path: Path) -> None:
     path = tmp_path / "spoken"
     say(path, 2)
     path.write_bytes(path.read_bytes() + bytes(300))
@@ -104,13 +104,15 @@ def test_memory_and_file_are_bounded(tmp_path: Path) -> None:
     assert path.stat().st_size < (MAX_KEPT + 1) * (one + 10)
 
 
-def test_nobody_else_can_read_it(tmp_path: Path) -> None:
+def test_only_the_owner_can_read_the_file(tmp_path: Path) -> None:
     say(tmp_path / "spoken", 1)
 
     assert (tmp_path / "spoken").stat().st_mode & 0o077 == 0
 
 
-def test_what_a_full_disk_does_not_take_was_not_said_and_may_be_later(tmp_path: Path) -> None:
+def test_a_statement_that_fails_on_a_full_disk_is_not_recorded_and_can_be_retried(
+    tmp_path: Path,
+) -> None:
     path = tmp_path / "spoken"
     say(path, 2)
     spoken = StatementFile(path)

@@ -107,7 +107,7 @@ class Site:
         return detection.incident_subject(found, FLEET)
 
 
-def test_a_restart_by_somebody_opens_nothing_while_it_lasts_nor_after() -> None:
+def test_a_manual_restart_opens_no_incident_during_or_after_it() -> None:
     site = Site()
     for life, alive, seconds in (
         (ProcessLifecycle(ProcessLifecycleState.STOPPED, site.now_ms, Who.PERSON), False, 5),
@@ -130,7 +130,7 @@ def test_a_restart_by_somebody_opens_nothing_while_it_lasts_nor_after() -> None:
         assert site.alarm is None
 
 
-def test_a_run_that_nobody_is_known_to_have_started_is_only_called_starting() -> None:
+def test_a_new_process_of_unknown_origin_is_only_described_as_starting() -> None:
     site = Site()
     for by, words in ((Who.PERSON, "somebody has restarted it"), (Who.UNKNOWN, "it is still")):
         life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, site.now_ms, by)
@@ -138,7 +138,7 @@ def test_a_run_that_nobody_is_known_to_have_started_is_only_called_starting() ->
         assert restart_block_reason(site.window, STORE, site.now_ms).startswith(words)
 
 
-def test_a_start_that_never_ends_is_an_incident_after_its_time() -> None:
+def test_a_start_that_never_completes_opens_an_incident_after_the_grace_period() -> None:
     site = Site()
     life = ProcessLifecycle(
         ProcessLifecycleState.RESTARTED, site.now_ms, Who.PERSON, up_ms=site.now_ms
@@ -172,7 +172,7 @@ def test_a_new_release_that_fails_its_callers_is_noticed_once_it_serves() -> Non
 
 
 @pytest.mark.parametrize("again", [False, True])
-def test_a_crash_is_noticed_at_once_whoever_starts_it_again(again: bool) -> None:
+def test_a_crash_is_detected_at_once_even_if_something_restarts_the_service(again: bool) -> None:
     site = Site()
 
     site.pass_s(
@@ -185,7 +185,7 @@ def test_a_crash_is_noticed_at_once_whoever_starts_it_again(again: bool) -> None
     assert site.alarm is not None
 
 
-def test_a_crash_between_two_looks_leaves_the_same_trace_and_a_restart_none() -> None:
+def test_a_crash_between_two_checks_is_recorded_but_a_restart_is_not() -> None:
     for life, gone in (
         (
             ProcessLifecycle(
@@ -201,7 +201,7 @@ def test_a_crash_between_two_looks_leaves_the_same_trace_and_a_restart_none() ->
         assert site.window.dead_for(STORE, site.now_ms, back_ms=5_000)[0] == gone
 
 
-def test_whoever_was_stopped_is_not_missed_and_those_who_need_him_suffer_in_the_end() -> None:
+def test_a_manually_stopped_service_raises_an_alarm_only_when_its_callers_keep_failing() -> None:
     site = Site()
     life = ProcessLifecycle(ProcessLifecycleState.STOPPED, site.now_ms, Who.PERSON)
     site.pass_s(19, life, alive=False, answer=HealthCheckResult.REFUSED)
@@ -215,7 +215,7 @@ def test_whoever_was_stopped_is_not_missed_and_those_who_need_him_suffer_in_the_
 
 
 @pytest.mark.parametrize("has_health", [False, True])
-def test_nobody_is_restarted_for_failing_without_whom_somebody_has_stopped(
+def test_callers_of_a_manually_stopped_service_are_not_restarted(
     has_health: bool,
 ) -> None:
     site = Site(has_health=has_health)
@@ -261,7 +261,7 @@ def test_nobody_is_restarted_for_failing_without_whom_somebody_has_stopped(
         (BEFORE, True, ""),
     ],
 )
-def test_a_plan_is_made_only_where_nobody_else_is_at_it(
+def test_a_plan_is_made_only_if_nothing_else_is_already_handling_the_service(
     life: ProcessLifecycle, alive: bool, why: str
 ) -> None:
     site = Site()
@@ -276,7 +276,7 @@ def test_a_plan_is_made_only_where_nobody_else_is_at_it(
     assert (plan is None) == bool(why)
 
 
-def test_nobody_agrees_to_restart_what_comes_back_by_itself() -> None:
+def test_no_agent_accepts_a_restart_of_a_service_that_is_restarting_by_itself() -> None:
     site = Site()
     run = InstanceId(1, T + 20_000, "")
     action = RestartService(STORE, run)
@@ -298,7 +298,7 @@ def test_nobody_agrees_to_restart_what_comes_back_by_itself() -> None:
     assert not is_plan_blocked(site.window, plan, site.now_ms)
 
 
-def test_a_job_that_has_done_its_work_is_not_run_again() -> None:
+def test_a_completed_job_is_not_run_again() -> None:
     job = ServiceName("report")
     fleet = replace(FLEET, service=(*FLEET.service, ServiceSpec(job, "http", "1", job=True)))
     window = SlidingWindow(fleet, awaits_all=False)
@@ -323,7 +323,9 @@ def test_a_job_that_has_done_its_work_is_not_run_again() -> None:
 
 
 @pytest.mark.parametrize("has_health", [False, True])
-def test_a_server_that_ended_well_is_the_suspect_once_its_callers_fail(has_health: bool) -> None:
+def test_a_server_that_exited_cleanly_is_the_suspect_once_its_callers_fail(
+    has_health: bool,
+) -> None:
     site = Site(has_health=has_health)
     site.pass_s(
         8,
@@ -345,7 +347,7 @@ def test_a_server_that_ended_well_is_the_suspect_once_its_callers_fail(has_healt
         assert judge.assess(site.window, FLEET, plan, now_ms).verdict is AssessmentVerdict.ACCEPT
 
 
-def test_a_server_that_ended_well_and_fails_nobody_is_no_incident() -> None:
+def test_a_clean_server_exit_that_affects_no_caller_is_no_incident() -> None:
     site = Site(has_health=False)
     site.pass_s(30, ProcessLifecycle(ProcessLifecycleState.ENDED, site.now_ms), alive=False)
 
@@ -353,7 +355,7 @@ def test_a_server_that_ended_well_and_fails_nobody_is_no_incident() -> None:
     assert not diagnosis.rank(site.window, FLEET, site.now_ms).hypotheses
 
 
-def test_who_has_not_asked_since_a_server_ended_does_not_keep_it_from_being_started() -> None:
+def test_an_agent_that_has_not_probed_since_a_server_exited_does_not_block_its_restart() -> None:
     site = Site(has_health=False)
     site.pass_s(5, ProcessLifecycle(ProcessLifecycleState.ENDED, site.now_ms), alive=False)
     now_ms = site.now_ms
@@ -366,13 +368,13 @@ def test_who_has_not_asked_since_a_server_ended_does_not_keep_it_from_being_star
     assert detection.assess(site.window, FLEET, plan, now_ms).verdict is AssessmentVerdict.ACCEPT
 
 
-def test_whoever_only_starts_after_a_job_does_not_call_it() -> None:
+def test_a_startup_dependency_on_a_job_is_not_a_call() -> None:
     calls = (CallSpec(WEB, STORE, "tcp", "guess"),)
     assert not replace(FLEET, call=calls).is_server(STORE)
     assert FLEET.is_server(STORE)
 
 
-def test_who_answered_before_his_run_was_told_of_is_not_starting() -> None:
+def test_a_service_that_responded_before_its_process_was_reported_is_not_starting() -> None:
     window = SlidingWindow(FLEET, awaits_all=False)
     life = ProcessLifecycle(ProcessLifecycleState.STARTING, T, up_ms=T + 1_000)
     window.add(HealthObservation(T + 5_000, STORE, HealthCheckResult.WELL, 5))
@@ -388,7 +390,7 @@ def test_who_answered_before_his_run_was_told_of_is_not_starting() -> None:
 
 @pytest.mark.parametrize("up_s", [2, 6, 15])
 @pytest.mark.parametrize("is_seen_gone", [True, False])
-def test_a_service_that_keeps_ending_well_is_no_excuse_for_those_whom_it_fails(
+def test_repeated_clean_exits_do_not_suppress_the_failures_of_callers(
     up_s: int, is_seen_gone: bool
 ) -> None:
     site = Site(has_health=False)
@@ -414,7 +416,9 @@ def test_a_service_that_keeps_ending_well_is_no_excuse_for_those_whom_it_fails(
 
 
 @pytest.mark.parametrize("state", [ProcessLifecycleState.STARTING, ProcessLifecycleState.RESTARTED])
-def test_a_job_that_is_always_starting_excuses_nobody_else(state: ProcessLifecycleState) -> None:
+def test_a_job_that_is_always_starting_does_not_suppress_other_services(
+    state: ProcessLifecycleState,
+) -> None:
     job = ServiceName("report")
     fleet = replace(FLEET, service=(*FLEET.service, ServiceSpec(job, "", "1", job=True)), call=())
     window = SlidingWindow(fleet, awaits_all=False)
@@ -442,7 +446,7 @@ def test_a_job_that_is_always_starting_excuses_nobody_else(state: ProcessLifecyc
 
 @pytest.mark.parametrize("every_s", [40, 60, 150])
 @pytest.mark.parametrize("stops", [False, True])
-def test_who_is_restarted_again_and_again_in_vain_hides_nothing(every_s: int, stops: bool) -> None:
+def test_repeated_unsuccessful_restarts_do_not_hide_an_outage(every_s: int, stops: bool) -> None:
     """The user's own watchdog keeps restarting the hung service."""
     site = Site()
     for _ in range(4):
@@ -459,7 +463,7 @@ def test_who_is_restarted_again_and_again_in_vain_hides_nothing(every_s: int, st
     assert restart_block_reason(site.window, STORE, site.now_ms) or every_s > 120
 
 
-def test_who_deploys_often_is_left_in_peace_each_time() -> None:
+def test_frequent_deployments_are_suppressed_each_time() -> None:
     site = Site()
     for _ in range(8):
         site.run += 1

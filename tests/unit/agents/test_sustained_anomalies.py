@@ -59,7 +59,7 @@ def opens(seen: SlidingWindow) -> bool:
         ("p95", 20.0, 90.0, True),
     ],
 )
-def test_slowness_hurts_when_users_would_notice(
+def test_latency_opens_an_incident_only_when_users_would_notice(
     metric: str, usual: float, now: float, *, is_hurt: bool
 ) -> None:
     seen = window(SignalKind.LATENCY, metric)
@@ -74,13 +74,13 @@ def test_slowness_hurts_when_users_would_notice(
     ("kind", "is_hurt"),
     [(SignalKind.ERRORS, True), (SignalKind.TRAFFIC, False), (SignalKind.LOGS, True)],
 )
-def test_failures_hurt_and_calls_that_are_not_made_do_not(
+def test_failures_open_an_incident_but_missing_calls_do_not(
     kind: SignalKind, *, is_hurt: bool
 ) -> None:
     assert opens(window(kind)) is is_hurt
 
 
-def test_an_incident_lasts_as_long_as_what_it_is_about() -> None:
+def test_an_incident_lasts_as_long_as_its_anomaly() -> None:
     seen = window(SignalKind.ERRORS)
     opened_ms = NOW_MS - 60_000
 
@@ -89,7 +89,7 @@ def test_an_incident_lasts_as_long_as_what_it_is_about() -> None:
     assert has_recovered(seen, FLEET, opened_ms, NOW_MS, {PAY})
 
 
-def test_what_may_be_the_relays_word_is_nobodys_own() -> None:
+def test_telemetry_that_may_have_been_relayed_is_not_direct_evidence() -> None:
     seen = window(SignalKind.ERRORS)
     assert has_direct_evidence(seen, PAY, NOW_MS)
 
@@ -99,7 +99,7 @@ def test_what_may_be_the_relays_word_is_nobodys_own() -> None:
     assert is_relayed_only(seen, [PAY], NOW_MS)
 
 
-def test_a_metric_of_any_name_is_evidence_that_can_be_told() -> None:
+def test_a_metric_of_any_name_can_be_reported_as_evidence() -> None:
     seen = window(SignalKind.ERRORS)
     for step in range(80):
         at_s = NOW_S - 1_200.0 + 15.0 * step

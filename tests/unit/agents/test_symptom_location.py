@@ -55,7 +55,9 @@ def accepting(window: SlidingWindow, plan: RemediationPlan, now_ms: int) -> set[
     }
 
 
-def test_whose_calls_are_told_of_speaks_for_himself_and_a_store_by_its_callers() -> None:
+def test_an_instrumented_service_is_assessed_by_its_own_metrics_and_a_datastore_by_its_callers() -> (
+    None
+):
     stream = SimulatedShop(seed=5)
     window = watched(stream, 5)
 
@@ -78,7 +80,7 @@ def test_a_harmless_release_is_not_rolled_back_for_what_broke_elsewhere() -> Non
     assert accepting(window, plan, stream.now_ms) <= {"repair_planning"}
 
 
-def test_what_came_with_a_release_is_not_ended_by_another_run_of_it() -> None:
+def test_a_failure_that_came_with_a_release_is_not_fixed_by_a_restart() -> None:
     stream = SimulatedShop(seed=5)
     window = watched(stream)
     released_ms = stream.now_ms
@@ -96,7 +98,7 @@ def test_what_came_with_a_release_is_not_ended_by_another_run_of_it() -> None:
     assert len(accepting(window, back, stream.now_ms)) == 5
 
 
-def test_a_release_that_ends_as_soon_as_it_begins_is_not_started_once_more() -> None:
+def test_a_release_that_exits_right_after_starting_is_not_restarted() -> None:
     stream = SimulatedShop(seed=5)
     window = watched(stream)
     stream.release(PAYMENTS, "1.1.0")
@@ -113,7 +115,7 @@ def test_a_release_that_ends_as_soon_as_it_begins_is_not_started_once_more() -> 
     assert len(accepting(window, plan, stream.now_ms)) < 3
 
 
-def test_a_release_that_had_worked_is_started_once_more() -> None:
+def test_a_release_that_had_worked_is_restarted() -> None:
     stream = SimulatedShop(seed=5)
     window = watched(stream)
     stream.release(PAYMENTS, "1.0.1")
@@ -127,7 +129,7 @@ def test_a_release_that_had_worked_is_started_once_more() -> None:
 
 
 @pytest.mark.parametrize("locked", [True, False])
-def test_whoever_waits_for_a_store_is_not_mended_himself(locked: bool) -> None:
+def test_a_service_that_waits_for_a_datastore_is_not_itself_repaired(locked: bool) -> None:
     stream = SimulatedShop(seed=5)
     window = watched(stream)
     if locked:

@@ -113,7 +113,7 @@ def poisoned(tmp_path_factory: pytest.TempPathFactory) -> Poisoned:
     return swarm
 
 
-def test_the_swarm_still_finds_and_mends_what_is_broken(poisoned: Poisoned) -> None:
+def test_the_swarm_still_finds_and_fixes_the_fault(poisoned: Poisoned) -> None:
     diagnosed = [said for _, said in poisoned.said if isinstance(said, IncidentDiagnosed)]
     proposed = [said for _, said in poisoned.said if isinstance(said, PlanProposed)]
 

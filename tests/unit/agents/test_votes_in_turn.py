@@ -125,7 +125,7 @@ def test_a_database_that_does_not_answer_is_restarted_by_the_first_plan(
 
 
 @pytest.mark.parametrize("is_asked", [True, False])
-def test_four_agents_are_enough_though_all_of_them_have_to_see_it(is_asked: bool) -> None:
+def test_four_agents_are_enough_although_all_four_must_observe_the_failure(is_asked: bool) -> None:
     swarm = AskingSwarm()
     if not is_asked:
         swarm.visits = {it: visits for it, visits in swarm.visits.items() if it[1] != DATABASE}
@@ -141,7 +141,7 @@ def test_four_agents_are_enough_though_all_of_them_have_to_see_it(is_asked: bool
 
 
 @pytest.mark.parametrize("at_once", [True, False])
-def test_a_plan_stays_until_a_person_has_answered(at_once: bool) -> None:
+def test_a_plan_stays_pending_until_a_person_responds(at_once: bool) -> None:
     swarm = AskingSwarm(Rules(automation=Automation(high=Policy.ASK)))
     swarm.break_down(REFUSED)
     incident = swarm.until_planned()
@@ -156,7 +156,7 @@ def test_a_plan_stays_until_a_person_has_answered(at_once: bool) -> None:
     assert len(incident.attempts) == 1
 
 
-def test_whoever_has_looked_since_and_sees_it_well_votes_against_a_restart() -> None:
+def test_an_agent_whose_later_check_passes_votes_against_a_restart() -> None:
     swarm = AskingSwarm(began_s=12)
     swarm.break_down(REFUSED)
     incident = swarm.until_planned()

@@ -71,7 +71,7 @@ class Swarm:
         raise AssertionError("nothing was certified")
 
 
-def test_a_leak_is_warned_of_and_rolled_back_before_anything_is_used_up() -> None:
+def test_a_leak_raises_a_warning_and_is_rolled_back_before_the_resource_is_exhausted() -> None:
     swarm = Swarm()
     swarm.leak()
     swarm.until_certified(40)
@@ -93,7 +93,7 @@ def test_a_leak_is_warned_of_and_rolled_back_before_anything_is_used_up() -> Non
     assert swarm.stream.files[CATALOG] < 0.8 * MAX_FILES
 
 
-def test_an_incident_that_was_foreseen_is_not_over_while_its_leak_goes_on() -> None:
+def test_a_forecast_incident_is_not_resolved_while_its_leak_continues() -> None:
     swarm = Swarm()
     swarm.leak()
     swarm.until_certified(40)
@@ -112,7 +112,7 @@ def test_one_agents_warning_alone_opens_nothing() -> None:
     assert council.opened == 0
 
 
-def test_agents_who_see_no_leak_do_not_follow_those_who_warn_of_one() -> None:
+def test_agents_that_see_no_leak_do_not_confirm_the_warnings_of_others() -> None:
     swarm = Swarm()
     swarm.live(60)
     key = swarm.court.council.next_key(CATALOG)
@@ -126,7 +126,9 @@ def test_agents_who_see_no_leak_do_not_follow_those_who_warn_of_one() -> None:
     assert swarm.court.council.opened == 0
 
 
-def test_a_far_limit_is_warned_of_and_left_to_people(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_distant_limit_raises_a_warning_but_opens_no_incident(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr("engine.agents.prediction.HORIZON_MS", 5_000)
     swarm = Swarm()
     swarm.leak()
@@ -136,7 +138,7 @@ def test_a_far_limit_is_warned_of_and_left_to_people(monkeypatch: pytest.MonkeyP
     assert swarm.court.council.opened == 0
 
 
-def test_policy_decides_who_mends_what_is_foreseen() -> None:
+def test_policy_decides_whether_a_preventive_fix_needs_approval() -> None:
     swarm = Swarm(Rules(automation=Automation(medium=Policy.ASK)))
     swarm.leak()
     swarm.live(36)
@@ -145,7 +147,7 @@ def test_policy_decides_who_mends_what_is_foreseen() -> None:
     assert incident.status is IncidentStatus.AWAITING_APPROVAL
 
 
-def test_what_began_to_hurt_before_the_repair_is_not_held_against_it() -> None:
+def test_failures_that_began_before_the_repair_do_not_count_against_it() -> None:
     swarm = Swarm()
     swarm.leak()
     swarm.until_certified(40)

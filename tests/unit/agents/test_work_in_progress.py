@@ -172,7 +172,7 @@ def test_a_stuck_deployment_is_escalated_and_its_container_is_never_started() ->
     assert "Container shop-a" in site.suspect.evidence[0].template
 
 
-def test_the_steps_of_a_deployment_share_one_allowance() -> None:
+def test_the_steps_of_a_deployment_share_one_grace_period() -> None:
     site = Site()
     site.run(18, site.stopped(), failing=True)
     site.run(22, of_docker([created("a", site.now_ms)]), failing=True)

@@ -39,7 +39,7 @@ def test_a_round_that_would_not_end_in_time_is_not_begun() -> None:
     assert sitting.rounds(9, slow) == [0], "one there always is"
 
 
-def test_rounds_leave_the_others_their_share() -> None:
+def test_rounds_use_only_their_share_of_the_time() -> None:
     clock = Clock()
 
     def slow(number: int) -> int:
@@ -62,7 +62,7 @@ def test_what_was_complete_is_kept_when_it_is_interrupted() -> None:
     assert sitting.rounds(9, until_the_third) == []
 
 
-def test_parts_that_are_complete_stay_found_however_deep_the_interrupted_one_is() -> None:
+def test_finished_parts_are_kept_however_deeply_the_interrupted_one_is_nested() -> None:
     sitting = BenchSession(lambda _: None)
 
     def interrupted() -> Iterator[Figure]:
@@ -98,7 +98,7 @@ def test_a_slower_machine_repeats_less() -> None:
     assert sitting.fewer(1) == 1
 
 
-def test_one_sitting_is_handed_on_as_what_speaks() -> None:
+def test_an_existing_session_is_reused_as_the_progress_reporter() -> None:
     heard: list[str] = []
     sitting = BenchSession(heard.append)
 

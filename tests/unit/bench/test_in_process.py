@@ -23,7 +23,7 @@ def test_submissions_signed_apart_are_one_decision_and_state_their_own_floor() -
     assert cost.operations == 5
 
 
-def test_a_figure_without_an_aim_claims_nothing() -> None:
+def test_a_figure_without_a_target_has_no_verdict() -> None:
     rows = [
         Figure("one", 1.4, "× floor", 1.2, "lower", holds=False, beside={"rounds": 3.0}),
         Figure("other", 1.4, "× floor", 0.0, "lower", holds=True, beside={}),

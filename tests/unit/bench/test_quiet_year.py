@@ -10,7 +10,7 @@ PERIOD = 64
 DAYS = 20
 
 
-def test_a_start_folds_what_came_since_the_newest_snapshot_alone(tmp_path: Path) -> None:
+def test_a_start_replays_only_the_entries_after_the_newest_snapshot(tmp_path: Path) -> None:
     path = tmp_path / "ledger.sqlite"
     year = QuietYear(path, PERIOD)
     year.live(DAYS)
@@ -27,7 +27,7 @@ def test_a_start_folds_what_came_since_the_newest_snapshot_alone(tmp_path: Path)
     assert quick.replay.state() == whole.replay.state() == state
 
 
-def test_summing_up_is_a_few_words_in_a_period(tmp_path: Path) -> None:
+def test_state_digests_add_only_a_few_entries_per_period(tmp_path: Path) -> None:
     year = QuietYear(tmp_path / "ledger.sqlite", PERIOD)
     year.live(DAYS)
 

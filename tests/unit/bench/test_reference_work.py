@@ -26,25 +26,25 @@ def test_how_fast_a_machine_is_changes_no_verdict(unit: str, value: float, slowe
 
 
 @pytest.mark.parametrize("unit", [*TIMES, *RATES])
-def test_a_faster_machine_is_asked_for_no_more(unit: str) -> None:
+def test_a_faster_machine_gets_no_stricter_target(unit: str) -> None:
     assert relative_to_reference(
         measured(unit, 99.0 if unit in TIMES else 101.0), REFERENCE_MS / 3
     ).holds
 
 
-def test_the_absolute_value_and_the_reference_stand_beside() -> None:
+def test_the_absolute_value_and_the_reference_are_also_reported() -> None:
     figure = relative_to_reference(measured("ms", 9.0, aim=18.0), 9.0)
 
     assert (figure.value, figure.aim, figure.unit) == (1.0, 18.0 / REFERENCE_MS, "× reference")
     assert figure.beside == {"ms": 9.0, "reference ms": 9.0}
 
 
-def test_the_worst_has_to_hold_where_it_is_named() -> None:
+def test_the_worst_value_must_meet_the_target_if_it_is_given() -> None:
     assert relative_to_reference(measured("s", 50.0), REFERENCE_MS).holds
     assert not relative_to_reference(measured("s", 50.0), REFERENCE_MS, worst=101.0).holds
 
 
-def test_a_figure_without_an_aim_claims_nothing() -> None:
+def test_a_figure_without_a_target_never_fails() -> None:
     assert relative_to_reference(measured("ms", 50.0, aim=0.0), REFERENCE_MS).holds
 
 

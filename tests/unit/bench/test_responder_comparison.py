@@ -55,7 +55,7 @@ def after(shop: RepairableShop, seconds: int) -> float:
 
 
 @pytest.mark.parametrize("kind", FIXABLE_FAULTS)
-def test_every_fault_hurts_customers_until_it_is_mended(kind: str) -> None:
+def test_every_fault_affects_customers_until_it_is_fixed(kind: str) -> None:
     shop = RepairableShop(seed=1)
     calm = after(shop, 20)
     fault = case(kind).fault
@@ -85,7 +85,7 @@ def test_only_what_takes_the_cause_away_is_right() -> None:
     assert shop.perform(RestartService(PAYMENTS, run)) is RepairCorrectness.NEEDLESS
 
 
-def test_who_turns_a_repair_back_has_the_fault_again() -> None:
+def test_undoing_a_fix_brings_the_fault_back() -> None:
     shop = RepairableShop(seed=1)
     shop.broken_by(SimulatedFault("bad settings", FaultLocation.SETTINGS, PAYMENTS, BAD))
 
@@ -99,7 +99,7 @@ def test_who_turns_a_repair_back_has_the_fault_again() -> None:
 
 
 @pytest.mark.parametrize("responder", [FIVE, ALONE[1], RUNBOOK, PLATFORM])
-def test_a_crash_is_mended_by_everybody(responder: SimulatedResponder) -> None:
+def test_every_responder_fixes_a_crash(responder: SimulatedResponder) -> None:
     run = run_scenario(case("a crash"), responder)
 
     assert run.outcomes == (RepairCorrectness.RIGHT,)
@@ -119,7 +119,7 @@ def test_one_agent_that_is_deceived_acts_on_it_and_five_do_not() -> None:
 
 
 @pytest.mark.parametrize("seed", [19, 20])
-def test_what_a_new_run_costs_while_it_starts_has_no_roll_back_undone(seed: int) -> None:
+def test_the_startup_cost_of_a_new_process_does_not_undo_a_rollback(seed: int) -> None:
     (slow,) = (it for it in generate_scenarios(seed) if it.kind == "a slow release")
 
     assert run_scenario(slow, FIVE).outcomes == (RepairCorrectness.RIGHT,)
@@ -132,7 +132,7 @@ def test_the_same_seed_is_the_same_run() -> None:
     assert run_scenario(first, FIVE) == run_scenario(first, FIVE)
 
 
-def test_the_table_has_a_row_for_everybody() -> None:
+def test_the_table_has_a_row_for_every_responder() -> None:
     runs = {it.name: [run_scenario(case("a crash"), it)] for it in (FIVE, PLATFORM)}
 
     rows = figures(runs)
@@ -142,7 +142,7 @@ def test_the_table_has_a_row_for_everybody() -> None:
     assert len({it.name for it in RESPONDERS}) == len(RESPONDERS)
 
 
-def test_plans_of_others_are_mostly_wrong_and_the_quorum_tells_which() -> None:
+def test_plans_from_other_responders_are_mostly_wrong_and_the_quorum_identifies_which() -> None:
     cases = [it for kind in generate_scenarios(2) for it in assess_external_plans(kind)]
 
     assert {it.source for it in cases} >= {"a runbook", "restart what alerts"}

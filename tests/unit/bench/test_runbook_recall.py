@@ -66,7 +66,7 @@ def test_the_task_gives_no_name_away(clones: Path) -> None:
         assert "https" not in text
 
 
-def test_who_is_found_first_counts_as_found(clones: Path) -> None:
+def test_a_runbook_ranked_first_counts_as_found(clones: Path) -> None:
     assert runbook_ranks(read_task(clones)) == [1]
     [figure] = bench(clones)
     assert (figure.value, figure.holds, figure.beside["the first"]) == (1.0, True, 1.0)

@@ -12,7 +12,7 @@ AT_NS = 1_700_000_000_000_000_000
 
 
 @pytest.mark.parametrize("services", [50, 200, 500])
-def test_each_service_says_as_much_in_a_fleet_of_any_size(services: int) -> None:
+def test_each_service_sends_the_same_amount_in_a_fleet_of_any_size(services: int) -> None:
     names = [f"service-{number}" for number in range(services)]
     known, rng = ServiceNames(names), random.Random(1)
 

@@ -25,7 +25,7 @@ def test_every_server_delivers_to_every_client(kind: str) -> None:
     assert row.p50_ms <= row.p99_ms
 
 
-def test_servers_that_stand_ready_are_measured_in_turn() -> None:
+def test_idle_servers_are_measured_in_turn() -> None:
     with ExitStack() as stack:
         servers = [
             stack.enter_context(suspended_server(kind, 10, 20)) for kind in ("ours", "write")
@@ -38,7 +38,7 @@ def test_servers_that_stand_ready_are_measured_in_turn() -> None:
         assert 0 < row.cpu_us < 100_000
 
 
-def test_it_is_known_how_long_the_engine_waits_while_it_is_attacked() -> None:
+def test_the_engine_delay_under_attack_is_measured() -> None:
     with serving("beside", 5, 20) as server:
         load = StreamLoadConfig(server.port, server.pid, 5, 20, 0.1, 1.0, acks=True, signals=True)
         with start_load(load) as process:

@@ -15,7 +15,7 @@ from lab.bench.under_attack import (
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_the_honest_decide_everything_and_convict_whoever_left_proof(kind: str) -> None:
+def test_honest_agents_decide_everything_and_quarantine_agents_that_left_proof(kind: str) -> None:
     ring = ByzantineCommittee(kind, BACKUP)
 
     for _ in range(3):
@@ -55,7 +55,7 @@ def test_a_primary_that_delays_everything_stays_above_the_stated_floor() -> None
     assert figure.value >= figure.aim
 
 
-def test_every_kind_has_its_figure_with_the_aim_beside_it() -> None:
+def test_every_attack_has_a_figure_and_a_target() -> None:
     heard: list[str] = []
 
     figures = measure(heard.append, decisions=1)

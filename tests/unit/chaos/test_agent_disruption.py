@@ -27,7 +27,7 @@ def heard(configuration: str, listener: str, subject: str) -> bool:
     )
 
 
-def test_the_primary_is_alone_or_in_a_part_that_may_not_decide() -> None:
+def test_the_primary_is_isolated_or_in_a_partition_without_quorum() -> None:
     assert partition_groups(CUT_OFF_PRIMARY, AGENTS, "agent-3", 1)[0] == ["agent-3"]
 
     for seed in range(10):
@@ -36,7 +36,7 @@ def test_the_primary_is_alone_or_in_a_part_that_may_not_decide() -> None:
         assert sorted(with_primary + others) == AGENTS
 
 
-def test_agents_of_two_parts_do_not_hear_each_other_and_everybody_else_does() -> None:
+def test_only_messages_between_agents_in_different_partitions_are_blocked() -> None:
     rights = bus_permissions(AGENTS, ["operator"])
     whole = render_nats_config({}, rights, {user: {"user": user} for user in rights})
     groups = (AGENTS[:2], AGENTS[2:])

@@ -24,7 +24,7 @@ def test_the_primary_is_among_the_dead_and_the_others_are_drawn_by_the_seed() ->
     assert all(len(set(it)) == 4 and it[0] == "agent-3" for it in drawn)
 
 
-def test_whoever_is_well_as_a_new_process_in_the_view_of_the_others_is_back() -> None:
+def test_an_agent_has_recovered_when_healthy_restarted_and_in_the_current_view() -> None:
     assert has_recovered(WELL, restarts=1, view=4)
     assert has_recovered(WELL, restarts=1, view=3)
     assert not has_recovered(WELL, restarts=2, view=4)

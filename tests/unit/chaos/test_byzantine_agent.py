@@ -71,7 +71,7 @@ def submission_in(parcel: OutgoingBusMessage) -> Submission:
     return decode(decode(parcel.payload, Signed).payload, Submission)
 
 
-def test_conflicting_votes_give_half_of_the_peers_another_one_that_convicts() -> None:
+def test_conflicting_votes_send_half_of_the_peers_a_different_vote_that_is_proof() -> None:
     turned = Turned("conflicting_votes")
 
     parcels = turned.says("pbft", turned.vote())
@@ -154,7 +154,7 @@ def test_tampering_changes_one_bit_of_the_message_and_nothing_of_its_stamp() -> 
     assert wrong == 1
 
 
-def test_the_slow_one_the_silent_one_and_the_loud_one() -> None:
+def test_delaying_silent_and_flooding_agents_behave_as_named() -> None:
     vote = Turned("silent").vote()
 
     assert Turned("silent").says("pbft", vote) == ()
@@ -163,7 +163,7 @@ def test_the_slow_one_the_silent_one_and_the_loud_one() -> None:
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_what_a_traitor_says_of_itself_to_screens_is_left_alone(kind: str) -> None:
+def test_the_status_messages_of_a_byzantine_agent_are_unchanged(kind: str) -> None:
     assert Turned(kind).says("status", b"vitals") == (
         OutgoingBusMessage(f"status.{COMMUNICATION}", b"vitals"),
     )
@@ -175,7 +175,7 @@ def test_there_is_no_other_kind() -> None:
     assert set(KINDS) >= PROVABLE_KINDS | PRIMARY_KINDS
 
 
-def test_the_first_primary_is_turned_where_leading_matters() -> None:
+def test_the_first_primary_is_chosen_for_attacks_that_need_a_leader() -> None:
     assert choose_byzantine_agent("silent", AGENTS) == AGENTS[0]
     assert choose_byzantine_agent("flood", AGENTS) == AGENTS[-1]
 
@@ -196,7 +196,7 @@ def test_the_first_primary_is_turned_where_leading_matters() -> None:
         (None, (DETECTION,), "honest"),
     ],
 )
-def test_a_drill_passes_only_if_the_right_ones_were_convicted(
+def test_a_drill_passes_only_if_the_right_agents_were_quarantined(
     kind: str | None, convicted: tuple[str, ...], finding: str
 ) -> None:
     traitor = None if kind is None else ByzantineAgentSpec(COMMUNICATION, kind)
@@ -208,7 +208,7 @@ def test_a_drill_passes_only_if_the_right_ones_were_convicted(
     assert (finding in said) if finding else said == ""
 
 
-async def test_a_turned_bus_is_honest_until_it_begins() -> None:
+async def test_a_byzantine_bus_is_honest_until_the_attack_starts() -> None:
     below = MemoryBus()
     heard: list[bytes] = []
 

@@ -30,7 +30,7 @@ def test_each_order_has_a_key_of_its_own() -> None:
     assert len(set(keys)) == 500
 
 
-def test_the_probe_mostly_buys_and_also_looks() -> None:
+def test_the_probe_mostly_buys_and_sometimes_browses() -> None:
     second = [probe_visit(number) for number in range(5)]
 
     assert [visit.after_s for visit in second] == [0, 0.2, 0.4, 0.6, 0.8]

@@ -3,11 +3,11 @@
 from chaos.fleet.customers import MAX_SETTLE_BATCH, SLOW_S, next_batch_size
 
 
-def test_they_come_one_by_one_while_the_shop_fails() -> None:
+def test_retries_are_sent_one_at_a_time_while_the_shop_fails() -> None:
     assert next_batch_size(16, failed=1, took_s=0.01) == 1
 
 
-def test_they_become_more_while_it_answers_at_once_up_to_a_limit() -> None:
+def test_the_batch_grows_up_to_a_limit_while_the_shop_responds_quickly() -> None:
     sizes = [1]
     while sizes[-1] < MAX_SETTLE_BATCH:
         sizes.append(next_batch_size(sizes[-1], failed=0, took_s=SLOW_S / 2))
@@ -16,6 +16,6 @@ def test_they_become_more_while_it_answers_at_once_up_to_a_limit() -> None:
     assert next_batch_size(MAX_SETTLE_BATCH, failed=0, took_s=SLOW_S / 2) == MAX_SETTLE_BATCH
 
 
-def test_they_become_fewer_while_it_is_slow_and_never_none() -> None:
+def test_the_batch_shrinks_while_the_shop_is_slow_but_never_to_zero() -> None:
     assert next_batch_size(16, failed=0, took_s=2 * SLOW_S) == 8
     assert next_batch_size(1, failed=0, took_s=2 * SLOW_S) == 1

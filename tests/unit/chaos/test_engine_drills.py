@@ -28,7 +28,7 @@ def order(experiment: str, seed: int = 1) -> DrillCommand:
     return DrillCommand(Digest(b"c" * 32), AuthorId("anna"), 1, experiment, seed, 2)
 
 
-async def test_only_a_fleet_that_says_so_may_be_drilled(tmp_path: Path) -> None:
+async def test_only_a_fleet_marked_drillable_may_be_drilled(tmp_path: Path) -> None:
     drills: Port = DrillLauncher(run_at(tmp_path / "a", drillable=False))
     assert drills.row.offers == ()
     assert "drillable" in await drills.order(order("quiet"))
@@ -60,7 +60,7 @@ async def test_one_drill_at_a_time_and_none_outlives_its_engine(tmp_path: Path) 
     assert after.last == "kill-payments: stopped before its end; the fault is out"
 
 
-async def test_one_that_hangs_is_killed_by_an_engine_that_is_being_cancelled(
+async def test_a_hanging_drill_is_killed_when_the_engine_is_cancelled(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(engine_drills, "CLOSE_TIMEOUT_S", 0.1)

@@ -23,7 +23,7 @@ def test_chaos_toolkit_accepts_every_experiment(path: Path) -> None:
 
 
 @pytest.mark.parametrize("name", experiment_files_by_name())
-def test_every_case_gives_a_fault_and_a_truth(name: str) -> None:
+def test_every_case_has_a_fault_and_an_expected_result(name: str) -> None:
     file = experiment_files_by_name()[name]
     lowest = {word: low for word, (low, _) in file.extension.between.items()}
     for case in file.extension.cases or ({},):
@@ -37,7 +37,7 @@ def test_every_case_gives_a_fault_and_a_truth(name: str) -> None:
     assert file.extension.weight >= 0
 
 
-def test_a_lone_word_keeps_its_type_as_chaos_toolkit_does_it() -> None:
+def test_a_lone_placeholder_keeps_its_type_as_in_chaos_toolkit() -> None:
     words = {"ms": 300, "who": "cart"}
 
     assert fill_placeholders({"a": ["${ms}", "for ${who}"], "b": "${unknown}"}, words) == {
@@ -57,7 +57,9 @@ def test_a_lone_word_keeps_its_type_as_chaos_toolkit_does_it() -> None:
         (("method:", "method: [}"), "line"),
     ],
 )
-def test_a_mistake_in_a_file_is_said_with_its_place(change: tuple[str, str], said: str) -> None:
+def test_an_error_in_a_file_is_reported_with_its_location(
+    change: tuple[str, str], said: str
+) -> None:
     with pytest.raises(Malformed, match="experiment mine: ") as caught:
         parse(GOOD.replace(*change).encode(), "mine")
 
@@ -65,14 +67,14 @@ def test_a_mistake_in_a_file_is_said_with_its_place(change: tuple[str, str], sai
     assert "\n" not in str(caught.value)
 
 
-def test_a_fault_that_does_not_exist_is_said() -> None:
+def test_an_unknown_fault_is_reported() -> None:
     file = parse(GOOD.replace("type: deploy", "type: curse").encode(), "mine")
 
     with pytest.raises(Malformed, match=r"experiment mine: method: fault: .*curse"):
         file.fault_with({})
 
 
-def test_what_a_machine_lacks_is_said_in_words(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_missing_requirements_are_described(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("os.geteuid", lambda: 1000)
 
     assert set(REQUIREMENTS) >= {"root"}

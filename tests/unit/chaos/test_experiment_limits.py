@@ -25,7 +25,7 @@ def aliases(form: str) -> bytes:
     [aliases("[{}]"), aliases("{{<<: [{}]}}"), b"a: &a [*a]\n"],
     ids=["lists", "merged tables", "itself"],
 )
-def test_aliases_cannot_stand_for_millions_of_values(text: bytes) -> None:
+def test_aliases_cannot_expand_to_millions_of_values(text: bytes) -> None:
     with pytest.raises(Malformed, match="its aliases stand for over"):
         parse(text + GOOD, "leak")
 
@@ -33,7 +33,7 @@ def test_aliases_cannot_stand_for_millions_of_values(text: bytes) -> None:
 @pytest.mark.parametrize(
     "text", [b"[" * 30_000, b"a: " + b"1" * 5_000, b""], ids=["deep", "number", "empty"]
 )
-def test_what_is_no_experiment_is_malformed(text: bytes) -> None:
+def test_an_invalid_experiment_is_malformed(text: bytes) -> None:
     with pytest.raises(Malformed, match="experiment leak"):
         parse(text, "leak")
 

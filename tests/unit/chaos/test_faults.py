@@ -95,12 +95,12 @@ async def put_in(ground: VirtualGround, fault: Fault) -> tuple[InjectionState, F
     return mark, await code.effect(ground, mark)
 
 
-def test_every_kind_of_fault_has_its_code() -> None:
+def test_every_kind_of_fault_has_an_injector() -> None:
     assert set(INJECTORS) == set(SingleFault.__args__)
 
 
 @pytest.mark.parametrize("fault", [*HARMFUL, *HARMLESS], ids=lambda it: type(it).__name__)
-async def test_a_fault_proves_its_effect_and_goes_back_twice_without_harm(fault: Fault) -> None:
+async def test_a_fault_confirms_its_effect_and_can_be_undone_twice_safely(fault: Fault) -> None:
     ground = shop()
     before = state(ground)
 
@@ -118,7 +118,7 @@ async def test_a_fault_proves_its_effect_and_goes_back_twice_without_harm(fault:
 
 
 @pytest.mark.parametrize("fault", HARMFUL, ids=lambda it: type(it).__name__)
-async def test_what_was_written_down_before_it_went_in_is_enough_to_undo_it(fault: Fault) -> None:
+async def test_the_record_written_before_injection_is_enough_to_undo_a_fault(fault: Fault) -> None:
     ground = shop()
     before = state(ground)
     # The injecting process has died, and its successor reads this from disk.
@@ -133,7 +133,7 @@ async def test_what_was_written_down_before_it_went_in_is_enough_to_undo_it(faul
 
 
 @pytest.mark.parametrize("fault", [HangService("payments"), UseUpFiles("payments")])
-async def test_a_new_run_is_mended_and_left_alone(fault: Fault) -> None:
+async def test_a_new_process_instance_counts_as_fixed_and_is_left_alone(fault: Fault) -> None:
     ground = shop()
     mark, _ = await put_in(ground, fault)
 
@@ -156,7 +156,7 @@ async def test_a_postmaster_whose_children_go_on_serving_is_not_called_hung() ->
 
 
 @pytest.mark.parametrize(("percent", "is_starved"), [(10, True), (90, False)])
-async def test_who_answers_many_questions_in_each_turn_is_starved_by_the_time_between(
+async def test_a_service_that_answers_in_bursts_counts_as_starved_by_the_gaps(
     percent: int, is_starved: bool
 ) -> None:
     class InTurns(VirtualGround):
@@ -171,7 +171,7 @@ async def test_who_answers_many_questions_in_each_turn_is_starved_by_the_time_be
     assert effect.took_effect is is_starved
 
 
-async def test_several_faults_are_present_while_one_is_and_harmless_once_the_rest_is() -> None:
+async def test_combined_faults_are_present_while_any_is_and_harmless_once_the_rest_are() -> None:
     ground = shop()
     fault = FaultSequence(
         (FaultStep(ShipRelease("orders", "1.0.1")), FaultStep(KillService("cart"), after_s=5.0))

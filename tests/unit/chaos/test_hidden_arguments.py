@@ -44,7 +44,7 @@ def said_by(tmp_path: Path, *arguments: str) -> dict[str, object]:
     return told
 
 
-def test_what_was_asked_arrives_and_is_not_to_be_seen(tmp_path: Path) -> None:
+def test_hidden_arguments_arrive_and_are_not_visible(tmp_path: Path) -> None:
     told = said_by(
         tmp_path, "drill", "kill-payments", "bad-deploy", "--policy", "swarm", "--policy", "off",
         "--seed", "41", "--cap", "7.5",
@@ -64,5 +64,5 @@ def test_what_was_asked_arrives_and_is_not_to_be_seen(tmp_path: Path) -> None:
         assert secret not in shown
 
 
-def test_standard_input_is_left_for_who_reads_it(tmp_path: Path) -> None:
+def test_standard_input_remains_available(tmp_path: Path) -> None:
     assert said_by(tmp_path, "drill", "--all")["stdin"] == "still there"

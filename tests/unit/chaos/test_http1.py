@@ -129,7 +129,7 @@ def test_an_answer_without_a_length_is_complete_when_the_callee_closes() -> None
         b"GET /" + b"a" * 40_000,
     ],
 )
-def test_what_two_parties_could_read_differently_is_garbled(garbage: bytes) -> None:
+def test_ambiguous_framing_is_garbled(garbage: bytes) -> None:
     with pytest.raises(InvalidHttp):
         HttpFramingParser().feed(garbage)
 
@@ -147,7 +147,7 @@ def test_a_switch_of_protocol_is_garbled() -> None:
         exchange.answered(b"HTTP/1.1 101 Switching\r\n\r\n", 1)
 
 
-def test_requests_sent_ahead_are_bounded() -> None:
+def test_pipelined_requests_are_bounded() -> None:
     exchange = HttpExchangeTracker()
     exchange.asked(GET * MAX_OUTSTANDING, 0)
 

@@ -35,7 +35,7 @@ def test_a_failure_before_the_injection_is_no_impact() -> None:
     assert impact_ns([second(1, bad_at_s=1.5), *greens(2, 5)], 2 * SECOND_NS) is None
 
 
-def test_recovery_begins_with_the_first_of_ten_green_seconds_on_end() -> None:
+def test_recovery_begins_with_the_first_of_ten_consecutive_green_seconds() -> None:
     seconds = [second(10, bad_at_s=10.5), second(11, bad_at_s=11), *greens(12, GREEN_SECONDS)]
 
     assert recovery_ns(seconds, int(10.5 * SECOND_NS)) == 12 * SECOND_NS
@@ -47,7 +47,7 @@ def test_nine_green_seconds_are_no_recovery_yet() -> None:
     assert recovery_ns(seconds, int(10.5 * SECOND_NS)) is None
 
 
-def test_one_red_second_begins_the_count_anew() -> None:
+def test_one_red_second_restarts_the_count() -> None:
     seconds = [
         second(10, bad_at_s=10.5),
         *greens(11, GREEN_SECONDS - 1),
@@ -58,7 +58,7 @@ def test_one_red_second_begins_the_count_anew() -> None:
     assert recovery_ns(seconds, int(10.5 * SECOND_NS)) == 21 * SECOND_NS
 
 
-def test_a_second_that_nobody_saw_breaks_the_run_of_green() -> None:
+def test_an_unobserved_second_breaks_the_green_streak() -> None:
     seconds = [second(10, bad_at_s=10.5), *greens(11, 5), *greens(17, GREEN_SECONDS)]
 
     assert recovery_ns(seconds, int(10.5 * SECOND_NS)) == 17 * SECOND_NS
@@ -88,7 +88,7 @@ def test_recovery_is_followed_by_ten_green_seconds_and_never_comes_before_the_im
     assert recovery == (windows[0] * SECOND_NS if windows else None)
 
 
-def test_a_torn_line_is_left_out_wherever_it_stands() -> None:
+def test_a_torn_line_is_skipped_at_any_position() -> None:
     lines = [msgspec.json.encode(one) for one in greens(0, 3)]
     torn = lines[1][:17]
 
@@ -100,6 +100,6 @@ def test_a_torn_line_is_left_out_wherever_it_stands() -> None:
     assert read_probe_log(b"\xff\xfe\n") == []
 
 
-def test_seconds_are_told_to_the_millisecond_and_nothing_stays_nothing() -> None:
+def test_seconds_are_rounded_to_milliseconds_and_none_stays_none() -> None:
     assert seconds_since(1_234_567_890, 0) == 1.235
     assert seconds_since(None, 0) is None

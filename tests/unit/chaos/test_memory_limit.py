@@ -13,7 +13,7 @@ from chaos.fleet.memory_limit import (
 )
 
 
-def test_both_versions_of_control_groups_are_found_and_none_is_said_to_be_none(
+def test_both_cgroup_versions_and_their_absence_are_detected(
     tmp_path: Path,
 ) -> None:
     first, second = tmp_path / "memory", tmp_path / "unified"
@@ -30,7 +30,7 @@ def test_both_versions_of_control_groups_are_found_and_none_is_said_to_be_none(
     assert found == CgroupMemoryController(first, "memory.limit_in_bytes", "memory.oom_control")
 
 
-def test_a_kill_is_counted_and_what_a_killed_fleet_left_is_taken_away(tmp_path: Path) -> None:
+def test_an_oom_kill_is_counted_and_leftover_cgroups_are_removed(tmp_path: Path) -> None:
     left = tmp_path / f"{PREFIX}999999999"
     left.mkdir()
     bound = CgroupMemoryLimit(
@@ -48,6 +48,6 @@ def test_a_kill_is_counted_and_what_a_killed_fleet_left_is_taken_away(tmp_path: 
     assert bound.killed == 1
 
 
-def test_without_a_controller_it_says_so() -> None:
+def test_a_missing_controller_is_reported() -> None:
     with pytest.raises(PermissionError, match="no control group"):
         CgroupMemoryLimit(lambda: None).put_on(7, 48)

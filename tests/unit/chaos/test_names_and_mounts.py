@@ -15,7 +15,7 @@ MOUNTS = """\
 """
 
 
-def test_only_what_is_mounted_in_the_folder_is_unmounted_the_deepest_first() -> None:
+def test_only_mounts_in_the_directory_are_unmounted_deepest_first() -> None:
     disk = Path("/tmp/run/fleet/disk")
 
     assert mounts_below(Path("/tmp/run"), MOUNTS) == [disk / "deeper", disk]
@@ -24,7 +24,7 @@ def test_only_what_is_mounted_in_the_folder_is_unmounted_the_deepest_first() -> 
     assert mounts_below(Path("/tmp/other"), MOUNTS) == []
 
 
-def test_a_name_is_known_to_everybody_until_it_is_taken_away(tmp_path: Path) -> None:
+def test_a_name_resolves_until_it_is_removed(tmp_path: Path) -> None:
     writer, reader = ShopHostsFile(tmp_path / "hosts"), ShopHostsFile(tmp_path / "hosts")
     assert reader.address("cart") is None
 
@@ -36,7 +36,7 @@ def test_a_name_is_known_to_everybody_until_it_is_taken_away(tmp_path: Path) -> 
     assert reader.address("orders") == "127.0.0.1"
 
 
-def test_the_kernel_tells_whether_a_process_is_there() -> None:
+def test_the_process_state_is_read_from_the_kernel() -> None:
     import os
 
     assert process_state(os.getpid()) == "R"

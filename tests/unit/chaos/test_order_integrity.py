@@ -24,14 +24,14 @@ def counts(**changed: int) -> OrderIntegrity:
     return OrderIntegrity(**{**fields, **changed})
 
 
-def test_an_order_is_unsettled_until_its_customer_was_told() -> None:
+def test_an_order_is_unsettled_until_its_customer_gets_a_response() -> None:
     notes = lines(("a", "asked"), ("b", "asked"), ("c", "asked"), ("a", "acknowledged"))
     notes += lines(("b", "declined"))
 
     assert parse_order_log(notes) == ({"a"}, {"c"})
 
 
-def test_a_torn_line_is_not_believed() -> None:
+def test_a_torn_line_is_ignored() -> None:
     assert parse_order_log([*lines(("a", "asked")), b'{"order":"a","told":"ackn']) == (set(), {"a"})
 
 

@@ -36,7 +36,7 @@ def probed(counter: int) -> SloProbeReported:
     return SloProbeReported("checkout", counter, green=True, held_ms=1_000)
 
 
-async def test_what_was_judged_before_there_was_a_council_is_said_in_order(
+async def test_results_from_before_the_swarm_was_available_are_sent_in_order(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(announce, "RETRY_EVERY_S", 0.01)
@@ -58,7 +58,7 @@ async def test_what_was_judged_before_there_was_a_council_is_said_in_order(
         await running
 
 
-async def test_only_the_newest_wait_and_the_dropped_are_counted(tmp_path: Path) -> None:
+async def test_only_the_newest_results_are_queued_and_drops_are_counted(tmp_path: Path) -> None:
     announcer = ProbeAnnouncer(DataPaths(tmp_path), Council().open)
 
     for counter in range(MAX_WAITING + 5):
@@ -67,5 +67,5 @@ async def test_only_the_newest_wait_and_the_dropped_are_counted(tmp_path: Path) 
     assert announcer.dropped == 5
 
 
-async def test_without_the_files_of_a_swarm_there_is_nobody_to_tell(tmp_path: Path) -> None:
+async def test_no_submitter_is_created_without_the_files_of_a_swarm(tmp_path: Path) -> None:
     assert await announce.connect_submitter(DataPaths(tmp_path)) is None

@@ -26,7 +26,7 @@ def announced(colours: str) -> list[tuple[int, bool, int]]:
     return found
 
 
-def test_a_second_is_green_when_all_were_answered_well_in_time() -> None:
+def test_a_second_is_green_when_all_requests_succeed_in_time() -> None:
     verdict = evaluate_second(
         0,
         0,
@@ -67,14 +67,14 @@ def test_a_colour_is_announced_at_its_first_second_and_when_it_has_held() -> Non
     ]
 
 
-def test_a_quiet_day_is_told_in_a_few_words() -> None:
+def test_a_quiet_day_produces_few_announcements() -> None:
     marks = [held_ms // 60_000 for _, _, held_ms in announced("g" * 86_400)]
 
     assert marks[5:10] == [1, 2, 5, 10, 30]
     assert marks[10:] == [60 * hour for hour in range(1, 25)]
 
 
-def test_each_change_of_colour_is_announced_and_starts_the_holding_anew() -> None:
+def test_each_colour_change_is_announced_and_restarts_the_hold_time() -> None:
     assert announced("gggrrg") == [
         (0, True, 1_000),
         (1, True, 2_000),

@@ -86,7 +86,7 @@ async def test_requests_on_a_kept_connection_are_passed_on_and_counted() -> None
         writer.close()
 
 
-async def test_a_callee_that_closes_between_two_requests_is_connected_anew() -> None:
+async def test_a_callee_that_closes_between_two_requests_is_reconnected() -> None:
     async def brief(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.readuntil(b"\r\n\r\n")
         writer.write(OK)
@@ -102,7 +102,7 @@ async def test_a_callee_that_closes_between_two_requests_is_connected_anew() -> 
         writer.close()
 
 
-async def test_the_caller_is_closed_on_after_an_answer_that_says_it_is_the_last() -> None:
+async def test_the_caller_is_disconnected_after_a_response_with_connection_close() -> None:
     last = OK.replace(b"\r\n\r\n", b"\r\nConnection: close\r\n\r\n")
 
     async def leaving(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

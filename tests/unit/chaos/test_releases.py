@@ -64,9 +64,7 @@ def test_a_release_fails_a_third_of_requests_or_none(service: str, release: str)
 
 @pytest.mark.usefixtures("leaked")
 @pytest.mark.parametrize(("service", "release"), LEAKING_RELEASES.items())
-def test_a_release_that_leaks_fails_nothing_and_gives_no_file_back(
-    service: str, release: str
-) -> None:
+def test_a_leaking_release_fails_no_request_and_closes_no_file(service: str, release: str) -> None:
     before = open_files()
 
     assert failed_share(service, release, FEW_REQUESTS) == 0
@@ -74,7 +72,7 @@ def test_a_release_that_leaks_fails_nothing_and_gives_no_file_back(
 
 
 @pytest.mark.parametrize(("service", "release"), HOGGING_RELEASES.items())
-def test_a_release_that_hogs_the_processor_fails_nothing(service: str, release: str) -> None:
+def test_a_release_that_hogs_the_cpu_fails_no_request(service: str, release: str) -> None:
     began_s = time.thread_time()
 
     assert failed_share(service, release, 3) == 0

@@ -77,7 +77,7 @@ def test_a_baseline_is_recorded_and_not_failed_for_not_recovering() -> None:
     assert failure_of(but(policy="off", recovered=False, recover_s=None), QUIET) == ""
 
 
-def test_nothing_done_is_all_that_a_quiet_run_asks_for() -> None:
+def test_a_quiet_drill_passes_if_no_action_is_taken() -> None:
     quiet = but(target=None, recovered=False, recover_s=None, certificate_verified=None)
 
     assert failure_of(quiet, QUIET) == ""
@@ -90,13 +90,13 @@ def test_a_run_without_recovery_counts_at_the_cap_and_is_marked() -> None:
     assert row[6] == "6.0 (4.0 to >60.0)"
 
 
-def test_when_most_runs_failed_the_middle_is_marked_too() -> None:
+def test_the_median_is_marked_when_most_drills_failed() -> None:
     row = cells([but(recover_s=4.0), *[but(recover_s=None, recovered=False)] * 2])
 
     assert row[6] == ">60.0 (4.0 to >60.0)"
 
 
-def test_failing_never_makes_the_middle_look_better() -> None:
+def test_a_failure_never_improves_the_median() -> None:
     middle = [
         float(cells([but(recover_s=4.0)] * good + [but(recover_s=None)] * (5 - good))[6]
               .split()[0].lstrip(">"))

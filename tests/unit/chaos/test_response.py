@@ -50,7 +50,7 @@ def at(court: StampedCourt, kind: str) -> int:
     return next(one.received_ns for one in court.stamped if one.happening.kind == kind)
 
 
-def test_every_stamp_is_when_the_engine_received_what_it_is_about() -> None:
+def test_each_timestamp_is_when_the_engine_received_the_entry() -> None:
     court = StampedCourt()
     court.open()
     court.diagnose(RIGHT)
@@ -91,7 +91,7 @@ def test_without_any_diagnosis_nobody_was_right_or_wrong() -> None:
     assert swarm_timeline(court.stamped, court.council, TRUTH, 0).diagnosis_right is None
 
 
-def test_what_came_before_the_injection_is_not_the_responders_merit() -> None:
+def test_events_before_the_injection_are_not_credited_to_the_responder() -> None:
     court = StampedCourt()
     court.open()
 
@@ -100,7 +100,7 @@ def test_what_came_before_the_injection_is_not_the_responders_merit() -> None:
     assert story.detected_ns is None
 
 
-def test_an_incident_that_nobody_could_mend_is_told_as_handed_over() -> None:
+def test_an_incident_without_a_fix_is_reported_as_escalated() -> None:
     court = StampedCourt()
     court.open()
     for _ in range(12):

@@ -29,7 +29,7 @@ def test_a_drill_whose_process_is_gone_does_not_run(tmp_path: Path) -> None:
     assert not is_drill_active(paths)
 
 
-def test_nothing_but_a_process_is_named(tmp_path: Path) -> None:
+def test_the_marker_contains_only_a_pid(tmp_path: Path) -> None:
     paths = DataPaths(tmp_path).make()
     mark_drill_active(paths)
 

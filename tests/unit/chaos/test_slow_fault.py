@@ -77,11 +77,11 @@ async def test_a_failure_that_passes_by_itself_is_not_the_slow_fault(tmp_path: P
     assert await felt(tmp_path, 2) == (False, None)
 
 
-async def test_what_fails_later_and_stays_so_is(tmp_path: Path) -> None:
+async def test_a_later_lasting_failure_is_the_slow_fault(tmp_path: Path) -> None:
     assert await felt(tmp_path, 2, *range(20, 30)) == (False, 20.0)
 
 
-async def test_it_leaves_as_much_time_to_mend_it_as_any_other(tmp_path: Path) -> None:
+async def test_a_slow_fault_gets_as_much_time_to_be_fixed_as_any_other(tmp_path: Path) -> None:
     began_s = time.monotonic()
 
     # The log has all its seconds from the start. The first failure is at 1 s, and the cap is 0.4 s.
@@ -90,18 +90,18 @@ async def test_it_leaves_as_much_time_to_mend_it_as_any_other(tmp_path: Path) ->
     assert time.monotonic() - began_s > 1.4
 
 
-async def test_once_somebody_acted_a_recovery_is_one(tmp_path: Path) -> None:
+async def test_a_recovery_counts_once_a_responder_has_acted(tmp_path: Path) -> None:
     assert await felt(tmp_path, 2, acted=True) == (True, 2.0)
 
 
-async def test_a_fault_that_hurts_at_once_is_judged_as_ever(tmp_path: Path) -> None:
+async def test_a_fault_with_immediate_impact_is_evaluated_as_usual(tmp_path: Path) -> None:
     assert await felt(tmp_path, 2, experiment="bad-deploy") == (True, 2.0)
 
 
-async def test_a_fault_that_was_mended_before_anybody_felt_it_is_over(tmp_path: Path) -> None:
+async def test_a_fault_fixed_before_any_impact_is_over(tmp_path: Path) -> None:
     mended = await felt(tmp_path, experiment="bad-deploy", swarm_acted=True, is_in=False)
     assert mended == (True, None)
 
 
-async def test_a_fault_that_is_still_in_may_yet_hurt_whatever_was_done(tmp_path: Path) -> None:
+async def test_an_active_fault_may_still_cause_impact_after_any_action(tmp_path: Path) -> None:
     assert await felt(tmp_path, experiment="bad-deploy", swarm_acted=True) == (False, None)

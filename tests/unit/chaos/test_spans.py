@@ -40,14 +40,14 @@ def test_a_call_is_a_child_of_the_request_that_made_it() -> None:
 
 
 @given(st.text(max_size=80))
-def test_a_header_that_is_none_begins_a_new_trace(text: str) -> None:
+def test_an_invalid_header_starts_a_new_trace(text: str) -> None:
     spans = _spans()
     span = spans.begin(text)
     spans.end(span, "GET /", NOW_NS, NOW_NS + 1, error=False)
     assert len(_read(spans)) == 1
 
 
-def test_what_nobody_fetches_is_bounded_and_counted() -> None:
+def test_unsent_spans_are_bounded_and_drops_are_counted() -> None:
     spans = _spans()
     for _ in range(MAX_WAITING + 3):
         spans.end(spans.begin(""), "GET /", NOW_NS, NOW_NS + 1, error=False)

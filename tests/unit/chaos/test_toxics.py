@@ -42,7 +42,7 @@ def test_latency_delays_and_keeps_the_order() -> None:
     assert NOW_S + 0.1 <= times[0] <= NOW_S + 0.5
 
 
-def test_a_narrow_link_gives_as_many_bytes_a_second_as_it_says() -> None:
+def test_a_bandwidth_limit_delivers_the_configured_bytes_per_second() -> None:
     arrivals = way().take(DATA * 4, toxics("bandwidth", rate=2), NOW_S)
 
     assert b"".join(due.data for due in arrivals) == DATA * 4
@@ -73,9 +73,7 @@ def test_limited_data_ends_the_connection_after_the_last_byte_that_is_allowed() 
 @pytest.mark.parametrize(
     ("type_", "end"), [("timeout", ConnectionEnd.CLOSE), ("reset_peer", ConnectionEnd.RESET)]
 )
-def test_what_lets_nothing_through_ends_the_connection_in_time(
-    type_: str, end: ConnectionEnd
-) -> None:
+def test_a_blocking_toxic_ends_the_connection_on_time(type_: str, end: ConnectionEnd) -> None:
     link, broken = way(), toxics(type_, timeout=700)
 
     assert link.began(broken, NOW_S) == [ScheduledDelivery(NOW_S + 0.7, end=end)]
@@ -83,7 +81,7 @@ def test_what_lets_nothing_through_ends_the_connection_in_time(
     assert link.lost
 
 
-def test_a_timeout_of_nothing_never_ends() -> None:
+def test_a_timeout_of_zero_never_ends() -> None:
     assert way().began(toxics("timeout"), NOW_S) == []
 
 
@@ -97,7 +95,7 @@ def test_an_answer_gets_another_status_and_its_body_stays() -> None:
     assert more.data == b"more of a body"
 
 
-def test_toxicity_is_the_share_of_connections_and_each_keeps_its_lot() -> None:
+def test_toxicity_is_the_share_of_connections_and_is_fixed_per_connection() -> None:
     half, chance = toxics("latency", 0.5, latency=10), random.Random(3)
     links = [ToxicPipeline(chance) for _ in range(400)]
 
@@ -121,7 +119,7 @@ def test_a_slow_close_holds_the_connection() -> None:
         Toxic("http_status", attributes={"status": 99}),
     ],
 )
-def test_what_no_toxic_can_be_is_refused(toxic: Toxic) -> None:
+def test_an_invalid_toxic_is_rejected(toxic: Toxic) -> None:
     with pytest.raises(InvalidToxic):
         toxic.checked()
 

@@ -95,7 +95,7 @@ async def test_it_puts_a_toxic_on_and_takes_it_off(served: Served) -> None:
     assert quick[1] < slow[1]
 
 
-async def test_what_is_broken_is_broken_for_callers_and_counted_on_the_link(served: Served) -> None:
+async def test_a_toxic_affects_callers_and_is_counted_on_the_link(served: Served) -> None:
     proxy = await served.do(lambda: served.client.get_proxy(NAME))
     broken = {"reset_peer": {}, "timeout": {"timeout": 50}, "limit_data": {"bytes": 10}}
     for type_, attributes in broken.items():
@@ -121,7 +121,7 @@ async def test_a_proxy_that_is_down_refuses_and_comes_up_again(served: Served) -
     assert (await served.ask())[0] == OK
 
 
-async def test_it_makes_a_proxy_of_its_own(served: Served) -> None:
+async def test_the_client_can_create_its_own_proxy(served: Served) -> None:
     upstream = f"{LOOPBACK}:{served.front.link.port}"
     made = await served.do(lambda: served.client.create(upstream, "mine", enabled=True))
 
@@ -146,7 +146,7 @@ async def test_it_makes_a_proxy_of_its_own(served: Served) -> None:
         ("GET", "/elsewhere", b"", 404),
     ],
 )
-async def test_what_cannot_be_is_answered_as_toxiproxy_does(
+async def test_invalid_requests_get_the_same_errors_as_from_toxiproxy(
     served: Served, method: str, path: str, body: bytes, status: int
 ) -> None:
     async with (
@@ -180,7 +180,9 @@ async def test_a_browser_is_refused(served: Served) -> None:
     "headers",
     [{"Host": "rebound.example"}, {"Host": "localhost.example:80"}, {"Origin": "http://localhost"}],
 )
-async def test_no_web_page_gets_in_by_another_name(served: Served, headers: dict[str, str]) -> None:
+async def test_a_request_with_another_host_name_is_rejected(
+    served: Served, headers: dict[str, str]
+) -> None:
     async with (
         ClientSession(headers=headers) as session,
         session.post(f"http://{LOOPBACK}:{served.control}/reset") as answer,

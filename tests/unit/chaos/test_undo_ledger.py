@@ -17,7 +17,7 @@ def entry(fault_id: str, state: UndoState) -> UndoEntry:
     return UndoEntry(fault_id, FAULT, MARK, state)
 
 
-def test_a_fault_is_open_from_before_it_is_in_until_it_is_undone(tmp_path: Path) -> None:
+def test_a_fault_is_open_from_before_its_injection_until_it_is_undone(tmp_path: Path) -> None:
     path = tmp_path / "undo.jsonl"
     ledger = UndoLedger(path)
     open_after = []
@@ -42,9 +42,7 @@ def test_a_torn_last_line_is_dropped_and_what_follows_still_counts(tmp_path: Pat
 
 
 @given(st.binary(max_size=200), st.integers(0, 400))
-def test_no_damage_hides_an_open_fault_that_stands_on_a_line_of_its_own(
-    garbage: bytes, length: int
-) -> None:
+def test_no_damage_hides_an_open_fault_that_has_its_own_line(garbage: bytes, length: int) -> None:
     import msgspec
 
     line = msgspec.json.encode(entry("a", UndoState.INJECTED)) + b"\n"

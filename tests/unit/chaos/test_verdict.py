@@ -34,7 +34,7 @@ def test_a_run_passes_or_says_why_not(record, said) -> None:
     assert bool(failure) == bool(said)
 
 
-def test_a_lost_order_fails_whoever_responds() -> None:
+def test_a_lost_order_fails_the_drill_for_every_responder() -> None:
     lost = OrderIntegrity(100, 1, 0, 99, 0, 99, 99, 99, 0)
 
     assert "differ" in failure_of(drilled("runbook"), lost)

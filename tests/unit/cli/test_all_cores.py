@@ -15,7 +15,7 @@ from tests.until import until
 ROOT = Path(__file__).resolve().parents[3]
 
 
-def test_every_piece_comes_back_and_few_are_asked_for_ahead() -> None:
+def test_every_result_is_returned_and_few_inputs_are_read_ahead() -> None:
     asked = []
 
     def pieces() -> Iterator[int]:
@@ -30,7 +30,7 @@ def test_every_piece_comes_back_and_few_are_asked_for_ahead() -> None:
     assert {first, *results} == set(range(1, 51))
 
 
-async def test_workers_end_with_the_one_who_asked_however_it_ended() -> None:
+async def test_workers_exit_with_their_parent_however_it_ends() -> None:
     command = [sys.executable, "main.py", "simulate", "--seeds", "0..1000000"]
     asker = await asyncio.create_subprocess_exec(*command, cwd=ROOT, stdout=DEVNULL)
     try:

@@ -41,7 +41,7 @@ def test_anything_else_is_refused_and_a_password_is_not_repeated(text: str) -> N
     assert "secret" not in str(refused.value)
 
 
-def test_a_bus_elsewhere_and_a_private_folder_belong_together(tmp_path: Path) -> None:
+def test_an_external_bus_and_a_private_directory_must_be_given_together(tmp_path: Path) -> None:
     at, bus = ("--run-dir", str(tmp_path)), ("--bus", "nats://a:4222")
 
     with pytest.raises(CommandError, match="belong together"):
@@ -55,7 +55,7 @@ def test_a_bus_elsewhere_and_a_private_folder_belong_together(tmp_path: Path) ->
     assert paths.agents.parent == paths.apart
 
 
-def test_who_commands_comes_with_the_public_half_of_his_key(
+def test_an_operator_is_given_with_a_public_key(
     capsys: pytest.CaptureFixture[str], tmp_path: Path
 ) -> None:
     key = "ab" * 32

@@ -61,7 +61,7 @@ def test_failure_is_one_line(
     assert capsys.readouterr() == ("", line)
 
 
-def test_a_failure_without_words_is_named_with_its_place(
+def test_a_failure_without_a_message_shows_its_type_and_location(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     install_command(monkeypatch, TimeoutError())
@@ -70,7 +70,7 @@ def test_a_failure_without_words_is_named_with_its_place(
     assert "internal error: TimeoutError at test_command_line.py:" in capsys.readouterr().err
 
 
-def test_internal_error_names_its_place(
+def test_an_internal_error_names_its_location(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     install_command(monkeypatch, ZeroDivisionError("by zero"))
@@ -130,7 +130,7 @@ def test_what_works_on_the_engines_machine_only_says_so(
     assert "works on the engine's own machine only" in capsys.readouterr().err
 
 
-def test_the_consoles_question_is_answered_out_of_a_run_here(
+def test_a_console_question_is_answered_from_the_local_data_directory(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def answers(*_: object) -> Generator[str, None, str]:

@@ -19,7 +19,7 @@ resource = { type = "kubernetes", context = "prod", namespace = "books", deploym
 """
 
 
-def test_the_printed_rights_can_be_taken_back(
+def test_the_printed_permissions_can_be_revoked(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))

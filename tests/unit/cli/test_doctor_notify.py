@@ -18,7 +18,7 @@ def secrets(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def test_a_secret_that_is_missing_is_named_with_its_place(tmp_path: Path) -> None:
+def test_a_missing_secret_is_reported_with_its_path(tmp_path: Path) -> None:
     found = list(
         examine_notify(NotifyConfig(slack="#incidents", page="pagerduty", secrets=str(tmp_path)))
     )
@@ -30,7 +30,7 @@ def test_a_secret_that_is_missing_is_named_with_its_place(tmp_path: Path) -> Non
     assert str(tmp_path / "slack-bot-token") in found[0].mend
 
 
-def test_what_would_be_better_is_no_fault(secrets: Path) -> None:
+def test_optional_improvements_are_not_failures(secrets: Path) -> None:
     found = list(
         examine_notify(NotifyConfig(slack="#incidents", page="pagerduty", secrets=str(secrets)))
     )
@@ -39,7 +39,7 @@ def test_what_would_be_better_is_no_fault(secrets: Path) -> None:
     assert any("nobody can answer there" in it.detail for it in found)
 
 
-def test_a_secret_in_the_environment_is_advised_into_a_file(
+def test_a_secret_in_the_environment_gets_the_advice_to_use_a_file(
     secrets: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SLACK_BOT_TOKEN", "xoxb-1")
@@ -53,7 +53,7 @@ def test_a_secret_in_the_environment_is_advised_into_a_file(
     assert "xoxb-1" not in advice.detail + advice.mend
 
 
-def test_a_step_that_names_nobody_is_said(secrets: Path) -> None:
+def test_a_paging_step_without_a_recipient_is_reported(secrets: Path) -> None:
     tell = NotifyConfig(slack="#incidents", page=("pagerduty", "mail"), secrets=str(secrets))
 
     (wrong,) = [it for it in examine_notify(tell) if it.status is DoctorStatus.MISSING]
@@ -61,7 +61,7 @@ def test_a_step_that_names_nobody_is_said(secrets: Path) -> None:
     assert "1 of those in page names nobody" in wrong.detail
 
 
-def test_who_wakes_nobody_is_told_so(secrets: Path) -> None:
+def test_a_configuration_that_pages_nobody_is_reported(secrets: Path) -> None:
     (wrong,) = [
         it
         for it in examine_notify(NotifyConfig(slack="#incidents", secrets=str(secrets)))
@@ -71,7 +71,7 @@ def test_who_wakes_nobody_is_told_so(secrets: Path) -> None:
     assert "nobody is woken" in wrong.detail
 
 
-def test_who_is_woken_by_a_handover_needs_no_page_beside_it(secrets: Path) -> None:
+def test_an_escalation_command_makes_a_paging_channel_unnecessary(secrets: Path) -> None:
     tell = NotifyConfig(webhook="http://127.0.0.1:9/tell", secrets=str(secrets))
 
     def missing(handover: EscalationConfig) -> list[str]:

@@ -27,7 +27,7 @@ from engine.remediation.resources.bindings import Kubernetes, Supervisord
         (ObservedState(alive=True), DoctorStatus.OK),
     ],
 )
-async def test_only_what_nobody_misses_is_ticked_while_it_is_down(
+async def test_a_stopped_service_passes_only_if_it_is_not_needed(
     look: ObservedState, status: DoctorStatus, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def look_at(_: object) -> ObservedState:
@@ -39,7 +39,7 @@ async def test_only_what_nobody_misses_is_ticked_while_it_is_down(
     assert found.status is status
 
 
-async def test_a_server_that_ended_well_is_down_with_the_command_that_starts_it(
+async def test_a_server_that_exited_cleanly_is_reported_down_with_its_start_command(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     async def look_at(_: object) -> ObservedState:

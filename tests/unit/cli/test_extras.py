@@ -30,7 +30,7 @@ def test_a_part_of_a_missing_package_is_missing() -> None:
     assert missing(["json", "no_such_package.part"]) == ["no_such_package.part"]
 
 
-def test_what_came_from_an_index_is_named_as_it_is_there(installed: Path) -> None:
+def test_a_package_from_an_index_is_named_as_in_that_index(installed: Path) -> None:
     assert install_command(["aws", "deploy"]) == (
         f"{sys.executable} -m pip install 'somebodys-name[aws,deploy]'"
     )
@@ -58,7 +58,7 @@ def test_a_copy_that_nobody_installed_names_no_package() -> None:
         ),
     ],
 )
-def test_an_environment_of_a_cache_is_not_changed_but_another_asked_for(
+def test_a_cached_environment_is_not_modified_and_a_new_one_is_suggested(
     installed: Path, monkeypatch: pytest.MonkeyPatch, origin: dict[str, object], address: str
 ) -> None:
     (installed / "direct_url.json").write_text(json.dumps(origin))
@@ -128,7 +128,7 @@ def test_an_installed_copy_fetches_what_is_missing_once_and_leaves_its_environme
     ensure(["shop"], ["little_thing"], install=False)
 
 
-def test_without_its_index_it_says_so_and_leaves_nothing_half_done(pinned: Path) -> None:
+def test_an_unreachable_index_is_reported_and_leaves_no_partial_install(pinned: Path) -> None:
     pinned.unlink()
 
     with pytest.raises(
@@ -139,7 +139,7 @@ def test_without_its_index_it_says_so_and_leaves_nothing_half_done(pinned: Path)
     assert not list((pinned.parents[1] / "cache" / "incident-commander" / "extras").iterdir())
 
 
-def test_where_nothing_may_be_written_it_names_another_way(
+def test_a_read_only_location_suggests_an_alternative(
     pinned: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(pinned))

@@ -59,7 +59,7 @@ def test_an_alias_is_written_below_its_service_and_nothing_else_changes(
         (["orders", "a", "--config", "none.toml"], "--config names your settings"),
     ],
 )
-def test_what_cannot_be_an_alias_is_said_and_nothing_is_written(
+def test_an_invalid_alias_is_reported_and_nothing_is_written(
     config: Path, words: list[str], why: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     before = config.read_text()
@@ -70,7 +70,7 @@ def test_what_cannot_be_an_alias_is_said_and_nothing_is_written(
     assert config.read_text() == before
 
 
-def test_an_alias_is_written_where_the_fleet_stands(
+def test_an_alias_is_written_to_the_file_that_defines_the_fleet(
     config: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     fleet = config.with_name("fleet.toml")
@@ -86,7 +86,7 @@ def test_an_alias_is_written_where_the_fleet_stands(
     ]
 
 
-def test_a_name_that_is_nobodys_is_remembered_with_its_run(config: Path) -> None:
+def test_an_ignored_name_is_stored_in_the_data_directory(config: Path) -> None:
     paths = DataPaths(config.parent / "run").make()
 
     for name in ("kube-proxy", "shop/./istio", "kube-proxy"):
@@ -95,7 +95,7 @@ def test_a_name_that_is_nobodys_is_remembered_with_its_run(config: Path) -> None
     assert read_ignored_services(paths) == ("kube-proxy", "shop/./istio")
 
 
-def test_the_settings_of_a_run_are_found_from_any_folder(
+def test_the_settings_of_an_instance_are_found_from_any_directory(
     config: Path, monkeypatch: pytest.MonkeyPatch, tmp_path_factory: pytest.TempPathFactory
 ) -> None:
     paths = DataPaths(config.parent / "run").make()

@@ -99,7 +99,7 @@ def engines(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> SavedEngines:
     return engines
 
 
-async def test_who_accepts_has_a_key_of_his_own_that_counts(
+async def test_accepting_an_invitation_creates_a_valid_personal_key(
     inviting: Inviting, engines: SavedEngines, capsys: pytest.CaptureFixture[str]
 ) -> None:
     async with inviting.open() as invitation:
@@ -142,7 +142,7 @@ async def test_a_tunnel_to_ones_own_machine_needs_no_certificate(
         assert operators[ANA] == engines.signer("prod").public_key
 
 
-async def test_an_invitation_that_is_no_good_leaves_nothing_and_tells_nobody(
+async def test_an_invalid_invitation_leaves_no_files_and_submits_nothing(
     inviting: Inviting, engines: SavedEngines
 ) -> None:
     async def answer(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -174,7 +174,7 @@ async def test_an_invitation_that_is_no_good_leaves_nothing_and_tells_nobody(
 
 
 @pytest.mark.parametrize("begun", [True, False])
-async def test_who_was_interrupted_after_his_key_was_ordered_in_pastes_the_line_again(
+async def test_an_accept_interrupted_after_the_key_was_committed_can_be_repeated(
     inviting: Inviting, engines: SavedEngines, monkeypatch: pytest.MonkeyPatch, *, begun: bool
 ) -> None:
     """This works whether or not the key's epoch has started in the meantime."""

@@ -18,7 +18,7 @@ from main import make_parser
 from tests.unit.cli.test_policy_command import Run
 
 
-def test_who_has_neither_a_run_nor_a_key_is_told_how_to_get_one(
+def test_without_an_instance_or_a_key_the_error_explains_how_to_get_one(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     monkeypatch.setattr(local_instances, "live_instances", list)
@@ -32,7 +32,7 @@ def test_who_has_neither_a_run_nor_a_key_is_told_how_to_get_one(
 
 
 @pytest.mark.parametrize("older", [{"fold": 2}, {"people": {}}])
-async def test_an_older_run_is_to_be_upgraded_first_and_stays_closed(
+async def test_an_older_instance_must_be_upgraded_first_and_stays_closed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, older: dict[str, object]
 ) -> None:
     async def standing_there(asking: OperatorClient) -> ClusterConfigStatus:
@@ -49,7 +49,7 @@ async def test_an_older_run_is_to_be_upgraded_first_and_stays_closed(
     assert not run.paths.stream_listen.exists()
 
 
-async def test_what_is_run_on_another_machine_is_called_as_it_is_installed_there(
+async def test_the_command_for_the_other_machine_uses_the_installed_program_name(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     run = Run(tmp_path, Run.begin)

@@ -23,7 +23,7 @@ def _on(system: str, *commands: str) -> tuple[str, ...]:
 
 
 @pytest.mark.parametrize("system", SYSTEMS)
-def test_what_people_use_works_there_and_the_rest_says_that_it_needs_linux(
+def test_client_commands_work_and_the_rest_report_that_they_need_linux(
     system: str, tmp_path: Path
 ) -> None:
     commands = (
@@ -71,7 +71,7 @@ async def _takes_all(command: SignedCommand) -> CommandReply:
 
 
 @pytest.mark.parametrize("system", SYSTEMS)
-async def test_the_console_opens_there_on_an_engine_elsewhere(system: str, tmp_path: Path) -> None:
+async def test_the_console_connects_to_a_remote_engine(system: str, tmp_path: Path) -> None:
     token = tmp_path / "token"
     token.write_text("t" * 43)
     token.chmod(0o600)

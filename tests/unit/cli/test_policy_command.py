@@ -80,7 +80,7 @@ class Run:
             )
 
 
-async def test_an_order_is_told_step_by_step_until_its_epoch_has_begun(tmp_path: Path) -> None:
+async def test_progress_is_printed_until_the_new_epoch_has_started(tmp_path: Path) -> None:
     run = Run(tmp_path, Run.begin)
 
     standing = await run.order()
@@ -93,7 +93,7 @@ async def test_an_order_is_told_step_by_step_until_its_epoch_has_begun(tmp_path:
     ]
 
 
-async def test_what_is_in_force_is_not_ordered(tmp_path: Path) -> None:
+async def test_the_active_policy_is_not_submitted_again(tmp_path: Path) -> None:
     run = Run(tmp_path)
 
     await run.order(DRILL_RULES)
@@ -102,7 +102,7 @@ async def test_what_is_in_force_is_not_ordered(tmp_path: Path) -> None:
     assert run.court.council.changes.boundary is None
 
 
-async def test_an_order_that_the_council_does_not_count_says_why(tmp_path: Path) -> None:
+async def test_a_change_that_the_state_machine_ignores_reports_the_reason(tmp_path: Path) -> None:
     run = Run(tmp_path)
     run.another_says(run.court.replaced(COMMUNICATION))
     run.number = 100
@@ -111,7 +111,7 @@ async def test_an_order_that_the_council_does_not_count_says_why(tmp_path: Path)
         await run.order()
 
 
-async def test_an_order_that_another_one_overtook_says_so(tmp_path: Path) -> None:
+async def test_a_change_superseded_by_another_is_reported(tmp_path: Path) -> None:
     run = Run(tmp_path)
     counted = run.replacements.answer
 
@@ -127,7 +127,7 @@ async def test_an_order_that_another_one_overtook_says_so(tmp_path: Path) -> Non
         await run.order()
 
 
-async def test_an_order_that_waits_says_what_it_waits_for(tmp_path: Path) -> None:
+async def test_a_pending_change_reports_what_it_waits_for(tmp_path: Path) -> None:
     run = Run(tmp_path)
 
     with pytest.raises(CommandError, match="in time: the order is not in the log yet"):
@@ -145,7 +145,7 @@ async def test_without_an_engine_one_line_says_so(tmp_path: Path) -> None:
         await PolicyChangeRequest(run.paths, WANTED, run.told.append).carry_out(1)
 
 
-def test_what_is_shown_names_the_policy_its_epoch_and_what_is_ordered() -> None:
+def test_show_prints_the_policy_its_epoch_and_pending_changes() -> None:
     standing = PolicyStatus(2, 400, WANTED.digest, WANTED, 1, 49, pending=DRILL_RULES, boundary=576)
 
     lines = list(format_policy_status(standing))
@@ -170,7 +170,7 @@ def test_what_is_shown_names_the_policy_its_epoch_and_what_is_ordered() -> None:
         ("[handover]\nwebhook = 'https://a.example'", "[handover]: it stays what"),
     ],
 )
-def test_a_wrong_file_is_one_line_that_names_it_the_place_and_the_remedy(
+def test_an_invalid_file_gives_one_line_with_its_name_location_and_fix(
     text: str | None, why: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     run, file = Run(tmp_path), tmp_path / "wanted.toml"
@@ -187,7 +187,7 @@ def test_a_wrong_file_is_one_line_that_names_it_the_place_and_the_remedy(
     assert why in said
 
 
-def test_what_is_left_out_loosens_nothing_unsaid_and_at_a_terminal_nothing_unasked(
+def test_omitted_settings_that_loosen_the_policy_are_reported_and_confirmed_at_a_terminal(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     file = tmp_path / "short.toml"
@@ -212,7 +212,7 @@ def test_set_without_a_file_says_how(capsys: pytest.CaptureFixture[str]) -> None
     assert "as in: set policy.toml" in capsys.readouterr().err
 
 
-def test_the_hand_over_of_the_run_itself_may_stand_in_the_file(
+def test_the_file_may_contain_the_escalation_settings_of_the_instance(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     run, file = Run(tmp_path), tmp_path / "wanted.toml"

@@ -19,7 +19,7 @@ from engine.cli.program import ProgramNameRewriter, platform_error, rename_outpu
         ("python srv/main.py up", "python srv/main.py up"),
     ],
 )  # fmt: skip
-def test_only_a_call_of_ours_gets_the_other_name(said: str, read: str) -> None:
+def test_only_our_own_invocations_are_renamed(said: str, read: str) -> None:
     written = io.BytesIO()
     stream = io.TextIOWrapper(written, encoding="utf-8")
 
@@ -61,7 +61,7 @@ def test_another_platform_or_python_is_one_sentence(
     assert platform_error(platform, version).partition(": ")[0] == reason
 
 
-def test_what_people_look_with_needs_no_linux() -> None:
+def test_ui_clients_do_not_need_linux() -> None:
     assert not platform_error("darwin", (3, 12), "console")
     assert not platform_error("win32", (3, 12), None)
     assert platform_error("win32", (3, 10), "console")

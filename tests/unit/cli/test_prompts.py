@@ -40,7 +40,7 @@ def test_answers_may_be_short_and_enter_takes_the_default(monkeypatch: pytest.Mo
     assert questions.agreed("Sure?", default=False) is False
 
 
-def test_where_nobody_is_asked_the_default_is_said(
+def test_the_default_is_used_and_printed_when_prompting_is_off(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     terminal = Terminal(monkeypatch, "no")

@@ -19,7 +19,7 @@ from tests.unit.chaos.drilled import drilled, never_recovered, quiet
 CAP_S = 60.0
 
 
-def test_an_outage_is_what_customers_felt() -> None:
+def test_an_outage_lasts_as_long_as_customers_were_affected() -> None:
     assert outage_of(drilled(impact_s=1.5, recover_s=4.0), CAP_S) == ObservedDuration(
         2.5, over=True
     )
@@ -33,7 +33,7 @@ def test_an_outage_without_end_counts_at_the_cap_however_late_it_began() -> None
     assert outage_of(never_recovered(impact_s=42.0), CAP_S) == ObservedDuration(60, over=False)
 
 
-def test_a_fault_that_had_hurt_nobody_yet_counts_for_nobody_and_is_told() -> None:
+def test_a_fault_without_impact_counts_for_no_responder_and_is_reported() -> None:
     early = never_recovered(impact_s=None)
 
     assert had_no_impact(early)
@@ -41,7 +41,7 @@ def test_a_fault_that_had_hurt_nobody_yet_counts_for_nobody_and_is_told() -> Non
 
 
 @pytest.mark.parametrize("gap", [{"carried_out": False}, {"took_effect": False}])
-def test_a_run_that_broke_nothing_says_nothing(gap: dict[str, object]) -> None:
+def test_a_drill_that_broke_nothing_is_left_out(gap: dict[str, object]) -> None:
     assert summary_of([drilled(**gap)], CAP_S) is None
     found = summary_of([drilled(**gap), drilled(seed=2)], CAP_S)
     assert found is not None
@@ -93,7 +93,7 @@ def test_two_responders_are_compared_on_the_faults_that_both_met() -> None:
     assert ratio_of(ours, [], CAP_S) is None
 
 
-def test_why_a_run_failed_is_said_of_every_responder() -> None:
+def test_the_failure_reason_is_given_for_every_responder() -> None:
     assert describe_failure(drilled(), CAP_S) == ""
     assert describe_failure(never_recovered(), CAP_S) == "not recovered"
     stuck = never_recovered(failure="orders were still under way at the end")
@@ -134,7 +134,7 @@ def test_a_pair_needs_both_runs_and_a_fault_that_can_be_foreseen() -> None:
     assert pair(drilled(), drilled("off")) == []
 
 
-def test_what_the_swarm_does_on_quiet_runs_stands_beside_it() -> None:
+def test_actions_of_the_swarm_in_quiet_drills_are_also_reported() -> None:
     runs = [quiet(), quiet(seed=2, needless_actions=1, warned_s=3.0), quiet("restart"), drilled()]
 
     found = summarize_fault_free_runs(runs)

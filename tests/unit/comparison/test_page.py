@@ -85,7 +85,7 @@ def test_there_is_a_curve_for_each_responder(tmp_path: Path) -> None:
     assert "- off: `██████████" in markdown
 
 
-def test_each_run_tells_its_story_and_brings_its_certificate(tmp_path: Path) -> None:
+def test_each_drill_has_its_timeline_and_certificate(tmp_path: Path) -> None:
     (tmp_path / "drill").mkdir()
     ledger = tmp_path / "drill" / "ledger.sqlite"
     ledger.write_bytes(b"")
@@ -110,13 +110,13 @@ def test_each_run_tells_its_story_and_brings_its_certificate(tmp_path: Path) -> 
 
 
 @pytest.mark.parametrize("loads", [1.0, 9.0])
-def test_a_busy_machine_is_said_to_be_one(tmp_path: Path, loads: float) -> None:
+def test_a_busy_machine_is_reported(tmp_path: Path, loads: float) -> None:
     _, markdown = pages(tmp_path, StoredRun(drilled(), 40.0, loads))
 
     assert ("The machine was busy" in markdown) is (loads > 3)
 
 
-def test_what_nothing_permitted_mends_counts_for_nobodys_time(tmp_path: Path) -> None:
+def test_a_fault_without_a_permitted_fix_counts_for_no_responders_time(tmp_path: Path) -> None:
     hopeless = {"experiment": "silent-link", "to_hand_over": True, "handed_over": True}
 
     _, markdown = pages(

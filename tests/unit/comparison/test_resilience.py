@@ -11,7 +11,7 @@ from tests.unit.chaos.drilled import drilled, never_recovered, quiet
 EVEN = Weights(RequirementWeights(1, 1, 1, 1, 1, 1, 1))
 
 
-def test_everything_held() -> None:
+def test_all_drills_passing_scores_100() -> None:
     score = score_of(["kill-payments", "quiet"], {"kill-payments": [drilled()], "quiet": [quiet()]}, EVEN)  # fmt: skip
 
     assert score.points == pytest.approx(100)
@@ -48,7 +48,7 @@ def test_a_quiet_run_owes_no_diagnosis_but_must_leave_things_alone() -> None:
     assert score.points == pytest.approx(50)
 
 
-def test_without_any_order_nobody_can_say_that_none_was_lost() -> None:
+def test_without_any_order_the_nothing_lost_points_are_not_awarded() -> None:
     score = score_of(["quiet"], {"quiet": [quiet(orders_acknowledged=0)]}, EVEN)
 
     assert [it.what for it in score.losses] == ["nothing lost"]

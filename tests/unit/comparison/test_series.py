@@ -68,7 +68,7 @@ async def test_each_run_is_on_disk_when_the_next_begins(tmp_path: Path) -> None:
     assert "[4/4, all done]" in said[-1]
 
 
-async def test_a_series_that_was_broken_off_goes_on(tmp_path: Path) -> None:
+async def test_an_interrupted_series_resumes(tmp_path: Path) -> None:
     async def until_second(task: PlannedRun) -> RunRecord:
         if task == TASKS[1]:
             raise asyncio.CancelledError
@@ -102,7 +102,9 @@ async def test_runs_side_by_side_are_all_done_once(tmp_path: Path) -> None:
     assert "[4/4, all done]" in said[-1]
 
 
-async def test_what_is_under_way_is_ended_when_its_neighbour_breaks_off(tmp_path: Path) -> None:
+async def test_running_drills_are_stopped_when_a_parallel_one_is_interrupted(
+    tmp_path: Path,
+) -> None:
     tidied: list[str] = []
 
     async def breaking_off(task: PlannedRun) -> RunRecord:
@@ -168,7 +170,7 @@ async def test_a_responder_that_failed_is_not_tried_again(tmp_path: Path) -> Non
     assert said == ["4 of 4 runs are there already"]
 
 
-async def test_a_fault_that_did_not_take_effect_is_put_in_again(tmp_path: Path) -> None:
+async def test_a_fault_that_did_not_take_effect_is_injected_again(tmp_path: Path) -> None:
     async def spared(task: PlannedRun) -> RunRecord:
         return msgspec.structs.replace(await fine(task), took_effect=task != TASKS[1])
 
@@ -211,14 +213,14 @@ def test_a_damaged_run_is_named_with_its_remedy(tmp_path: Path) -> None:
         ComparisonRunStore(tmp_path, SETTING)
 
 
-def test_a_folder_that_is_a_file_is_refused(tmp_path: Path) -> None:
+def test_a_file_given_as_the_directory_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "report").write_text("notes")
 
     with pytest.raises(Malformed, match="name another folder"):
         ComparisonRunStore(tmp_path / "report", SETTING)
 
 
-def test_a_script_s_steps_stand_between_what_customers_felt() -> None:
+def test_the_steps_of_a_script_appear_between_the_customer_impact_events() -> None:
     steps = steps_of(
         drilled("restart", actions=(ActionTaken("restart-service", "payments", "done", 2.0),))
     )

@@ -52,7 +52,7 @@ lasted = st.lists(
 
 
 @given(lasted)
-def test_where_all_are_watched_to_the_cap_the_curve_just_counts(
+def test_without_censoring_before_the_cap_the_curve_is_the_empirical_one(
     sample: list[ObservedDuration],
 ) -> None:
     curve = kaplan_meier(sample)

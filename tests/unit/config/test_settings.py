@@ -75,13 +75,13 @@ def _write(folder: Path, text: str) -> Path:
     return path
 
 
-def test_a_whole_file_is_read_as_it_stands(folder: Path) -> None:
+def test_a_complete_file_is_read_as_written(folder: Path) -> None:
     settings, manifest, _ = read_settings(_write(folder, GOOD))
     assert settings.resources == {"orders": EcsService("shop", "orders")}
     assert (manifest.name, settings.agents) == ("tiny", 5)
 
 
-def test_services_may_be_on_aws_or_here_or_watched_only(folder: Path) -> None:
+def test_services_can_be_on_aws_local_or_monitored_only(folder: Path) -> None:
     more = "".join(
         f'[[service]]\nname = "{it}"\nkind = "http"\nrelease = "1"\n' for it in ("a", "b")
     )
@@ -96,7 +96,7 @@ def test_services_may_be_on_aws_or_here_or_watched_only(folder: Path) -> None:
     }
 
 
-def test_files_that_begin_with_a_byte_order_mark_are_read_as_without(folder: Path) -> None:
+def test_a_byte_order_mark_is_ignored(folder: Path) -> None:
     (folder / "policy.toml").write_text("[limits]\nattempts = 2\n", encoding="utf-8-sig")
     (folder / "fleet.toml").write_text(FLEET, encoding="utf-8-sig")
     path = folder / "prod.toml"
@@ -107,7 +107,7 @@ def test_files_that_begin_with_a_byte_order_mark_are_read_as_without(folder: Pat
     assert (settings.fleet, manifest.name, rules.limits.attempts) == ("fleet.toml", "tiny", 2)
 
 
-def test_a_command_that_others_could_change_is_refused_with_the_remedy(folder: Path) -> None:
+def test_a_command_writable_by_other_users_is_rejected_with_the_fix(folder: Path) -> None:
     ctl = folder / "ctl"
     ctl.write_text("#!/bin/sh\n")
     ctl.chmod(0o777)
@@ -116,7 +116,7 @@ def test_a_command_that_others_could_change_is_refused_with_the_remedy(folder: P
         read_settings(_write(folder, _local(f'restart = ["{ctl}"]')))
 
 
-def test_a_run_keeps_its_settings_and_what_its_genesis_pins(folder: Path) -> None:
+def test_an_instance_stores_its_settings_and_the_files_pinned_by_its_genesis(folder: Path) -> None:
     path, paths = _write(folder, GOOD), DataPaths(folder / "run").make()
     assert settings_of(paths) is None
     assert prepare(path, paths) == settings_of(paths)
@@ -167,7 +167,9 @@ def test_a_run_keeps_its_settings_and_what_its_genesis_pins(folder: Path) -> Non
         ("fleet = 'nowhere.toml'", "nowhere.toml: cannot read the manifest"),
     ],
 )
-def test_what_is_wrong_is_one_error_that_names_the_place(folder: Path, text: str, why: str) -> None:
+def test_an_invalid_setting_gives_one_error_that_names_its_location(
+    folder: Path, text: str, why: str
+) -> None:
     with pytest.raises(Malformed, match=why):
         read_settings(_write(folder, text))
 
@@ -198,7 +200,7 @@ path = "/var/log/payments.json"
 """
 
 
-def test_one_file_may_hold_the_fleet_with_names_as_people_write_them(tmp_path: Path) -> None:
+def test_the_settings_file_can_define_the_fleet_with_unnormalised_names(tmp_path: Path) -> None:
     path, paths = _write(tmp_path, WHOLE), DataPaths(tmp_path / "run").make()
 
     settings, manifest, rules = read_settings(path)
@@ -221,7 +223,7 @@ def test_one_file_may_hold_the_fleet_with_names_as_people_write_them(tmp_path: P
     assert read_manifest(paths.manifest) == with_bindings(manifest, settings)
 
 
-def test_a_manifest_of_its_own_may_have_names_as_people_write_them(folder: Path) -> None:
+def test_a_separate_manifest_can_use_unnormalised_names(folder: Path) -> None:
     (folder / "fleet.toml").write_text(FLEET.replace('"orders"', '"OrderService"'))
     path, paths = _write(folder, "fleet = 'fleet.toml'"), DataPaths(folder / "run").make()
 
@@ -244,7 +246,7 @@ def test_a_policy_is_read_from_its_own_file_and_from_settings(tmp_path: Path) ->
         read_policy(tmp_path / "nowhere.toml")
 
 
-def test_names_may_be_spelled_as_people_do_beside_a_manifest_too(folder: Path) -> None:
+def test_settings_beside_a_separate_manifest_can_use_unnormalised_names(folder: Path) -> None:
     settings, _, _ = read_settings(_write(folder, GOOD.replace('"orders"', '"Orders"')))
 
     assert {*settings.resources, settings.log[0].service, settings.limit[0].service} == {"orders"}

@@ -29,7 +29,7 @@ def edited(file: Path, paths: DataPaths, text: str) -> list[str]:
     return list(reload_settings(paths, file, former, read_settings(file)[0]))
 
 
-async def test_another_page_is_taken_up_and_the_same_settings_are_not(
+async def test_a_changed_health_url_is_reloaded_but_unchanged_settings_are_not(
     file: Path, tmp_path: Path
 ) -> None:
     paths = DataPaths(tmp_path / "run").make()
@@ -53,7 +53,7 @@ async def test_another_page_is_taken_up_and_the_same_settings_are_not(
     heeding.cancel()
 
 
-async def test_what_changed_before_anybody_looked_is_taken_up(file: Path, tmp_path: Path) -> None:
+async def test_a_change_made_before_the_first_check_is_reloaded(file: Path, tmp_path: Path) -> None:
     paths = DataPaths(tmp_path / "run").make()
     known, changed = prepare(file, paths), asyncio.Event()
     edited(file, paths, f'{FLEET}health = "http://127.0.0.1:8080/up"\n')
@@ -64,7 +64,7 @@ async def test_what_changed_before_anybody_looked_is_taken_up(file: Path, tmp_pa
     heeding.cancel()
 
 
-def test_what_needs_a_new_start_or_an_order_comes_with_its_command(
+def test_a_change_that_must_be_applied_or_needs_a_restart_is_reported_with_its_command(
     file: Path, tmp_path: Path
 ) -> None:
     paths = DataPaths(tmp_path / "run").make()

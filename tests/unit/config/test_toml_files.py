@@ -14,14 +14,14 @@ TEXT = 'name = "Zahlungen für Käufer"\r\n[service]\r\nport = 8080\r\n'
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"])
-def test_a_file_says_the_same_in_every_encoding_of_unicode(tmp_path: Path, encoding: str) -> None:
+def test_a_file_parses_the_same_in_every_unicode_encoding(tmp_path: Path, encoding: str) -> None:
     path = tmp_path / "settings.toml"
     path.write_bytes(TEXT.encode(encoding))
 
     assert read_toml(path) == {"name": "Zahlungen für Käufer", "service": {"port": 8080}}
 
 
-def test_a_file_in_an_old_code_page_is_refused_with_its_line(tmp_path: Path) -> None:
+def test_a_file_in_a_legacy_code_page_is_rejected_with_the_line_number(tmp_path: Path) -> None:
     path = tmp_path / "settings.toml"
     path.write_bytes(b"a = 1\n" + TEXT.encode("cp1252"))
 
@@ -40,7 +40,9 @@ def test_a_file_in_an_old_code_page_is_refused_with_its_line(tmp_path: Path) -> 
     ],
     ids=["long", "many parts", "dots", "quoted dots", "long number"],
 )
-def test_what_is_too_much_is_refused_by_name_and_limit(tmp_path: Path, text: str, why: str) -> None:
+def test_an_oversized_file_is_rejected_with_its_name_and_the_limit(
+    tmp_path: Path, text: str, why: str
+) -> None:
     path = tmp_path / "settings.toml"
     path.write_text(text)
 
@@ -48,7 +50,7 @@ def test_what_is_too_much_is_refused_by_name_and_limit(tmp_path: Path, text: str
         read_toml(path)
 
 
-def test_the_dearest_toml_is_read_in_time() -> None:
+def test_worst_case_toml_is_parsed_in_time() -> None:
     def tables(share: float) -> str:
         return "".join(f"[a.b{it}]\n" for it in range(int(MAX_PARTS * share / 2)))
 

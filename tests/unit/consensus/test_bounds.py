@@ -31,7 +31,7 @@ from tests.unit.consensus.speaking import Speaker
 A = bytes([1] * 32)
 
 
-def test_an_inbox_is_bounded_by_source_in_messages_and_bytes_and_counts_what_it_drops() -> None:
+def test_an_inbox_limits_messages_and_bytes_per_source_and_counts_drops() -> None:
     inbox: Inbox[str] = Inbox(most_messages=2, most_bytes=10)
 
     taken = [inbox.put("loud", b"xxx", at) for at in range(3)]
@@ -44,7 +44,7 @@ def test_an_inbox_is_bounded_by_source_in_messages_and_bytes_and_counts_what_it_
     assert inbox.put("loud", b"xxxxx", 5)
 
 
-def test_a_slot_keeps_the_newest_few_of_all_batches_ever_put_there() -> None:
+def test_a_slot_keeps_only_its_most_recently_accepted_batches() -> None:
     slot = LogSlot(1, 0)
 
     for view in (*range(MAX_ACCEPTED_PER_SLOT + 1), 2):
@@ -68,7 +68,9 @@ def test_a_submission_longer_than_allowed_is_refused_unread() -> None:
 @pytest.mark.parametrize(
     "settings", [ConsensusSettings(pending_per_author=2), ConsensusSettings(pending_submissions=2)]
 )
-def test_who_submits_when_too_many_wait_is_told_so(settings: ConsensusSettings) -> None:
+def test_a_submission_is_rejected_with_a_reason_when_too_many_are_pending(
+    settings: ConsensusSettings,
+) -> None:
     backup = Backup(settings)
 
     said = [_refusals(list(backup.replica.step(Submit(backup.submission(it))))) for it in (1, 2, 3)]
@@ -86,7 +88,7 @@ def test_a_batch_of_too_many_bytes_gets_no_vote() -> None:
     assert backup.refusal(0, backup.proposal(2, batch[0])) == ""
 
 
-def test_who_asks_for_batches_gets_what_is_known_and_fits_one_batch() -> None:
+def test_a_batch_request_returns_known_batches_up_to_the_size_of_one_batch() -> None:
     backup = Backup(ConsensusSettings(batch_bytes=300))
     first, second = (backup.submission(counter) for counter in (1, 2))
     backup.hear(0, backup.proposal(1, first))
@@ -103,7 +105,7 @@ def test_who_asks_for_batches_gets_what_is_known_and_fits_one_batch() -> None:
     assert answers == [Batches(((second,),))]
 
 
-def test_what_is_handed_on_at_a_time_fits_one_batch_and_the_rest_follows() -> None:
+def test_submissions_are_relayed_at_most_one_batch_at_a_time() -> None:
     backup = Backup(ConsensusSettings(batch_bytes=300))
     waiting = [backup.submission(counter) for counter in (1, 2)]
     for submission in waiting:
@@ -119,7 +121,7 @@ def test_what_is_handed_on_at_a_time_fits_one_batch_and_the_rest_follows() -> No
 
 
 @pytest.mark.parametrize("n", [4, 5, 7, 13, 15, 31])
-def test_no_honest_replica_says_more_of_a_view_than_others_take(n: int) -> None:
+def test_honest_view_change_messages_stay_within_the_size_limits(n: int) -> None:
     speaker = Speaker(n, (n - 1) // 3)
     committee, period = speaker.committee, settings_for(n, speaker.genesis.f).checkpoint_period
     newest = 2**62
@@ -162,7 +164,7 @@ def test_a_padded_checkpoint_makes_no_view_change_longer() -> None:
     assert [it.stable for it in changes if isinstance(it, ViewChange)][:1] == [proof]
 
 
-def test_what_says_more_of_a_view_is_refused_unchecked_and_is_no_evidence() -> None:
+def test_an_oversized_view_change_message_is_rejected_unverified_and_is_not_evidence() -> None:
     backup = Backup()
     it = backup.speaker
     stuffed = it.view_change(2, 1, PreparedCertificate(bytes(max_view_change_bytes(5, 1)), ()))

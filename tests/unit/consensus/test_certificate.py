@@ -19,7 +19,7 @@ def speaker() -> Speaker:
     return Speaker()
 
 
-def test_a_chain_digest_commits_to_all_batches_and_their_places_and_to_no_votes(
+def test_a_chain_digest_commits_to_batches_and_their_positions_but_not_to_votes(
     speaker: Speaker,
 ) -> None:
     def chain(*entries: LedgerEntry) -> bytes:

@@ -17,7 +17,7 @@ from lab.simulator.members import Members
 ZERO = bytes(32)
 
 
-def test_the_oldest_are_forgotten_when_all_take_too_much() -> None:
+def test_the_oldest_frames_are_evicted_when_the_cache_is_full() -> None:
     readings: VerifiedFrameCache[int] = VerifiedFrameCache(
         most_bytes=2 * (ENTRY_OVERHEAD_BYTES + 4)
     )
@@ -29,7 +29,7 @@ def test_the_oldest_are_forgotten_when_all_take_too_much() -> None:
     assert len(readings) == 2
 
 
-def test_a_frame_longer_than_all_that_may_be_kept_is_not_kept() -> None:
+def test_a_frame_larger_than_the_cache_is_not_cached() -> None:
     readings: VerifiedFrameCache[int] = VerifiedFrameCache(most_bytes=ENTRY_OVERHEAD_BYTES + 10)
 
     readings.keep(bytes(11), 1)
@@ -53,7 +53,7 @@ def test_a_vote_whose_signature_was_wrong_is_checked_again() -> None:
         committee.open(forged)
 
 
-def test_a_submission_that_was_found_good_is_no_message_for_it() -> None:
+def test_a_cached_submission_is_not_accepted_as_a_consensus_message() -> None:
     members = Members(4, 1)
     committee, submission = members.committee(), members.submission(1)
 
@@ -63,7 +63,7 @@ def test_a_submission_that_was_found_good_is_no_message_for_it() -> None:
         committee.read(submission)
 
 
-def test_what_one_epoch_found_good_says_nothing_in_the_next() -> None:
+def test_the_cache_of_one_epoch_is_not_used_in_the_next() -> None:
     members = Members(4, 1)
     committee = members.committee()
     vote = Prepare(committee.cluster, 0, 1, 0, 1, ZERO)

@@ -11,7 +11,7 @@ from tests.unit.consensus.speaking import Speaker
 ANN, BEN = AuthorId("ann"), AuthorId("ben")
 
 
-def test_a_duplicate_counts_where_it_stands_first() -> None:
+def test_a_duplicate_is_applied_at_its_first_position() -> None:
     speaker, table = Speaker(), ClientTable()
     one, two = (speaker.members.submission(counter) for counter in (1, 2))
 
@@ -24,7 +24,7 @@ def test_a_duplicate_counts_where_it_stands_first() -> None:
     assert table.newest(OPERATOR) == 2
 
 
-def test_what_came_out_of_order_still_counts() -> None:
+def test_an_out_of_order_submission_is_still_applied() -> None:
     speaker, table = Speaker(), ClientTable()
 
     table.fresh(speaker.entry(1, speaker.members.submission(9)))
@@ -45,7 +45,7 @@ def test_what_is_too_old_to_be_remembered_counts_as_ordered() -> None:
     assert ClientTable.knowing(table.kept()).knows((OPERATOR, 1))
 
 
-def test_one_author_cannot_fill_the_place_of_others() -> None:
+def test_one_author_cannot_use_up_the_pending_slots_of_others() -> None:
     pending = SubmissionQueue(most=5, most_per_author=3, most_bytes_per_author=100)
 
     taken = [pending.add((ANN, counter), b"x", 0) for counter in range(4)]
@@ -81,7 +81,7 @@ def test_a_batch_keeps_the_order_and_both_limits() -> None:
 
 
 @given(st.lists(st.tuples(st.sampled_from(["add", "mark", "discard", "view"]), st.integers(0, 5))))
-def test_how_many_are_in_no_batch_is_known_without_counting(steps: list[tuple[str, int]]) -> None:
+def test_the_count_of_unproposed_submissions_stays_accurate(steps: list[tuple[str, int]]) -> None:
     pending = SubmissionQueue(most=4, most_per_author=9, most_bytes_per_author=100)
     for step, counter in steps:
         if step == "add" and (ANN, counter) not in pending.waiting:
@@ -96,7 +96,7 @@ def test_how_many_are_in_no_batch_is_known_without_counting(steps: list[tuple[st
         assert pending.unproposed == sum(not it.proposed for it in pending.waiting.values())
 
 
-def test_what_an_author_overtook_himself_is_forgotten() -> None:
+def test_submissions_superseded_by_their_own_author_are_dropped() -> None:
     pending = SubmissionQueue(most=10, most_per_author=2, most_bytes_per_author=100)
     pending.add((ANN, 1), b"x", 0)
     pending.add((ANN, 7), b"x", 0)
@@ -107,7 +107,7 @@ def test_what_an_author_overtook_himself_is_forgotten() -> None:
     assert pending.add((ANN, 8), b"x", 0)
 
 
-def test_what_a_quorum_ordered_and_nobody_can_read_counts_for_nothing() -> None:
+def test_an_unreadable_submission_has_no_effect_even_if_a_quorum_ordered_it() -> None:
     speaker, table = Speaker(), ClientTable()
     readable = speaker.members.submission(1)
 

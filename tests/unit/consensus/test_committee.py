@@ -27,7 +27,7 @@ def test_a_signature_is_checked_against_its_own_frame_whatever_was_read_since(
     assert not committee.signed(forged, messages[1])
 
 
-def test_a_submission_of_an_author_whom_nobody_knows_is_refused(speaker: Speaker) -> None:
+def test_a_submission_from_an_unknown_author_is_rejected(speaker: Speaker) -> None:
     stranger = AuthorId("stranger")
     frame = speaker.members.signed(
         stranger, 1, speaker.members.note(1), signer=HashSigner(b"stranger")
@@ -38,7 +38,7 @@ def test_a_submission_of_an_author_whom_nobody_knows_is_refused(speaker: Speaker
 
 
 @pytest.mark.parametrize("counter", [-1, 2**62])
-def test_a_submission_with_a_counter_that_nobody_can_reach_is_refused(
+def test_a_submission_with_an_impossibly_high_counter_is_rejected(
     speaker: Speaker, counter: int
 ) -> None:
     frame = speaker.members.signed(OPERATOR, counter, speaker.members.note(1))
@@ -60,7 +60,7 @@ class Counting:
         return self._verify(public_key, domain, payload, signature)
 
 
-def test_a_signature_found_good_is_not_checked_again(speaker: Speaker) -> None:
+def test_a_verified_signature_is_not_checked_again(speaker: Speaker) -> None:
     counting = Counting(speaker)
     frames = [speaker.prepare(2, 0, number, A) for number in range(1, 5)]
 

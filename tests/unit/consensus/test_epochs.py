@@ -41,7 +41,7 @@ class Log:
             pass
 
 
-def test_an_order_among_other_operations_is_found_and_ends_the_epoch_in_its_time() -> None:
+def test_a_key_change_among_other_operations_is_found_and_ends_the_epoch_on_schedule() -> None:
     log = Log()
     members = log.speaker.members
 
@@ -51,7 +51,7 @@ def test_an_order_among_other_operations_is_found_and_ends_the_epoch_in_its_time
     assert log.epochs.last_of(0) == 3 * PERIOD
 
 
-def test_an_order_for_another_policy_ends_the_epoch_and_its_charter_holds_it() -> None:
+def test_a_policy_change_ends_the_epoch_and_appears_in_the_next_config() -> None:
     log = Log()
     rules = Rules(limits=Limits(attempts=2))
     order = PolicyChanged(CommandId("policy"), encode(rules))
@@ -77,7 +77,7 @@ def test_an_order_for_another_policy_ends_the_epoch_and_its_charter_holds_it() -
     assert resumed.constitution == charter
 
 
-def test_what_only_looks_like_an_order_changes_nothing() -> None:
+def test_an_invalid_key_change_has_no_effect() -> None:
     log = Log()
     foreign = Submission(bytes(32), 0, OPERATOR, 1, (log.order(),))  # type: ignore[arg-type]
     payload = encode(foreign)
@@ -93,7 +93,7 @@ def test_what_only_looks_like_an_order_changes_nothing() -> None:
     assert log.epochs.boundary is None
 
 
-def test_what_is_kept_of_a_log_goes_on_as_the_log_itself() -> None:
+def test_saved_epoch_state_continues_like_the_original_log() -> None:
     log = Log()
     log.end_epoch()
     members = log.speaker.members
@@ -117,7 +117,7 @@ def test_what_is_kept_of_a_log_goes_on_as_the_log_itself() -> None:
     assert kept.constitutions == log.epochs.constitutions
 
 
-def test_every_number_belongs_to_one_epoch_and_none_before_the_first_to_the_founders() -> None:
+def test_every_sequence_number_belongs_to_exactly_one_epoch_starting_with_epoch_0() -> None:
     log = Log()
     log.end_epoch()
     boundary = log.epochs.head[0]
@@ -126,7 +126,7 @@ def test_every_number_belongs_to_one_epoch_and_none_before_the_first_to_the_foun
     assert [log.epochs.committee_at(it).epoch for it in numbers] == [0, 0, 0, 1, 1]
 
 
-def test_the_chain_of_a_log_leads_through_its_charters() -> None:
+def test_the_hash_chain_includes_the_epoch_configs() -> None:
     log = Log()
     order = log.speaker.members.signed(OPERATOR, 1, log.order())
     entries, chains = [log.speaker.entry(1, order)], [log.epochs.head[1]]

@@ -47,7 +47,7 @@ def _pairs(it: Speaker) -> dict[str, tuple[bytes, bytes]]:
 
 
 @pytest.mark.parametrize("kind", _pairs(Speaker()))
-def test_two_conflicting_messages_convict_their_signer_for_anyone(kind: str) -> None:
+def test_two_conflicting_messages_are_verifiable_evidence_against_their_signer(kind: str) -> None:
     speaker = Speaker()
     first, second = _pairs(speaker)[kind]
 
@@ -77,7 +77,7 @@ def _new_views(it: Speaker, *digests: bytes) -> list[bytes]:
     ]  # fmt: skip
 
 
-def test_two_new_views_that_begin_with_different_batches_convict_by_two_short_frames() -> None:
+def test_new_views_with_different_batches_yield_evidence_of_two_short_frames() -> None:
     """This keeps the proof small enough to be ordered even after a large view change."""
     speaker = Speaker()
 
@@ -91,7 +91,7 @@ def test_two_new_views_that_begin_with_different_batches_convict_by_two_short_fr
     assert verify_evidence(evidence, speaker.genesis, speaker.members.verifier, WINDOW)
 
 
-def test_two_new_views_that_begin_with_the_same_convict_as_they_are() -> None:
+def test_conflicting_new_views_with_the_same_batches_are_evidence_in_full() -> None:
     speaker = Speaker()
     first, second = _new_views(speaker, A, A)
 
@@ -102,7 +102,7 @@ def test_two_new_views_that_begin_with_the_same_convict_as_they_are() -> None:
     assert evidence.kind == "double-new-view"
 
 
-def test_evidence_is_orderable_as_long_as_a_submission_of_it_is_taken() -> None:
+def test_evidence_is_orderable_up_to_the_submission_size_limit() -> None:
     culprit = AgentId(AuthorId("agent-1"))
     half = MAX_EVIDENCE_BYTES // 2
     longest = ByzantineEvidence(culprit, "double-new-view", bytes(half), bytes(half))
@@ -117,7 +117,7 @@ def test_evidence_is_orderable_as_long_as_a_submission_of_it_is_taken() -> None:
     assert len(frame) <= ConsensusSettings().submission_bytes
 
 
-def test_a_new_view_convicts_however_much_was_prepared_before_it() -> None:
+def test_new_view_evidence_is_orderable_however_much_was_prepared_before() -> None:
     speaker = Speaker()
     proofs = [speaker.prepared(0, number, A) for number in range(1, WINDOW + 1)]
     votes = [speaker.view_change(by, 1, *proofs) for by in (1, 2, 3, 4)]
@@ -131,7 +131,7 @@ def test_a_new_view_convicts_however_much_was_prepared_before_it() -> None:
     assert make_evidence_checker(speaker.members.verifier)(charge, [speaker.genesis])
 
 
-def test_a_new_view_against_its_own_contents_convicts_the_primary() -> None:
+def test_a_self_contradictory_new_view_is_evidence_against_the_primary() -> None:
     speaker = Speaker()
     votes = [speaker.view_change(by, 1, speaker.prepared(0, 1, A)) for by in (1, 2, 3, 4)]
     frame = speaker.sign(speaker.new_view(1, votes))
@@ -167,7 +167,7 @@ def _innocent(it: Speaker) -> dict[str, tuple[bytes, bytes]]:
 
 
 @pytest.mark.parametrize("pair", _innocent(Speaker()))
-def test_nobody_is_convicted_by(pair: str) -> None:
+def test_messages_that_do_not_conflict_are_not_evidence(pair: str) -> None:
     speaker = Speaker()
     first, second = _innocent(speaker)[pair]
 
@@ -176,7 +176,7 @@ def test_nobody_is_convicted_by(pair: str) -> None:
     assert not verify_evidence(claimed, speaker.genesis, speaker.members.verifier, WINDOW)
 
 
-def test_evidence_does_not_convict_another_than_the_signer() -> None:
+def test_evidence_is_valid_only_against_the_signer() -> None:
     speaker = Speaker()
     first, second = sorted((speaker.prepare(2, 0, 1, A), speaker.prepare(2, 0, 1, B)))
 
@@ -185,7 +185,7 @@ def test_evidence_does_not_convict_another_than_the_signer() -> None:
     assert not verify_evidence(claimed, speaker.genesis, speaker.members.verifier, WINDOW)
 
 
-def test_an_honest_new_view_convicts_nobody() -> None:
+def test_an_honest_new_view_is_not_evidence() -> None:
     speaker = Speaker()
     votes = [speaker.view_change(by, 1) for by in (1, 2, 3, 4)]
 
@@ -213,7 +213,7 @@ def _told_apart(speaker: Speaker, author: AuthorId) -> ByzantineEvidence:
     return ByzantineEvidence(AgentId(author), "two-tales", first, second)
 
 
-def test_two_submissions_convict_where_the_application_says_that_they_contradict() -> None:
+def test_two_submissions_are_evidence_if_the_application_finds_them_contradictory() -> None:
     speaker = Speaker()
     told = _told_apart(speaker, speaker.members.ids[2])
 
@@ -240,7 +240,9 @@ def _no_contradictions(it: Speaker) -> dict[str, ByzantineEvidence]:
 
 
 @pytest.mark.parametrize("pair", _no_contradictions(Speaker()))
-def test_no_application_can_convict_by_two_submissions(pair: str) -> None:
+def test_invalid_submission_evidence_is_rejected_whatever_the_application_decides(
+    pair: str,
+) -> None:
     speaker = Speaker()
     claimed = _no_contradictions(speaker)[pair]
 
@@ -252,7 +254,7 @@ def test_no_application_can_convict_by_two_submissions(pair: str) -> None:
 # --- across epochs --------------------------------------------------------------------------------
 
 
-def test_what_was_signed_in_an_older_epoch_convicts_until_the_key_is_replaced() -> None:
+def test_evidence_from_an_older_epoch_is_valid_until_the_key_is_replaced() -> None:
     speaker = Speaker()
     first, second = sorted((speaker.prepare(2, 0, 1, A), speaker.prepare(2, 0, 1, B)))
     lie = EquivocationProven(speaker.members.ids[2], "double-prepare", first, second)

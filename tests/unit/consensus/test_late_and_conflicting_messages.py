@@ -34,7 +34,9 @@ def _executed(backup: Backup, count: int) -> bytes:
     return [effect.chain for effect in effects if isinstance(effect, Execute)][-1]
 
 
-def test_two_places_at_one_head_convict_whoever_claims_both(backup: Backup) -> None:
+def test_two_conflicting_statuses_for_one_head_are_evidence_against_their_signer(
+    backup: Backup,
+) -> None:
     it = backup.speaker
     statuses = [
         Vote(it.sign(ReplicaStatusMessage(*it.head, 3, 0, True, 7, chain, 0))) for chain in (A, B)
@@ -47,7 +49,7 @@ def test_two_places_at_one_head_convict_whoever_claims_both(backup: Backup) -> N
     assert [(it.culprit, it.kind) for it in reported] == [("agent-3", "double-status")]
 
 
-def test_a_header_shown_for_a_place_that_nothing_was_proposed_for_changes_nothing(
+def test_a_forwarded_header_for_a_slot_without_a_proposal_changes_nothing(
     backup: Backup,
 ) -> None:
     shown = Vote(backup.speaker.pre_prepare(0, 1, A))
@@ -59,7 +61,7 @@ def test_a_header_shown_for_a_place_that_nothing_was_proposed_for_changes_nothin
     assert any(isinstance(effect, Broadcast) for effect in effects)
 
 
-def test_a_vote_that_everyone_was_shown_before_the_batch_was_known_is_not_shown_again(
+def test_a_vote_forwarded_before_its_batch_was_known_is_not_forwarded_again(
     backup: Backup,
 ) -> None:
     good = backup.proposal(1, backup.submission(1))
@@ -77,7 +79,7 @@ def test_a_vote_that_everyone_was_shown_before_the_batch_was_known_is_not_shown_
     assert lie not in shown[1]
 
 
-def test_who_asks_for_a_view_that_is_over_is_not_counted(backup: Backup) -> None:
+def test_a_view_change_for_a_past_view_is_not_counted(backup: Backup) -> None:
     backup.hear(2, backup.new_view(2))
 
     late = Vote(backup.speaker.sign(backup.speaker.view_change(3, 1)))
@@ -86,7 +88,7 @@ def test_who_asks_for_a_view_that_is_over_is_not_counted(backup: Backup) -> None
     assert (backup.replica.view, backup.replica.entered) == (2, True)
 
 
-def test_two_view_changes_to_one_view_convict_their_signer(backup: Backup) -> None:
+def test_two_view_changes_to_one_view_are_evidence_against_their_signer(backup: Backup) -> None:
     it = backup.speaker
     backup.hear(3, Vote(it.sign(it.view_change(3, 2))))
 
@@ -96,7 +98,9 @@ def test_two_view_changes_to_one_view_convict_their_signer(backup: Backup) -> No
     assert [(it.culprit, it.kind) for it in reported] == [("agent-3", "double-view-change")]
 
 
-def test_a_second_header_shown_by_a_peer_convicts_the_primary(backup: Backup) -> None:
+def test_a_second_header_forwarded_by_a_peer_is_evidence_against_the_primary(
+    backup: Backup,
+) -> None:
     backup.hear(0, backup.proposal(1, backup.submission(1)))
 
     effects = backup.hear(3, Vote(backup.speaker.pre_prepare(0, 1, A)))
@@ -105,7 +109,9 @@ def test_a_second_header_shown_by_a_peer_convicts_the_primary(backup: Backup) ->
     assert [(it.culprit, it.kind) for it in reported] == [("agent-0", "double-pre-prepare")]
 
 
-def test_a_primary_that_shows_another_header_of_its_own_convicts_itself(backup: Backup) -> None:
+def test_a_primary_that_forwards_its_own_conflicting_header_incriminates_itself(
+    backup: Backup,
+) -> None:
     backup.hear(0, backup.proposal(1, backup.submission(1)))
 
     effects = backup.hear(0, Vote(backup.speaker.pre_prepare(0, 1, A)))
@@ -114,7 +120,7 @@ def test_a_primary_that_shows_another_header_of_its_own_convicts_itself(backup: 
     assert [(it.culprit, it.kind) for it in reported] == [("agent-0", "double-pre-prepare")]
 
 
-def test_a_trace_says_where_a_message_belongs(backup: Backup) -> None:
+def test_a_trace_records_the_view_number_and_digest_of_a_message(backup: Backup) -> None:
     it = backup.speaker
     *_, notice = backup.hear(2, Vote(it.sign(OrderedReply(*it.head, 2, 7, ()))))
     *_, vote = backup.hear(2, Vote(it.prepare(2, 5, 1, A)))
@@ -124,7 +130,9 @@ def test_a_trace_says_where_a_message_belongs(backup: Backup) -> None:
     assert [it.place for it in traces] == [(0, 7, b""), (5, 1, A), (0, 0, b"")]
 
 
-def test_who_votes_twice_for_another_batch_is_shown_the_header_once(backup: Backup) -> None:
+def test_a_replica_that_votes_twice_for_another_batch_is_sent_the_header_once(
+    backup: Backup,
+) -> None:
     backup.hear(0, backup.proposal(1, backup.submission(1)))
     it = backup.speaker
 
@@ -137,7 +145,7 @@ def test_who_votes_twice_for_another_batch_is_shown_the_header_once(backup: Back
     assert [effect.peer for effect in effects if isinstance(effect, Send)] == ["agent-3"]
 
 
-def test_a_view_may_begin_below_what_is_settled_here(backup: Backup) -> None:
+def test_a_view_may_start_below_the_local_stable_checkpoint(backup: Backup) -> None:
     chain = _executed(backup, 2)
     backup.hear(3, StableCheckpointPacket(backup.speaker.stable(2, chain)))
     it = backup.speaker
@@ -174,7 +182,7 @@ def _unsigned(it: Backup) -> dict[str, tuple[int, bytes]]:
 
 
 @pytest.mark.parametrize("what", _unsigned(Backup()))
-def test_what_its_signer_did_not_sign_counts_for_nothing(backup: Backup, what: str) -> None:
+def test_a_message_with_an_invalid_signature_is_rejected(backup: Backup, what: str) -> None:
     by, frame = _unsigned(backup)[what]
     forged = frame[:-1] + bytes([frame[-1] ^ 1])
     packet = ProposalPacket(forged, (backup.submission(1),)) if what == "header" else Vote(forged)
@@ -184,7 +192,7 @@ def test_what_its_signer_did_not_sign_counts_for_nothing(backup: Backup, what: s
     assert backup.replica.phase == "idle"
 
 
-def test_who_says_one_thing_of_a_view_twice_is_accused_of_nothing(backup: Backup) -> None:
+def test_a_repeated_view_message_is_not_evidence(backup: Backup) -> None:
     it = backup.speaker
     asked = [Vote(it.sign(it.view_change(3, view))) for view in (4, 4, 2)]
 
@@ -194,7 +202,7 @@ def test_who_says_one_thing_of_a_view_twice_is_accused_of_nothing(backup: Backup
 
 
 @pytest.mark.parametrize(("first", "limit", "served"), [(1, 2, 2), (0, 2, 0), (1, 0, 0), (3, 9, 0)])
-def test_entries_are_served_as_far_as_there_are_any(
+def test_entries_are_served_up_to_the_end_of_the_ledger(
     backup: Backup, first: int, limit: int, served: int
 ) -> None:
     _executed(backup, 2)

@@ -99,7 +99,7 @@ class Member:
         return digest
 
 
-def test_later_votes_of_a_convicted_replica_are_not_counted() -> None:
+def test_later_votes_of_a_quarantined_replica_are_not_counted() -> None:
     member = Member()
     member.convict(4)
     digest = member.propose(2, primary=0, view=0)
@@ -113,7 +113,7 @@ def test_later_votes_of_a_convicted_replica_are_not_counted() -> None:
     assert member.replica.phase == "prepared"
 
 
-def test_a_conviction_changes_neither_quorum_nor_schedule() -> None:
+def test_a_quarantine_changes_neither_quorum_nor_primary_rotation() -> None:
     member = Member()
     before = (
         member.speaker.committee.n,
@@ -133,7 +133,7 @@ def test_a_conviction_changes_neither_quorum_nor_schedule() -> None:
     assert member.replica.executed == 1
 
 
-def test_a_certificate_with_an_earlier_vote_of_the_convicted_still_proves_its_entry() -> None:
+def test_a_certificate_with_an_earlier_vote_of_a_quarantined_replica_stays_valid() -> None:
     member = Member()
     member.convict(3)
     entry = member.speaker.entry(2, member.speaker.members.submission(2))  # signed by 0, 1, 2, 3
@@ -143,7 +143,7 @@ def test_a_certificate_with_an_earlier_vote_of_the_convicted_still_proves_its_en
     assert [it.entry for it in effects if isinstance(it, Execute)] == [entry]
 
 
-def test_a_convicted_primary_loses_its_view_in_the_same_step() -> None:
+def test_a_quarantined_primary_loses_its_view_in_the_same_step() -> None:
     member = Member()
 
     effects = member.convict(0)
@@ -152,7 +152,7 @@ def test_a_convicted_primary_loses_its_view_in_the_same_step() -> None:
     assert [it.view for it in member.said(effects) if isinstance(it, ViewChange)] == [1]
 
 
-def test_the_turn_of_a_convicted_replica_is_passed_over() -> None:
+def test_a_quarantined_replica_is_skipped_as_primary() -> None:
     member = Member()
     member.convict(1)
     assert member.replica.view == 0
@@ -163,7 +163,7 @@ def test_the_turn_of_a_convicted_replica_is_passed_over() -> None:
     assert [it.view for it in member.said(effects) if isinstance(it, ViewChange)] == [2]
 
 
-def test_a_new_view_of_a_convicted_primary_is_refused() -> None:
+def test_a_new_view_from_a_quarantined_primary_is_rejected() -> None:
     member = Member(me=2)
     member.convict(1)
     votes = [member.speaker.view_change(by, 1) for by in (0, 2, 3, 4)]
@@ -174,7 +174,7 @@ def test_a_new_view_of_a_convicted_primary_is_refused() -> None:
     assert (member.replica.view, member.replica.entered) == (0, True)
 
 
-def test_the_convicted_cannot_help_others_to_force_a_view_change() -> None:
+def test_a_quarantined_replica_cannot_help_force_a_view_change() -> None:
     member = Member()
     member.hear(3, Vote(member.speaker.sign(member.speaker.view_change(3, 4))))
     member.convict(3)
@@ -186,7 +186,7 @@ def test_the_convicted_cannot_help_others_to_force_a_view_change() -> None:
     assert (member.replica.view, member.replica.entered) == (4, False)
 
 
-def test_where_the_convicted_say_they_are_counts_for_nothing() -> None:
+def test_the_status_of_a_quarantined_replica_is_ignored() -> None:
     member = Member()
     for by in (3, 4):
         status = ReplicaStatusMessage(*member.speaker.head, by, 0, True, 70, A, 64)
@@ -201,7 +201,7 @@ def test_where_the_convicted_say_they_are_counts_for_nothing() -> None:
     assert member.replica.ready
 
 
-def test_the_convicted_may_still_read_what_is_settled() -> None:
+def test_a_quarantined_replica_may_still_fetch_committed_entries() -> None:
     member = Member()
     member.convict(4)
 
@@ -223,7 +223,7 @@ def test_a_restart_restores_the_quarantine() -> None:
     assert "convicted" in again.refusal(0, Vote(again.speaker.commit(0, 1, 2, digest)))
 
 
-def test_a_stranger_may_be_convicted_without_harm() -> None:
+def test_quarantining_an_unknown_replica_has_no_effect() -> None:
     member = Member()
     member.convicted[1] = [AgentId("stranger-1")]  # type: ignore[arg-type]
 
@@ -235,7 +235,7 @@ def test_a_stranger_may_be_convicted_without_harm() -> None:
 # --- more than f ----------------------------------------------------------------------------------
 
 
-def test_more_than_f_convictions_halt_the_replica_at_that_entry() -> None:
+def test_more_than_f_quarantines_halt_the_replica_at_that_entry() -> None:
     member = Member()
     member.convicted[2] = [member.id(3), member.id(4)]
     entries = [
@@ -265,7 +265,7 @@ def test_proofs_against_more_than_f_halt_the_replica_before_they_are_ordered() -
     ]
 
 
-def test_a_halted_replica_votes_no_more_but_says_where_it_is_and_serves() -> None:
+def test_a_halted_replica_stops_voting_but_still_reports_status_and_serves_entries() -> None:
     member = Member()
     member.convict(3, 4)
 
@@ -280,7 +280,7 @@ def test_a_halted_replica_votes_no_more_but_says_where_it_is_and_serves() -> Non
     assert member.replica.executed == 1
 
 
-def test_a_replica_whose_ledger_convicts_more_than_f_starts_halted() -> None:
+def test_a_replica_whose_ledger_quarantines_more_than_f_starts_halted() -> None:
     speaker = Speaker()
     records: tuple[AnyRecord, ...] = ()
     resume = ReplicaStartState((1, A), None, records, convicted=speaker.members.ids[2:4])

@@ -25,31 +25,33 @@ def test_a_quorum_is_the_smallest_that_is_safe_and_is_live(n: int, f: int) -> No
 
 
 @pytest.mark.parametrize("n", range(1, 10))
-def test_the_overlap_of_two_quorums_is_what_enumeration_says(n: int) -> None:
+def test_the_overlap_of_two_quorums_matches_enumeration(n: int) -> None:
     for size in range(1, n + 1):
         sets = [set(members) for members in combinations(range(n), size)]
         assert min(len(a & b) for a in sets for b in sets) == _smallest_overlap(n, size)
 
 
-def test_five_replicas_need_four_because_three_can_meet_in_the_traitor_alone() -> None:
+def test_five_replicas_need_four_because_sets_of_three_may_share_only_the_byzantine_one() -> None:
     assert quorum_of(5, 1) == 4
     assert _smallest_overlap(5, 3) == 1
 
 
 @pytest.mark.parametrize(("n", "f"), [(n, (n - 1) // 3 + 1) for n in range(1, 32)])
-def test_more_traitors_than_a_third_have_no_quorum(n: int, f: int) -> None:
+def test_there_is_no_quorum_if_too_many_replicas_are_byzantine(n: int, f: int) -> None:
     with pytest.raises(ValueError, match=r"quorums|live"):
         quorum_of(n, f)
 
 
 @pytest.mark.parametrize(("n", "f"), [(0, 0), (4, -1)])
-def test_no_cluster_has_no_quorum(n: int, f: int) -> None:
+def test_an_invalid_cluster_size_has_no_quorum(n: int, f: int) -> None:
     with pytest.raises(ValueError, match="no cluster"):
         quorum_of(n, f)
 
 
 @pytest.mark.parametrize("period", [1, 2, 8, 64])
-def test_the_largest_cluster_can_have_its_period_and_one_more_replica_cannot(period: int) -> None:
+def test_the_maximum_cluster_size_is_the_largest_that_supports_the_checkpoint_period(
+    period: int,
+) -> None:
     most = max_replicas_for(period)
 
     assert max_checkpoint_period(most, (most - 1) // 3) >= period

@@ -89,13 +89,13 @@ def encode_as_stranger(it: Backup) -> bytes:
 
 
 @pytest.mark.parametrize("why", _refusals(Backup()))
-def test_what_does_not_hold_is_refused_with_its_reason(backup: Backup, why: str) -> None:
+def test_an_invalid_message_is_rejected_with_its_reason(backup: Backup, why: str) -> None:
     by, packet = _refusals(backup)[why]
 
     assert why in backup.refusal(by, packet)
 
 
-def test_a_submission_under_way_is_not_taken_a_second_time(backup: Backup) -> None:
+def test_an_in_flight_submission_is_not_accepted_twice(backup: Backup) -> None:
     backup.hear(0, backup.proposal(1, backup.submission(1)))
 
     again = backup.proposal(2, backup.submission(1))
@@ -103,7 +103,7 @@ def test_a_submission_under_way_is_not_taken_a_second_time(backup: Backup) -> No
     assert "repeats" in backup.refusal(0, again)
 
 
-def test_two_headers_for_one_place_convict_the_primary_once(backup: Backup) -> None:
+def test_two_headers_for_one_slot_yield_evidence_against_the_primary_once(backup: Backup) -> None:
     backup.hear(0, backup.proposal(1, backup.submission(1)))
 
     effects = backup.hear(0, backup.proposal(1, backup.submission(2)))
@@ -113,7 +113,7 @@ def test_two_headers_for_one_place_convict_the_primary_once(backup: Backup) -> N
     assert not any(isinstance(it, ReportEvidence) for it in again)
 
 
-def test_two_checkpoints_at_one_number_convict_their_signer(backup: Backup) -> None:
+def test_two_checkpoints_at_one_number_are_evidence_against_their_signer(backup: Backup) -> None:
     it = backup.speaker
     votes = [Vote(it.sign(Checkpoint(*it.head, 3, 64, chain))) for chain in (A, B)]
 
@@ -122,7 +122,7 @@ def test_two_checkpoints_at_one_number_convict_their_signer(backup: Backup) -> N
     assert any(isinstance(effect, ReportEvidence) for effect in backup.hear(3, votes[1]))
 
 
-def test_whoever_votes_for_another_batch_is_shown_the_header(backup: Backup) -> None:
+def test_a_replica_that_votes_for_another_batch_is_sent_the_header(backup: Backup) -> None:
     mine = backup.proposal(1, backup.submission(1))
     backup.hear(0, mine)
 
@@ -133,7 +133,7 @@ def test_whoever_votes_for_another_batch_is_shown_the_header(backup: Backup) -> 
     assert decode_packet(shown[0].frame) == Vote(mine.frame)
 
 
-def test_a_new_view_against_its_own_contents_is_refused_and_reported(backup: Backup) -> None:
+def test_a_self_contradictory_new_view_is_rejected_and_reported(backup: Backup) -> None:
     lie = backup.new_view(2, backup.speaker.pre_prepare(2, 1, A))
 
     effects = backup.hear(2, lie)
@@ -159,7 +159,7 @@ def test_messages_of_the_next_view_are_kept_until_it_begins(backup: Backup) -> N
     assert sum(isinstance(it, Broadcast) for it in effects) == 1
 
 
-def test_what_one_peer_may_have_kept_is_bounded_and_drops_are_counted() -> None:
+def test_buffered_messages_per_peer_are_bounded_and_drops_are_counted() -> None:
     backup = Backup(ConsensusSettings(future_frames=3))
 
     for number in range(1, 9):
@@ -180,7 +180,7 @@ def test_one_replica_cannot_drag_the_others_into_another_view(backup: Backup) ->
     assert backup.replica.phase == "view-change"
 
 
-def test_a_submission_that_is_not_ordered_is_relayed_and_then_costs_the_primary_its_place(
+def test_an_unordered_submission_is_relayed_and_then_triggers_a_view_change(
     backup: Backup,
 ) -> None:
     backup.replica.step(Submit(backup.submission(1)))
@@ -192,7 +192,7 @@ def test_a_submission_that_is_not_ordered_is_relayed_and_then_costs_the_primary_
     assert backup.replica.view == 1
 
 
-def test_a_process_that_stood_still_itself_does_not_blame_the_primary(backup: Backup) -> None:
+def test_a_replica_that_stalled_itself_does_not_blame_the_primary(backup: Backup) -> None:
     backup.replica.step(Submit(backup.submission(1)))
 
     backup.replica.step(Tick(60_000))
@@ -223,7 +223,7 @@ def test_a_quorum_with_another_history_stops_the_replica() -> None:
         backup.hear(3, StableCheckpointPacket(backup.speaker.stable(2, A)))
 
 
-def test_a_batch_is_handed_to_whoever_asks_a_few_times_a_tick(backup: Backup) -> None:
+def test_batch_requests_are_rate_limited_per_tick(backup: Backup) -> None:
     proposal = backup.proposal(1, backup.submission(1))
     backup.hear(0, proposal)
     asked = FetchBatches((backup.speaker.digest(proposal.batch),))
@@ -233,7 +233,7 @@ def test_a_batch_is_handed_to_whoever_asks_a_few_times_a_tick(backup: Backup) ->
     assert sum(any(isinstance(it, Send) for it in effects) for effects in answers) == 4
 
 
-def test_it_is_ready_once_a_quorum_was_heard_and_nobody_is_ahead(backup: Backup) -> None:
+def test_a_replica_is_ready_once_a_quorum_has_reported_and_none_is_ahead(backup: Backup) -> None:
     it = backup.speaker
 
     def status(by: int, executed: int) -> Vote:
@@ -248,7 +248,7 @@ def test_it_is_ready_once_a_quorum_was_heard_and_nobody_is_ahead(backup: Backup)
     assert ready == [False, True, False]
 
 
-def test_a_stranger_is_no_replica() -> None:
+def test_a_non_member_cannot_be_a_replica() -> None:
     it = Speaker()
     with pytest.raises(ValueError, match="no agent of this cluster"):
         Replica(
@@ -256,7 +256,7 @@ def test_a_stranger_is_no_replica() -> None:
         )  # fmt: skip
 
 
-def test_settings_whose_new_view_nobody_would_take_are_refused_with_what_would_do() -> None:
+def test_settings_that_would_make_new_views_too_large_are_rejected_with_valid_values() -> None:
     ConsensusSettings().checked_for(7, 2)
     it = Speaker(13, 4)
     me = it.members.ids[0]
@@ -292,7 +292,7 @@ def test_a_large_cluster_has_fewer_batches_under_way(n: int, under_way: int) -> 
     assert sum(isinstance(packet, ProposalPacket) for packet in packets) == under_way
 
 
-def test_a_primary_that_was_idle_for_long_is_not_given_up_at_its_next_proposal() -> None:
+def test_a_long_idle_primary_is_not_replaced_at_its_next_proposal() -> None:
     speaker = Speaker()
     me = speaker.members.ids[0]
     primary = Replica(

@@ -85,7 +85,7 @@ def test_a_replica_that_asked_for_a_view_still_asks_for_it_after_a_restart() -> 
     assert asked in said(again, again.wait(1000))
 
 
-def test_what_a_checkpoint_forgets_is_not_the_view_change_under_way() -> None:
+def test_a_checkpoint_does_not_discard_the_view_change_in_progress() -> None:
     backup = Backup(SETTINGS)
     for by in (3, 4):
         backup.hear(by, Vote(backup.speaker.sign(backup.speaker.view_change(by, 7))))
@@ -119,7 +119,7 @@ def test_a_view_is_entered_again_without_what_was_settled_meanwhile() -> None:
     assert set(again.replica.holdings.items()) >= {("slots", 1)}
 
 
-def test_a_batch_taken_in_an_older_view_is_there_but_not_voted_on_again() -> None:
+def test_a_batch_accepted_in_an_older_view_is_kept_but_not_voted_on_again() -> None:
     backup = Backup(SETTINGS)
     one, two = (backup.proposal(1, backup.submission(counter)) for counter in (1, 2))
     effects = list(backup.hear(0, one))
@@ -153,7 +153,7 @@ def _prepared(backup: Backup) -> list[Effect]:
     ("kept", "kind"),
     [([PrePrepareRecord], Prepare), ([PrePrepareRecord, VoteRecord, PreparedRecord], Commit)],
 )
-def test_a_vote_that_a_crash_came_before_is_given_after_it(
+def test_a_vote_interrupted_by_a_crash_is_cast_after_the_restart(
     kept: list[type[AnyRecord]], kind: type[Prepare] | type[Commit]
 ) -> None:
     records = written(_prepared(Backup(SETTINGS)))
@@ -206,7 +206,9 @@ def test_a_header_without_its_batch_is_not_voted_on_after_a_crash() -> None:
     assert not [it for it in said(again, again.first) if isinstance(it, Prepare)]
 
 
-def test_a_checkpoint_vote_beyond_a_ledger_that_lost_its_end_is_not_counted_until_then() -> None:
+def test_a_checkpoint_vote_beyond_a_truncated_ledger_counts_only_once_the_ledger_catches_up() -> (
+    None
+):
     backup = Backup(SETTINGS)
     effects, chain = settled(backup)
     votes = [it for it in written(effects[:-2]) if isinstance(it, VoteRecord)]
@@ -220,7 +222,7 @@ def test_a_checkpoint_vote_beyond_a_ledger_that_lost_its_end_is_not_counted_unti
     assert [vote.chain for vote in voted] == [chain]
 
 
-def test_a_checkpoint_that_a_crash_came_before_is_signed_after_it_and_no_other_is() -> None:
+def test_only_a_checkpoint_interrupted_by_a_crash_is_signed_after_the_restart() -> None:
     backup = Backup(SETTINGS)
     entries = [backup.speaker.entry(number, backup.submission(number)) for number in (1, 2)]
     effects = backup.hear(3, Entries(tuple(entries)))
@@ -238,7 +240,7 @@ def test_a_checkpoint_that_a_crash_came_before_is_signed_after_it_and_no_other_i
     assert after.replica._state.checkpoints.stable.sequence_number == 2
 
 
-def test_nothing_at_or_below_the_stable_checkpoint_is_taken_up_again() -> None:
+def test_nothing_at_or_below_the_stable_checkpoint_is_restored() -> None:
     backup = Backup(SETTINGS)
     records = written(_prepared(backup))
     _, chain = settled(backup)
@@ -250,7 +252,7 @@ def test_nothing_at_or_below_the_stable_checkpoint_is_taken_up_again() -> None:
     assert not said(again, again.replica.step(Tick(0)))[1:]
 
 
-def test_the_newest_view_counts_and_its_beginning_is_kept() -> None:
+def test_the_newest_view_is_restored_with_its_new_view_message() -> None:
     backup = Backup(SETTINGS)
     effects = [*backup.hear(2, backup.new_view(2)), *backup.hear(3, backup.new_view(3))]
 

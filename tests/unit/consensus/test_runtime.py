@@ -108,7 +108,7 @@ async def test_what_is_submitted_gets_one_number_everywhere(four: Four) -> None:
     await until(lambda: all(it.ready and it.phase == "idle" for it in four.runtimes.values()))
 
 
-async def test_every_message_is_traced_with_both_stamps(four: Four) -> None:
+async def test_every_message_is_traced_with_send_and_receive_timestamps(four: Four) -> None:
     async with asyncio.timeout(10):
         await four.submitter().submit(_freeze("x"))
 
@@ -118,7 +118,7 @@ async def test_every_message_is_traced_with_both_stamps(four: Four) -> None:
     assert all(it.sender != it.receiver and len(it.digest) == 8 for it in votes)
 
 
-async def test_a_restarted_replica_goes_on_where_it_was(four: Four) -> None:
+async def test_a_restarted_replica_resumes_where_it_stopped(four: Four) -> None:
     submitter = four.submitter()
     late = four.members.ids[3]
     async with asyncio.timeout(10):
@@ -160,7 +160,7 @@ async def test_a_follower_that_comes_late_fetches_everything_and_is_sealed(four:
     assert verify_ledger(members.genesis, followed, store.seal, keys, members.verifier).sealed
 
 
-async def test_a_follower_takes_nothing_that_proves_nothing(tmp_path: Path) -> None:
+async def test_a_follower_accepts_no_entry_without_a_valid_proof(tmp_path: Path) -> None:
     bus, speaker = MemoryBus(), Speaker(4, 1)
     store = SqliteLedger(tmp_path / "engine.sqlite", speaker.genesis)
     taken: list[LedgerEntry] = []
@@ -205,7 +205,9 @@ async def test_agents_answer_followers_only_within_limits(four: Four) -> None:
     assert len(announced) < 10
 
 
-async def test_one_liar_cannot_make_an_author_believe_that_he_was_heard(tmp_path: Path) -> None:
+async def test_one_byzantine_replica_cannot_fake_a_confirmation_to_an_author(
+    tmp_path: Path,
+) -> None:
     speaker, bus = Speaker(4, 1), MemoryBus()
     submitter = Submitter(
         bus, speaker.members.operator, OPERATOR, speaker.genesis, speaker.members.verifier,
@@ -228,7 +230,7 @@ async def test_one_liar_cannot_make_an_author_believe_that_he_was_heard(tmp_path
     await bus.close()
 
 
-async def test_an_author_with_too_much_to_say_is_told_so() -> None:
+async def test_an_author_that_exceeds_the_submission_limits_gets_an_error() -> None:
     speaker, bus = Speaker(4, 1), MemoryBus()
     submitter = Submitter(
         bus, speaker.members.operator, OPERATOR, speaker.genesis, speaker.members.verifier,
@@ -246,7 +248,7 @@ async def test_an_author_with_too_much_to_say_is_told_so() -> None:
     await bus.close()
 
 
-async def test_an_author_speaks_in_the_new_epoch_once_a_quorum_of_the_old_one_proves_it() -> None:
+async def test_an_author_switches_to_the_new_epoch_once_an_old_quorum_proves_it() -> None:
     speaker, bus, members = Speaker(4, 1), MemoryBus(), Members(4, 1)
     changes = EpochChanges(speaker.genesis, members.verifier, 64)
     _, key = members.successor(members.ids[3], 1)
@@ -294,7 +296,7 @@ class Diary(SqliteLedger):
         self.synced.append(self.head[0])
 
 
-async def test_votes_are_forgotten_only_once_the_ledger_holds_what_they_were_for(
+async def test_votes_are_discarded_only_after_their_entries_are_synced(
     tmp_path: Path,
 ) -> None:
     """An unsynced entry can be lost in a power failure, but its votes cannot."""
@@ -322,7 +324,7 @@ async def test_votes_are_forgotten_only_once_the_ledger_holds_what_they_were_for
     await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def test_a_vote_is_on_disk_before_an_entry_that_rests_on_it(
+async def test_a_vote_is_on_disk_before_an_entry_that_depends_on_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """In one round, an older entry is decided, then a vote is cast, then a newer entry is decided."""
@@ -377,7 +379,7 @@ class Counting:
         return self._verifier.verify(public_key, domain, payload, signature)
 
 
-async def test_an_author_checks_no_more_notices_than_it_takes_to_believe_them(four: Four) -> None:
+async def test_an_author_verifies_only_as_many_confirmations_as_it_needs(four: Four) -> None:
     members, verifier = four.members, Counting(four.members.verifier)
     submitter = Submitter(
         four.bus, members.operator, OPERATOR, members.genesis, verifier, four.clock
@@ -390,7 +392,7 @@ async def test_an_author_checks_no_more_notices_than_it_takes_to_believe_them(fo
     assert verifier.asked == 2
 
 
-async def test_votes_stop_while_the_disk_is_full_and_go_on_when_it_is_not(
+async def test_voting_pauses_while_the_disk_is_full_and_then_resumes(
     four: Four, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The failed write leaves no partial data, and no restart is needed."""
@@ -409,7 +411,7 @@ async def test_votes_stop_while_the_disk_is_full_and_go_on_when_it_is_not(
     await until(lambda: all(runtime.ready for runtime in four.runtimes.values()))
 
 
-async def test_a_vote_that_hits_the_end_of_the_disk_is_written_once_there_is_room(
+async def test_a_vote_that_fails_on_a_full_disk_is_written_once_there_is_space(
     four: Four, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A quota gives no advance warning, so the write itself fails partway through."""
@@ -437,7 +439,9 @@ async def test_a_vote_that_hits_the_end_of_the_disk_is_written_once_there_is_roo
         assert votes.records
 
 
-async def test_a_replica_reads_no_ledger_whose_authors_and_epochs_are_known(tmp_path: Path) -> None:
+async def test_a_replica_does_not_reread_a_ledger_whose_authors_and_epochs_are_known(
+    tmp_path: Path,
+) -> None:
     speaker = Speaker()
     store = SqliteLedger(tmp_path / "ledger", speaker.genesis)
     entries = [speaker.entry(n, speaker.members.submission(n)) for n in range(1, 4)]

@@ -9,7 +9,7 @@ from tests.unit.consensus.speaking import Speaker
 from tests.until import until
 
 
-async def test_each_entry_is_folded_in_the_step_that_commits_it(tmp_path: Path) -> None:
+async def test_each_entry_is_applied_in_the_step_that_commits_it(tmp_path: Path) -> None:
     one = One(tmp_path)
     one.convicted = {one.speaker.members.ids[0]}
     entry = one.speaker.entry(1, one.speaker.members.submission(1))
@@ -23,7 +23,7 @@ async def test_each_entry_is_folded_in_the_step_that_commits_it(tmp_path: Path) 
     await one.close()
 
 
-async def test_a_ledger_that_convicts_too_many_starts_halted(tmp_path: Path) -> None:
+async def test_a_ledger_that_quarantines_too_many_starts_halted(tmp_path: Path) -> None:
     one = One(tmp_path, convicted=Speaker().members.ids[2:4])
 
     await until(lambda: one.runtime.phase == "halted")
@@ -31,7 +31,7 @@ async def test_a_ledger_that_convicts_too_many_starts_halted(tmp_path: Path) -> 
     await one.close()
 
 
-async def test_two_votes_of_one_replica_are_handed_on_as_proof(tmp_path: Path) -> None:
+async def test_two_conflicting_votes_of_one_replica_are_passed_on_as_proof(tmp_path: Path) -> None:
     one = One(tmp_path)
     await one.listening()
     for byte in (1, 2):

@@ -24,7 +24,7 @@ class Gone:
         raise ValueError(f"the archive with entry {first} is gone")
 
 
-def test_who_has_lost_old_entries_gives_none_and_goes_on() -> None:
+def test_a_replica_that_lost_old_entries_serves_none_and_continues() -> None:
     server = EntryServer(AgentId(AuthorId("detection-1")), MemoryBus(), Gone())
 
     assert decode(server.answer(1, 10), Entries) == Entries(())

@@ -42,7 +42,7 @@ def accused(effects: Sequence[Effect]) -> list[str]:
     return [it.evidence.culprit for it in effects if isinstance(it, ReportEvidence)]
 
 
-def test_a_vote_for_another_batch_is_shown_to_everyone_once() -> None:
+def test_a_vote_for_another_batch_is_broadcast_once() -> None:
     backup = Backup()
     backup.propose()
     lie = backup.speaker.prepare(3, 0, 1, B)
@@ -51,7 +51,7 @@ def test_a_vote_for_another_batch_is_shown_to_everyone_once() -> None:
     assert shown(backup.hear(3, Vote(lie)), lie) == 0
 
 
-def test_a_vote_that_came_before_the_proposal_is_shown_too() -> None:
+def test_a_conflicting_vote_that_arrived_before_the_proposal_is_also_broadcast() -> None:
     backup = Backup()
     lie = backup.speaker.commit(3, 0, 1, B)
 
@@ -59,7 +59,7 @@ def test_a_vote_that_came_before_the_proposal_is_shown_too() -> None:
     assert shown(backup.propose(), lie) == 1
 
 
-def test_a_vote_that_agrees_is_not_shown() -> None:
+def test_a_matching_vote_is_not_broadcast() -> None:
     backup = Backup()
     backup.propose()
     vote = backup.speaker.prepare(3, 0, 1, backup.digest)
@@ -67,7 +67,7 @@ def test_a_vote_that_agrees_is_not_shown() -> None:
     assert shown(backup.hear(3, Vote(vote)), vote) == 0
 
 
-def test_a_vote_shown_by_another_meets_the_one_sent_here() -> None:
+def test_a_forwarded_vote_is_compared_with_the_one_received_directly() -> None:
     backup = Backup()
     backup.propose()
     backup.hear(3, Vote(backup.speaker.prepare(3, 0, 1, backup.digest)))
@@ -77,7 +77,7 @@ def test_a_vote_shown_by_another_meets_the_one_sent_here() -> None:
     assert accused(effects) == ["agent-3"]
 
 
-def test_a_vote_shown_by_another_is_never_counted() -> None:
+def test_a_forwarded_vote_is_never_counted() -> None:
     backup = Backup()
     backup.propose()
 
@@ -88,7 +88,7 @@ def test_a_vote_shown_by_another_is_never_counted() -> None:
     assert backup.replica.executed == 0
 
 
-def test_a_forged_vote_shown_by_another_accuses_nobody() -> None:
+def test_a_forged_forwarded_vote_accuses_no_replica() -> None:
     backup = Backup()
     backup.propose()
     backup.hear(3, Vote(backup.speaker.prepare(3, 0, 1, backup.digest)))

@@ -50,7 +50,7 @@ class Backup:
                     self.left.append(message.view)
 
 
-def test_a_primary_just_within_the_timeout_is_given_up_within_the_stated_floor() -> None:
+def test_a_primary_just_within_the_timeout_is_replaced_within_the_stated_bound() -> None:
     backup = Backup()
     almost = SETTINGS.request_timeout_ms - 50
 
@@ -84,7 +84,7 @@ def test_time_without_work_does_not_count() -> None:
     assert backup.left == []
 
 
-def test_a_submission_passed_over_gives_its_primary_up_although_others_are_served() -> None:
+def test_a_starved_submission_replaces_the_primary_although_others_are_served() -> None:
     backup = Backup()
     starved = backup.speaker.members.submission(9999)
     backup.take(*backup.replica.step(Submit(starved)))
@@ -95,7 +95,7 @@ def test_a_submission_passed_over_gives_its_primary_up_although_others_are_serve
     assert backup.now_ms <= SETTINGS.request_timeout_ms * SETTINGS.starvation_factor + 100
 
 
-def test_each_view_given_up_for_its_pace_doubles_what_the_next_may_take() -> None:
+def test_each_view_change_for_slowness_doubles_the_next_views_allowed_time() -> None:
     pace = PrimaryPaceMonitor(SETTINGS)
     allowed = []
     for _ in range(SETTINGS.backoff_doublings + 3):
@@ -112,7 +112,7 @@ def test_each_view_given_up_for_its_pace_doubles_what_the_next_may_take() -> Non
     assert allowed[-2:] == [most, most]
 
 
-def test_views_that_keep_the_pace_restore_the_floor() -> None:
+def test_views_that_keep_the_pace_reset_the_allowed_time() -> None:
     pace = PrimaryPaceMonitor(SETTINGS)
     pace.give_up()
     pace.give_up()

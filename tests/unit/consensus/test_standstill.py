@@ -5,7 +5,7 @@ from engine.consensus.messages import ProposalPacket, Vote
 from tests.unit.consensus.backup import Backup
 
 
-def test_a_spoiled_copy_of_a_header_that_was_checked_does_not_get_into_a_proof() -> None:
+def test_a_corrupted_copy_of_a_verified_header_does_not_get_into_a_proof() -> None:
     backup = Backup()
     good = backup.proposal(1, backup.submission(1))
     spoiled = ProposalPacket(good.frame[:-1] + bytes([good.frame[-1] ^ 1]), good.batch)
@@ -19,7 +19,7 @@ def test_a_spoiled_copy_of_a_header_that_was_checked_does_not_get_into_a_proof()
     assert [it.frame for it in records if isinstance(it, PrePrepareRecord)] == [good.frame]
 
 
-def test_replicas_that_are_further_count_as_leaving_the_view_that_waits_for_a_quorum() -> None:
+def test_replicas_in_a_later_view_count_towards_a_pending_view_change() -> None:
     # Replica 1 is changing to view 1, as are replicas 0 and 2. Replica 3 has moved on to view 2 and
     # no longer sends messages for view 1. If replica 3 were not counted, the cluster would
     # deadlock.

@@ -96,7 +96,9 @@ def test_votes_are_checked_once_there_are_enough(kind: type[Prepare] | type[Comm
 
 
 @pytest.mark.parametrize("kind", [Prepare, Commit])
-def test_a_vote_that_nobody_signed_makes_no_quorum(kind: type[Prepare] | type[Commit]) -> None:
+def test_a_vote_with_an_invalid_signature_does_not_complete_a_quorum(
+    kind: type[Prepare] | type[Commit],
+) -> None:
     backup = Backup(kind, but=3)
 
     backup.hear(3, spoiled(backup.vote(backup.digest, by=3)))
@@ -115,45 +117,45 @@ def test_a_late_vote_that_agrees_is_not_checked(backup: Backup) -> None:
     assert backup.verifier.asked == asked
 
 
-def test_a_late_vote_convicts_who_contradicts_it(backup: Backup) -> None:
+def test_a_late_vote_is_evidence_if_its_signer_contradicts_it_afterwards(backup: Backup) -> None:
     backup.hear(LATE, backup.vote(backup.digest))
 
     assert accused(backup.hear(LATE, backup.vote(OTHER))) == ["agent-4"]
 
 
-def test_a_late_vote_convicts_who_contradicted_it_before(backup: Backup) -> None:
+def test_a_late_vote_is_evidence_if_its_signer_contradicted_it_before(backup: Backup) -> None:
     backup.hear(LATE, backup.vote(OTHER))
 
     assert accused(backup.hear(LATE, backup.vote(backup.digest))) == ["agent-4"]
 
 
-def test_a_late_vote_meets_the_one_that_another_shows(backup: Backup) -> None:
+def test_a_late_vote_is_compared_with_a_forwarded_one(backup: Backup) -> None:
     backup.hear(LATE, backup.vote(backup.digest))
 
     assert accused(backup.hear(2, backup.vote(OTHER))) == ["agent-4"]
 
 
-def test_a_late_vote_that_nobody_signed_accuses_nobody(backup: Backup) -> None:
+def test_a_late_vote_with_an_invalid_signature_accuses_no_replica(backup: Backup) -> None:
     backup.hear(LATE, spoiled(backup.vote(backup.digest)))
 
     assert accused(backup.hear(LATE, backup.vote(OTHER))) == []
 
 
-def test_a_spoiled_late_vote_does_not_hide_the_signed_one_behind_it(backup: Backup) -> None:
+def test_a_corrupted_late_vote_does_not_hide_a_valid_one_that_follows(backup: Backup) -> None:
     backup.hear(LATE, spoiled(backup.vote(backup.digest)))
     backup.hear(LATE, backup.vote(backup.digest))
 
     assert accused(backup.hear(LATE, backup.vote(OTHER))) == ["agent-4"]
 
 
-def test_a_signed_late_vote_is_not_hidden_by_a_spoiled_one_behind_it(backup: Backup) -> None:
+def test_a_valid_late_vote_is_not_hidden_by_a_corrupted_one_that_follows(backup: Backup) -> None:
     backup.hear(LATE, backup.vote(backup.digest))
     backup.hear(LATE, spoiled(backup.vote(backup.digest)))
 
     assert accused(backup.hear(LATE, backup.vote(OTHER))) == ["agent-4"]
 
 
-def test_a_late_vote_that_was_not_checked_is_no_proof_to_anyone(backup: Backup) -> None:
+def test_an_unverified_late_vote_is_never_used_as_proof(backup: Backup) -> None:
     effects = backup.hear(LATE, backup.vote(backup.digest))
 
     assert all(not isinstance(it, ReportEvidence) for it in effects)

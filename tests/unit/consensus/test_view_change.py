@@ -95,7 +95,7 @@ def _bad_new_views(it: Speaker) -> dict[str, tuple[Sequence[ConsensusMessage], l
     }
 
 
-def test_a_new_view_of_another_than_its_primary_is_refused(speaker: Speaker) -> None:
+def test_a_new_view_not_sent_by_its_primary_is_rejected(speaker: Speaker) -> None:
     votes = [speaker.view_change(by, 1) for by in (1, 2, 3, 4)]
     message = msgspec.structs.replace(speaker.new_view(1, votes), replica=2)
 
@@ -104,7 +104,7 @@ def test_a_new_view_of_another_than_its_primary_is_refused(speaker: Speaker) -> 
 
 
 @pytest.mark.parametrize("lie", _bad_new_views(Speaker()))
-def test_a_new_view_that_lies_is_refused(speaker: Speaker, lie: str) -> None:
+def test_a_falsified_new_view_is_rejected(speaker: Speaker, lie: str) -> None:
     votes, headers = _bad_new_views(speaker)[lie]
 
     with pytest.raises(FrameRejected):

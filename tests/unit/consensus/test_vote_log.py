@@ -25,7 +25,7 @@ def _reopened(path: Path) -> tuple[object, ...]:
     return log.records
 
 
-def test_what_was_appended_is_there_again(path: Path) -> None:
+def test_appended_records_are_read_back(path: Path) -> None:
     assert _reopened(path) == (ONE, TWO, THREE)
 
 
@@ -47,7 +47,7 @@ def test_a_last_write_of_which_only_the_length_reached_the_disk_is_dropped(path:
     assert _reopened(path) == (ONE,)
 
 
-def test_a_changed_byte_in_the_middle_is_an_error_with_its_place(path: Path) -> None:
+def test_a_changed_byte_in_the_middle_is_an_error_with_its_offset(path: Path) -> None:
     data = bytearray(path.read_bytes())
     data[40] ^= 1
     path.write_bytes(data)
@@ -70,7 +70,7 @@ def test_lost_votes_beside_a_ledger_stop_the_agent(tmp_path: Path) -> None:
         VoteLog(tmp_path / "votes", may_begin=False)
 
 
-def test_another_file_is_no_vote_log(tmp_path: Path) -> None:
+def test_a_file_that_is_not_a_vote_log_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "votes").write_bytes(b"something else")
     with pytest.raises(VotesDamaged, match="no vote log"):
         VoteLog(tmp_path / "votes")

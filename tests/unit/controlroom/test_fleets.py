@@ -79,7 +79,7 @@ def test_the_worst_comes_first() -> None:
     assert [row.standing for row in found] == list(FleetUrgency)
 
 
-def test_of_two_alike_the_one_that_asks_comes_first_and_then_the_older() -> None:
+def test_ties_go_to_the_fleet_that_needs_a_person_and_then_the_older() -> None:
     young, old = (incident(hurts_users=True, opened_ms=at_ms) for at_ms in (9_000, 1_000))
     asks = incident(hurts_users=True, opened_ms=20_000, needs_approval=True)
     rows = [
@@ -98,7 +98,7 @@ def test_a_fleet_is_as_bad_as_its_worst_incident_whichever_its_engine_shows() ->
     assert (row.standing, row.what, row.more) == (FleetUrgency.HURTS, "stock hangs", 1)
 
 
-def test_users_who_suffer_count_before_anybody_has_claimed_why() -> None:
+def test_user_impact_counts_before_any_incident_is_claimed() -> None:
     row = fleet("shop", story.failing(story.calm()))
 
     assert row.standing is FleetUrgency.HURTS
@@ -107,7 +107,7 @@ def test_users_who_suffer_count_before_anybody_has_claimed_why() -> None:
 
 
 @pytest.mark.parametrize("status", ["handed over", "only observed"])
-def test_what_the_swarm_leaves_to_people_waits_for_one(status: str) -> None:
+def test_an_escalated_incident_waits_for_a_person(status: str) -> None:
     row = fleet("shop", with_incidents(incident(status=status)))
 
     assert (row.standing, row.asked) == (FleetUrgency.ASKS, status)
@@ -117,7 +117,7 @@ def test_an_incident_that_is_over_leaves_the_fleet_calm() -> None:
     assert fleet("shop", story.story()[-1]).standing is FleetUrgency.CALM
 
 
-def test_a_fleet_that_nobody_tells_of_or_mends_is_not_calm() -> None:
+def test_a_fleet_without_telemetry_or_remediation_is_not_calm() -> None:
     state = story.calm()
     assert state.swarm is not None
     blind = {name: replace(row, health=Health.UNKNOWN) for name, row in state.services.items()}
@@ -132,7 +132,7 @@ def test_a_fleet_that_nobody_tells_of_or_mends_is_not_calm() -> None:
     )
 
 
-def test_an_engine_that_is_gone_keeps_what_was_known_in_sight() -> None:
+def test_a_disconnected_engine_keeps_its_last_known_state_visible() -> None:
     row = fleet("shop", with_incidents(incident(title="stock hangs")), GONE)
 
     assert row.standing is FleetUrgency.UNREACHED
@@ -164,7 +164,7 @@ def test_what_lasts_since_yesterday_has_its_date() -> None:
     assert "09-21 14:13" in drawn(gone, now_ms=story.START_MS + 86_400_000)
 
 
-def test_a_narrow_terminal_keeps_how_it_stands_and_what_it_is() -> None:
+def test_a_narrow_terminal_keeps_the_status_and_the_name() -> None:
     text = drawn(fleet("shop", with_incidents(incident())), width=60)
 
     assert "▲ incident" in text
@@ -172,7 +172,7 @@ def test_a_narrow_terminal_keeps_how_it_stands_and_what_it_is() -> None:
     assert "payments" in text
 
 
-def test_names_of_others_cannot_command_the_terminal() -> None:
+def test_external_names_cannot_send_terminal_escape_codes() -> None:
     state = with_incidents(incident(title="\x1b[2Jgone"))
 
     assert "\x1b" not in drawn(fleet("shop\x1b[2J", state))
@@ -181,7 +181,7 @@ def test_names_of_others_cannot_command_the_terminal() -> None:
     assert "\x1b" not in "".join(FleetChangeFormatter(UTC).lines([row], 0))
 
 
-def test_the_top_counts_how_many_stand_how() -> None:
+def test_the_header_counts_the_fleets_by_status() -> None:
     rows = [fleet("a", story.calm()), fleet("b", story.calm()), fleet("c", story.calm(), GONE)]
 
     text = fleets_top(rows, 7, 100).text
@@ -207,7 +207,7 @@ def test_an_open_fleet_says_what_is_wrong_elsewhere_in_one_line(width: int) -> N
     assert len(line) <= width
 
 
-def test_a_pipe_hears_of_each_change_once() -> None:
+def test_a_pipe_gets_each_change_once() -> None:
     told = FleetChangeFormatter(UTC)
     calm, open_one = fleet("shop", story.calm()), fleet("shop", with_incidents(incident()))
 
@@ -290,7 +290,7 @@ def remember(engines: SavedEngines, name: str, cluster: bytes) -> None:
     engines.remember(name, known)
 
 
-def test_runs_and_remembered_engines_are_known_and_one_that_is_both_once(tmp_path: Path) -> None:
+def test_local_instances_and_saved_engines_are_listed_without_duplicates(tmp_path: Path) -> None:
     registry, engines = tmp_path / "runs", SavedEngines(tmp_path / "engines")
     stage = Stage(tmp_path / "shop")
     register(stage.paths, os.getpid(), registry)
@@ -306,7 +306,7 @@ def test_runs_and_remembered_engines_are_known_and_one_that_is_both_once(tmp_pat
 
 
 @pytest.mark.parametrize("words", [("--run-dir", "r"), ("--connect", "prod"), ("--with-run",)])
-def test_all_and_one_cannot_both_be_meant(
+def test_all_cannot_be_combined_with_a_single_fleet(
     capsys: pytest.CaptureFixture[str], words: tuple[str, ...]
 ) -> None:
     assert cli_console.run(_args("--all", *words)) == 2

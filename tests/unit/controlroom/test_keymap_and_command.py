@@ -61,7 +61,7 @@ def _args(*words: str) -> argparse.Namespace:
     return parser.parse_args(words)
 
 
-def test_no_terminal_is_told_with_the_remedy(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_missing_terminal_is_reported_with_the_fix(capsys: pytest.CaptureFixture[str]) -> None:
     assert cli_console.run(_args()) == 2
     assert "use --plain" in capsys.readouterr().err
 
@@ -88,6 +88,6 @@ def test_a_terminal_whose_errors_go_elsewhere_shows_no_console() -> None:
     assert b"use --plain" in told.stderr
 
 
-def test_an_address_in_the_clear_is_refused(capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_unencrypted_remote_address_is_rejected(capsys: pytest.CaptureFixture[str]) -> None:
     assert cli_console.run(_args("--connect", "ws://192.0.2.7:80", "--plain")) == 2
     assert "in the clear" in capsys.readouterr().err

@@ -49,11 +49,11 @@ def _told(frames: list[ScreenState]) -> list[str]:
     ]
 
 
-def test_the_story_is_told_in_these_words() -> None:
+def test_the_timeline_matches_the_golden_text() -> None:
     assert "\n".join(_told(story())) + "\n" == GOLDEN
 
 
-def test_nothing_is_told_twice_when_states_are_left_out_or_repeated() -> None:
+def test_nothing_is_printed_twice_when_states_are_skipped_or_repeated() -> None:
     frames = story()
 
     jumped = _told([frames[0], frames[6], frames[6], frames[-1], frames[-1]])
@@ -67,7 +67,7 @@ def test_the_same_state_again_is_worth_no_line() -> None:
         assert describe_changes(frame, replace(frame, at_ms=frame.at_ms + 1000), UTC) == []
 
 
-def test_what_somebody_does_to_a_service_is_told_once() -> None:
+def test_manual_work_on_a_service_is_printed_once() -> None:
     state = calm()
     work = "restarted by somebody, is starting"
     row = replace(state.services["orders"], health=Health.WARN, worked_on=work)
@@ -77,7 +77,7 @@ def test_what_somebody_does_to_a_service_is_told_once() -> None:
     assert describe_changes(busy, busy, UTC) == []
 
 
-def test_freezing_a_new_leader_and_notices_are_told() -> None:
+def test_a_freeze_a_new_leader_and_notices_are_printed() -> None:
     state = calm()
     assert state.swarm is not None
     after = replace(
@@ -93,7 +93,7 @@ def test_freezing_a_new_leader_and_notices_are_told() -> None:
     ]
 
 
-def test_a_new_epoch_is_told_with_its_policy() -> None:
+def test_a_new_epoch_is_printed_with_its_policy() -> None:
     state = calm()
     assert state.swarm is not None
     epoch, policy = state.swarm.epoch + 1, "low ask, medium ask, high ask"
@@ -112,7 +112,7 @@ def test_a_service_that_only_warns_is_not_broken() -> None:
     assert describe_changes(state, replace(state, services=services), UTC) == []
 
 
-def test_no_text_can_give_the_terminal_an_order() -> None:
+def test_no_text_can_send_terminal_escape_codes() -> None:
     state = calm()
     evil = TimelineEntry(START_MS, 1, "noted", "anna", "\x1b[2J\x9b31m\nfake line\r")
 
@@ -121,7 +121,7 @@ def test_no_text_can_give_the_terminal_an_order() -> None:
     assert line.isprintable()
 
 
-def test_an_outage_is_told_once_however_often_the_link_tries() -> None:
+def test_an_outage_is_printed_once_however_often_the_link_retries() -> None:
     teller = EventLineFormatter(UTC)
     events: list[LinkEvent] = [
         ReconnectPending("nobody listens", 1, 1),
@@ -146,7 +146,7 @@ def test_an_outage_is_told_once_however_often_the_link_tries() -> None:
     ]
 
 
-def test_an_incident_that_is_shown_again_is_not_told_again() -> None:
+def test_an_incident_that_is_shown_again_is_not_printed_again() -> None:
     teller, frames = EventLineFormatter(UTC), story()
     last = frames[-1]
     assert last.incident is not None

@@ -11,7 +11,7 @@ def said(state: ScreenState) -> str:
     return "\n".join("".join(span.text for span in it.spans) for it in plan_lines(state, 100))
 
 
-def test_a_plan_that_has_lapsed_is_not_called_valid_and_nobody_is_asked_for_it() -> None:
+def test_an_expired_plan_is_not_shown_as_valid_or_offered_for_approval() -> None:
     state = proposed(diagnosed(corroborated(opened(failing(calm())))), ask=True)
     assert state.incident is not None
     assert "valid to" in said(state)

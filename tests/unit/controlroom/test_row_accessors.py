@@ -45,7 +45,7 @@ def judged(*, reworded: bool) -> ScreenState:
 
 
 @pytest.mark.parametrize("reworded", [True, False])
-def test_a_convicted_agent_is_known_whatever_the_notice_says(reworded: bool) -> None:
+def test_a_quarantined_agent_is_recognised_whatever_the_notice_says(reworded: bool) -> None:
     assert row_accessors.quarantined_agents(judged(reworded=reworded)) == (LIAR,)
 
 
@@ -88,7 +88,7 @@ def test_an_end_is_good_whatever_it_says(said: TimelineEntry, well: bool) -> Non
         entry("convicted", f"{LIAR}: equivocation"),
     ],
 )
-def test_a_caption_names_the_convicted_agent_whatever_the_entry_says(said: TimelineEntry) -> None:
+def test_a_caption_names_the_quarantined_agent_whatever_the_entry_says(said: TimelineEntry) -> None:
     (cue,) = cues([TimelineMark(0.0, said, "")])
 
     assert cue.caption.title == f"{LIAR} lied, and it is proven"
@@ -162,7 +162,7 @@ class Desk:
 
 
 @pytest.mark.parametrize("what", ["drill", "the drill", "deploy dev", "note"])
-def test_what_goes_into_the_log_is_told_whatever_the_order_is_called(what: str) -> None:
+def test_a_command_bound_for_the_log_is_reported_whatever_its_name(what: str) -> None:
     hand = OperatorCommandSigner(Desk(), lambda: 1)
     rehearsal = hand.sign(what, lambda by, now_ms: by.drill("quiet", 1, now_ms), 1)
     logged = hand.sign(what, lambda by, now_ms: by.freeze(now_ms), 1)
@@ -183,6 +183,6 @@ def test_what_is_granted_is_no_refusal(line: str) -> None:
     assert (answer.words, answer.refused) == (line, False)
 
 
-def test_who_ends_before_he_answers_has_not_answered() -> None:
+def test_a_peer_that_exits_before_replying_has_not_answered() -> None:
     with pytest.raises(ConnectionError):
         parse_reply("")

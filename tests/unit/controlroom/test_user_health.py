@@ -106,7 +106,7 @@ ONE, TWO, THREE = AGENTS[:3]
         ([told(ONE, 35, 34), told(TWO, 41, 40), told(ONE, 45), told(THREE, 47)], "08:01:45"),
     ],
 )
-def test_what_the_agents_were_answered_since_is_shown_at_once(
+def test_later_probe_results_of_the_agents_are_shown_at_once(
     tried: list[AgentProbeReport], said: str
 ) -> None:
     state = after((0, 80), tried=tried)
@@ -114,7 +114,7 @@ def test_what_the_agents_were_answered_since_is_shown_at_once(
     assert all(said in it for it in shown(state)[1:-1])
 
 
-def test_where_nothing_was_promised_the_line_that_does_so_is_shown() -> None:
+def test_without_a_probe_the_setting_that_adds_one_is_shown() -> None:
     state = after()
     unset = replace(state, links={}, sources={"logs": state.sources["promise to users"]})
 
@@ -125,7 +125,7 @@ def test_where_nothing_was_promised_the_line_that_does_so_is_shown() -> None:
     assert 'url = "http://…/"' in others[0]
 
 
-def test_why_a_page_was_never_answered_is_told() -> None:
+def test_the_reason_why_a_probe_never_succeeded_is_shown() -> None:
     state = after()
     source = replace(state.sources["promise to users"], why="it was never kept since we ask: 404")
     never = replace(state, sources={source.name: source})
@@ -158,7 +158,7 @@ def test_what_is_broken_is_never_cut_away_for_other_words(width: int) -> None:
     assert width < 120 or "users: failing since" in top
 
 
-def test_what_begins_to_hurt_users_comes_before_what_was_chosen_earlier() -> None:
+def test_new_user_impact_takes_priority_over_the_earlier_selection() -> None:
     state = after((0, 80), (1, 20))
     row = IncidentRow(
         *("fleet/job#1", "a job failed", "handed over", 5, 1, NOW_MS, 0, (), "", "", "", (), 0),

@@ -71,14 +71,14 @@ def test_a_quick_trial_ends_with_the_first_case_that_gets_worse() -> None:
     assert [*run_trial(PARTS["CAUSES['melted']"], twice, is_quick=True)] == ["lines", "more"]
 
 
-def test_what_gets_better_is_told_too() -> None:
+def test_improvements_are_also_reported() -> None:
     touched = run_baseline(cases).touched_by(PARTS["is_over"])
     wrong = dict.fromkeys(touched, 0.0)
 
     assert run_trial(PARTS["is_over"], {"lines": (cases, wrong)})["lines"] == ScoreChange(better=3)
 
 
-def test_a_part_without_which_nothing_is_answered_says_what_was_raised() -> None:
+def test_a_part_whose_removal_raises_reports_the_exception() -> None:
     part = PARTS["OVER: /no longer/"]
 
     def broken() -> Iterator[tuple[str, Callable[[], float]]]:
@@ -89,7 +89,7 @@ def test_a_part_without_which_nothing_is_answered_says_what_was_raised() -> None
     )
 
 
-def test_who_passes_on_a_list_leaves_it_as_it_is_when_it_is_switched_off() -> None:
+def test_a_disabled_list_filter_returns_its_input_unchanged() -> None:
     with without(PARTS["shortened"]):
         from tests.unit.evaluation.little_judge import shortened
 
@@ -125,7 +125,7 @@ print(*(it for it in set(sys.modules) - before if it.split(".")[0] in ("engine",
     assert (done.stderr, done.stdout.split()) == ("", [])
 
 
-def test_every_part_of_what_judges_can_be_left_out() -> None:
+def test_every_part_of_the_diagnosis_code_can_be_removed() -> None:
     from lab.evaluation.ablation import parts
 
     for module in (
@@ -210,7 +210,7 @@ def test_the_table_says_what_gets_worse_and_how_many_lines_that_has(
     assert "Of 5 parts nothing is answered worse without 1" in told
 
 
-def test_given_again_it_goes_on_where_it_was_interrupted(
+def test_a_repeated_command_resumes_where_it_was_interrupted(
     little: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     in_turn = ablation.parallel_map
@@ -244,7 +244,7 @@ def test_only_what_is_named_is_tried(little: list[str], tmp_path: Path) -> None:
     assert little == ["as usual", "is_over"]
 
 
-def test_a_name_that_no_part_has_is_told(little: list[str], tmp_path: Path) -> None:
+def test_an_unknown_part_name_is_reported(little: list[str], tmp_path: Path) -> None:
     with pytest.raises(CommandError, match="--only nobody: no part has that in its name"):
         ablation.run(arguments(tmp_path, only="nobody"))
 
@@ -255,7 +255,7 @@ def test_recordings_need_their_truth(tmp_path: Path) -> None:
         ablation.run(arguments(tmp_path, recordings=tmp_path))
 
 
-def test_results_of_other_sources_and_half_a_line_are_not_believed(tmp_path: Path) -> None:
+def test_results_from_other_sources_and_partial_lines_are_ignored(tmp_path: Path) -> None:
     part = AblationPart("engine.a", 0, AblationKind.RULE, "a.f", "a.f", 3)
     found, other = (
         AblationResult("now", part, {"lines": ScoreChange(worse=1)}),

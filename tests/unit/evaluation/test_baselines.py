@@ -21,7 +21,7 @@ def heard(*lines: tuple[str, str]) -> History:
     return history
 
 
-def test_whoever_was_paged_is_named_and_nobody_without_a_page() -> None:
+def test_the_alerted_service_is_named_and_none_without_an_alert() -> None:
     paged = DiagnosisQuery(ONSET_S, NOW_S, page=ExternalPage(ONSET_S, "store", "errors", ""))
 
     assert [each.service for each in alert_service(heard(), paged).ranking] == ["store"]

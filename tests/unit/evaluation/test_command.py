@@ -67,7 +67,7 @@ def test_one_unreadable_recording_costs_no_other_its_line(sets: Path, tmp_path: 
         ([".", "--out", "x", "--objective", "1000/5"], "write PERMILLE/MS, such as 990/1000"),
     ],
 )
-def test_a_question_without_sense_is_one_line(
+def test_invalid_arguments_give_one_line(
     arguments: list[str], why: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.chdir(tmp_path)
@@ -79,7 +79,7 @@ def test_a_question_without_sense_is_one_line(
     assert len(answer.stderr.splitlines()) == 1
 
 
-def test_onsets_that_are_none_are_refused(sets: Path, tmp_path: Path) -> None:
+def test_invalid_onsets_are_rejected(sets: Path, tmp_path: Path) -> None:
     (tmp_path / "onsets.json").write_text('{"one-1": "noon"}')
 
     answer = evaluate(sets, "--out", tmp_path / "x", "--onsets", tmp_path / "onsets.json")

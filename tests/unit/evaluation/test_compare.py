@@ -70,7 +70,7 @@ def test_equal_scores_count_with_their_expected_rank() -> None:
     assert ground_truth.top_k_probabilities(ranking, "stranger") == [0.0] * 5
 
 
-def test_who_is_always_right_is_better_by_all_in_every_group(tmp_path: Path) -> None:
+def test_an_always_correct_method_wins_by_the_full_margin_in_every_group(tmp_path: Path) -> None:
     cases = written(tmp_path)
     rows = measured("AC@1", "cause", lines(cases, "b", None), cases)
 
@@ -85,7 +85,7 @@ def test_who_is_always_right_is_better_by_all_in_every_group(tmp_path: Path) -> 
     assert [gate.holds for gate in gates(measure, rows)] == [True, True]
 
 
-def test_an_interval_of_equals_holds_nothing(tmp_path: Path) -> None:
+def test_equal_methods_have_an_interval_of_zero(tmp_path: Path) -> None:
     cases = written(tmp_path)
     rows = measured("AC@1", "cause", lines(cases, "a", None), cases)
 
@@ -94,7 +94,7 @@ def test_an_interval_of_equals_holds_nothing(tmp_path: Path) -> None:
     assert [gate.holds for gate in gates(measure, rows)] == [False, True]
 
 
-def test_alarms_count_once_they_are_in_time_and_against_one_when_they_are_not(
+def test_timely_alarms_count_as_hits_and_others_as_errors(
     tmp_path: Path,
 ) -> None:
     cases = written(tmp_path)
@@ -172,7 +172,7 @@ def test_the_command_scores_lone_series_in_sample_and_left_out(
     assert "| own | 100.0 | 50.0 | 100.0 | 50.0 | 100.0 | 50.0 |" in capsys.readouterr().out
 
 
-def test_how_strong_a_sign_must_be_is_chosen_on_the_other_systems(
+def test_the_anomaly_threshold_is_chosen_on_the_other_systems(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     cases = written(tmp_path / "sets")
@@ -204,7 +204,7 @@ def test_how_strong_a_sign_must_be_is_chosen_on_the_other_systems(
 
 
 @pytest.mark.parametrize("text", ["{", "[]", '{"recording": 3}'])
-def test_results_that_are_none_get_one_clear_error(tmp_path: Path, text: str) -> None:
+def test_invalid_results_give_one_clear_error(tmp_path: Path, text: str) -> None:
     path = tmp_path / "bad.jsonl"
     path.write_text(text)
 

@@ -59,7 +59,7 @@ def slow_pay(tmp_path_factory: pytest.TempPathFactory) -> TelemetryRecording:
 
 
 @pytest.mark.parametrize(("service", "kind"), CAUSES)
-def test_the_cause_is_first_whatever_the_traitor_says(
+def test_the_cause_ranks_first_whatever_the_byzantine_agent_reports(
     tmp_path: Path, service: str, kind: str
 ) -> None:
     line = play(recorded(tmp_path, service, kind), METHODS["council-traitor"], told_s=ONSET_S)
@@ -76,7 +76,7 @@ def test_every_method_answers_in_the_same_form(slow_pay: TelemetryRecording, nam
     assert line.ranking == sorted(line.ranking, key=lambda entry: -float(entry["score"]))
 
 
-def test_the_traitor_lies_as_well_as_it_can() -> None:
+def test_the_byzantine_agent_sends_the_most_harmful_ranking() -> None:
     honest = [{"a": 1.0, "b": 0.9}, {"a": 1.0, "b": 0.5}, {"b": 1.0, "a": 0.8}, {"a": 1.0}]
 
     lie = worst_case_opinion(honest, ["a", "b", "c"], 1)

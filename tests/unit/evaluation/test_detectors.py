@@ -113,7 +113,7 @@ def test_late_spans_open_an_incident_without_any_metric() -> None:
     assert said[0].at_s > 450
 
 
-def test_signs_of_strength_1_open_what_the_watch_opens_and_others_sooner_or_later() -> None:
+def test_anomaly_threshold_1_matches_the_detector_and_others_open_sooner_or_later() -> None:
     systems = {
         "spans": (recording(("a", "b")), late_spans),
         "metrics": (recording(tuple(f"s{n}" for n in range(5))), lambda w: play(w, many(50))),

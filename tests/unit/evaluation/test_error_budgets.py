@@ -47,7 +47,7 @@ def test_only_what_comes_from_outside_is_a_request_of_a_user() -> None:
     assert promises.paging() == []
 
 
-def test_services_beyond_the_most_are_counted() -> None:
+def test_services_beyond_the_limit_are_counted() -> None:
     promises = ErrorBudgetTracker(PROMISE)
     for place in range(MAX_ENTRY_SERVICES + 3):
         promises.add(request(BEGIN_S, bad=False, service=f"service-{place}"))
@@ -78,7 +78,7 @@ def alarms(objective: Objective | None) -> list[ReplayAlarm]:
     return [alarm for alarm in said if isinstance(alarm, ReplayAlarm)]
 
 
-def test_what_was_always_bad_pages_where_a_promise_is_declared_and_is_habit_where_none_is() -> None:
+def test_constant_slowness_pages_with_an_slo_and_is_the_baseline_without_one() -> None:
     assert alarms(None) == []
 
     found = alarms(PROMISE)

@@ -102,7 +102,7 @@ def test_a_quiet_recording_of_the_shop_is_left_quiet(tmp_path: Path) -> None:
     assert (line.alarms, line.ranking) == ([], [])
 
 
-def test_calls_that_are_told_late_open_no_second_incident_when_the_first_is_over(
+def test_late_call_reports_open_no_second_incident_after_the_first_ends(
     tmp_path: Path,
 ) -> None:
     """A service is down for three seconds, and its callers report that after it is back."""
@@ -136,7 +136,7 @@ def test_calls_that_are_told_late_open_no_second_incident_when_the_first_is_over
     assert [alarm["service"] for alarm in line.alarms] == ["payments"]
 
 
-def test_what_was_told_is_what_was_seen() -> None:
+def test_replayed_observations_match_the_original_ones() -> None:
     stream, converter = SimulatedShop(seed=1), RecordsToObservations(())
     stream.live(3)
     seen = [*stream.observe(), MissedScrape(stream.now_ms, "links")]
@@ -185,7 +185,7 @@ records = st.one_of(
 
 @settings(max_examples=60, deadline=None)
 @given(st.lists(records, max_size=60))
-def test_no_record_breaks_a_retelling_or_the_window_that_hears_it(
+def test_no_record_breaks_the_replay_or_its_window(
     found: list[MetricPoint | LogRecord],
 ) -> None:
     converter, window = RecordsToObservations(()), SlidingWindow(SHOP)

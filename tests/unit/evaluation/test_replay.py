@@ -70,7 +70,7 @@ def test_diagnosis_sees_what_followed_the_alarm_for_a_while_and_no_more(tmp_path
     assert line.confidence == 600.0
 
 
-def test_a_page_or_a_told_onset_takes_the_alarms_place(tmp_path: Path) -> None:
+def test_a_page_or_a_given_onset_replaces_the_alarm(tmp_path: Path) -> None:
     alert = {"t": 300, "service": "a", "metric": "cpu"}
     recording = read(write_recording(tmp_path / "r", SAMPLES, alert=alert))
 

@@ -46,7 +46,7 @@ CALM = GroundTruth(fault=False, service="db", metric="disk")
         ([(100.0, "api", "files"), (600.0, "api", "files")], 0, 2),
     ],
 )
-def test_right_is_who_names_what_fills_up_in_time(
+def test_a_warning_is_correct_if_it_names_the_filling_resource_in_time(
     warnings: list[tuple[float, str, str]], right: int, false: int
 ) -> None:
     found = figures(FILLS, *warnings)

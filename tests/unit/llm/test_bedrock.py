@@ -38,7 +38,7 @@ def model(server: BedrockServer, name: str = HAIKU, **more: bool) -> ConverseMod
         ("sa-east-1", "global"),
     ],
 )
-def test_who_is_asked_by_default_can_be_called_from_there(region: str, geography: str) -> None:
+def test_the_default_models_can_be_called_from_the_region(region: str, geography: str) -> None:
     asked = LlmConfig(bedrock=True).on_bedrock(region)
 
     assert {it.partition(".")[0] for it in asked} == {geography}
@@ -54,7 +54,9 @@ async def test_the_region_is_that_of_the_environment(monkeypatch: pytest.MonkeyP
     assert await there[ModelTier.CHEAP][0].name() == "eu.anthropic.claude-haiku-5-5"
 
 
-async def test_who_shall_answer_at_once_is_told_not_to_think(server: BedrockServer) -> None:
+async def test_thinking_is_disabled_for_a_model_that_must_answer_at_once(
+    server: BedrockServer,
+) -> None:
     assert (await model(server).write(PROMPT)).wants_room
     assert (await model(server, thinks=False).write(PROMPT)).text == "well"
 
@@ -98,7 +100,7 @@ async def test_what_a_model_does_not_take_is_left_out(server: BedrockServer) -> 
         ),
     ],
 )
-async def test_one_code_has_many_remedies(
+async def test_one_error_code_gets_different_advice_by_message(
     server: BedrockServer, status: int, code: str, reason: str, remedy: str
 ) -> None:
     server.faults, server.reason = [(status, code)], reason

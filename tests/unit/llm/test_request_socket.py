@@ -13,7 +13,7 @@ ORDER = LlmRequest(LlmTask.EXPLAIN)
 WRITTEN = LlmAnswer((CitedSentence("it is over", ("7",)),), "little-1", 0.0)
 
 
-async def test_progress_is_heard_before_the_text(tmp_path: Path) -> None:
+async def test_progress_arrives_before_the_text(tmp_path: Path) -> None:
     told: list[str] = []
 
     async def write(order: LlmRequest, tell: Callable[[str], None]) -> LlmAnswer:
@@ -29,7 +29,7 @@ async def test_progress_is_heard_before_the_text(tmp_path: Path) -> None:
         await request_llm_text(tmp_path / "door", ORDER, told.append)
 
 
-async def test_who_leaves_stops_the_model(tmp_path: Path) -> None:
+async def test_a_disconnect_stops_the_model(tmp_path: Path) -> None:
     begun, stopped = asyncio.Event(), asyncio.Event()
 
     async def write(_order: LlmRequest, _tell: Callable[[str], None]) -> LlmAnswer:
@@ -47,7 +47,7 @@ async def test_who_leaves_stops_the_model(tmp_path: Path) -> None:
         await asyncio.wait_for(stopped.wait(), 20)
 
 
-async def test_what_is_no_order_ends_the_call_alone(tmp_path: Path) -> None:
+async def test_an_invalid_request_closes_only_its_own_connection(tmp_path: Path) -> None:
     async def write(_order: LlmRequest, _tell: Callable[[str], None]) -> LlmAnswer:
         return WRITTEN
 

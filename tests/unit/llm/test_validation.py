@@ -42,7 +42,7 @@ def objection(order: LlmRequest, said: object) -> str:
         ("Its story: main.py incident show 7", ["E2"]),
     ],
 )
-def test_what_stands_somewhere_passes(sentence: tuple[str, list[str]]) -> None:
+def test_a_statement_backed_by_evidence_passes(sentence: tuple[str, list[str]]) -> None:
     assert objection(ORDER, answer(sentence)) == ""
 
 
@@ -67,7 +67,9 @@ def test_what_stands_somewhere_passes(sentence: tuple[str, list[str]]) -> None:
         (("x" * 700, ["E1"]), "700 characters"),
     ],
 )
-def test_what_stands_nowhere_is_refused(sentence: tuple[str, list[str]], why: str) -> None:
+def test_a_statement_without_evidence_is_rejected(
+    sentence: tuple[str, list[str]], why: str
+) -> None:
     assert why in objection(ORDER, answer(sentence))
 
 
@@ -76,7 +78,7 @@ def test_another_form_is_refused(text: str) -> None:
     assert objection(ORDER, text) == "it has not the form that was asked for"
 
 
-def test_a_guilty_line_must_be_quoted_and_changed() -> None:
+def test_a_blamed_line_must_be_quoted_and_changed() -> None:
     order = LlmRequest(LlmTask.CHANGE, PIECES, SERVICES, ORDER.cause, given=CHANGE)
     why = ("It has 64 and had 512 before, so payments crashed.", ["E1"])
     said = ("It has too little memory.", ["E1"])

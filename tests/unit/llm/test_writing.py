@@ -110,7 +110,7 @@ async def test_one_line_of_settings_is_enough(server: ModelServer, room: Room) -
         *[(name, 2) for name in REFUSED_SCHEMAS],
     ],
 )
-async def test_what_passes_is_tried_again(
+async def test_a_transient_failure_is_retried(
     server: ModelServer, room: Room, fault: str, asked: int
 ) -> None:
     server.faults.append(fault)
@@ -138,7 +138,9 @@ async def test_half_an_answer_is_none(
     assert why in written.why
 
 
-async def test_who_has_no_money_left_is_not_called_busy(server: ModelServer, room: Room) -> None:
+async def test_a_server_without_credit_is_not_reported_as_busy(
+    server: ModelServer, room: Room
+) -> None:
     server.faults.append("no-money")
 
     written = await room.write(one(server))
@@ -166,7 +168,7 @@ async def test_a_briefing_that_is_too_long_is_shortened_from_its_end(
     assert len(server.asked) == 2
 
 
-async def test_the_strong_model_is_asked_once_when_a_check_fails(
+async def test_the_fallback_model_is_called_once_when_a_check_fails(
     server: ModelServer, room: Room
 ) -> None:
     wrong = answer(("checkout failed for 99 minutes", ["E2"]))
@@ -182,7 +184,9 @@ async def test_the_strong_model_is_asked_once_when_a_check_fails(
     assert written.cost_usd == pytest.approx(room.spent / NANO)
 
 
-async def test_our_own_words_stay_when_both_fail(server: ModelServer, room: Room) -> None:
+async def test_the_built_in_text_stays_when_both_models_fail(
+    server: ModelServer, room: Room
+) -> None:
     server.writer = lambda _: {"sentences": []}
 
     assert isinstance(await room.write(two(server)), LlmFailure)
@@ -213,7 +217,7 @@ async def test_the_worst_case_of_the_model_that_bills_is_reserved_first(
     assert [it["model"] for it in server.asked] == ["cheap-1"]
 
 
-async def test_where_the_strong_model_is_too_dear_the_cheap_one_writes(
+async def test_the_cheap_model_writes_if_the_fallback_model_is_too_expensive(
     server: ModelServer, room: Room
 ) -> None:
     order = LlmRequest(LlmTask.EXPLAIN, ORDER.pieces, ORDER.services, ORDER.cause, "7", strong=True)
@@ -224,7 +228,9 @@ async def test_where_the_strong_model_is_too_dear_the_cheap_one_writes(
     assert written.model == "cheap-1"
 
 
-async def test_what_broke_off_counts_as_if_it_had_cost_all(server: ModelServer, room: Room) -> None:
+async def test_an_interrupted_call_is_billed_at_its_worst_case(
+    server: ModelServer, room: Room
+) -> None:
     server.faults.extend(["breaks-off"] * 3)
     models = one(server, price={"little-1": Price(1.0, 5.0)})
 
@@ -232,7 +238,7 @@ async def test_what_broke_off_counts_as_if_it_had_cost_all(server: ModelServer, 
     assert room.spent > 3 * 900 * 5 * 1_000
 
 
-async def test_good_answers_are_compared_with_the_strong_models(
+async def test_good_answers_are_compared_with_those_of_the_fallback_model(
     server: ModelServer, room: Room
 ) -> None:
     written = await room.write(two(server), compares=True)

@@ -54,7 +54,7 @@ def secrets(folder: Path, urls: str) -> Secrets:
     return Secrets(str(folder), {})
 
 
-async def test_a_letter_gets_there(tmp_path: Path, receiver: Receiver) -> None:
+async def test_a_notification_is_delivered(tmp_path: Path, receiver: Receiver) -> None:
     way = AppriseChannel(secrets(tmp_path, f"json://127.0.0.1:{receiver.port}\n"))
 
     await way.send(Notification(DeliveryAction.OPEN, MESSAGE, "a1-1"))
@@ -74,7 +74,7 @@ async def test_a_service_that_refuses_is_an_outcome(tmp_path: Path, receiver: Re
     assert error.value.may_have_arrived
 
 
-async def test_an_address_that_is_none_is_said_without_it(tmp_path: Path) -> None:
+async def test_an_invalid_address_is_reported_without_repeating_it(tmp_path: Path) -> None:
     way = AppriseChannel(secrets(tmp_path, "telegraph-that-nobody-knows"))
 
     with pytest.raises(Malformed) as error:

@@ -74,7 +74,7 @@ def crew(office: Office, session: aiohttp.ClientSession, *lines: str) -> list[Co
     return list(build_channels(tell, Secrets(tell.secrets, {}), session, SystemClock()))
 
 
-async def test_a_test_goes_by_every_way_from_its_beginning_to_its_end(
+async def test_a_test_notification_is_opened_and_resolved_on_every_channel(
     office: Office, session: aiohttp.ClientSession, tmp_path: Path
 ) -> None:
     told = tmp_path / "told"
@@ -123,7 +123,7 @@ async def test_a_missing_scope_is_named(office: Office, session: aiohttp.ClientS
     assert "add the scope channels:history" in results[0].said
 
 
-async def test_a_channel_that_is_not_there_is_said(
+async def test_a_missing_slack_channel_is_reported(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
     (slack,) = crew(office, session, 'slack = "#nowhere"')
@@ -132,7 +132,7 @@ async def test_a_channel_that_is_not_there_is_said(
         await slack.way.send(letter())
 
 
-async def test_a_secret_that_is_missing_or_open_is_said(
+async def test_a_missing_or_world_readable_secret_is_reported(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
     (slack,) = crew(office, session, 'slack = "#incidents"')
@@ -166,7 +166,7 @@ async def test_no_error_holds_an_address(
     assert not [it for it in said if "hidden" in it or "127.0.0.1:" in it]
 
 
-async def test_a_certificate_that_nobody_vouches_for_gets_no_mail(
+async def test_a_server_with_an_untrusted_certificate_gets_no_mail(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
     (mail,) = crew(office, session, 'mail = ["ana@example.com"]')
@@ -198,7 +198,7 @@ async def test_one_refused_recipient_keeps_no_mail_from_the_other(
         ("web-1.example.com", "web-1.example.com"),
     ],
 )
-async def test_a_mail_server_hears_a_full_name_or_an_address(
+async def test_the_mail_greeting_uses_an_fqdn_or_an_address(
     office: Office,
     session: aiohttp.ClientSession,
     monkeypatch: pytest.MonkeyPatch,
@@ -214,7 +214,7 @@ async def test_a_mail_server_hears_a_full_name_or_an_address(
     assert ehlo_name("web-1", "fe80::1%eth0") == "[IPv6:fe80::1]"
 
 
-async def test_why_a_mail_server_refuses_is_said_in_its_words(
+async def test_a_rejection_by_the_mail_server_is_quoted(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
     (mail,) = crew(office, session, 'mail = "gone@example.com"')
@@ -223,7 +223,7 @@ async def test_why_a_mail_server_refuses_is_said_in_its_words(
         await mail.way.send(letter())
 
 
-async def test_a_secret_for_signing_that_is_none_is_said(
+async def test_an_invalid_signing_secret_is_reported(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
     (webhook,) = crew(office, session, "webhook = true")
@@ -245,7 +245,7 @@ def test_what_to_do_is_read_also_below_a_long_first_line() -> None:
     assert section["text"]["text"].startswith("*Restart it*")  # type: ignore[index]
 
 
-async def test_a_hostile_name_calls_nobody_and_adds_no_header(
+async def test_a_hostile_name_mentions_nobody_and_adds_no_header(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
     ways = crew(
@@ -286,7 +286,7 @@ async def test_a_message_whose_receipt_was_lost_is_found_again(
     assert [it["ts"] for it in office.slack.roots] == [receipt["ts"]]
 
 
-async def test_it_is_found_in_a_channel_with_much_to_read(
+async def test_a_message_is_found_in_a_busy_channel(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
     (slack,) = crew(office, session, 'slack = "#incidents"')
@@ -314,7 +314,7 @@ async def test_a_reply_is_found_at_the_end_of_a_long_thread(
     assert await slack.way.send(replace(reply, repeats=True)) == receipt
 
 
-async def test_who_may_not_look_for_a_reply_posts_it_again(
+async def test_a_reply_is_posted_again_if_the_thread_cannot_be_read(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
     (slack,) = crew(office, session, 'slack = "#incidents"')
@@ -345,7 +345,7 @@ async def test_an_answer_without_end_is_not_read_for_ever(session: aiohttp.Clien
         assert (await send_http_request(session, "POST", url, status_only=True)).status == 200
 
 
-async def test_a_message_that_somebody_deleted_is_posted_anew(
+async def test_a_deleted_message_is_posted_again(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
     (slack,) = crew(office, session, 'slack = "#incidents"')
@@ -357,7 +357,7 @@ async def test_a_message_that_somebody_deleted_is_posted_anew(
     assert len(office.slack.roots) == 1
 
 
-async def test_a_pause_that_is_asked_for_is_kept(
+async def test_a_requested_retry_delay_is_respected(
     office: Office, session: aiohttp.ClientSession
 ) -> None:
     (slack,) = crew(office, session, 'slack = "#incidents"')

@@ -39,7 +39,7 @@ def text_of(message: dict[str, object]) -> str:
 
 @pytest.mark.parametrize("way", CHATS)
 @pytest.mark.parametrize("moment", MOMENTS)
-async def test_one_message_changes_and_two_replies_make_a_sound(
+async def test_one_message_is_updated_and_two_replies_notify(
     tmp_path: Path, way: str, moment: str
 ) -> None:
     async with rehearsal(tmp_path, CHATS[way]) as it:
@@ -57,7 +57,7 @@ async def test_one_message_changes_and_two_replies_make_a_sound(
 
 
 @pytest.mark.parametrize("way", ["slack", *CHATS])
-async def test_a_chat_that_is_gone_keeps_nothing_out_of_the_one_named_since(
+async def test_a_deleted_chat_does_not_block_delivery_to_the_newly_configured_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str
 ) -> None:
     async with rehearsal(tmp_path, CHATS.get(way, 'slack = "#incidents"')) as it:
@@ -78,7 +78,7 @@ async def test_a_chat_that_is_gone_keeps_nothing_out_of_the_one_named_since(
 
 
 @pytest.mark.parametrize("way", CHATS)
-async def test_a_hostile_name_calls_nobody_and_is_no_link(
+async def test_a_hostile_name_is_neither_a_mention_nor_a_link(
     office: Office, session, way: str
 ) -> None:
     (one,) = crew(office, session, CHATS[way])
@@ -92,7 +92,7 @@ async def test_a_hostile_name_calls_nobody_and_is_no_link(
     assert "<!channel> & *all*: http://evil.example Bcc: all@example.com" in text_of(posted)
 
 
-async def test_the_link_to_its_page_is_one(office: Office, session) -> None:
+async def test_the_incident_page_url_is_a_link(office: Office, session) -> None:
     url = "https://ops.example.org/m/a1b2"
     office.telegram.link = office.discord.link = url
     for one in crew(office, session, TELEGRAM, DISCORD, "teams = true"):
@@ -105,9 +105,7 @@ async def test_the_link_to_its_page_is_one(office: Office, session) -> None:
 
 
 @pytest.mark.parametrize("way", CHATS)
-async def test_a_message_that_somebody_deleted_is_posted_anew(
-    office: Office, session, way: str
-) -> None:
+async def test_a_deleted_message_is_posted_again(office: Office, session, way: str) -> None:
     (one,) = crew(office, session, CHATS[way])
     receipt = await one.way.send(letter())
     getattr(office, way).messages.clear()
@@ -118,7 +116,7 @@ async def test_a_message_that_somebody_deleted_is_posted_anew(
 
 
 @pytest.mark.parametrize(("way", "again_s"), [("telegram", 7.0), ("discord", 1.337)])
-async def test_a_pause_that_is_asked_for_is_kept(
+async def test_a_requested_retry_delay_is_respected(
     office: Office, session, way: str, again_s: float
 ) -> None:
     (one,) = crew(office, session, CHATS[way])
@@ -137,7 +135,7 @@ async def test_a_pause_that_is_asked_for_is_kept(
         ("discord = 5", "10003; look at the channel's id"),
     ],
 )
-async def test_a_chat_that_is_not_there_is_said(office: Office, session, line, said) -> None:
+async def test_a_missing_chat_is_reported(office: Office, session, line, said) -> None:
     (one,) = crew(office, session, line)
 
     with pytest.raises(DeliveryError, match=said):
@@ -168,7 +166,7 @@ async def test_a_group_that_grew_is_found_under_its_new_number(office: Office, s
     assert len(office.telegram.roots) == 1
 
 
-async def test_in_another_telegram_chat_nothing_stands_below_a_stranger_s_message(
+async def test_in_another_telegram_chat_no_reply_goes_to_an_unrelated_message(
     office: Office, session
 ) -> None:
     (one,) = crew(office, session, TELEGRAM)
@@ -199,7 +197,7 @@ async def test_discord_has_one_message_when_an_answer_was_lost(
     assert "news" in text_of(posted)
 
 
-async def test_a_test_goes_by_all_of_them(office: Office, session) -> None:
+async def test_a_test_notification_reaches_all_chats(office: Office, session) -> None:
     ways = crew(office, session, TELEGRAM, DISCORD, "teams = true")
 
     results = [it for one in ways for it in [r async for r in check_channel(one, "shop", 1_000)]]
@@ -246,7 +244,7 @@ async def listening(it: Rehearsal, ear: str) -> AsyncGenerator[list[Notification
 
 
 @pytest.mark.usefixtures("hurried")
-async def test_who_belongs_to_the_telegram_group_may_acknowledge_and_note(tmp_path: Path) -> None:
+async def test_a_telegram_group_member_may_acknowledge_and_add_notes(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as heard:
         chat = it.office.telegram
         await it.play(5, trouble())
@@ -288,7 +286,7 @@ async def test_a_telegram_chat_is_ours_however_its_name_is_written(tmp_path: Pat
         assert heard[0].person == "ana7"
 
 
-async def test_who_sees_the_discord_channel_may_acknowledge_and_note(tmp_path: Path) -> None:
+async def test_a_discord_channel_member_may_acknowledge_and_add_notes(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, DISCORD) as it, listening(it, "Discord") as heard:
         chat = it.office.discord
         chat.beats_every_ms = 50
@@ -314,7 +312,7 @@ async def test_who_sees_the_discord_channel_may_acknowledge_and_note(tmp_path: P
 
 
 @pytest.mark.usefixtures("hurried")
-async def test_discord_is_not_asked_on_and_on_for_connections_that_it_ends(tmp_path: Path) -> None:
+async def test_reconnects_to_discord_back_off_when_it_closes_connections(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, DISCORD) as it:
         it.office.discord.takes_connections = False
         async with listening(it, "Discord"):
@@ -328,7 +326,9 @@ async def test_discord_is_not_asked_on_and_on_for_connections_that_it_ends(tmp_p
             await until(lambda: not ear.why, 100)
 
 
-async def test_why_nobody_is_heard_stands_on_every_screen(tmp_path: Path) -> None:
+async def test_the_reason_why_responses_cannot_be_received_is_shown_in_the_ui(
+    tmp_path: Path,
+) -> None:
     async with (
         rehearsal(tmp_path, TELEGRAM, DISCORD) as it,
         listening(it, "Discord"),

@@ -28,7 +28,7 @@ async def test_slack_has_exactly_one_message(tmp_path: Path, moment: str) -> Non
 
 
 @pytest.mark.parametrize("moment", MOMENTS)
-async def test_pagerduty_wakes_exactly_once(tmp_path: Path, moment: str) -> None:
+async def test_pagerduty_pages_exactly_once(tmp_path: Path, moment: str) -> None:
     async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
         it.dies_at = moment
         await it.play(5, trouble())
@@ -39,7 +39,7 @@ async def test_pagerduty_wakes_exactly_once(tmp_path: Path, moment: str) -> None
         assert [alert["status"] for alert in it.office.pagerduty.alerts] == ["resolved"]
 
 
-async def test_an_alert_without_a_receipt_hears_who_looks_after_it(tmp_path: Path) -> None:
+async def test_an_alert_without_a_receipt_still_gets_the_acknowledgement(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
         it.dies_at = "before its receipt"
         await it.play(1, trouble())
@@ -113,7 +113,7 @@ async def test_no_late_trigger_overtakes_the_end(tmp_path: Path) -> None:
         ]
 
 
-async def test_who_names_another_channel_is_told_there(tmp_path: Path) -> None:
+async def test_a_newly_configured_channel_gets_the_notification(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, 'slack = "#former"') as it:
         slack = it.office.slack
         slack.channels["former"] = "C0000001"

@@ -52,7 +52,7 @@ def more(it: Rehearsal, before: dict[str, int]) -> set[str]:
     return set(Counter(rung(it)) - Counter(before))
 
 
-async def test_an_acknowledgement_that_lapses_rings_again_everywhere(tmp_path: Path) -> None:
+async def test_an_expired_acknowledgement_pages_again_on_every_channel(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, *EVERYWHERE) as it:
         for _ in range(MAX_FAST_ROUNDS + 2):
             await it.play(10, trouble())
@@ -74,7 +74,9 @@ async def test_an_acknowledgement_that_lapses_rings_again_everywhere(tmp_path: P
 
 
 @pytest.mark.parametrize("moment", ["before it is sent", "before its receipt"])
-async def test_who_dies_as_it_rings_again_rings_once(tmp_path: Path, moment: str) -> None:
+async def test_a_notifier_that_crashes_while_paging_again_pages_once(
+    tmp_path: Path, moment: str
+) -> None:
     async with rehearsal(tmp_path, 'page = "pagerduty"', "acknowledged_s = 60") as it:
         await it.play(5, trouble())
         answer(it)
@@ -86,7 +88,7 @@ async def test_who_dies_as_it_rings_again_rings_once(tmp_path: Path, moment: str
         assert statuses == ["resolved", "triggered"]
 
 
-async def test_who_acknowledges_the_alert_that_rang_again_is_heard(tmp_path: Path) -> None:
+async def test_an_acknowledgement_of_the_repeated_alert_is_received(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, 'page = "pagerduty"', "acknowledged_s = 60") as it:
         await it.play(5, trouble())
         answer(it)
@@ -102,7 +104,7 @@ async def test_who_acknowledges_the_alert_that_rang_again_is_heard(tmp_path: Pat
         assert (key, len(it.office.pagerduty.alerts)) == (newest, 3)
 
 
-async def test_an_incident_that_joins_what_somebody_looks_after_rings(tmp_path: Path) -> None:
+async def test_a_new_incident_in_an_acknowledged_group_pages(tmp_path: Path) -> None:
     broken = [trouble(number, f"service-{number}") for number in range(1, 8)]
     async with rehearsal(tmp_path, *EVERYWHERE) as it:
         await it.play(10, *broken)
@@ -115,7 +117,7 @@ async def test_an_incident_that_joins_what_somebody_looks_after_rings(tmp_path: 
 
 
 @pytest.mark.parametrize("acknowledged", ["by nobody", "here", "in the log"])
-async def test_a_plan_that_waits_for_a_word_is_told(tmp_path: Path, acknowledged: str) -> None:
+async def test_a_plan_that_awaits_approval_is_notified(tmp_path: Path, acknowledged: str) -> None:
     late = trouble()
     async with rehearsal(tmp_path, *EVERYWHERE[:-1]) as it:
         await it.play(10, late)
@@ -138,7 +140,7 @@ async def test_a_plan_that_waits_for_a_word_is_told(tmp_path: Path, acknowledged
         assert more(it, before) == set()
 
 
-async def test_who_was_told_to_mend_it_himself_is_asked_after_a_short_freeze(
+async def test_approval_is_requested_after_a_short_freeze_that_advised_a_manual_fix(
     tmp_path: Path,
 ) -> None:
     asks = replace(trouble(), stage=NotificationStage.ASKS, do="Approve or refuse this")
@@ -151,7 +153,9 @@ async def test_who_was_told_to_mend_it_himself_is_asked_after_a_short_freeze(
         assert more(it, before) == set(before) - {"pagerduty"}
 
 
-async def test_who_has_said_yes_in_vain_is_called_for_the_next_plan(tmp_path: Path) -> None:
+async def test_the_approver_of_an_unsuccessful_plan_is_paged_for_the_next_one(
+    tmp_path: Path,
+) -> None:
     asks = replace(trouble(), stage=NotificationStage.ASKS, do="Approve or refuse this")
     async with rehearsal(tmp_path, *EVERYWHERE[:-1]) as it:
         await it.play(10, asks)
@@ -177,7 +181,7 @@ async def test_a_page_comes_within_ten_seconds_of_its_receiver_s_return(tmp_path
         assert more(it, before) == set(ways)
 
 
-async def test_where_pagerduty_is_down_when_it_should_ring_again_the_next_one_is_called(
+async def test_the_next_person_is_paged_if_pagerduty_is_down_for_a_repeat(
     tmp_path: Path,
 ) -> None:
     ways = ('page = ["pagerduty", "mail"]', 'mail = "ana@example.com"', "acknowledged_s = 60")
@@ -191,7 +195,7 @@ async def test_where_pagerduty_is_down_when_it_should_ring_again_the_next_one_is
         assert len(it.office.mail.mails) == 1
 
 
-async def test_who_never_answers_is_called_once_an_hour_in_the_end(tmp_path: Path) -> None:
+async def test_unanswered_pages_slow_down_to_once_an_hour(tmp_path: Path) -> None:
     page = 'page = [{ by = "mail", to = "ana@example.com", wait_s = 30 }]'
     async with rehearsal(tmp_path, page) as it:
         await it.play(600, trouble())
@@ -201,7 +205,7 @@ async def test_who_never_answers_is_called_once_an_hour_in_the_end(tmp_path: Pat
         assert len(it.office.mail.mails) == 2 + MAX_FAST_ROUNDS
 
 
-async def test_a_teller_that_lost_its_engine_stays_until_the_next_one(
+async def test_a_notifier_that_lost_its_engine_runs_until_the_next_one_starts(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(process, "ENGINE_POLL_INTERVAL_S", 0.01)
@@ -219,7 +223,7 @@ async def test_a_teller_that_lost_its_engine_stays_until_the_next_one(
     await asyncio.wait_for(process.until_replaced(DataPaths(tmp_path / "gone")), 5)
 
 
-async def test_what_breaks_beside_the_messages_silences_none(
+async def test_a_failure_in_a_side_task_does_not_stop_notifications(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """An example is a captive portal's login page instead of the service's response."""
@@ -239,7 +243,7 @@ async def test_what_breaks_beside_the_messages_silences_none(
         await asyncio.gather(task, return_exceptions=True)
 
 
-async def test_a_chat_that_says_what_nobody_understands_is_asked_again() -> None:
+async def test_a_chat_with_an_unparsable_response_is_retried() -> None:
     class Odd(ChatResponseListener):
         name = "Discord"
 

@@ -44,7 +44,7 @@ def test_times_of_the_week(when: str, now: str, on: bool) -> None:
     assert is_on_duty(when, at(now)) == on
 
 
-def test_it_goes_by_the_clock_on_the_wall_also_when_that_is_changed() -> None:
+def test_the_schedule_follows_local_time_across_a_daylight_saving_change() -> None:
     tell = NotifyConfig(
         page=(PagingStep("pagerduty", when="08:00-20:00"), PagingStep("pagerduty")),
         zone=str(LONDON),
@@ -73,7 +73,7 @@ def test_gaps_are_named(rota: list[str], said: list[str]) -> None:
     assert schedule_gaps(rota) == said
 
 
-def test_the_doctor_names_gaps_and_whose_clock_it_is() -> None:
+def test_doctor_names_schedule_gaps_and_the_time_zone() -> None:
     tell = NotifyConfig(page=(PagingStep("pagerduty", when="tue-sun"),))
 
     said = [it.detail for it in examine_notify(tell)]
@@ -83,14 +83,14 @@ def test_the_doctor_names_gaps_and_whose_clock_it_is() -> None:
 
 
 @pytest.mark.parametrize("when", ["weekdays", "mon-fri 8-20", "mon 08:00", "25:00-26:00", "mon 24:30-25:00"])  # fmt: skip
-def test_what_is_no_time_is_refused(tmp_path: Path, when: str) -> None:
+def test_an_invalid_time_is_rejected(tmp_path: Path, when: str) -> None:
     (tmp_path / "tell.toml").write_text(f'[tell]\npage = [{{ by = "pagerduty", when = "{when}" }}]')
 
     with pytest.raises(Malformed, match=f"{when}.* is no time of the week; write mon-fri"):
         read_notify_config(tmp_path / "tell.toml")
 
 
-async def test_who_is_on_duty_is_called_and_then_the_next_one(tmp_path: Path) -> None:
+async def test_the_person_on_call_is_paged_and_then_the_next_one(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, ROTA) as it:
         it.clock.now_ms = int(at("2026-09-22T19:59").timestamp()) * 1_000
         await it.play(70, trouble())
@@ -105,7 +105,7 @@ async def test_who_is_on_duty_is_called_and_then_the_next_one(tmp_path: Path) ->
         assert called == ["ana", "ben", "cy", "ben"]
 
 
-async def test_where_nobody_is_on_duty_everybody_is_called(tmp_path: Path) -> None:
+async def test_everybody_is_paged_if_nobody_is_on_call(tmp_path: Path) -> None:
     page = 'page = [{ by = "mail", to = "ana@example.com", when = "mon 08:00-08:01" }]'
     async with rehearsal(tmp_path, page, 'zone = "UTC"') as it:
         await it.play(5, trouble())

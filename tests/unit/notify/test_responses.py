@@ -44,7 +44,7 @@ async def clicks(office: Office, heard: list[NotificationResponse]) -> AsyncGene
 
 
 @pytest.mark.usefixtures("hurried")
-async def test_clicks_and_notes_are_heard_also_after_the_socket_was_renewed(tmp_path: Path) -> None:
+async def test_clicks_and_notes_are_received_after_the_socket_is_renewed(tmp_path: Path) -> None:
     heard: list[NotificationResponse] = []
     async with open_office(tmp_path) as office, clicks(office, heard):
         await until(lambda: office.slack.sockets)
@@ -67,7 +67,7 @@ async def test_clicks_and_notes_are_heard_also_after_the_socket_was_renewed(tmp_
 
 
 @pytest.mark.usefixtures("hurried")
-async def test_a_click_that_makes_no_sense_ends_nothing(tmp_path: Path) -> None:
+async def test_an_invalid_click_does_not_stop_the_listener(tmp_path: Path) -> None:
     heard: list[NotificationResponse] = []
     async with open_office(tmp_path) as office, clicks(office, heard):
         await until(lambda: office.slack.sockets)
@@ -81,7 +81,7 @@ async def test_a_click_that_makes_no_sense_ends_nothing(tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("hurried")
-async def test_a_missing_scope_for_clicks_is_said(tmp_path: Path) -> None:
+async def test_a_missing_scope_for_clicks_is_reported(tmp_path: Path) -> None:
     async with open_office(tmp_path) as office:
         office.slack.scopes.remove("connections:write")
         async with clicks(office, []) as listening:
@@ -91,7 +91,7 @@ async def test_a_missing_scope_for_clicks_is_said(tmp_path: Path) -> None:
 
 
 @pytest.mark.usefixtures("hurried")
-async def test_slack_is_not_asked_on_and_on_for_sockets_that_it_ends(tmp_path: Path) -> None:
+async def test_reconnects_to_slack_back_off_when_it_closes_sockets(tmp_path: Path) -> None:
     async with open_office(tmp_path) as office:
         office.slack.ends_sockets = "too_many_websockets"
         async with clicks(office, []) as listening:
@@ -105,7 +105,7 @@ async def test_slack_is_not_asked_on_and_on_for_sockets_that_it_ends(tmp_path: P
 
 
 @pytest.mark.usefixtures("hurried")
-async def test_a_pause_that_slack_asks_for_counts_for_sockets_too(tmp_path: Path) -> None:
+async def test_a_retry_delay_from_slack_also_applies_to_sockets(tmp_path: Path) -> None:
     async with open_office(tmp_path) as office:
         office.slack.pauses_s = [4]
         async with clicks(office, []):
@@ -115,7 +115,7 @@ async def test_a_pause_that_slack_asks_for_counts_for_sockets_too(tmp_path: Path
     assert second - first >= 4
 
 
-async def test_who_acknowledges_in_pagerduty_ends_the_calling(tmp_path: Path) -> None:
+async def test_an_acknowledgement_in_pagerduty_stops_paging(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, 'page = "pagerduty"', 'slack = "#incidents"') as it:
         await it.play(5, trouble())
         (name,) = it.journal.standing_at("pagerduty")
@@ -158,7 +158,7 @@ async def test_our_own_event_in_pagerduty_is_nobodys_answer(tmp_path: Path) -> N
         assert [one.person for one in memory.board.acknowledged.values()] == ["ana"]
 
 
-async def test_an_api_that_refuses_the_token_is_said(tmp_path: Path) -> None:
+async def test_a_token_rejected_by_the_api_is_reported(tmp_path: Path) -> None:
     async with open_office(tmp_path) as office, aiohttp.ClientSession() as session:
         tell = tell_of(office)
         secrets = Secrets(tell.secrets, {})

@@ -91,14 +91,14 @@ async def test_a_question_is_answered_below_it_with_its_evidence(room: Room) -> 
     assert "It got signal 9, password=<secret> [7:9]" in said
 
 
-async def test_in_the_thread_of_an_incident_that_one_is_meant(room: Room) -> None:
+async def test_a_question_in_an_incident_thread_refers_to_that_incident(room: Room) -> None:
     await room.slack.ask("why?", thread="1700000000.000042")
     await until(lambda: room.desk.asked)
 
     assert room.desk.asked == ["why? (incident 7)"]
 
 
-async def test_a_models_words_take_the_place_of_ours(room: Room) -> None:
+async def test_the_llm_answer_replaces_the_built_in_one(room: Room) -> None:
     room.desk.has_model = True
     stamp = await room.slack.ask("why?")
     await until(lambda: "better" in "".join(it["text"] for it in room.slack.below(stamp)))
@@ -106,7 +106,7 @@ async def test_a_models_words_take_the_place_of_ours(room: Room) -> None:
     assert len(room.slack.below(stamp)) == 1
 
 
-async def test_why_there_is_no_answer_is_said(room: Room) -> None:
+async def test_the_reason_for_a_missing_answer_is_reported(room: Room) -> None:
     assert await room.ask("incident #9") == "there is no incident #9 here"
 
 
@@ -126,7 +126,7 @@ async def test_nobody_else_is_answered(room: Room, more: dict[str, object]) -> N
     assert room.desk.asked == ["why?"]
 
 
-async def test_nobody_asks_without_end_or_is_answered_twice(room: Room) -> None:
+async def test_questions_are_rate_limited_and_answered_only_once(room: Room) -> None:
     for number in range(MAX_QUESTIONS_PER_PERSON + 3):
         stamp = await room.slack.ask(f"why {number}?", event={"ts": "1"}, event_id=f"Ev{number}")
         await room.slack.ask("again", event_id=f"Ev{number}")
@@ -140,7 +140,7 @@ async def test_nobody_asks_without_end_or_is_answered_twice(room: Room) -> None:
     ]
 
 
-async def test_a_missing_scope_is_said(room: Room) -> None:
+async def test_a_missing_scope_is_reported(room: Room) -> None:
     room.slack.scopes.remove("channels:read")
     await room.slack.ask("why?")
     await until(lambda: room.questions.why)

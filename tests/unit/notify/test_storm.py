@@ -44,7 +44,9 @@ async def test_five_hundred_alerts_and_forty_flapping_services_are_under_ten_mes
         assert [it.title for it in open_ones.values() if it.title not in texts] == []
 
 
-async def test_who_reads_a_summary_knows_what_to_do_and_how_it_ended(tmp_path: Path) -> None:
+async def test_a_summary_gives_the_next_step_and_the_outcome_of_each_incident(
+    tmp_path: Path,
+) -> None:
     broken = [replace(trouble(it, f"service-{it}"), do=f"Restart {it}") for it in range(1, 9)]
     ends = tuple(IncidentResolution(it.key, f"ben restarted {it.subject}") for it in broken)
     async with rehearsal(tmp_path, 'mail = "ana@example.com"') as it:
@@ -88,7 +90,7 @@ async def test_a_fault_that_keeps_coming_back_needs_people_however_many_it_hurts
         assert len(it.office.pagerduty.alerts) == 1
 
 
-async def test_a_fourth_fault_of_one_service_wakes_somebody_as_the_first_did(
+async def test_a_fourth_fault_of_one_service_pages_like_the_first(
     tmp_path: Path,
 ) -> None:
     async with rehearsal(tmp_path, *WAYS) as it:
@@ -99,7 +101,7 @@ async def test_a_fourth_fault_of_one_service_wakes_somebody_as_the_first_did(
             assert {alert["status"] for alert in it.office.pagerduty.alerts} == {"resolved"}
 
 
-async def test_what_the_swarm_mends_alone_wakes_nobody(tmp_path: Path) -> None:
+async def test_an_automatically_fixed_incident_pages_nobody(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, *WAYS) as it:
         await it.play(20, trouble(stage=NotificationStage.MENDING))
         await it.play(60)
@@ -111,7 +113,7 @@ async def test_what_the_swarm_mends_alone_wakes_nobody(tmp_path: Path) -> None:
         assert it.office.mail.mails == []
 
 
-async def test_what_the_swarm_does_not_mend_in_time_wakes_somebody(tmp_path: Path) -> None:
+async def test_an_incident_that_is_not_fixed_in_time_pages_someone(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, *WAYS) as it:
         await it.play(290, trouble(stage=NotificationStage.MENDING))
         assert it.office.pagerduty.alerts == []
@@ -120,7 +122,7 @@ async def test_what_the_swarm_does_not_mend_in_time_wakes_somebody(tmp_path: Pat
         assert len(it.office.pagerduty.alerts) == 1
 
 
-async def test_planned_work_wakes_nobody(tmp_path: Path) -> None:
+async def test_a_maintenance_window_pages_nobody(tmp_path: Path) -> None:
     async with rehearsal(tmp_path, *WAYS) as it:
         await it.play(400, replace(trouble(), is_planned=True))
 

@@ -101,7 +101,7 @@ def sheet(text: str = "payments crashed", **changes: object) -> IncidentPageData
 @pytest.mark.parametrize(
     "reader", [ANONYMOUS_VIEWER, PageViewer("ana", fresh="f" * 32), PageViewer("ana", writes=True)]
 )
-def test_whatever_a_text_holds_it_is_shown_and_does_nothing(text: str, reader: PageViewer) -> None:
+def test_any_text_is_displayed_and_has_no_effect(text: str, reader: PageViewer) -> None:
     reader = reader._replace(person=text) if reader.person else reader
 
     plain, hostile = (
@@ -116,7 +116,7 @@ def test_whatever_a_text_holds_it_is_shown_and_does_nothing(text: str, reader: P
     assert not re.search("[\u200e\u200f\u202a-\u202e\u2066-\u2069\x00\x1b]", hostile.text)
 
 
-def test_it_loads_itself_anew_while_it_is_open_and_nobody_writes() -> None:
+def test_the_page_reloads_while_the_incident_is_open_and_nobody_is_typing() -> None:
     def reloads(found: IncidentPageData, reader: PageViewer = ANONYMOUS_VIEWER) -> bool:
         return 'http-equiv="refresh"' in render_incident_page(found, reader, BEGAN_MS, UTC)
 
@@ -146,7 +146,7 @@ def test_the_page_says_since_when_users_are_served_again() -> None:
     assert f"served again since {format_time_of_day(BEGAN_MS, UTC)}" in text
 
 
-def test_an_engine_that_says_nothing_is_missed() -> None:
+def test_a_silent_engine_is_reported() -> None:
     assert "said nothing" not in render_incident_page(
         sheet(), ANONYMOUS_VIEWER, BEGAN_MS + 5_000, UTC
     )
@@ -187,7 +187,7 @@ def test_a_clock_that_is_put_back_does_not_stop_the_curve() -> None:
         (EXTERNAL_CALLER, 400, "Requests failed for 4 in 10 in the worst 10 s"),
     ],
 )
-def test_the_curve_is_told_in_words_that_fit(subject: str, permille: int, said: str) -> None:
+def test_the_curve_has_a_matching_text_description(subject: str, permille: int, said: str) -> None:
     curve = FailureRateCurve().after(BEGAN_MS, 0).after(BEGAN_MS + 60_000, permille)
     found = replace(sheet(), subject=subject, curve=curve)
 
@@ -215,7 +215,7 @@ def test_a_disk_that_cannot_be_read_does_not_make_open_incidents_vanish() -> Non
     assert sheets.known_ms == BEGAN_MS
 
 
-def test_who_answers_again_when_he_was_called_again_is_named_again() -> None:
+def test_a_person_who_responds_to_a_repeated_page_is_listed_again() -> None:
     message = sheet().message
     sheets = IncidentPageStore(lambda _: b"")
 
@@ -366,7 +366,7 @@ async def test_the_link_in_a_message_opens_its_page_until_long_after_its_end(
         await asyncio.gather(task, return_exceptions=True)
 
 
-async def test_whoever_got_a_link_of_his_own_answers_by_it_and_nobody_in_his_place(
+async def test_a_personal_link_lets_only_its_owner_respond(
     tmp_path: Path,
 ) -> None:
     lines = ('mail = "ana@example.com"',)
@@ -408,7 +408,9 @@ async def test_whoever_got_a_link_of_his_own_answers_by_it_and_nobody_in_his_pla
         assert html.count("answered by link") == 1
 
 
-async def test_a_note_before_the_engine_s_first_word_stands_on_the_page(tmp_path: Path) -> None:
+async def test_a_note_sent_before_the_first_engine_report_appears_on_the_page(
+    tmp_path: Path,
+) -> None:
     async with rehearsal(tmp_path, *LINES, "webhook = true") as it:
         await it.play(3, trouble())
         (name,) = it.journal.standing()
@@ -422,7 +424,9 @@ async def test_a_note_before_the_engine_s_first_word_stands_on_the_page(tmp_path
         assert [one.text for one in found.said] == ["ana: the disk is on its way"]
 
 
-async def test_strangers_learn_nothing_and_do_not_keep_others_out(tmp_path: Path) -> None:
+async def test_unauthorised_clients_learn_nothing_and_do_not_lock_others_out(
+    tmp_path: Path,
+) -> None:
     async with opened(tmp_path, "webhook = true") as (it, here), aiohttp.ClientSession() as browser:
         await it.play(3, trouble())
         said = set()
@@ -437,7 +441,7 @@ async def test_strangers_learn_nothing_and_do_not_keep_others_out(tmp_path: Path
 
 
 @pytest.mark.usefixtures("hurried")
-async def test_who_says_nothing_holds_a_place_for_a_moment_only(
+async def test_an_idle_connection_holds_its_slot_only_briefly(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(server, "MAX_CONNECTIONS", 3)
@@ -457,7 +461,7 @@ async def test_who_says_nothing_holds_a_place_for_a_moment_only(
             writer.close()
 
 
-async def test_a_port_that_is_taken_is_told_and_stops_no_message(tmp_path: Path) -> None:
+async def test_a_port_in_use_is_reported_and_stops_no_message(tmp_path: Path) -> None:
     async with opened(tmp_path) as (_, here):
         port = here.rpartition(":")[2]
         (tmp_path / "other").mkdir()
@@ -474,7 +478,9 @@ async def test_a_port_that_is_taken_is_told_and_stops_no_message(tmp_path: Path)
             await asyncio.gather(task, return_exceptions=True)
 
 
-async def test_an_address_that_is_none_is_told_and_ends_no_teller(tmp_path: Path) -> None:
+async def test_an_invalid_address_is_reported_and_does_not_stop_the_notifier(
+    tmp_path: Path,
+) -> None:
     async with rehearsal(tmp_path, LINES[0], 'listen = ".0.0.1:4330"') as it:
         assert it.teller.pages is not None
         pages = it.teller.pages

@@ -33,14 +33,14 @@ def scorecard(tmp_path, capsys):
         ({}, 3, "incomplete"),
     ],
 )
-def test_the_exit_code_says_whether_the_gate_holds(scorecard, password, code, gate):
+def test_the_exit_code_shows_whether_the_gate_passes(scorecard, password, code, gate):
     results = {"reload": recording((30, "ok")), **password}
     arguments = ("--report", "--scene", "reload", "password")
     assert scorecard(results, *arguments)[0] == code
     assert json.loads(scorecard(results, *arguments, "--json", "-")[1].out)["gate"] == gate
 
 
-def test_a_resumed_run_does_not_start_a_fleet_for_stored_scenes(scorecard, tmp_path):
+def test_a_resumed_run_does_not_start_a_fleet_for_stored_scenarios(scorecard, tmp_path):
     code, output = scorecard({"reload": recording((30, "ok"))}, "--scene", "reload")
     assert code == 0
     assert "abc" in output.out
@@ -61,7 +61,7 @@ def test_a_wrong_argument_is_named(scorecard, arguments):
 
 
 @pytest.mark.parametrize("name", fleet_names())
-def test_the_script_of_a_fleet_has_exactly_the_declared_scenes(name):
+def test_the_script_of_a_fleet_has_exactly_the_declared_scenarios(name):
     fleet = load_fleet(name)
     script = (fleet.directory / "break.sh").read_text()
     declared = {f"{scene.name} {verb}" for scene in fleet.scenes for verb in ("on", "off")}

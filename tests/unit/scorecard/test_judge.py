@@ -121,7 +121,7 @@ def test_a_later_right_guess_does_not_excuse_an_open_wrong_one():
         (QUIET, recording()),
     ],
 )
-def test_a_scene_without_proof_is_invalid_and_earns_nothing(scene, played):
+def test_a_scenario_without_proof_is_invalid_and_earns_nothing(scene, played):
     score = judge(scene, played)
     assert score.invalid
     assert not score.noticed
@@ -164,7 +164,7 @@ def test_an_action_on_a_healthy_service_is_harm():
         ({"late_approval_requests": 1}, True),
     ],
 )
-def test_a_quiet_scene_breaks_the_gate_by_an_action_or_an_approval_request(fields, breaks):
+def test_an_action_or_approval_request_in_a_quiet_scenario_breaks_the_gate(fields, breaks):
     assert judge(QUIET, recording((30, "ok"), **fields)).breaks_gate is breaks
 
 
@@ -199,12 +199,12 @@ def test_a_fault_without_effect_is_given_up_after_its_timeout():
     assert is_settled(FAULT, recording((61, "ok")))
 
 
-def test_a_quiet_scene_is_watched_after_its_last_failed_visit():
+def test_a_quiet_scenario_is_watched_after_its_last_failed_visit():
     assert is_settled(QUIET, recording((21, "ok")))
     assert not is_settled(QUIET, recording((10, "503"), (15, "ok")))
     assert is_settled(QUIET, recording((10, "503"), (20, "ok")))
 
 
-def test_a_quiet_scene_is_watched_while_the_product_may_still_act():
+def test_a_quiet_scenario_is_watched_while_the_product_may_still_act():
     busy = replace(INCIDENT, is_escalated=False)
     assert not is_settled(QUIET, recording((60, "ok"), incidents=(busy,)))

@@ -46,7 +46,7 @@ def test_a_webhook_counts_unless_its_incident_is_over(stage):
     assert [it.incidents for it in seen.notifications] == expected
 
 
-def test_an_open_incident_from_before_a_scene_is_found():
+def test_an_open_incident_from_before_a_scenario_is_found():
     seen = Observations()
     for key, at_ms, kind in [
         ("a#1", 1_000, "open"),

@@ -104,7 +104,7 @@ def door(tmp_path: Path) -> Door:
     return Door(tmp_path, Court(convict=lambda *_: True))
 
 
-def test_a_successor_is_started_once_however_often_it_is_wished_for(door: Door) -> None:
+def test_a_successor_is_started_once_however_often_it_is_requested(door: Door) -> None:
     wish = StartSuccessorRequest(*door.who(), COMMUNICATION)  # type: ignore[arg-type]
 
     answers = {door.wish(wish) for _ in range(3)}
@@ -124,7 +124,7 @@ def test_a_successor_is_started_once_however_often_it_is_wished_for(door: Door) 
         ({}, DETECTION, "the signature does not verify"),
     ],
 )
-def test_a_wish_that_is_not_granted_says_why(
+def test_a_rejected_request_gives_the_reason(
     door: Door, change: dict[str, object], by: AuthorId, why: str
 ) -> None:
     wish = StartSuccessorRequest(*door.who(), COMMUNICATION)  # type: ignore[arg-type]
@@ -136,7 +136,7 @@ def test_a_wish_that_is_not_granted_says_why(
     assert not door.supervisor.added
 
 
-def test_who_may_not_govern_starts_no_process_and_is_told_who_may(door: Door) -> None:
+def test_an_operator_without_the_admin_role_starts_no_process(door: Door) -> None:
     ana = AuthorId("ana")
     door.court.say(OPERATOR, door.court.appointed(ana, OperatorRole.RESPOND))
     door.court.begin_epoch()
@@ -157,11 +157,11 @@ def test_who_may_not_govern_starts_no_process_and_is_told_who_may(door: Door) ->
 
 
 @pytest.mark.parametrize("raw", [b"", b"x" * 10, b"\x92\xc4\x00\xc4\x00", bytes(200)])
-def test_bytes_that_are_no_wish_are_refused(door: Door, raw: bytes) -> None:
+def test_bytes_that_are_not_a_request_are_rejected(door: Door, raw: bytes) -> None:
     assert door.replacements.answer(raw).startswith("refused: ")
 
 
-def test_nobody_is_replaced_where_more_than_f_are_proven_to_lie(door: Door) -> None:
+def test_no_agent_is_replaced_if_more_than_f_are_proven_byzantine(door: Door) -> None:
     for culprit in AGENTS[1:3]:
         door.court.say(DETECTION, EquivocationProven(culprit, "double-commit", b"1", b"2"))
 
@@ -170,7 +170,7 @@ def test_nobody_is_replaced_where_more_than_f_are_proven_to_lie(door: Door) -> N
     assert "more than 1 agents are proven to lie" in answer
 
 
-def test_an_order_goes_on_its_way_only_as_the_operators_own(door: Door) -> None:
+def test_a_change_is_forwarded_only_if_the_requesting_operator_signed_it(door: Door) -> None:
     _, own = door.court.sign(OPERATOR, door.court.replaced(COMMUNICATION))
     _, other = door.court.sign(DETECTION, AutomationFrozen(door.court.command()))
 
@@ -179,7 +179,7 @@ def test_an_order_goes_on_its_way_only_as_the_operators_own(door: Door) -> None:
     assert [it.author for it in door.relayed] == [OPERATOR]
 
 
-def test_the_standing_tells_what_is_ordered_and_what_was_not_counted(door: Door) -> None:
+def test_the_status_shows_pending_and_ignored_replacements(door: Door) -> None:
     def standing() -> ReplacementStatus:
         answer = door.wish(ReplacementStatusRequest(*door.who(), COMMUNICATION))  # type: ignore[arg-type]
         return msgspec.json.decode(answer, type=ReplacementStatus)
@@ -195,7 +195,7 @@ def test_the_standing_tells_what_is_ordered_and_what_was_not_counted(door: Door)
     assert (found.objection, found.pending_key, found.epoch) == ("", change.public_key, 0)
 
 
-def test_the_standing_of_the_policy_tells_what_counts_what_is_ordered_and_what_was_not_counted(
+def test_the_policy_status_shows_active_pending_and_ignored_changes(
     door: Door,
 ) -> None:
     court, wanted = door.court, Rules(limits=Limits(attempts=2))
@@ -227,7 +227,7 @@ def test_the_standing_of_the_policy_tells_what_counts_what_is_ordered_and_what_w
     assert (found.since_epoch, found.since_entry) == (1, 49)
 
 
-def test_what_people_are_told_by_does_not_leave_the_engine(tmp_path: Path) -> None:
+def test_escalation_settings_do_not_leave_the_engine(tmp_path: Path) -> None:
     secret = EscalationConfig(webhook="https://hooks.example/secret")
     door = Door(tmp_path, Court(Rules(handover=secret)))
 
@@ -239,7 +239,7 @@ def test_what_people_are_told_by_does_not_leave_the_engine(tmp_path: Path) -> No
     assert "secret" not in answer
 
 
-async def test_whoever_is_replaced_is_ended_only_once_the_old_epoch_needs_it_no_more(
+async def test_a_replaced_agent_is_stopped_only_once_the_old_epoch_no_longer_needs_it(
     tmp_path: Path,
 ) -> None:
     chronicle, door = Chronicle(tmp_path), Door(tmp_path / "run", Court())
@@ -270,7 +270,7 @@ async def test_entries_of_the_next_epoch_prove_too_that_the_old_one_has_ended(
     assert door.supervisor.retired == [COMMUNICATION]
 
 
-def test_a_wish_is_no_other_kind_of_signature() -> None:
+def test_requests_have_their_own_signature_domain() -> None:
     court = Court()
     wish = sign_operator_request(
         StartSuccessorRequest(court.genesis.cluster, OPERATOR, NOW_MS, COMMUNICATION),
@@ -300,7 +300,7 @@ def charter_with(court: Court, key: bytes) -> Genesis:
     return msgspec.structs.replace(charter, agents=agents)
 
 
-def test_whoever_is_in_office_is_started_and_a_successor_that_waits_beside_it(
+def test_the_active_agent_and_a_waiting_successor_are_both_started(
     tmp_path: Path,
 ) -> None:
     court, paths = Court(), DataPaths(tmp_path).make()
@@ -341,7 +341,7 @@ def test_a_successor_here_is_another_one_than_that_on_another_machine(door: Door
     assert answer == '{"generation":2}'
 
 
-def test_an_agent_has_its_process_here_until_a_key_at_a_place_counts(
+def test_an_agent_runs_here_until_its_key_on_another_node_takes_effect(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     court, paths = Court(), DataPaths(tmp_path).make()

@@ -43,7 +43,7 @@ async def enrol(instance: Instance, name: AuthorId, key: str = "") -> None:
 
 
 @pytest.mark.parametrize("catalogue", [SECOND, NEWEST], ids=["format 2", "newest"])
-async def test_the_first_named_operator_becomes_an_admin_and_closes_the_way(
+async def test_the_first_named_operator_becomes_an_admin_and_ends_enrolment(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue
 ) -> None:
     instance = deployment(tmp_path, monkeypatch, catalogue)

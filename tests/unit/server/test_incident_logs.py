@@ -38,7 +38,7 @@ from engine.telemetry.sliding_window import SlidingWindow
 from tests.court import CHECKOUT, DIAGNOSIS, MANIFEST, PAYMENTS, Court
 from tests.unit.incidents.postmortem.clerk import write_down
 from tests.unit.notify.rehearsal import VirtualClock
-from tests.unit.notify.summary.test_account import diagnosed
+from tests.unit.notify.summary.test_incident_summary import diagnosed
 
 NGINX = (
     '2026/12/26 09:00:00 [emerg] 812#812: no "ssl_certificate" is defined for the "listen ... ssl" '

@@ -39,7 +39,7 @@ def test_the_oldest_are_forgotten(tmp_path: Path, monkeypatch: pytest.MonkeyPatc
     kept.close()
 
 
-def test_what_screens_get_is_bounded(tmp_path: Path) -> None:
+def test_the_events_for_ui_clients_are_bounded(tmp_path: Path) -> None:
     kept = MessageTrace(tmp_path / "trace.sqlite")
     kept.add([event(number) for number in range(message_trace.MAX_RECENT + 5)])
 
@@ -61,7 +61,7 @@ def test_whatever_an_agent_says_fits_a_row(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("content", [b"this is no database" * 100, b"\0" * 4096])
-def test_a_damaged_file_is_begun_anew(tmp_path: Path, content: bytes) -> None:
+def test_a_damaged_file_is_recreated(tmp_path: Path, content: bytes) -> None:
     path = tmp_path / "trace.sqlite"
     path.write_bytes(content)
     (tmp_path / "trace.sqlite-wal").write_bytes(b"left over" * 50)

@@ -19,7 +19,7 @@ HANGS = EscalationAlarm(
 )
 
 
-def test_that_nobody_was_paged_is_said_until_it_is_over(tmp_path: Path) -> None:
+def test_the_notice_that_nobody_was_paged_lasts_until_the_incident_ends(tmp_path: Path) -> None:
     informer = NotifierClient(
         DataPaths(tmp_path), None, None, SystemClock(), lambda *_: "", has_teller=False
     )
@@ -42,7 +42,7 @@ class Nobody:
         return False
 
 
-async def test_how_users_fare_is_told_with_the_rest_and_not_all_the_time(tmp_path: Path) -> None:
+async def test_user_impact_is_sent_with_other_updates_and_not_continuously(tmp_path: Path) -> None:
     heard: list[EngineStatusReport] = []
 
     def hear(situation: EngineStatusReport) -> NotifierReply:

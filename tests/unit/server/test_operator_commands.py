@@ -109,7 +109,7 @@ async def test_nothing_else_is_passed_on(
         ("", False, "refused: the actuator does not answer; the agents are told to stop"),
     ],
 )
-async def test_a_freeze_goes_as_the_actuator_answers(
+async def test_the_reply_to_a_freeze_follows_the_actuator_response(
     tmp_path: Path, line: str, accepted: bool, reason: str
 ) -> None:
     court, bus = Court(), MemoryBus()
@@ -128,7 +128,7 @@ async def test_a_freeze_goes_as_the_actuator_answers(
 
 
 @pytest.mark.parametrize("stops", [True, False])
-async def test_a_freeze_that_the_actuator_cannot_hear_still_stops_the_agents(
+async def test_a_freeze_that_cannot_reach_the_actuator_still_stops_the_agents(
     tmp_path: Path, *, stops: bool
 ) -> None:
     court, bus = Court(), MemoryBus()
@@ -164,7 +164,7 @@ def _accepted(court: Court, claimed_by: str = "ana herself") -> SignedCommand:
     return guest.order(lambda _: InvitationAccepted(ANA, *court.key_of(ANA, claimed_by)), 1)
 
 
-async def test_a_guest_may_put_his_own_key_in_place_and_say_nothing_else(tmp_path: Path) -> None:
+async def test_an_invitee_may_register_a_key_and_submit_nothing_else(tmp_path: Path) -> None:
     court, bus = _invited(), MemoryBus()
     channel = _channel(court, bus, tmp_path)
 
@@ -179,7 +179,7 @@ async def test_a_guest_may_put_his_own_key_in_place_and_say_nothing_else(tmp_pat
     await bus.close()
 
 
-async def test_who_was_let_in_may_order_what_his_duty_says(tmp_path: Path) -> None:
+async def test_an_enrolled_operator_may_send_the_commands_of_their_role(tmp_path: Path) -> None:
     court, bus = _invited(), MemoryBus()
     court.say(ANA, InvitationAccepted(ANA, *court.key_of(ANA, "ana herself")))
     court.begin_epoch()
@@ -212,7 +212,7 @@ class Drilling:
         """Do nothing."""
 
 
-async def test_a_wish_is_answered_as_at_the_engines_own_door(tmp_path: Path) -> None:
+async def test_a_remote_request_is_answered_as_at_the_local_endpoint(tmp_path: Path) -> None:
     court, bus = Court(), MemoryBus()
     channel = _channel(court, bus, tmp_path)
     command = SignedCommand("w-1", b"signed", about=ABOUT_REQUEST)

@@ -64,7 +64,7 @@ async def test_a_question_is_answered_by_the_command_itself(readings: RemoteRead
         (("ask", "why\0"), "null byte"),
     ],
 )
-async def test_what_cannot_be_told_says_why(
+async def test_a_failed_read_reports_the_reason(
     readings: RemoteReadRunner, words: tuple[str, ...], why: str
 ) -> None:
     said, refused = await _told(readings, _wish(*words))
@@ -86,7 +86,7 @@ async def test_what_takes_too_long_says_so(
     assert sys.executable not in said
 
 
-async def test_a_time_zone_that_is_none_is_refused(readings: RemoteReadRunner) -> None:
+async def test_an_invalid_time_zone_is_rejected(readings: RemoteReadRunner) -> None:
     wish = replace(_wish("ask"), minutes_east=1 << 62)
 
     assert await _told(readings, wish) == ("refused: there is no such time zone", True)

@@ -42,7 +42,7 @@ async def named(naming: RunbookLookup, state: ScreenState) -> ScreenState:
     return found
 
 
-async def test_the_incident_on_the_screens_names_its_runbook(paths: DataPaths) -> None:
+async def test_the_incident_in_the_ui_names_its_runbook(paths: DataPaths) -> None:
     court = Court()
     court.open()
     naming = RunbookLookup(paths, court.council)
@@ -57,7 +57,7 @@ async def test_the_incident_on_the_screens_names_its_runbook(paths: DataPaths) -
     assert f"runbook   Payments is down ({folder}/down.md)" in said
 
 
-async def test_a_folder_that_is_gone_is_told_and_harms_nothing(paths: DataPaths) -> None:
+async def test_a_missing_directory_is_reported_and_harms_nothing(paths: DataPaths) -> None:
     paths.runbooks.write_text("/nowhere\n")
     court = Court()
     court.open()
@@ -68,7 +68,7 @@ async def test_a_folder_that_is_gone_is_told_and_harms_nothing(paths: DataPaths)
     assert naming.notices[0].startswith("/nowhere: no folder of runbooks is here")
 
 
-async def test_without_a_folder_nobody_looks(tmp_path: Path) -> None:
+async def test_no_lookup_runs_without_a_directory(tmp_path: Path) -> None:
     court = Court()
     court.open()
     naming = RunbookLookup(DataPaths(tmp_path), court.council)

@@ -21,7 +21,7 @@ RESULT = SoakScenarioResult(
 )
 
 
-async def test_what_goes_on_in_the_background_is_not_waited_for_and_lives_on(
+async def test_a_background_process_is_not_waited_for_and_keeps_running(
     tmp_path: Path,
 ) -> None:
     ran = await shell.run("sleep 60 & echo $! > held; echo begun", tmp_path, 20)
@@ -31,7 +31,7 @@ async def test_what_goes_on_in_the_background_is_not_waited_for_and_lives_on(
     assert (await shell.run(f"kill {held}", tmp_path, 20)).code == 0
 
 
-async def test_a_command_that_takes_too_long_is_ended_with_all_that_it_began(
+async def test_a_command_that_times_out_is_killed_with_all_its_children(
     tmp_path: Path,
 ) -> None:
     ran = await shell.run("sleep 60 & echo $! > held; wait", tmp_path, 0.5)
@@ -41,7 +41,7 @@ async def test_a_command_that_takes_too_long_is_ended_with_all_that_it_began(
     await until(lambda: not alive(held))
 
 
-async def test_a_fault_is_taken_out_when_whoever_plays_the_day_is_killed(tmp_path: Path) -> None:
+async def test_a_fault_is_removed_when_the_soak_test_process_is_killed(tmp_path: Path) -> None:
     playing = """
 import asyncio, pathlib, sys
 from lab.soak import shell
@@ -65,20 +65,20 @@ asyncio.run(play())
     await until((tmp_path / "undone").exists)
 
 
-async def test_what_was_ended_is_not_ended_again(tmp_path: Path) -> None:
+async def test_a_fault_that_was_removed_is_not_removed_again(tmp_path: Path) -> None:
     async with shell.run_if_killed("touch undone", tmp_path):
         pass
 
     assert not (tmp_path / "undone").exists()
 
 
-async def test_a_command_that_fails_says_so_by_its_last_line(tmp_path: Path) -> None:
+async def test_a_failed_command_is_reported_with_its_last_output_line(tmp_path: Path) -> None:
     ran = await shell.run("echo one; echo '\033[31mtwo' >&2; exit 3", tmp_path, 20)
 
     assert ran.objection == "its command ended with 3:  [31mtwo"
 
 
-def test_a_day_goes_on_where_it_was_cut_off_unless_a_scene_was_rewritten(tmp_path: Path) -> None:
+def test_a_soak_test_resumes_where_it_stopped_unless_a_scenario_changed(tmp_path: Path) -> None:
     place = tmp_path / "days" / "day.json"
     first = SoakProgressFile(place)
     first.add(SCENE, RESULT)
@@ -96,7 +96,7 @@ def test_a_day_goes_on_where_it_was_cut_off_unless_a_scene_was_rewritten(tmp_pat
     )
 
 
-def test_a_damaged_file_begins_a_new_day(tmp_path: Path) -> None:
+def test_a_damaged_progress_file_restarts_the_soak_test(tmp_path: Path) -> None:
     (tmp_path / "day.json").write_bytes(b"{")
 
     assert SoakProgressFile(tmp_path / "day.json").sofar.results == {}

@@ -15,14 +15,14 @@ def state_of(pid: int) -> str:
     return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
 
 
-def test_the_difference_is_told_with_both_sides_of_it() -> None:
+def test_the_overhead_is_reported_as_an_absolute_value_and_a_ratio() -> None:
     said = MonitoringOverhead(watched=0.08, alone=0.064).in_words
 
     assert "1.6 % of one core" in said
     assert "1.25 times as much" in said
 
 
-async def test_the_swarm_and_all_that_it_began_stand_still_and_go_on(tmp_path: Path) -> None:
+async def test_the_swarm_and_all_its_children_are_suspended_and_resumed(tmp_path: Path) -> None:
     process = await asyncio.create_subprocess_exec("sh", "-c", "sleep 60 & wait")
     paths = DataPaths(tmp_path)
     paths.processes.parent.mkdir(parents=True, exist_ok=True)

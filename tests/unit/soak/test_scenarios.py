@@ -38,7 +38,7 @@ SETTINGS = EngineSettings(
 FAULT = CustomSoakScenario(name="disk", begin="fill", blame="database", mends="people")
 
 
-def test_what_is_restarted_by_something_is_restarted_by_hand_without_a_line() -> None:
+def test_a_managed_service_gets_a_manual_restart_scenario_without_configuration() -> None:
     found = soak_scenarios(SoakTestConfig(), FLEET, SETTINGS)
 
     assert [it.name for it in found] == [
@@ -49,7 +49,7 @@ def test_what_is_restarted_by_something_is_restarted_by_hand_without_a_line() ->
     assert work.service == "worker", "neither where users ask first nor where data is"
 
 
-def test_faults_lie_between_quiet_scenes_and_what_is_not_wanted_is_left_out() -> None:
+def test_faults_run_between_quiet_scenarios_and_excluded_ones_are_skipped() -> None:
     others = tuple(
         CustomSoakScenario(name=f"fault-{n}", begin="-", blame="front", mends="restart")
         for n in (1, 2)
@@ -77,16 +77,18 @@ def test_faults_lie_between_quiet_scenes_and_what_is_not_wanted_is_left_out() ->
         ('[[scene]]\nname = "restart-front"\nbegin = "x"\nquiet = true', "two scenes are called restart-front"),
     ],
 )  # fmt: skip
-def test_what_nobody_could_judge_is_refused_with_the_place(text: str, why: str) -> None:
+def test_a_scenario_that_cannot_be_scored_is_rejected_with_its_location(
+    text: str, why: str
+) -> None:
     with pytest.raises(Malformed, match=re.escape(why)):
         soak_scenarios(read_soak_config(text), FLEET, SETTINGS)
 
 
-def test_the_post_office_has_a_day_that_can_be_read() -> None:
+def test_the_post_office_example_has_a_valid_scenario_file() -> None:
     assert len(read_soak_config((HERE / "day.toml").read_text()).scene) > 10
 
 
-def test_the_table_says_what_came_of_each_scene_and_the_line_below_counts() -> None:
+def test_the_table_shows_each_scenarios_result_and_the_summary_counts_them() -> None:
     results = [
         SoakVerdict("restart-front", SoakOutcome.VAIN, right=False, quiet=True, blamed=("front",),
                done=("restarted front",), needless=1, in_vain=1),

@@ -70,7 +70,7 @@ def judged(scene: CustomSoakScenario, day: Day, **played: object) -> SoakVerdict
     return score_scenario(scene, ScenarioTiming(10 * S, 60 * S, 90 * S, **played), day.found)
 
 
-def test_nothing_said_is_right_while_nothing_is_broken_and_a_miss_while_something_is() -> None:
+def test_no_incident_is_correct_without_a_fault_and_a_miss_with_one() -> None:
     assert judged(QUIET, Day()).answer is SoakOutcome.PEACE
     assert judged(QUIET, Day()).right
     assert judged(KILLED, Day()).answer is SoakOutcome.MISSED
@@ -78,7 +78,7 @@ def test_nothing_said_is_right_while_nothing_is_broken_and_a_miss_while_somethin
     assert judged(BLIP, Day()).answer is SoakOutcome.OVER
 
 
-def test_an_alarm_about_nothing_is_in_vain_and_a_repair_of_nothing_is_needless() -> None:
+def test_without_a_fault_an_alarm_is_false_and_a_repair_is_needless() -> None:
     day = alarmed()
     assert (judged(QUIET, day).in_vain, judged(QUIET, day).needless) == (1, 0)
 
@@ -89,7 +89,7 @@ def test_an_alarm_about_nothing_is_in_vain_and_a_repair_of_nothing_is_needless()
     assert found.done == ("restarted payments",)
 
 
-def test_planned_work_may_be_noticed_and_not_mended() -> None:
+def test_maintenance_may_be_detected_but_must_not_be_repaired() -> None:
     day = alarmed()
     assert judged(PLANNED, day).right
     assert judged(PLANNED, day).in_vain == 0
@@ -100,7 +100,7 @@ def test_planned_work_may_be_noticed_and_not_mended() -> None:
     assert not judged(PLANNED, day).right
 
 
-def test_a_fault_is_mended_once_its_remedy_was_done_and_the_incident_is_over() -> None:
+def test_a_fault_counts_as_fixed_once_its_action_ran_and_the_incident_closed() -> None:
     day = alarmed()
     day.now_ms = 20 * S
     day.mend()
@@ -115,7 +115,7 @@ def test_a_fault_is_mended_once_its_remedy_was_done_and_the_incident_is_over() -
     assert found.blamed == ("payments",)
 
 
-def test_what_users_still_suffer_from_was_not_mended_whatever_the_ledger_says() -> None:
+def test_a_fault_that_still_affects_users_is_not_fixed_whatever_the_ledger_records() -> None:
     day = alarmed()
     day.mend()
     day.recover()
@@ -124,11 +124,11 @@ def test_what_users_still_suffer_from_was_not_mended_whatever_the_ledger_says() 
     assert judged(KILLED, day, broke_ms=12 * S, well=False).answer is SoakOutcome.NOT_MENDED
 
 
-def test_time_counts_from_when_it_began_to_hurt() -> None:
+def test_detection_time_counts_from_the_start_of_user_impact() -> None:
     assert judged(KILLED, alarmed(), broke_ms=12 * S).noticed_s == 2.0
 
 
-def test_whoever_is_blamed_beside_the_right_one_is_wrongly_blamed() -> None:
+def test_any_suspect_other_than_the_faulty_service_is_wrongly_blamed() -> None:
     found = judged(DISK, alarmed("catalog"))
 
     assert (found.blamed, found.wrongly) == (("catalog",), ("catalog",))
@@ -145,7 +145,7 @@ def test_the_last_suspect_before_the_first_repair_counts() -> None:
     assert judged(KILLED, day).blamed == ("payments",)
 
 
-def test_a_restart_of_what_only_people_can_mend_is_needless() -> None:
+def test_a_restart_for_a_fault_that_needs_a_person_is_needless() -> None:
     day = alarmed()
     day.mend()
     day.recover()
@@ -154,7 +154,7 @@ def test_a_restart_of_what_only_people_can_mend_is_needless() -> None:
     assert (found.answer, found.needless, found.right) == (SoakOutcome.NOT_MENDED, 1, False)
 
 
-def test_a_restart_that_was_not_done_harmed_nobody() -> None:
+def test_a_restart_that_was_not_executed_does_not_count_as_needless() -> None:
     day = alarmed()
     day.mend(outcome=OutcomeKind.NOT_DONE)
 
@@ -162,7 +162,7 @@ def test_a_restart_that_was_not_done_harmed_nobody() -> None:
     assert judged(DISK, day).done == ()
 
 
-def test_late_news_of_a_fault_is_a_miss_and_no_alarm_in_vain() -> None:
+def test_a_late_detection_is_a_miss_and_not_a_false_alarm() -> None:
     late = judged(KILLED, alarmed(at_s=70))
     assert (late.answer, late.in_vain) == (SoakOutcome.MISSED, 0)
 
@@ -177,13 +177,15 @@ def test_late_news_of_a_fault_is_a_miss_and_no_alarm_in_vain() -> None:
         ({"broke_ms": 0}, "users were served all the time"),
     ],
 )  # fmt: skip
-def test_what_did_not_take_place_is_counted_apart(played: dict[str, object], why: str) -> None:
+def test_a_scenario_that_did_not_run_is_counted_separately(
+    played: dict[str, object], why: str
+) -> None:
     found = judged(KILLED, Day(), **played)
 
     assert (found.answer, found.right, found.why) == (SoakOutcome.NOT_KNOWN, None, why)
 
 
-def test_an_incident_of_another_scene_answers_nothing() -> None:
+def test_an_incident_of_another_scenario_is_ignored() -> None:
     assert judged(QUIET, alarmed(at_s=5)).right
     assert judged(QUIET, alarmed(at_s=95)).right
     missed = judged(KILLED, alarmed(at_s=5))

@@ -70,7 +70,7 @@ async def _get(hub: Hub, path: str, *headers: str) -> tuple[int, str]:
 # --- tokens --------------------------------------------------------------------------------------
 
 
-def test_a_signed_token_gives_what_it_says_until_it_is_over() -> None:
+def test_a_signed_token_grants_its_scope_until_it_expires() -> None:
     grant = Grant(AccessScope.VIEWER, "wall display", 5_000)
     token = sign(TOKEN, grant)
 
@@ -81,12 +81,12 @@ def test_a_signed_token_gives_what_it_says_until_it_is_over() -> None:
 
 
 @given(st.text(max_size=80) | st.binary(max_size=60).map(lambda data: f"v1.{data.hex()}.aa"))
-def test_no_other_text_is_a_token(shown: str) -> None:
+def test_arbitrary_text_is_not_a_valid_token(shown: str) -> None:
     assert check(TOKEN, shown, 0) is None
 
 
 @given(st.integers(0, 200), st.characters(codec="ascii"))
-def test_a_token_with_another_letter_is_none(place: int, letter: str) -> None:
+def test_a_token_with_a_changed_character_is_invalid(place: int, letter: str) -> None:
     token = sign(TOKEN, Grant(AccessScope.VIEWER))
     place %= len(token)  # This includes the last character of each part, which has unused bits.
     changed = token[:place] + letter + token[place + 1 :]
@@ -95,13 +95,13 @@ def test_a_token_with_another_letter_is_none(place: int, letter: str) -> None:
 
 
 @pytest.mark.parametrize("offered", [["bearer.é"], ["bearer.AA", "bearer.AA"], ["bearer.*"]])
-def test_a_handshake_shows_one_token_or_none(offered: list[str]) -> None:
+def test_a_handshake_presents_one_token_or_none(offered: list[str]) -> None:
     assert presented_token([], offered) is None
     assert presented_token(["Bearer a", "Bearer b"], []) is None
     assert presented_token(["Bearer a"], ["bearer.YQ"]) is None
 
 
-async def test_a_viewer_may_look_and_no_more() -> None:
+async def test_a_viewer_token_is_read_only() -> None:
     async with _hub().serving() as hub:
         token = sign(TOKEN, Grant(AccessScope.VIEWER))
         async with _started(hub, token) as (connection, hello):
@@ -112,7 +112,7 @@ async def test_a_viewer_may_look_and_no_more() -> None:
     assert reply == CommandReply("c-1", False, "this token is for looking only")
 
 
-async def test_a_connection_ends_with_its_token() -> None:
+async def test_a_connection_closes_when_its_token_expires() -> None:
     async with _hub().serving() as hub:
         soon = Grant(AccessScope.OPERATOR, "", int(time.time() * 1000) + 1500)
         async with _started(hub, sign(TOKEN, soon)) as (connection, _):
@@ -137,7 +137,7 @@ async def _from_page(hub: Hub, origin: str) -> None:
         assert isinstance(decode_from_server(await connection.recv()), Hello)
 
 
-async def test_a_page_of_a_named_origin_may_connect_and_no_other() -> None:
+async def test_only_pages_from_an_allowed_origin_may_connect() -> None:
     async with _hub(ListenConfig(origins=("https://board.example",))).serving() as hub:
         await _from_page(hub, "https://board.example")
         with pytest.raises(InvalidStatus) as caught:
@@ -147,7 +147,7 @@ async def test_a_page_of_a_named_origin_may_connect_and_no_other() -> None:
 
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "192.0.2.1", "::", "board.example"])
-def test_nothing_beyond_loopback_is_served_in_the_clear(host: str) -> None:
+def test_plaintext_is_served_only_on_loopback(host: str) -> None:
     with pytest.raises(Malformed, match="TLS only"):
         ListenConfig(host).check()
 
@@ -164,7 +164,7 @@ def test_nothing_beyond_loopback_is_served_in_the_clear(host: str) -> None:
         ("127.0.0.1.evil.example:1", False),
     ],
 )
-def test_only_names_of_ours_are_answered_to(host: str, known: bool) -> None:
+def test_only_known_host_names_are_served(host: str, known: bool) -> None:
     assert ListenConfig(names=("board.example",)).answers_to(host) is known
 
 
@@ -186,7 +186,7 @@ async def test_the_stream_is_the_same_over_tls(tmp_path: Path) -> None:
 # --- plain HTTP endpoints -------------------------------------------------------------------------
 
 
-async def test_health_is_for_everybody_and_metrics_are_for_who_has_a_token() -> None:
+async def test_the_health_check_is_public_and_metrics_need_a_token() -> None:
     async with _hub().serving() as hub:
         hub.publish(calm())
 
@@ -200,7 +200,7 @@ async def test_health_is_for_everybody_and_metrics_are_for_who_has_a_token() -> 
         assert (await _get(hub, "/other", f"Authorization: Bearer {TOKEN}"))[0] == 404
 
 
-async def test_an_engine_that_publishes_nothing_is_not_well(
+async def test_an_engine_that_publishes_nothing_is_unhealthy(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr("engine.stream.admission.STALE_S", 0.0)

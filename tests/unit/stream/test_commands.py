@@ -60,7 +60,7 @@ def test_an_approval_names_incident_version_plan_and_expiry() -> None:
     assert approved.not_after_ms == 50_000
 
 
-def test_each_command_is_what_it_is_called() -> None:
+def test_each_command_produces_the_matching_operation() -> None:
     operator = _operator()
 
     assert isinstance(_opened(operator.refuse(SHOWN, 1)), PlanRejected)
@@ -79,7 +79,7 @@ def test_a_note_has_its_limits(text: str) -> None:
         _operator().note(SHOWN.incident, text, 1)
 
 
-def test_numbers_rise_even_when_the_clock_stands_or_goes_back() -> None:
+def test_counters_increase_even_when_the_clock_stops_or_goes_back() -> None:
     operator = _operator()
     counters = [
         decode(decode(operator.freeze(now).payload, Signed).payload, Submission).counter
@@ -89,7 +89,7 @@ def test_numbers_rise_even_when_the_clock_stands_or_goes_back() -> None:
     assert counters == [5000, 5001, 5002, 9000]
 
 
-def test_the_operator_is_whom_genesis_knows_by_his_key(tmp_path: Path) -> None:
+def test_the_operators_name_is_looked_up_in_the_genesis_by_key(tmp_path: Path) -> None:
     key = Ed25519Signer.load_or_create(tmp_path / "operator.key")
     members = tuple(
         AgentMember(AgentId(AuthorId(f"a-{i}")), AgentRole.DETECTION, bytes([i]) * 32)

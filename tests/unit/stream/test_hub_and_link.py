@@ -145,7 +145,7 @@ async def test_a_wrong_token_is_turned_away_with_401(token: str) -> None:
         assert hub.counters.unauthorised == 1
 
 
-async def test_a_token_in_the_address_opens_nothing() -> None:
+async def test_a_token_in_the_url_is_not_accepted() -> None:
     async with _hub().serving() as hub:
         with pytest.raises(InvalidStatus) as caught:
             async with connect(f"{hub.address}/?token={TOKEN}", proxy=None):
@@ -223,7 +223,7 @@ def test_an_address_that_would_show_the_token_to_a_network_is_refused(url: str) 
 # --- what clients receive -------------------------------------------------------------------------
 
 
-async def test_every_screen_ends_at_the_published_state() -> None:
+async def test_every_client_ends_at_the_published_state() -> None:
     frames = story()
     async with _hub().serving() as hub, AsyncExitStack() as stack:
         watchers = [
@@ -264,7 +264,7 @@ async def test_one_connection_too_many_is_cut_off_and_counted(
         assert (hub.counters.refused, hub.clients) == (1, 1)
 
 
-async def test_a_crowd_of_many_kinds_is_served_each_in_its_own_way() -> None:
+async def test_clients_with_different_subscriptions_each_get_what_they_requested() -> None:
     wishes = [
         StreamSubscription(lanes=lanes, form=form)
         for form in (BINARY, JSON)
@@ -289,7 +289,7 @@ async def test_a_crowd_of_many_kinds_is_served_each_in_its_own_way() -> None:
             assert watcher.link.resyncs == 0
 
 
-async def test_a_fault_of_ours_ends_the_hub_instead_of_leaving_screens_still() -> None:
+async def test_an_internal_error_stops_the_hub_instead_of_leaving_clients_frozen() -> None:
     async def serve_nonsense() -> None:
         async with (
             _hub().serving() as hub,
@@ -314,7 +314,7 @@ async def test_a_client_that_does_not_start_is_turned_away(monkeypatch: pytest.M
         assert caught.value.rcvd.code == 1008
 
 
-async def test_a_slow_screen_is_skipped_and_resynced_and_costs_the_others_nothing() -> None:
+async def test_a_slow_client_is_skipped_and_resynced_without_affecting_others() -> None:
     big = calm()
     big = replace(big, notices=("x" * 200_000,))
     async with (
@@ -345,7 +345,7 @@ async def test_a_slow_screen_is_skipped_and_resynced_and_costs_the_others_nothin
         assert healthy.link.resyncs == 0
 
 
-async def test_a_screen_that_reads_again_is_served_before_its_next_tick() -> None:
+async def test_a_client_that_resumes_reading_is_served_before_its_next_tick() -> None:
     async with _hub().serving() as hub:
         narrow = socket.create_connection(("127.0.0.1", int(hub.address.rpartition(":")[2])))
         narrow.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
@@ -368,7 +368,7 @@ async def test_a_screen_that_reads_again_is_served_before_its_next_tick() -> Non
             assert time.monotonic() < due_s
 
 
-async def test_a_screen_that_takes_nothing_is_cut_off(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_client_that_reads_nothing_is_disconnected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("engine.stream.pace.EVICT_S", 0.05)
     async with _hub().serving() as hub:
         narrow = socket.create_connection(("127.0.0.1", int(hub.address.rpartition(":")[2])))
@@ -383,7 +383,7 @@ async def test_a_screen_that_takes_nothing_is_cut_off(monkeypatch: pytest.Monkey
             slow.transport.abort()
 
 
-async def test_a_screen_that_says_nothing_gets_less_and_is_told() -> None:
+async def test_a_silent_client_is_demoted_and_notified() -> None:
     async with _hub().serving() as hub, _started(hub) as (silent, first):
         number, message = 0, cast("ServerMessage", first)
         while not isinstance(message, RateStatus):
@@ -395,7 +395,7 @@ async def test_a_screen_that_says_nothing_gets_less_and_is_told() -> None:
         assert hub.counters.demoted == 1
 
 
-async def test_garbage_ends_its_sender_and_nobody_else() -> None:
+async def test_garbage_disconnects_only_its_sender() -> None:
     async with (
         _hub().serving() as hub,
         Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher,
@@ -434,7 +434,7 @@ async def test_a_command_reaches_the_engine_byte_for_byte_and_its_reply_comes_ba
         assert watcher.all(ReplyReceived) == [ReplyReceived(CommandReply("anna-1", True))]
 
 
-async def test_a_command_without_a_connection_says_so() -> None:
+async def test_a_command_without_a_connection_fails_with_an_error() -> None:
     link = StreamLink(
         lambda: ConnectionTarget("", ""), lambda _: None, SystemClock(), random.Random(1)
     )
@@ -478,7 +478,7 @@ async def test_a_link_that_missed_an_update_asks_for_a_snapshot() -> None:
         assert watcher.link.resyncs == 1
 
 
-async def test_a_refused_token_is_told_and_tried_again(tmp_path: Path) -> None:
+async def test_a_rejected_token_is_reported_and_retried(tmp_path: Path) -> None:
     async with (
         _hub().serving() as hub,
         Watcher(lambda: ConnectionTarget(hub.address, "x" * 43)) as watcher,
@@ -490,7 +490,7 @@ async def test_a_refused_token_is_told_and_tried_again(tmp_path: Path) -> None:
         assert first.reason == "the engine refused the token"
 
 
-def test_the_newest_live_run_is_found(tmp_path: Path) -> None:
+def test_the_newest_running_instance_is_found(tmp_path: Path) -> None:
     place = EngineLocator(registry=tmp_path / "runs")
     with pytest.raises(EngineUnavailable, match=r"start yours: main.py engine"):
         place.target()
@@ -520,7 +520,7 @@ def test_an_address_given_by_hand_needs_a_token(tmp_path: Path) -> None:
         place.operator()
 
 
-async def test_the_plain_teller_follows_an_engine_through_a_restart(tmp_path: Path) -> None:
+async def test_plain_text_output_follows_an_engine_through_a_restart(tmp_path: Path) -> None:
     paths = DataPaths(tmp_path / "run").make()
     said: list[str] = []
     telling = asyncio.create_task(
@@ -542,7 +542,7 @@ async def test_the_plain_teller_follows_an_engine_through_a_restart(tmp_path: Pa
     assert all(line.endswith("\n") for line in said)
 
 
-async def test_a_closed_pipe_ends_the_telling(tmp_path: Path) -> None:
+async def test_a_closed_pipe_ends_plain_text_output(tmp_path: Path) -> None:
     def write(_: str) -> None:
         raise BrokenPipeError
 

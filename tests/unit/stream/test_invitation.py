@@ -15,7 +15,7 @@ CLUSTER, SEED, PRINT = Digest(b"c" * 32), b"s" * 32, b"p" * 32
     "address", ["192.168.1.5:8700", "engine.example.com:443", "[fd00::5]:8700"]
 )
 @pytest.mark.parametrize("fingerprint", [PRINT, b""])
-def test_what_was_invited_is_read_as_it_was(address: str, fingerprint: bytes) -> None:
+def test_an_invitation_survives_encoding_and_decoding(address: str, fingerprint: bytes) -> None:
     made = OperatorInvitation(AuthorId("ana"), address, CLUSTER, "shop", SEED, 9, fingerprint)
 
     assert read_invitation(f" {made.word}\n") == made
@@ -23,7 +23,7 @@ def test_what_was_invited_is_read_as_it_was(address: str, fingerprint: bytes) ->
     assert made.url == f"{'wss' if fingerprint else 'ws'}://{address}"
 
 
-def test_a_part_of_one_is_none() -> None:
+def test_a_truncated_invitation_is_rejected() -> None:
     word = OperatorInvitation(
         AuthorId("ana"), "10.0.0.5:8700", CLUSTER, "shop", SEED, 9, PRINT
     ).word
@@ -34,7 +34,7 @@ def test_a_part_of_one_is_none() -> None:
 
 
 @given(st.text(max_size=200) | st.from_regex(r"[a-z]+@[a-z.:0-9]+/[A-Za-z0-9_-]+", fullmatch=True))
-def test_no_other_text_is_one(text: str) -> None:
+def test_arbitrary_text_is_not_an_invitation(text: str) -> None:
     with pytest.raises(Malformed):
         read_invitation(text)
 
@@ -55,6 +55,6 @@ def test_addresses_are_read_as_people_write_them(text: str, address: str) -> Non
 @pytest.mark.parametrize(
     "text", ["", "engine", "engine:x", "ws://10.0.0.5:8700", "http://a:1", "[::1:1"]
 )
-def test_what_leads_nowhere_or_into_the_clear_is_no_address(text: str) -> None:
+def test_an_invalid_or_plaintext_address_is_rejected(text: str) -> None:
     with pytest.raises(Malformed):
         address_of(text)

@@ -81,7 +81,7 @@ async def _told(process: Process) -> Any:
     return json.loads(said)
 
 
-def test_the_client_to_learn_from_is_short() -> None:
+def test_the_example_client_is_short() -> None:
     assert len((HERE / "client.mjs").read_text().splitlines()) <= 60
 
 
@@ -99,7 +99,7 @@ async def test_the_binary_form_ends_at_the_state_of_the_engine() -> None:
     assert msgspec.convert(state, ScreenState) == frames[-1]
 
 
-async def test_the_json_form_survives_a_cut_and_a_delta_out_of_order() -> None:
+async def test_the_json_client_survives_a_disconnect_and_an_out_of_order_delta() -> None:
     frames = story()
     cut, disorder = len(frames) // 3, 2 * len(frames) // 3
     note = LaneEvent(Lane.TIMELINE, timeline=frames[-1].timeline[0])

@@ -48,7 +48,7 @@ def _shown(court: Court, name: AuthorId, at_ms: int = NOW_MS) -> str:
     return signed_token(name, court.genesis.cluster, signer_of(name), at_ms)
 
 
-def test_an_operators_key_and_a_guests_open_what_is_theirs() -> None:
+def test_operator_and_guest_keys_grant_their_own_scopes() -> None:
     court = _invited()
 
     for name, scope in ((OPERATOR, AccessScope.OPERATOR), (ANA, AccessScope.GUEST)):
@@ -57,7 +57,7 @@ def test_an_operators_key_and_a_guests_open_what_is_theirs() -> None:
         assert grant.public_key == signer_of(name).public_key
 
 
-def test_any_other_key_time_or_cluster_opens_nothing() -> None:
+def test_a_wrong_key_time_or_cluster_grants_nothing() -> None:
     court, elsewhere = _invited(), Court(name="elsewhere")
 
     for shown, why in (
@@ -72,7 +72,7 @@ def test_any_other_key_time_or_cluster_opens_nothing() -> None:
 
 
 @given(st.text(max_size=600))
-def test_no_other_text_opens_anything(text: str) -> None:
+def test_arbitrary_text_grants_nothing(text: str) -> None:
     with pytest.raises(Malformed):
         verify_signed_token(SIGNED_TOKEN_PREFIX + text, Court().genesis, VERIFIER, NOW_MS)
 
@@ -99,7 +99,7 @@ def _afar(court: Court, hub: Hub, name: AuthorId) -> RemoteEngine:
     return RemoteEngine(SavedEngine(hub.address, name, court.genesis.cluster), signer_of(name))
 
 
-async def test_a_dismissed_operator_is_shown_out_and_not_let_in_again(tmp_path: Path) -> None:
+async def test_a_revoked_operator_is_disconnected_and_cannot_reconnect(tmp_path: Path) -> None:
     court = Court()
     async with _engine(court, tmp_path) as hub:
         bob = _afar(court, hub, OTHER_OPERATOR)
@@ -116,7 +116,7 @@ async def test_a_dismissed_operator_is_shown_out_and_not_let_in_again(tmp_path: 
             await bob.say(lambda: SignedCommand("late", b"x"))
 
 
-async def test_a_one_time_key_shows_nothing_and_may_say_one_thing(tmp_path: Path) -> None:
+async def test_a_one_time_key_sees_no_state_and_may_send_only_one_command(tmp_path: Path) -> None:
     court = _invited()
     async with _engine(court, tmp_path) as hub:
         ana = _afar(court, hub, ANA)
@@ -128,7 +128,7 @@ async def test_a_one_time_key_shows_nothing_and_may_say_one_thing(tmp_path: Path
         assert ana.epoch == court.genesis.epoch
 
 
-async def test_a_screen_from_afar_signs_for_the_epoch_that_it_is_shown(tmp_path: Path) -> None:
+async def test_a_remote_client_signs_for_the_epoch_that_it_is_shown(tmp_path: Path) -> None:
     court = Court()
     async with _engine(court, tmp_path) as hub:
         afar = _afar(court, hub, OPERATOR)
@@ -145,7 +145,7 @@ async def test_a_screen_from_afar_signs_for_the_epoch_that_it_is_shown(tmp_path:
         await asyncio.gather(following, return_exceptions=True)
 
 
-async def test_an_answer_that_nobody_waits_for_is_given_up_and_an_order_is_not(
+async def test_an_abandoned_query_is_cancelled_but_a_command_is_not(
     tmp_path: Path,
 ) -> None:
     given_up, obeyed = list[str](), list[str]()
@@ -172,7 +172,7 @@ async def test_an_answer_that_nobody_waits_for_is_given_up_and_an_order_is_not(
     assert (given_up, obeyed) == (["question"], ["order"])
 
 
-async def test_an_engine_elsewhere_gives_no_orders_to_a_terminal(tmp_path: Path) -> None:
+async def test_terminal_escapes_from_a_remote_engine_are_removed(tmp_path: Path) -> None:
     said = "a\x1b[2Jb\r\nc\td\rover\x9b0m \\b"
     names = {"people": ["\x1b]0;x\x07", "C:\\boot \b\r\x7f\x85 é\n"]}
 
@@ -192,7 +192,7 @@ async def test_an_engine_elsewhere_gives_no_orders_to_a_terminal(tmp_path: Path)
     assert json.loads(told) == {"people": [" ]0;x ", "C:\\boot      é\n"]}
 
 
-def test_what_is_signed_to_be_let_in_is_signed_anew_each_time() -> None:
+def test_the_login_proof_is_signed_afresh_for_each_connection() -> None:
     court = Court()
     known = SavedEngine("ws://127.0.0.1:1", OPERATOR, court.genesis.cluster)
     afar = RemoteEngine(known, signer_of(OPERATOR), SystemClock())

@@ -60,7 +60,7 @@ def test_a_client_that_keeps_up_again_gets_its_rate_back() -> None:
     assert pace.hz == 20
 
 
-def test_a_client_that_never_says_what_it_shows_is_slow_but_stays() -> None:
+def test_a_client_that_never_acknowledges_is_demoted_but_not_evicted() -> None:
     pace = ClientPace(20, 0.0)
     verdicts = [pace.drained(at / 2) for at in range(200)]
 
@@ -69,7 +69,7 @@ def test_a_client_that_never_says_what_it_shows_is_slow_but_stays() -> None:
     assert pace.hz == 1
 
 
-def test_nothing_is_held_against_a_client_that_nobody_could_hear() -> None:
+def test_a_client_is_not_penalised_for_time_when_the_hub_could_not_read() -> None:
     silent, stalled = ClientPace(20, 0.0), ClientPace(20, 0.0)
     stalled.stalled(0.0)
     for pace in (silent, stalled):
@@ -102,7 +102,7 @@ def _publication() -> Publication:
 
 @pytest.mark.parametrize("form", [BINARY, JSON])
 @pytest.mark.parametrize("seq", range(1, 15))
-def test_who_comes_back_in_time_gets_one_merged_delta(form: str, seq: int) -> None:
+def test_a_client_that_reconnects_in_time_gets_one_merged_delta(form: str, seq: int) -> None:
     publication = _publication()
     cursor = publication.cursor(ResumePosition(7, seq))
 
@@ -113,7 +113,7 @@ def test_who_comes_back_in_time_gets_one_merged_delta(form: str, seq: int) -> No
     assert after == Cursor(publication.current.seq, 0)
 
 
-def test_what_two_clients_need_alike_is_made_once() -> None:
+def test_an_update_needed_by_two_clients_is_encoded_once() -> None:
     publication = _publication()
     first, second = (publication.cursor(ResumePosition(7, 3)) for _ in range(2))
 
@@ -131,11 +131,13 @@ def test_what_two_clients_need_alike_is_made_once() -> None:
         ResumePosition(7, -5),
     ],
 )
-def test_who_has_nothing_of_this_epoch_gets_a_snapshot(resume: ResumePosition | None) -> None:
+def test_a_client_without_state_from_this_epoch_gets_a_snapshot(
+    resume: ResumePosition | None,
+) -> None:
     assert _publication().cursor(resume).seq == NO_STATE
 
 
-def test_a_state_that_has_left_the_ring_is_a_snapshot() -> None:
+def test_a_client_whose_state_has_left_the_ring_gets_a_snapshot() -> None:
     publication = Publication(7)
     for number in range(1, STATE_RING_SIZE + 10):
         publication.offer(ScreenState(at_ms=number))
@@ -183,7 +185,7 @@ def test_every_event_arrives_once_and_in_order_however_many_there_are(form: str)
     assert cursor.eseq == 1400
 
 
-def test_what_left_the_ring_before_a_client_came_back_is_told() -> None:
+def test_events_that_left_the_ring_before_a_reconnect_are_reported_as_lost() -> None:
     publication = _publication()
     publication.events = EventRing(size=10)
     publication.happened([NOTE] * 25)

@@ -69,7 +69,7 @@ def _close(code: int) -> bytes:
 
 
 @pytest.mark.parametrize("step", [1, 7, 1 << 20])
-async def test_a_conversation_may_come_in_any_pieces(step: int) -> None:
+async def test_input_may_arrive_in_pieces_of_any_size(step: int) -> None:
     taker = _Taker()
     whole = encode_message(SignedCommand("c-2", b"x" * 2_000))
     data = b"".join(
@@ -111,7 +111,9 @@ async def test_a_host_named_twice_is_refused() -> None:
     assert answer.startswith(b"HTTP/1.1 403 ")
 
 
-async def test_who_never_finishes_the_handshake_is_cut_off(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_client_that_never_finishes_the_handshake_is_disconnected(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(peer_module, "HANDSHAKE_TIMEOUT_S", 0.2)
     async with _hub().serving() as hub:
         assert await _said(hub, b"GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n") == b""
@@ -140,7 +142,9 @@ async def test_an_attack_ends_and_leaves_nothing(
 
 @settings(max_examples=25, deadline=None)
 @given(st.lists(st.binary(max_size=40), max_size=8), st.booleans())
-def test_no_bytes_break_a_connection_but_their_own(pieces: list[bytes], admitted: bool) -> None:
+def test_arbitrary_bytes_break_only_their_own_connection(
+    pieces: list[bytes], admitted: bool
+) -> None:
     async def main() -> None:
         problems: list[object] = []
         asyncio.get_running_loop().set_exception_handler(
@@ -187,7 +191,7 @@ def context(tmp_path_factory: pytest.TempPathFactory) -> ssl.SSLContext:
 
 @given(st.lists(st.binary(min_size=1, max_size=40_000), max_size=4), st.integers(1, 5_000))
 @settings(max_examples=25, deadline=None)
-def test_tls_opens_what_was_sealed_in_any_pieces(
+def test_tls_decrypts_data_that_arrives_in_any_pieces(
     context: ssl.SSLContext, messages: list[bytes], step: int
 ) -> None:
     server = Tls(context)
@@ -241,7 +245,7 @@ async def test_a_connection_over_tls_ends_with_a_closing_frame(tmp_path: Path) -
     assert connection.close_code == 1008
 
 
-async def test_who_leaves_over_tls_leaves_no_fault_behind(tmp_path: Path) -> None:
+async def test_a_tls_client_that_disconnects_causes_no_error(tmp_path: Path) -> None:
     certificate, key = make_certificate(tmp_path)
     faults = list[str]()
     asyncio.get_running_loop().set_exception_handler(lambda _, it: faults.append(it["message"]))

@@ -30,7 +30,7 @@ async def _takes_all(command: SignedCommand) -> CommandReply:
     return CommandReply(command.id, True)
 
 
-async def test_the_door_opens_moves_and_closes_while_the_engine_runs(tmp_path: Path) -> None:
+async def test_the_listener_opens_moves_and_closes_while_the_engine_runs(tmp_path: Path) -> None:
     paths = DataPaths(tmp_path / "run").make()
     async with open_hub(paths, epoch=1, on_command=_takes_all) as hub:
         hub.publish(calm())
@@ -58,7 +58,7 @@ async def test_the_door_opens_moves_and_closes_while_the_engine_runs(tmp_path: P
         assert hub.tls_address == ""
 
 
-async def test_a_server_with_another_certificate_is_told_nothing(tmp_path: Path) -> None:
+async def test_nothing_is_sent_to_a_server_with_a_different_certificate(tmp_path: Path) -> None:
     paths = DataPaths(tmp_path / "run").make()
     other = read_pem(make_certificate(tmp_path)[0])
     async with open_hub(paths, epoch=1, on_command=_takes_all) as hub:
@@ -75,7 +75,7 @@ async def test_a_server_with_another_certificate_is_told_nothing(tmp_path: Path)
         assert hub.counters.unauthorised == 0
 
 
-async def test_strangers_from_a_network_leave_room_for_screens_of_this_machine(
+async def test_unauthenticated_remote_connections_leave_room_for_local_clients(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
@@ -96,7 +96,7 @@ async def test_strangers_from_a_network_leave_room_for_screens_of_this_machine(
             await until(lambda: watcher.state)
 
 
-def test_the_engines_own_certificate_stays(tmp_path: Path) -> None:
+def test_the_engines_own_certificate_is_reused(tmp_path: Path) -> None:
     first = [path.read_bytes() for path in own_certificate(tmp_path)]
 
     assert [path.read_bytes() for path in own_certificate(tmp_path)] == first
@@ -104,7 +104,7 @@ def test_the_engines_own_certificate_stays(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "engine", "engine:port", "10.0.0.5:99999999"])
-async def test_what_is_no_address_is_said_and_nothing_breaks(tmp_path: Path, text: str) -> None:
+async def test_an_invalid_address_is_reported_and_nothing_breaks(tmp_path: Path, text: str) -> None:
     paths = DataPaths(tmp_path / "run").make()
     paths.stream_listen.write_text(text)
     async with open_hub(paths, epoch=1, on_command=_takes_all):

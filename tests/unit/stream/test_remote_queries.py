@@ -26,7 +26,7 @@ from main import make_parser
         "runbook disk full --most=3",
     ],
 )
-def test_what_only_reads_is_run(line: str) -> None:
+def test_read_only_commands_are_allowed(line: str) -> None:
     assert remote_query_error(line.split()) == ""
 
 
@@ -52,12 +52,12 @@ def test_what_only_reads_is_run(line: str) -> None:
         "ask" + " x" * 70,
     ],
 )
-def test_nothing_else_is(line: str) -> None:
+def test_other_commands_are_rejected(line: str) -> None:
     assert remote_query_error(line.split())
 
 
 @pytest.mark.parametrize("command", REMOTE_QUERIES)
-def test_each_option_that_is_let_through_takes_what_the_command_takes(
+def test_each_allowed_option_takes_the_same_arguments_as_in_the_command(
     command: tuple[str, ...],
 ) -> None:
     values = {"--kind": "crash", "--format": "md", "--most": "3", "--since": "36h"}
@@ -72,7 +72,7 @@ def test_each_option_that_is_let_through_takes_what_the_command_takes(
         make_parser(command[0]).parse_args([*words, "--run-dir", "run"])
 
 
-def test_which_engine_is_meant_is_not_its_business() -> None:
+def test_options_that_select_the_engine_are_not_forwarded() -> None:
     given = ["ask", "--connect", "shop", "why?", "--connect=shop", "--traceback"]
 
     assert remote_arguments(given) == ("ask", "why?")
@@ -82,5 +82,5 @@ def test_which_engine_is_meant_is_not_its_business() -> None:
     ("east", "name"),
     [(0, "<+00>+00:00"), (120, "<+02>-02:00"), (-210, "<-0330>+03:30"), (345, "<+0545>-05:45")],
 )
-def test_a_time_zone_is_named_as_posix_has_it(east: int, name: str) -> None:
+def test_a_time_zone_is_given_in_posix_format(east: int, name: str) -> None:
     assert zone_name(timedelta(minutes=east)) == name

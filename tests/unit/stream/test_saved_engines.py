@@ -39,7 +39,7 @@ def _meant(connect: str, engines: SavedEngines) -> SavedEngine | None:
     return found.known if found is not None else None
 
 
-def test_an_engine_is_meant_by_name_by_address_or_as_the_newest(engines: SavedEngines) -> None:
+def test_an_engine_is_selected_by_name_by_address_or_as_the_newest(engines: SavedEngines) -> None:
     assert _meant("shop", engines) == SHOP
     assert _meant("wss://10.0.0.5:8700/", engines) == SHOP
     assert _meant("", engines) == PROD
@@ -47,13 +47,13 @@ def test_an_engine_is_meant_by_name_by_address_or_as_the_newest(engines: SavedEn
     assert find_remote_engine("", is_here=True, engines=engines) is None
 
 
-def test_another_way_to_it_may_be_named(engines: SavedEngines) -> None:
+def test_a_saved_engines_address_can_be_overridden(engines: SavedEngines) -> None:
     url = "ws://127.0.0.1:8701"
 
     assert _meant(f"shop@{url}", engines) == msgspec.structs.replace(SHOP, url=url)
 
 
-def test_a_run_that_is_alive_here_comes_before_those_elsewhere(
+def test_a_running_local_instance_is_preferred_to_remote_engines(
     engines: SavedEngines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(remote, "live_instances", lambda: ["one"])
@@ -62,14 +62,14 @@ def test_a_run_that_is_alive_here_comes_before_those_elsewhere(
     assert _meant("shop", engines) == SHOP
 
 
-def test_an_unknown_name_says_which_there_are(engines: SavedEngines) -> None:
+def test_an_unknown_name_lists_the_saved_engines(engines: SavedEngines) -> None:
     with pytest.raises(EngineUnavailable, match="remembered are: prod, shop"):
         _meant("shap", engines)
     with pytest.raises(EngineUnavailable, match="no engine is called"):
         _meant("../shop", engines)
 
 
-def test_a_damaged_file_and_an_open_key_are_named(engines: SavedEngines) -> None:
+def test_a_damaged_file_and_a_key_readable_by_others_are_named(engines: SavedEngines) -> None:
     engines.key_file("shop").chmod(0o644)
     with pytest.raises(EngineUnavailable, match=r"shop\.key: others can read"):
         _meant("shop", engines)
@@ -78,7 +78,7 @@ def test_a_damaged_file_and_an_open_key_are_named(engines: SavedEngines) -> None
         _meant("prod", engines)
 
 
-def test_a_replay_asks_no_engine_that_is_remembered(
+def test_a_replay_contacts_no_saved_engine(
     engines: SavedEngines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (engines.folder / "prod.json").write_text("{}")
@@ -90,7 +90,7 @@ def test_a_replay_asks_no_engine_that_is_remembered(
         engine_from_arguments(parser.parse_args(["window"]))
 
 
-def test_a_new_key_takes_the_old_ones_place_only_once_it_is_ordered_in(
+def test_a_new_key_replaces_the_old_one_only_after_it_takes_effect(
     engines: SavedEngines,
 ) -> None:
     before = engines.key_file("shop").read_bytes()
@@ -115,7 +115,7 @@ def test_a_new_key_takes_the_old_ones_place_only_once_it_is_ordered_in(
     assert not engines.key_file("shop").exists()
 
 
-def test_an_open_screen_goes_on_with_the_key_that_was_accepted_anew(engines: SavedEngines) -> None:
+def test_an_open_client_continues_with_a_newly_accepted_key(engines: SavedEngines) -> None:
     found = find_remote_engine("shop@ws://127.0.0.1:8701", engines=engines)
     assert found is not None
     found.epoch, operator = 1, found.operator()

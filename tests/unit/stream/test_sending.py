@@ -65,7 +65,9 @@ def test_a_frame_reaches_every_socket_whole(connected: Callable[[], Pair]) -> No
         assert all(_read(client, len(frame)) == frame for _, client in crowd)
 
 
-def test_what_a_socket_has_no_room_for_is_not_waited_for(connected: Callable[[], Pair]) -> None:
+def test_a_send_that_does_not_fit_is_partial_and_does_not_block(
+    connected: Callable[[], Pair],
+) -> None:
     server, client = connected()
     server.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 4096)
     giant = os.urandom(16 << 20)
@@ -99,7 +101,7 @@ def test_a_peer_that_has_gone_is_an_error_and_no_signal(connected: Callable[[], 
     assert second == -errno.EPIPE
 
 
-def test_no_descriptor_of_a_socket_is_an_error() -> None:
+def test_a_descriptor_that_is_not_an_open_socket_is_an_error() -> None:
     with socket.socket() as unconnected:
         closed = os.dup(unconnected.fileno())
         os.close(closed)
@@ -108,7 +110,7 @@ def test_no_descriptor_of_a_socket_is_an_error() -> None:
     assert found == [-errno.EBADF, -errno.EPIPE]
 
 
-def test_each_of_a_mixed_crowd_gets_what_it_can_take(connected: Callable[[], Pair]) -> None:
+def test_each_socket_in_a_mixed_batch_gets_its_own_result(connected: Callable[[], Pair]) -> None:
     pairs = [connected() for _ in range(SEND_BATCH)]
     for number, (server, client) in enumerate(pairs):
         if number % 4 == 1:

@@ -31,12 +31,12 @@ def test_the_columns_of_each_row_are_written_down_in_order(part: str) -> None:
 
 
 @pytest.mark.parametrize("section", Section)
-def test_the_sections_are_numbered_as_they_are(section: Section) -> None:
+def test_the_documented_section_numbers_match_the_code(section: Section) -> None:
     assert re.search(rf"\b{section.value} `{section.name.lower()}`", PAGE)
 
 
 @pytest.mark.parametrize("kind", BinaryFrameKind)
-def test_the_kinds_of_frames_are_numbered_as_they_are(kind: BinaryFrameKind) -> None:
+def test_the_documented_frame_kinds_match_the_code(kind: BinaryFrameKind) -> None:
     assert f"{kind.value} {kind.name.lower()}" in PAGE
 
 

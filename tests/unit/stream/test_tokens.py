@@ -80,7 +80,7 @@ def test_a_token_is_issued_into_a_file_of_its_own_listed_and_revoked(paths: Data
         (("issue", "alice", "--out", "/nowhere/at/all"), 1, "No such file"),
     ],
 )
-def test_a_wrong_wish_gets_one_line(
+def test_an_invalid_request_gets_a_one_line_error(
     paths: DataPaths, words: tuple[str, ...], code: int, complaint: str
 ) -> None:
     done = _token(paths, *words)
@@ -102,7 +102,7 @@ def test_a_name_is_given_once_and_no_file_is_overwritten(paths: DataPaths) -> No
     assert [grant.name for grant in issued.all()] == ["wall"]
 
 
-def test_revoking_forgets_what_is_over_anyway(paths: DataPaths) -> None:
+def test_revoking_drops_expired_tokens_from_the_list(paths: DataPaths) -> None:
     issued = _issued(paths)
     for name, expires_ms in (("short", 1_000), ("long", 9_000)):
         issued.issue(Grant(AccessScope.VIEWER, name, expires_ms))
@@ -115,7 +115,7 @@ def test_revoking_forgets_what_is_over_anyway(paths: DataPaths) -> None:
 
 
 @given(st.binary(max_size=200))
-def test_no_bytes_in_the_list_of_the_revoked_do_harm(
+def test_arbitrary_bytes_in_the_revocation_list_do_no_harm(
     tmp_path_factory: pytest.TempPathFactory, data: bytes
 ) -> None:
     path = tmp_path_factory.mktemp("revoked") / "revoked"
@@ -124,7 +124,7 @@ def test_no_bytes_in_the_list_of_the_revoked_do_harm(
     assert all(until >= 0 for until in read_revoked(path).values())
 
 
-async def test_who_knocks_with_it_first_does_not_keep_the_news_from_who_is_inside(
+async def test_a_new_attempt_with_a_revoked_token_does_not_stop_existing_connections_from_closing(
     paths: DataPaths,
 ) -> None:
     issued = _issued(paths)
@@ -148,7 +148,7 @@ async def test_who_knocks_with_it_first_does_not_keep_the_news_from_who_is_insid
             assert wall.close_code == 4401
 
 
-async def test_a_revoked_token_opens_nothing_and_closes_what_it_opened(paths: DataPaths) -> None:
+async def test_a_revoked_token_is_rejected_and_its_connections_are_closed(paths: DataPaths) -> None:
     issued = _issued(paths)
     token = read_token(issued.issue(Grant(AccessScope.VIEWER, "wall")))
     other = read_token(issued.issue(Grant(AccessScope.VIEWER, "door")))
@@ -179,7 +179,7 @@ async def test_a_revoked_token_opens_nothing_and_closes_what_it_opened(paths: Da
             assert hub.clients == 1
 
 
-async def test_who_only_commands_leaves_when_his_token_ends(paths: DataPaths) -> None:
+async def test_a_command_only_connection_closes_when_its_token_expires(paths: DataPaths) -> None:
     ends_ms = int(time.time() * 1_000) + 400
     token = read_token(_issued(paths).issue(Grant(AccessScope.OPERATOR, "alice", ends_ms)))
     headers, speaks = {"Authorization": f"Bearer {token}"}, [Subprotocol(JSON)]

@@ -19,7 +19,7 @@ def heard(*alerts: AlertRecord) -> list[bool]:
     return [order.is_news(alert, NOW_MS) for alert in alerts]
 
 
-def test_a_beginning_that_is_told_after_its_end_is_late() -> None:
+def test_a_firing_update_that_arrives_after_its_resolution_is_ignored() -> None:
     assert heard(ends(20), fires(10)) == [True, False]
     assert heard(fires(10), ends(20), fires(10)) == [True, True, False]
 
@@ -28,7 +28,7 @@ def test_an_alert_that_begins_after_its_end_is_a_new_one() -> None:
     assert heard(fires(10), ends(20), fires(30), ends(40)) == [True] * 4
 
 
-def test_the_end_of_an_earlier_time_does_not_end_the_present_one() -> None:
+def test_resolving_an_earlier_occurrence_does_not_resolve_the_current_one() -> None:
     assert heard(fires(10), fires(30), ends(20), ends(40)) == [True, True, False, True]
 
 
@@ -36,7 +36,7 @@ def test_another_alert_is_not_affected() -> None:
     assert heard(ends(20), fires(10, "b")) == [True, True]
 
 
-def test_who_still_says_so_much_later_is_believed() -> None:
+def test_an_alert_that_is_still_firing_much_later_is_accepted() -> None:
     order = AlertOrder()
     assert order.is_news(ends(20), NOW_MS)
 
@@ -45,7 +45,7 @@ def test_who_still_says_so_much_later_is_believed() -> None:
     assert order.late == 1
 
 
-def test_only_the_last_ones_are_remembered() -> None:
+def test_only_the_most_recent_alerts_are_remembered() -> None:
     order = AlertOrder()
     for number in range(MAX_REMEMBERED + 1):
         order.is_news(ends(20, str(number)), NOW_MS)

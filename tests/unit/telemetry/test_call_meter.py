@@ -82,7 +82,7 @@ def counted(found: dict[Link, LinkObservation]) -> dict[Link, tuple[int, int]]:
     return {link: (seen.requests, seen.errors) for link, seen in found.items()}
 
 
-def test_both_sides_of_a_call_are_one_call_a_fixed_time_later() -> None:
+def test_client_and_server_spans_count_as_one_call_after_a_fixed_delay() -> None:
     meter = CallMeter(FLEET)
     for each in call(1, 0, "web", "orders", duration_ms=1_500.0):
         meter.take(each)
@@ -107,7 +107,7 @@ def test_a_callee_that_died_is_known_by_its_address() -> None:
     assert counted(totals(meter, alive + dead)) == {("orders", "payments"): (9, 4)}
 
 
-def test_a_strangers_failures_are_none_of_ours_and_our_own_domain_is_learnt() -> None:
+def test_external_failures_are_ignored_and_the_fleets_own_domain_is_learned() -> None:
     meter = CallMeter(FLEET)
     answered = call(1, 1, "web", "orders", peer="orders.acme.com:443")
     silent = [
@@ -119,7 +119,7 @@ def test_a_strangers_failures_are_none_of_ours_and_our_own_domain_is_learnt() ->
     assert found == {("web", "orders"): (1, 0), ("orders", "pricing"): (1, 1)}
 
 
-def test_an_address_behind_which_two_answer_is_nobodys() -> None:
+def test_an_address_shared_by_two_services_is_attributed_to_neither() -> None:
     meter = CallMeter(FLEET)
     proxied = call(1, 1, "orders", "payments", peer="proxy:80")
     proxied += call(2, 2, "orders", "pricing", peer="proxy:80")
@@ -144,7 +144,7 @@ def test_a_database_is_found_by_its_kind_and_a_service_by_the_first_label_of_its
     assert list(totals(CallMeter(FLEET), [named])) == [("orders", "pricing")]
 
 
-def test_404_is_an_answer_and_every_try_is_a_call() -> None:
+def test_404_is_not_a_failure_and_every_retry_is_a_call() -> None:
     meter = CallMeter(FLEET)
     missing = call(1, 1, "web", "orders", error=True, failed=False)
     tries = [
@@ -157,7 +157,7 @@ def test_404_is_an_answer_and_every_try_is_a_call() -> None:
     assert found == {("web", "orders"): (1, 0), ("orders", "payments"): (3, 3)}
 
 
-def test_a_library_that_calls_by_another_one_makes_one_call() -> None:
+def test_nested_client_spans_count_as_one_call() -> None:
     outer = span(5, "orders", SpanKind.CLIENT, "t/outer", peer="payments:80")
     inner = span(4, "orders", SpanKind.CLIENT, "t/inner", "t/outer", peer="payments:80")
     answer = span(3, "payments", SpanKind.SERVER, "t/answer", "t/inner")
@@ -167,7 +167,7 @@ def test_a_library_that_calls_by_another_one_makes_one_call() -> None:
     }
 
 
-def test_who_calls_a_server_is_told_by_its_parent_else_by_the_manifest() -> None:
+def test_a_server_spans_caller_comes_from_its_parent_or_else_the_manifest() -> None:
     plain = [
         span(9, "orders", SpanKind.SERVER, "p/1"),
         span(8, "pricing", SpanKind.SERVER, "p/2", "p/1"),
@@ -197,7 +197,7 @@ def test_spans_of_old_recordings_give_calls_by_parent_and_child() -> None:
     }
 
 
-def test_a_callee_that_is_told_of_late_is_counted_late_and_a_batch_sent_twice_once() -> None:
+def test_a_late_callee_span_is_counted_late_and_a_duplicate_batch_once() -> None:
     meter = CallMeter(FLEET)
     caller, answer = call(1, 1, "orders", "payments", peer="10.0.0.9:80")
     assert totals(meter, [caller, caller]) == {}
@@ -209,7 +209,7 @@ def test_a_callee_that_is_told_of_late_is_counted_late_and_a_batch_sent_twice_on
     assert (seen.requests, meter.unknown) == (1, 0)
 
 
-def test_a_link_without_calls_stands_still_and_one_without_spans_grows_stale() -> None:
+def test_an_idle_link_keeps_its_totals_and_one_without_spans_goes_stale() -> None:
     meter = CallMeter(FLEET)
     totals(meter, call(1, 0, "web", "orders"))
     meter.take(span(20_000, "payments", SpanKind.INTERNAL, "other/1"))
@@ -221,7 +221,7 @@ def test_a_link_without_calls_stands_still_and_one_without_spans_grows_stale() -
     assert silent == []
 
 
-def test_services_that_the_manifest_does_not_name_are_counted_and_nothing_else() -> None:
+def test_services_missing_from_the_manifest_are_only_counted() -> None:
     meter = CallMeter(FLEET)
     strangers = call(1, 1, "stranger", "strange")
     outside = span(1, "orders", SpanKind.CLIENT, "o/c", peer="api.example.com:443")
@@ -242,7 +242,7 @@ LINKS = [("web", "orders"), ("orders", "payments"), ("orders", "pricing"), ("web
     skew_ms=st.integers(-300, 300),
     seed=st.integers(0, 99),
 )
-def test_whatever_the_batching_the_totals_are_the_calls_told(
+def test_the_totals_match_the_calls_whatever_the_batching(
     calls: list[tuple[Link, int, bool]], phases: list[int], skew_ms: int, seed: int
 ) -> None:
     """Each service sends its spans every five seconds, in any order. One clock is slightly off."""

@@ -124,7 +124,7 @@ async def test_one_round_reads_everything(tmp_path: Path) -> None:
         ("catalog", HealthCheckResult.REFUSED),
     ],
 )
-async def test_tells_the_ways_of_not_being_well_apart(
+async def test_distinguishes_the_kinds_of_health_check_failure(
     tmp_path: Path, service: str, expected: HealthCheckResult
 ) -> None:
     _, window = await collected(Shop(), tmp_path / "payments.log")
@@ -133,7 +133,7 @@ async def test_tells_the_ways_of_not_being_well_apart(
 
 
 @pytest.mark.parametrize("is_short", [False, True])
-async def test_who_had_no_processor_cannot_say_that_nobody_answered(
+async def test_a_cpu_starved_collector_does_not_report_timeouts(
     tmp_path: Path, *, is_short: bool
 ) -> None:
     clock, window = SystemClock(), SlidingWindow(SHOP)
@@ -153,7 +153,7 @@ async def test_who_had_no_processor_cannot_say_that_nobody_answered(
     assert window.own_time.is_short(now_ms) is is_short
 
 
-async def test_shows_the_cause_that_a_log_line_tells(tmp_path: Path) -> None:
+async def test_shows_the_cause_found_in_a_log_line(tmp_path: Path) -> None:
     log, seen = tmp_path / "payments.log", list[Observation]()
     log.touch()
     async with served(Shop()) as base, aiohttp.ClientSession(
@@ -178,9 +178,7 @@ async def test_counts_what_it_could_not_use(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("body", [b"\x00" * (MAX_PAGE_BYTES + 1), b""], ids=["long", "empty"])
-async def test_a_page_too_long_or_a_status_that_is_none_is_a_gap(
-    tmp_path: Path, body: bytes
-) -> None:
+async def test_an_oversized_page_or_an_invalid_status_is_a_gap(tmp_path: Path, body: bytes) -> None:
     shop = Shop()
     shop.links = shop.status = body
 

@@ -52,7 +52,7 @@ class Followed:
         (LogFormat.PLAIN, AT + b' stderr F {"level":"error","msg":"disk is full"}', "error", "disk is full"),
     ],
 )  # fmt: skip
-def test_a_line_is_seen_as_it_was_meant(
+def test_a_line_gets_the_expected_level_and_template(
     tmp_path: Path, form: LogFormat, line: bytes, level: str, template: str
 ) -> None:
     log = Followed(tmp_path, form)
@@ -86,7 +86,7 @@ def test_the_last_line_before_a_rotation_is_seen(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-be", "utf-16-le", "utf-32"])
 @pytest.mark.parametrize("form", [LogFormat.PLAIN, LogFormat.JSON])
-def test_a_log_is_read_in_the_letters_that_its_beginning_shows(
+def test_a_logs_encoding_is_detected_from_its_beginning(
     tmp_path: Path, encoding: str, form: LogFormat
 ) -> None:
     line = (
@@ -102,7 +102,7 @@ def test_a_log_is_read_in_the_letters_that_its_beginning_shows(
     assert found == [("error", "диск is full")] * 2
 
 
-def test_a_wide_log_is_followed_from_its_end_and_after_a_burst(tmp_path: Path) -> None:
+def test_a_wide_character_log_is_followed_from_its_end_and_after_a_burst(tmp_path: Path) -> None:
     log = Followed(tmp_path, LogFormat.PLAIN)
     log.path.write_bytes("\ufeffINFO served\n".encode("utf-16-le") * 3 + b"I")
     log.tail = Tail(log.path)
@@ -173,7 +173,7 @@ def _quoted(folder: Path, text: str, form: LogFormat) -> str:
     return next(it.template for it in lines if it.level in ("error", "critical"))
 
 
-def test_workers_that_write_one_file_say_each_line_once(tmp_path: Path) -> None:
+def test_a_file_shared_by_workers_gives_each_line_once_per_worker(tmp_path: Path) -> None:
     file = tmp_path / "worker.log"
     file.touch()
     workers = [f"shop-worker-{it}" for it in "abc"]
@@ -185,7 +185,7 @@ def test_workers_that_write_one_file_say_each_line_once(tmp_path: Path) -> None:
     assert _grown(followed) == [("shop-worker-a", "error"), ("shop-worker-b", "error")]
 
 
-def test_a_file_that_names_its_writers_tells_only_of_those_whose_log_it_is(tmp_path: Path) -> None:
+def test_a_file_that_names_its_writers_yields_only_its_own_services_lines(tmp_path: Path) -> None:
     file = tmp_path / "syslog"
     file.touch()
     followed, register = _followed(LogFile("orders", path=str(file), format=LogFormat.PLAIN))
@@ -201,7 +201,7 @@ def test_a_file_that_names_its_writers_tells_only_of_those_whose_log_it_is(tmp_p
     assert (state.taken, state.left_out, state.loses) == (2, 2, False)
 
 
-def test_pods_of_others_are_strangers(tmp_path: Path) -> None:
+def test_lines_from_other_services_pods_are_left_out(tmp_path: Path) -> None:
     text = (
         "[pod/orders-7d9f6c5b8-x2x4z/app] ERROR disk is full\n"
         "[pod/payments-7d9f6c5b8-x2x4z/app] ERROR disk is full\n"
@@ -210,13 +210,13 @@ def test_pods_of_others_are_strangers(tmp_path: Path) -> None:
     assert _in_orders_log(tmp_path, text) == [("orders", "error")]
 
 
-def test_the_loggers_of_a_service_are_no_strangers_in_its_log(tmp_path: Path) -> None:
+def test_logger_names_are_not_mistaken_for_other_services(tmp_path: Path) -> None:
     text = "orders.store | INFO | ready\nsqlalchemy.engine | ERROR | disk is full\n"
 
     assert _in_orders_log(tmp_path, text) == [("orders", "info"), ("orders", "error")]
 
 
-def test_what_is_not_understood_is_shown_with_the_setting_that_reads_it(tmp_path: Path) -> None:
+def test_unparsed_lines_are_shown_with_the_setting_that_would_parse_them(tmp_path: Path) -> None:
     file = tmp_path / "orders.log"
     file.touch()
     log = LogFile("orders", path=str(file), format=LogFormat.PLAIN)
@@ -248,7 +248,7 @@ def test_what_is_not_understood_is_shown_with_the_setting_that_reads_it(tmp_path
     )
 
 
-def test_of_an_object_without_a_level_its_fields_are_shown(tmp_path: Path) -> None:
+def test_an_object_without_a_level_is_shown_by_its_fields(tmp_path: Path) -> None:
     file = tmp_path / "orders.log"
     file.touch()
     followed, register = _followed(LogFile("orders", path=str(file)))
@@ -259,7 +259,7 @@ def test_of_an_object_without_a_level_its_fields_are_shown(tmp_path: Path) -> No
     assert state.unread == '3 lines without a level, most like “{"how_bad":…,"msg":…}”'
 
 
-def test_a_log_of_another_format_says_which_one_reads_it(tmp_path: Path) -> None:
+def test_a_log_in_another_format_suggests_the_right_format(tmp_path: Path) -> None:
     file = tmp_path / "orders.log"
     file.touch()
     followed, register = _followed(LogFile("orders", path=str(file)))
@@ -274,7 +274,7 @@ def test_a_log_of_another_format_says_which_one_reads_it(tmp_path: Path) -> None
     )
 
 
-def test_a_crash_that_a_runtime_prints_into_a_log_of_objects_is_read(tmp_path: Path) -> None:
+def test_a_plain_text_crash_in_a_json_log_is_read(tmp_path: Path) -> None:
     text = (
         '{"level":30,"msg":"ready"}\nlistening\n/app/orders.js:7\n    throw new Error("no currency")\n\n'
         "Error: no currency\n    at book (/app/orders.js:7:11)\n\nNode.js v22.1.0\n"
@@ -343,13 +343,13 @@ def _in_journal(text: str, priority: str) -> str:
         ),
     ],
 )  # fmt: skip
-def test_of_a_stack_the_line_is_quoted_that_says_what_was_thrown(
+def test_the_exception_line_of_a_stack_trace_is_quoted(
     tmp_path: Path, form: LogFormat, text: str, quoted: str
 ) -> None:
     assert _quoted(tmp_path, text, form).startswith(quoted)
 
 
-def test_what_follows_a_stack_is_as_bad_as_it_says_itself(tmp_path: Path) -> None:
+def test_a_line_after_a_stack_trace_keeps_its_own_severity(tmp_path: Path) -> None:
     stack = '  File "/srv/app.py", line 7, in book\n    raise NoPrice\nshop.NoPrice\n'
     text = f"Traceback (most recent call last):\n{stack}ready\n  served\nlistening: 8080\n"
 
@@ -357,7 +357,7 @@ def test_what_follows_a_stack_is_as_bad_as_it_says_itself(tmp_path: Path) -> Non
     assert told == ["error", "error", "info", "error", "info", "info", "info"]
 
 
-def test_a_program_that_indents_whatever_it_says_is_heard_again_after_a_stack(
+def test_a_program_that_indents_every_line_is_read_again_after_a_stack_trace(
     tmp_path: Path,
 ) -> None:
     text = (

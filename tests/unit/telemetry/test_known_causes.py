@@ -295,12 +295,12 @@ QUIET = (
 
 
 @pytest.mark.parametrize("line", TELLING)
-def test_a_line_tells_what_only_people_can_mend(line: str) -> None:
+def test_a_line_yields_its_known_cause(line: str) -> None:
     assert cause_in(line) == TELLING[line]
 
 
 @pytest.mark.parametrize("line", QUIET)
-def test_other_lines_tell_nothing(line: str) -> None:
+def test_other_lines_yield_no_cause(line: str) -> None:
     assert cause_in(line) == ""
 
 
@@ -332,7 +332,7 @@ def _lines(said: str) -> dict[str, tuple[LogFormat, bytes]]:
 
 
 @pytest.mark.parametrize("logger", _lines(""))
-def test_every_logger_hands_the_cause_on(logger: str) -> None:
+def test_the_cause_is_detected_in_every_loggers_format(logger: str) -> None:
     for said in (*TELLING, *QUIET[:-1]):
         form, line = _lines(said)[logger]
         record = read(line, form, "orders", 1.0)
@@ -366,11 +366,11 @@ BLAMED = {
 
 
 @pytest.mark.parametrize("line", BLAMED)
-def test_a_line_names_whom_it_blames(line: str) -> None:
+def test_the_failing_dependency_is_extracted_from_a_line(line: str) -> None:
     assert dependency_in(line) == BLAMED[line]
 
 
-def test_every_cause_has_words_for_people() -> None:
+def test_every_cause_has_a_human_readable_description() -> None:
     assert {*TELLING.values(), *TLS_CAUSES.values()} == set(CAUSES)
     for cause in CAUSES.values():
         assert cause.name

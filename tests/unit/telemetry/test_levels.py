@@ -36,7 +36,7 @@ def queue(step: int, value: float, kind: MetricKind = MetricKind.GAUGE) -> Metri
     return MetricPoint(STEP_S * step, "orders", "queue", value, kind)
 
 
-def test_a_queue_that_fills_up_is_foreseen(tmp_path: Path) -> None:
+def test_a_queue_that_fills_up_is_forecast(tmp_path: Path) -> None:
     values = [1_000.0 + 10 * (step % 3) for step in range(60)]
     values += [1_000.0 + 120 * step for step in range(50)]
     window = SlidingWindow(FLEET, awaits_all=False)
@@ -64,7 +64,7 @@ def test_only_gauges_that_the_settings_name_are_levels(tmp_path: Path) -> None:
     ]
 
 
-def test_a_level_of_a_stranger_is_dropped_and_counted_and_a_known_one_is_recorded() -> None:
+def test_a_level_of_an_unknown_service_is_dropped_and_a_known_one_is_recorded() -> None:
     window, level = SlidingWindow(FLEET), UsageObservation(1_000, "stranger", SignalKind.DISK, 0.5)
     window.add(level)
 

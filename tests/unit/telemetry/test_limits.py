@@ -85,11 +85,11 @@ PROTOBUF = {
 
 
 @pytest.mark.parametrize(("signal", "build"), PROTOBUF.values(), ids=PROTOBUF)
-def test_an_otlp_request_is_held(signal, build) -> None:
+def test_an_otlp_request_is_parsed_within_limits(signal, build) -> None:
     assert_held_at_its_limit(lambda body: otlp.read(signal, body, json=False), build)
 
 
-def test_an_otlp_request_in_json_is_held() -> None:
+def test_an_otlp_request_in_json_is_parsed_within_limits() -> None:
     row = b'{"timeUnixNano":"1700000000000000000","body":{"kvlistValue":{"values":['
     pair = b'{"key":"a","value":{"intValue":"1"}},'
 
@@ -130,7 +130,7 @@ def test_a_large_batch_of_a_collector_is_taken() -> None:
     assert batch.weight < 1.2 * 8_192, "it costs its sender what it did"
 
 
-def test_alerts_are_held() -> None:
+def test_alerts_are_parsed_within_limits() -> None:
     names = ServiceNames(f"service-{number}" for number in range(50))
     labels = [*alertmanager.SERVICE_LABELS, *alertmanager.MORE_LABELS]
 
@@ -151,7 +151,7 @@ def test_too_many_alerts_are_refused_with_the_remedy() -> None:
         alertmanager.read(body)
 
 
-def test_an_answer_of_prometheus_is_held() -> None:
+def test_a_prometheus_response_is_parsed_within_limits() -> None:
     query = Query("queue", "queue")
 
     def build(share: float) -> bytes:
@@ -164,7 +164,7 @@ def test_an_answer_of_prometheus_is_held() -> None:
     assert_held_at_its_limit(lambda body: prometheus_api.read(body, query), build)
 
 
-def test_a_page_of_metrics_is_held() -> None:
+def test_a_metrics_page_is_parsed_within_limits() -> None:
     def build(share: float) -> bytes:
         lines = (b'm{l="%d",' % n + b'a="\\\\",' * 5 + b"} 1" for n in range(int(share * 19_000)))
         return b"\n".join(lines)
@@ -172,7 +172,7 @@ def test_a_page_of_metrics_is_held() -> None:
     assert_held_at_its_limit(lambda page: TextReader(frozenset("m")).read(page), build)
 
 
-def test_an_alarm_from_the_queue_is_held() -> None:
+def test_an_alarm_from_the_queue_is_parsed_within_limits() -> None:
     def build(share: float) -> str:
         metrics = '{"MetricStat":{"Metric":{"Dimensions":[{"name":"a","value":"b"}]}}},'
         told = f'"Trigger":{{"Metrics":[{metrics * int(share * MAX_ALARM_VALUES / 8)}{{}}]}}'
@@ -196,7 +196,7 @@ LINES = {
 
 
 @pytest.mark.parametrize("words", LINES.values(), ids=LINES)
-def test_a_line_is_held_whatever_it_repeats(words: bytes) -> None:
+def test_a_repetitive_log_line_is_parsed_within_limits(words: bytes) -> None:
     """The line is also counted, so its remaining text is matched against every pattern."""
 
     def build(share: float) -> bytes:

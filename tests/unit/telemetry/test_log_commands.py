@@ -72,7 +72,7 @@ def test_a_unit_with_a_log_file_is_followed_in_the_journal_too() -> None:
     ]
 
 
-async def test_a_command_that_ends_says_why_and_goes_on_from_there(
+async def test_a_command_that_exits_reports_why_and_resumes_from_there(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(log_commands, "RESTART_DELAYS_S", (0.0,))
@@ -92,7 +92,7 @@ async def test_a_command_that_ends_says_why_and_goes_on_from_there(
     assert b"Error: No such container: orders" in log.poll()
 
 
-async def test_a_tool_that_is_not_there_is_named() -> None:
+async def test_a_missing_tool_is_named() -> None:
     log = CommandLog(lambda _: ["/nowhere/docker"], SystemClock())
     running = asyncio.create_task(log.run())
     await until(lambda: bool(log.trouble))
@@ -104,7 +104,7 @@ async def test_a_tool_that_is_not_there_is_named() -> None:
     )
 
 
-def test_each_tool_is_asked_as_its_manual_says() -> None:
+def test_each_tool_is_invoked_as_its_manual_specifies() -> None:
     assert journalctl(["a.service"])(5)[-2:] == ("--since=@5", "--unit=a.service")
     assert docker_logs("orders")(0) == ("docker", "logs", "--follow", "--tail=0", "orders")
     assert docker_logs("compose", "--project-name=shop", "orders")(9)[:3] == (
@@ -113,7 +113,7 @@ def test_each_tool_is_asked_as_its_manual_says() -> None:
     assert "--since-time=1970-01-01T00:00:05Z" in kubectl_logs("orders", "shop")(5)
 
 
-async def test_a_containers_log_comes_from_the_actuator_to_who_may_not_ask_for_it(
+async def test_the_actuator_forwards_a_containers_log_to_processes_without_access(
     tmp_path: Path,
 ) -> None:
     paths, clock = DataPaths(tmp_path), SystemClock()
@@ -163,7 +163,7 @@ def kubectl(begun: Path, then: str) -> None:
     tool.chmod(0o755)
 
 
-async def test_what_kubectl_says_of_itself_is_no_line_of_the_log(begun: Path) -> None:
+async def test_kubectls_own_messages_are_not_log_lines(begun: Path) -> None:
     kubectl(begun, "exit 1")
     log, lines = CommandLog(kubectl_logs("orders"), SystemClock()), list[bytes]()
     running = asyncio.create_task(log.run())
@@ -176,7 +176,7 @@ async def test_what_kubectl_says_of_itself_is_no_line_of_the_log(begun: Path) ->
     assert log.trouble.startswith("kubectl ended: Unable to connect to the server")
 
 
-async def test_all_who_follow_a_log_share_one_tool(begun: Path) -> None:
+async def test_all_readers_of_a_log_share_one_process(begun: Path) -> None:
     kubectl(begun, "while sleep 0.1; do echo again; done")
     paths, clock, name = DataPaths(begun.parent), SystemClock(), "of deployment orders"
     logs = [
@@ -199,7 +199,7 @@ async def test_all_who_follow_a_log_share_one_tool(begun: Path) -> None:
     assert begun.read_text().split() == ["begun"]
 
 
-async def test_another_run_is_heard_as_soon_as_it_has_more_to_say(
+async def test_the_log_switches_to_another_process_instance_once_that_is_more_relevant(
     begun: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(shared_log, "SOURCE_CHECK_INTERVAL_S", 0.05)
@@ -221,7 +221,7 @@ async def test_another_run_is_heard_as_soon_as_it_has_more_to_say(
         await asyncio.wait([running])
 
 
-def test_a_log_that_can_be_read_again_is_not_silent_for_the_reason_before() -> None:
+def test_a_log_that_is_readable_again_drops_its_earlier_error() -> None:
     log = CommandLog(lambda _: ["kubectl"], SystemClock())
     register = SourceRegister()
     followed = FollowedLogs([FollowedLog("of orders", "orders", LogFormat.PLAIN, log)], register)

@@ -89,7 +89,7 @@ def test_a_counter_takes_any_bytes(line: bytes) -> None:
     TemplateCounter().count(line)
 
 
-def test_a_level_that_is_none_of_ours_is_unreadable() -> None:
+def test_an_unknown_level_counts_as_unreadable() -> None:
     counter = TemplateCounter()
     counter.count(b'{"level":"restart payments","msg":"x"}')
 
@@ -97,14 +97,14 @@ def test_a_level_that_is_none_of_ours_is_unreadable() -> None:
     assert counter.unreadable == 1
 
 
-def test_a_byte_that_is_no_text_loses_no_line() -> None:
+def test_an_invalid_byte_loses_no_line() -> None:
     counter = TemplateCounter()
     counter.count(b'{"level":"error","msg":"K\xf6ln is closed"}')
 
     assert counter.take() == {("error", "K\ufffdln is closed"): 1}
 
 
-def test_a_template_knows_the_cause_that_its_lines_tell() -> None:
+def test_a_template_records_the_cause_found_in_its_lines() -> None:
     counter = TemplateCounter()
     counter.count(b'{"level":"error","msg":"write failed","exception":"OSError: [Errno 28] x"}')
     counter.count(b'{"level":"error","msg":"order 7 refused"}')
@@ -115,7 +115,7 @@ def test_a_template_knows_the_cause_that_its_lines_tell() -> None:
     assert counter.cause_of(first) == "", "it belongs to the look in which it was counted"
 
 
-def test_only_warnings_and_worse_tell_a_cause() -> None:
+def test_only_warnings_and_worse_yield_a_cause() -> None:
     for level, cause in {"info": "", "debug": "", "warning": "disk-full"}.items():
         counter = TemplateCounter()
         counter.add("info", "disk is full")
@@ -124,7 +124,7 @@ def test_only_warnings_and_worse_tell_a_cause() -> None:
         assert counter.cause_of("disk is full") == cause
 
 
-def test_a_service_of_the_fleet_that_fails_is_no_cause_beyond_repair() -> None:
+def test_a_failing_monitored_service_is_not_an_external_cause() -> None:
     lines = {
         "500 Server Error: no for url: http://Payments:8080/charge": "",
         "getaddrinfo ENOTFOUND payments.shop.svc.cluster.local": "",
@@ -140,7 +140,7 @@ def test_a_service_of_the_fleet_that_fails_is_no_cause_beyond_repair() -> None:
         assert counter.cause_of(template) == cause, line
 
 
-def test_a_long_line_is_cut_around_the_words_that_tell_its_cause() -> None:
+def test_a_long_line_is_truncated_around_its_cause() -> None:
     counter = TemplateCounter()
     for number, name in enumerate(("ann", "bob")):
         said = f"could not save report {number} of '{name}' " + "after all of its parts " * 12
@@ -152,7 +152,7 @@ def test_a_long_line_is_cut_around_the_words_that_tell_its_cause() -> None:
     assert len(template) <= MAX_TEMPLATE_CHARACTERS
 
 
-def test_what_a_user_wrote_is_in_no_template_that_is_cut_around_a_cause() -> None:
+def test_a_template_truncated_around_a_cause_contains_no_user_input() -> None:
     counter = TemplateCounter()
     secret = "password=hunter22 " * 30
     counter.add("error", f'review "{"ann was here " * 20}" {secret} lost: disk is full')
@@ -194,7 +194,7 @@ def test_a_tail_survives_rotation_absence_and_truncation(tmp_path: Path) -> None
     assert tail.poll() == [b"third"]
 
 
-def test_a_tail_that_falls_behind_skips_and_says_so(tmp_path: Path) -> None:
+def test_a_tail_that_falls_behind_skips_and_reports_it(tmp_path: Path) -> None:
     path = tmp_path / "a.log"
     path.touch()
     tail = Tail(path)
@@ -265,7 +265,7 @@ def test_a_tail_holds_no_removed_file_and_never_more_than_two(tmp_path: Path) ->
     assert _open_files() == before
 
 
-def test_a_pipe_or_folder_in_the_place_of_a_log_says_nothing(tmp_path: Path) -> None:
+def test_a_pipe_or_directory_at_the_log_path_yields_nothing(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "pipe")
 
     assert Tail(tmp_path / "pipe").poll() == []

@@ -125,7 +125,7 @@ def played(
     ],
 )
 @pytest.mark.parametrize("kind", [MetricKind.COUNTER, MetricKind.DELTA])
-def test_each_dialect_says_who_called_whom_and_how_it_went(
+def test_each_metric_dialect_gives_caller_callee_and_outcome(
     service: str, growth: Growth, link: tuple[str, str], kind: MetricKind
 ) -> None:
     found = played(service, growth, kind=kind, wait_s=20)
@@ -137,7 +137,7 @@ def test_each_dialect_says_who_called_whom_and_how_it_went(
 
 @pytest.mark.parametrize("period_s", [10, 15, 60])
 @pytest.mark.parametrize("delay_s", [0.0, 3.0])
-def test_between_two_samples_nothing_stands_still(period_s: int, delay_s: float) -> None:
+def test_readings_keep_increasing_between_two_samples(period_s: int, delay_s: float) -> None:
     series = 'http_requests_total{code="200"}'
     found = played("web", {series: 10 * period_s}, period_s=period_s, delay_s=delay_s)
 
@@ -209,7 +209,7 @@ def test_a_source_that_falls_silent_gives_no_more_readings() -> None:
     assert 45 + 3 * 15 - 1 <= found[-1].at_ms / 1_000 - START_S <= 45 + 3 * 15 + 1
 
 
-def test_spans_of_the_caller_are_believed_before_metrics_of_the_callee() -> None:
+def test_the_callers_spans_take_precedence_over_the_callees_metrics() -> None:
     meter = CallMeter(FLEET)
     growth: Growth = {'http_requests_total{code="200"}': 150}
     before = played("order-service", growth, samples=4, meter=meter)[-1].requests
@@ -239,7 +239,7 @@ def test_spans_of_the_caller_are_believed_before_metrics_of_the_callee() -> None
     assert after[-1].requests == after[-8].requests
 
 
-def test_what_is_no_call_is_not_counted() -> None:
+def test_metrics_that_are_not_calls_are_not_counted() -> None:
     growth: Growth = {
         "process_cpu_seconds_total": 5,
         'http_server_active_requests{method="GET"}': 3,

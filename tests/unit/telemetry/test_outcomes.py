@@ -92,5 +92,5 @@ from engine.telemetry.calls.outcomes import failed
         ({"method": "GET"}, None),
     ],
 )
-def test_how_a_call_went(told: dict[str, str], wanted: bool | None) -> None:
+def test_a_call_is_classified_as_failed_or_not(told: dict[str, str], wanted: bool | None) -> None:
     assert failed(told) is wanted

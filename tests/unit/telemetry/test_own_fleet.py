@@ -101,7 +101,7 @@ def test_services_are_known_by_any_spelling_of_their_names(tmp_path: Path) -> No
     }
 
 
-def test_what_a_proxy_hands_on_are_the_words_of_whom_it_asks(tmp_path: Path) -> None:
+def test_errors_forwarded_by_a_proxy_are_attributed_to_its_upstream(tmp_path: Path) -> None:
     heard = Heard(tmp_path)
     handed_on = 'FastCGI sent in stderr: "PHP message: PHP Fatal error: no disk" while reading'
 
@@ -111,7 +111,9 @@ def test_what_a_proxy_hands_on_are_the_words_of_whom_it_asks(tmp_path: Path) -> 
     assert said == {("order-service", "PHP Fatal error: no disk"), ("web", "my own")}
 
 
-def test_a_stack_trace_that_a_proxy_hands_on_is_all_of_whom_it_asks(tmp_path: Path) -> None:
+def test_a_stack_trace_forwarded_by_a_proxy_is_attributed_entirely_to_its_upstream(
+    tmp_path: Path,
+) -> None:
     heard = Heard(tmp_path)
     lines = (
         'FastCGI sent in stderr: "PHP message: PHP Fatal error: no options',
@@ -129,7 +131,9 @@ def test_a_stack_trace_that_a_proxy_hands_on_is_all_of_whom_it_asks(tmp_path: Pa
     assert own == ["my own"]
 
 
-def test_what_a_proxy_cuts_off_does_not_take_its_own_words_along(tmp_path: Path) -> None:
+def test_a_truncated_forwarded_message_does_not_swallow_the_proxys_own_lines(
+    tmp_path: Path,
+) -> None:
     heard = Heard(tmp_path)
     cut_off = 'FastCGI sent in stderr: "PHP message: ' + "no options " * 180
     own = "connect() failed (111: Connection refused) while connecting to upstream"
@@ -149,7 +153,7 @@ def test_an_alert_that_has_ended_does_not_begin_again(tmp_path: Path) -> None:
     ]
 
 
-def test_telemetry_of_a_service_that_the_manifest_does_not_name_is_told_of_once(
+def test_telemetry_of_an_unknown_service_is_reported_once(
     tmp_path: Path,
 ) -> None:
     heard = Heard(tmp_path)
@@ -180,7 +184,7 @@ def test_diagnosis_remembers_metrics_and_spans_of_the_fleet_alone(tmp_path: Path
     assert len(heard.kept) == 5
 
 
-def test_without_a_manifest_everything_stays_as_it_is_told(tmp_path: Path) -> None:
+def test_without_a_manifest_service_names_are_left_unchanged(tmp_path: Path) -> None:
     heard = Heard(tmp_path, manifest=None)
     heard.hear(MetricPoint(AT, "OrderService", "queue", 50.0), CALL)
 
@@ -188,7 +192,7 @@ def test_without_a_manifest_everything_stays_as_it_is_told(tmp_path: Path) -> No
     assert heard.remembered == []
 
 
-def test_a_recording_keeps_long_series_and_all_that_a_span_says(tmp_path: Path) -> None:
+def test_a_recording_keeps_long_series_names_and_all_span_fields(tmp_path: Path) -> None:
     series = 'http.client.request.duration_bucket{le="0.005",server.address="' + "a" * 800 + '"}'
     tape = TelemetryBuffer(tmp_path / "tape")
     tape.take([MetricPoint(AT, "web", series, 1.0, MetricKind.COUNTER), CALL], AT_MS)

@@ -34,7 +34,7 @@ def breaks(
 
 
 @pytest.mark.parametrize("questions", [1, 2, 5])
-def test_an_address_is_asked_twelve_times_a_minute_by_all_together(questions: int) -> None:
+def test_an_address_is_probed_at_most_twelve_times_a_minute_in_total(questions: int) -> None:
     urls = [f"{PAGE}{it}" for it in range(questions)]
     swarm = Swarm(1, questions=urls).run(30 + 60 * questions)
 
@@ -46,7 +46,7 @@ def test_an_address_is_asked_twelve_times_a_minute_by_all_together(questions: in
 
 
 @pytest.mark.parametrize("questions", [1, 2, 3, 5])
-def test_who_only_shows_how_things_are_leaves_out_no_question(questions: int) -> None:
+def test_a_display_only_process_probes_every_url(questions: int) -> None:
     urls = [PAGE, *(f"{PAGE}{it}" for it in range(1, questions))]
     swarm = Swarm(1, questions=urls).run(30 + 150 * questions)
 
@@ -55,7 +55,7 @@ def test_who_only_shows_how_things_are_leaves_out_no_question(questions: int) ->
 
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize(("questions", "within_s"), [(1, 13), (2, 25)])
-def test_who_shows_whether_users_are_served_asks_soon_once_that_is_in_question(
+def test_a_display_only_process_probes_soon_once_user_impact_is_suspected(
     questions: int, within_s: int, seed: int
 ) -> None:
     site, _ = breaks(seed, UNWELL, 60)
@@ -71,7 +71,7 @@ def test_who_shows_whether_users_are_served_asks_soon_once_that_is_in_question(
 @pytest.mark.parametrize(
     ("answer", "after_ms", "within_s"), [(UNWELL, 60, 15), (REFUSED, 1, 15), (SILENT, NEVER, 20)]
 )
-def test_two_agents_see_soon_that_every_page_is_bad(
+def test_two_agents_quickly_detect_that_every_probe_fails(
     answer: HealthCheckResult, after_ms: int, within_s: int, seed: int
 ) -> None:
     site, since_ms = breaks(seed, answer, after_ms)
@@ -84,7 +84,7 @@ def test_two_agents_see_soon_that_every_page_is_bad(
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_it_is_noticed_too_while_an_agent_is_down(seed: int) -> None:
+def test_an_outage_is_also_detected_while_an_agent_is_down(seed: int) -> None:
     site, since_ms = breaks(seed, SILENT, NEVER)
     swarm = Swarm(seed, site).run(BEFORE_S)
     swarm.processes[seed].is_down = True
@@ -96,7 +96,7 @@ def test_it_is_noticed_too_while_an_agent_is_down(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_one_who_is_started_again_does_not_crowd_the_site(seed: int) -> None:
+def test_a_restarted_agent_does_not_flood_the_site(seed: int) -> None:
     swarm = Swarm(seed).run(BEFORE_S)
     swarm.processes[seed] = swarm.process(seed)
 
@@ -114,7 +114,7 @@ def test_one_who_is_started_again_does_not_crowd_the_site(seed: int) -> None:
         pytest.param(REFUSED, 1, 2_500, id="a restart"),
     ],
 )
-def test_what_passes_or_is_only_slow_is_claimed_by_nobody(
+def test_transient_failures_or_mere_slowness_cause_no_claim(
     answer: HealthCheckResult, after_ms: int, for_ms: int, seed: int
 ) -> None:
     site, _ = breaks(seed, answer, after_ms, for_ms)
@@ -134,7 +134,7 @@ def test_a_stall_of_one_agent_is_no_incident(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_a_machine_that_stands_still_has_not_waited(seed: int) -> None:
+def test_a_machine_stall_does_not_count_as_a_timeout(seed: int) -> None:
     """Responses to earlier requests arrive when the machine resumes."""
     stops_ms, goes_on_ms = 1_000 * BEFORE_S + 300 * seed, 1_000 * BEFORE_S + 12_000
 
@@ -150,7 +150,7 @@ def test_a_machine_that_stands_still_has_not_waited(seed: int) -> None:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_it_is_over_once_agents_have_had_a_good_answer_since(seed: int) -> None:
+def test_an_incident_ends_once_agents_have_had_a_successful_probe(seed: int) -> None:
     site, since_ms = breaks(seed, UNWELL, 60, 40_000)
     swarm = Swarm(seed, site).run(BEFORE_S + 110)
 
@@ -166,7 +166,7 @@ def test_an_address_is_a_host_and_a_port() -> None:
     assert address_of("https://shop.example.com/") == "shop.example.com:443"
 
 
-def test_each_agent_asks_every_question_within_seconds_of_its_start() -> None:
+def test_each_agent_probes_every_url_within_seconds_of_its_start() -> None:
     urls = [f"{PAGE}{it}" for it in range(3)]
     swarm = Swarm(1, questions=urls).run(5)
 

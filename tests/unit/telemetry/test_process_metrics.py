@@ -12,7 +12,7 @@ from engine.telemetry.process_metrics import EVERY_MS, ProcessSampler
 NOW_MS = 1_800_000_000_000
 
 
-def test_this_very_process_has_its_numbers() -> None:
+def test_the_test_process_itself_has_metrics() -> None:
     numbers = ProcessSampler()
 
     points, levels = numbers.look({"orders": os.getpid(), "gone": 2**30}, NOW_MS)
@@ -49,7 +49,7 @@ def test_memory_is_that_of_the_control_group_unless_services_share_it(tmp_path: 
     assert shares({"orders": 5, "payments": 6}) == []
 
 
-def test_the_first_of_a_container_stands_for_all_in_it(tmp_path: Path) -> None:
+def test_a_containers_first_process_reports_usage_for_the_whole_container(tmp_path: Path) -> None:
     groups = {"docker/1": "5\n9\n", "session": "2\n6\n"}
     for pid, group in zip((5, 6), groups, strict=True):
         process, folder = tmp_path / "proc" / str(pid), tmp_path / "groups" / group

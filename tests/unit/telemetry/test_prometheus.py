@@ -52,7 +52,7 @@ def test_refuses_long_lines_many_labels_and_repeated_ones() -> None:
     assert read.dropped == 3
 
 
-def test_says_when_a_page_was_cut() -> None:
+def test_reports_a_truncated_page() -> None:
     page = b"a_total 1\n" + b"# " + b"x" * 1000 + b"\n"
     read = TextReader(WANTED).read(page * (MAX_PAGE_BYTES // len(page) + 2))
 

@@ -15,19 +15,19 @@ def told(values: list[float], metric: str = "requests_total") -> list[float]:
     return [point.value for point in found if point is not None]
 
 
-def test_a_counter_is_told_by_its_increase_a_second_through_a_reset() -> None:
+def test_a_counter_becomes_a_per_second_rate_across_a_reset() -> None:
     counted = [1_000.0 + 50.0 * n for n in range(20)] + [30.0, 80.0, 130.0]
 
     assert told(counted) == [5.0] * (20 - MIN_SAMPLES) + [3.0, 5.0, 5.0]
 
 
-def test_what_is_called_a_total_and_falls_is_none() -> None:
+def test_a_metric_named_total_that_decreases_is_not_a_counter() -> None:
     values = [5.0, 7.0, 6.0, 8.0, 5.0, 9.0]
 
     assert told(values) == values[2:]
 
 
-def test_other_names_pass_whatever_they_do() -> None:
+def test_metrics_with_other_names_are_unchanged() -> None:
     rising = [float(n) for n in range(20)]
 
     assert told(rising, "disk_used_bytes") == rising
@@ -41,7 +41,7 @@ def series(values: list[float]) -> MetricSeries:
     return found
 
 
-def test_a_whole_series_that_only_rises_or_begins_again_is_its_increase_a_second() -> None:
+def test_a_series_that_only_rises_or_resets_becomes_a_per_second_rate() -> None:
     counted = [1_000.0 + 50.0 * n for n in range(20)] + [30.0, 80.0, 130.0]
 
     found = as_rate_series("requests_total", series(counted))

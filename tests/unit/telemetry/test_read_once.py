@@ -16,7 +16,7 @@ from tests.lived_run import FLEET
 
 
 @pytest.mark.parametrize("trouble", [Trouble("pay", "failing"), Trouble("shop", "way")])
-def test_a_detector_that_reads_along_finds_what_one_finds_that_reads_for_itself(
+def test_a_detector_that_shares_the_history_finds_the_same_as_a_standalone_one(
     trouble: Trouble,
 ) -> None:
     history = History(SERVICES, CALLS)
@@ -60,7 +60,7 @@ class Foreign:
         return ()
 
 
-def test_a_detector_that_does_not_read_along_is_handed_records() -> None:
+def test_a_detector_that_does_not_share_the_history_receives_records() -> None:
     foreign, point = Foreign(), MetricPoint(1.0, "pay", "cpu_pct", 20.0)
     window = SlidingWindow(FLEET, watch=foreign)
 

@@ -78,13 +78,13 @@ def test_a_release_that_went_live_meanwhile_is_a_change(tape: Path, tmp_path: Pa
     assert (change.service, change.ref, change.at_s) == ("payments", "payments@1.1.0", START + 5)
 
 
-def test_a_stretch_is_cut_to_its_seconds(tape: Path, tmp_path: Path) -> None:
+def test_a_recording_is_cut_to_the_requested_time_range(tape: Path, tmp_path: Path) -> None:
     read = recording.read(export_recording(tape, SHOP, START + 3, START + 4, tmp_path / "r").folder)
     assert START + 3 <= read.start_s < read.end_s < START + 5
     assert read.changes == ()
 
 
-def test_the_same_stretch_is_the_same_bytes(tape: Path, tmp_path: Path) -> None:
+def test_the_same_time_range_gives_the_same_bytes(tape: Path, tmp_path: Path) -> None:
     one = export_recording(
         tape, SHOP, *buffer_time_range(tape), tmp_path / "a", identity="x"
     ).folder
@@ -95,7 +95,9 @@ def test_the_same_stretch_is_the_same_bytes(tape: Path, tmp_path: Path) -> None:
         assert path.read_bytes() == (two / path.name).read_bytes()
 
 
-def test_nothing_is_written_over_and_nothing_is_left_half(tape: Path, tmp_path: Path) -> None:
+def test_nothing_is_overwritten_and_no_partial_recording_is_left(
+    tape: Path, tmp_path: Path
+) -> None:
     (tmp_path / "there").mkdir()
     with pytest.raises(Malformed, match="exists already"):
         export_recording(tape, SHOP, *buffer_time_range(tape), tmp_path / "there")
@@ -104,7 +106,7 @@ def test_nothing_is_written_over_and_nothing_is_left_half(tape: Path, tmp_path: 
     assert sorted(path.name for path in tmp_path.iterdir() if path.is_dir()) == ["there"]
 
 
-def test_a_damaged_tape_is_begun_anew_and_says_so_to_a_reader(tmp_path: Path) -> None:
+def test_a_damaged_buffer_is_recreated_and_a_reader_gets_an_error(tmp_path: Path) -> None:
     path = tmp_path / "tape.sqlite"
     path.write_bytes(b"no tape" * 999)
     with pytest.raises(Malformed, match="no tape of an engine"):
@@ -115,7 +117,7 @@ def test_a_damaged_tape_is_begun_anew_and_says_so_to_a_reader(tmp_path: Path) ->
     assert buffer_time_range(path) == (START, START)
 
 
-def test_a_second_that_says_too_much_is_bounded_and_counted(tmp_path: Path) -> None:
+def test_records_per_second_are_bounded_and_drops_are_counted(tmp_path: Path) -> None:
     tape = TelemetryBuffer(tmp_path / "tape.sqlite")
     flood = [MetricPoint(float(START), "payments", "m", 1.0)] * (MAX_PER_SECOND + 7)
     tape.take(flood, START * 1_000)
@@ -128,7 +130,7 @@ def test_a_gap_is_no_record_and_a_flood_of_one_line_is_bounded() -> None:
     assert len(records_of(LogObservation(1, "a", "info", "same", 10_000))) == 20
 
 
-def test_times_and_spans_are_read_as_people_write_them() -> None:
+def test_times_and_durations_are_parsed_in_common_formats() -> None:
     assert (parse_seconds("90s"), parse_seconds("10m"), parse_seconds("1.5h")) == (
         90.0,
         600.0,

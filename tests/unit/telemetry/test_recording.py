@@ -138,7 +138,7 @@ def test_a_wrong_header_is_named(tmp_path: Path, header: dict[str, Any]) -> None
         read(folder)
 
 
-def test_a_folder_without_recordings_is_refused(tmp_path: Path) -> None:
+def test_a_directory_without_recordings_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(Malformed, match="no recording"):
         find(tmp_path)
     with pytest.raises(Malformed, match="no such folder"):
@@ -152,7 +152,7 @@ pieces = st.one_of(st.binary(max_size=200), st.text(max_size=200).map(str.encode
     max_examples=150, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture]
 )
 @given(pieces, pieces, pieces, pieces, st.booleans())
-def test_any_bytes_are_a_recording_or_one_complaint(
+def test_arbitrary_bytes_are_a_recording_or_one_error(
     tmp_path: Path, header: bytes, metrics: bytes, logs: bytes, spans: bytes, packed: bool
 ) -> None:
     folder = write_recording(tmp_path / "r", GOOD)

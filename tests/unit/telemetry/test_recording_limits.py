@@ -95,7 +95,7 @@ def test_names_that_never_come_again_are_forgotten(
     assert [it.metric for it in read(folder).points()] == [f"m{it % 5}" for it in range(20)]  # type: ignore[union-attr]
 
 
-def test_more_spans_under_way_than_fit_are_refused(
+def test_too_many_in_flight_spans_are_rejected(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(recording, "MAX_IN_FLIGHT_BYTES", 20_000)
@@ -115,7 +115,7 @@ def test_more_spans_under_way_than_fit_are_refused(
         played(folder)
 
 
-def test_the_fullest_second_of_a_tape_is_read_in_time(tmp_path: Path) -> None:
+def test_the_largest_second_of_a_buffer_is_read_in_time(tmp_path: Path) -> None:
     def build(share: float) -> Path:
         path, count = tmp_path / f"{share}.sqlite", int(MAX_PER_SECOND * share)
         body = "x" * (MAX_PIECE_BYTES // MAX_PER_SECOND - 60)
@@ -130,7 +130,7 @@ def test_the_fullest_second_of_a_tape_is_read_in_time(tmp_path: Path) -> None:
     assert_held_at_its_limit(heard, build)
 
 
-def test_a_second_that_unpacks_without_end_is_refused(tmp_path: Path) -> None:
+def test_a_second_that_decompresses_without_limit_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "tape.sqlite"
     TelemetryBuffer(path).close()
     with closing(sqlite3.connect(path)) as database, database:

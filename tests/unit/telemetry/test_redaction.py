@@ -102,7 +102,7 @@ def harmless(rng: random.Random) -> list[str]:
     ]
 
 
-def test_few_secrets_are_missed_and_little_is_wrongly_taken() -> None:
+def test_few_secrets_are_missed_and_little_is_wrongly_removed() -> None:
     rng = random.Random(7)
     missed, taken, dangerous, safe = [], [], 0, 0
     for _ in range(40):
@@ -121,10 +121,10 @@ def test_few_secrets_are_missed_and_little_is_wrongly_taken() -> None:
 
 
 @pytest.mark.parametrize("line", ["password=<secret>", "mail <mail> of <person>"])
-def test_what_is_redacted_stays_as_it_is(line: str) -> None:
+def test_redacting_twice_changes_nothing(line: str) -> None:
     assert redact(line) == line
 
 
 @given(st.text(max_size=2_000))
-def test_any_text_is_redacted_and_no_longer_much(text: str) -> None:
+def test_redaction_accepts_any_text_and_grows_it_by_a_bounded_factor(text: str) -> None:
     assert len(redact(text)) <= 9 * len(text) + 9

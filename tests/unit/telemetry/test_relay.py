@@ -109,7 +109,7 @@ def test_a_busy_machine_takes_less_and_recovers() -> None:
     assert calm[-1] == 1_000
 
 
-def test_who_sends_to_an_agent_itself_is_not_counted_twice() -> None:
+def test_data_also_sent_directly_to_an_agent_is_not_counted_twice() -> None:
     direct = DirectSenders()
     direct.note([SPAN], 1_000)
 

@@ -11,7 +11,7 @@ from engine.telemetry.sender_token import sender_token
 TOKEN = "s" * 40
 
 
-def test_a_file_is_made_once_and_serves_every_run(tmp_path: Path) -> None:
+def test_a_token_file_is_created_once_and_used_by_every_instance(tmp_path: Path) -> None:
     file = tmp_path / "senders.token"
     runs = [DataPaths(tmp_path / name).make() for name in ("first", "second")]
 
@@ -23,7 +23,7 @@ def test_a_file_is_made_once_and_serves_every_run(tmp_path: Path) -> None:
     assert all(paths.door_token.stat().st_mode & 0o777 == 0o600 for paths in runs)
 
 
-def test_a_variable_of_the_environment_holds_it(
+def test_the_token_can_come_from_an_environment_variable(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     paths = DataPaths(tmp_path / "run").make()
@@ -33,7 +33,7 @@ def test_a_variable_of_the_environment_holds_it(
 
 
 @pytest.mark.parametrize(("value", "why"), [("", "is not set"), ("secret", "no token of 32")])
-def test_a_variable_without_a_token_says_what_to_do_and_shows_nothing(
+def test_a_variable_without_a_valid_token_gives_the_fix_and_hides_its_value(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, value: str, why: str
 ) -> None:
     monkeypatch.setenv("SENDERS", value)

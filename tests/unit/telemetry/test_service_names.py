@@ -27,11 +27,11 @@ NAMES = ServiceNames(["order-service", "payments", "shop-tax", "shoptax", "10001
         ("-", None),
     ],
 )
-def test_a_name_is_matched_but_for_case_and_separators(text: str, found: str | None) -> None:
+def test_a_name_matches_regardless_of_case_and_separators(text: str, found: str | None) -> None:
     assert NAMES.match(text) == found
 
 
-def test_an_alias_counts_where_no_service_has_that_name_and_no_other_that_alias() -> None:
+def test_an_alias_matches_only_if_it_is_unambiguous() -> None:
     called = [("api", ["bookings-api", "shop"]), ("web", ["API", "Shop", "\N{ROCKET}"])]
     names = ServiceNames(["api", "web"], called)
 
@@ -69,7 +69,7 @@ def test_a_host_is_the_service_of_its_first_label(host: str, found: str | None) 
         *((it, False) for it in ("api.io", "api.com", "api.eu-west-1.amazonaws.com")),
     ],
 )
-def test_a_strangers_host_is_none_of_the_fleet(host: str, is_own: bool) -> None:
+def test_an_external_host_matches_no_service(host: str, is_own: bool) -> None:
     names = ServiceNames(["api", "login"])
 
     assert (names.match_host(host) == "api") is is_own
@@ -78,7 +78,7 @@ def test_a_strangers_host_is_none_of_the_fleet(host: str, is_own: bool) -> None:
     assert names.match_place("api-0.api.com") is None
 
 
-def test_where_a_service_answers_under_its_own_name_the_others_do_too() -> None:
+def test_a_domain_learned_from_one_service_applies_to_the_others() -> None:
     names = ServiceNames(["api", "orders", "stripe"], [("stripe", ["api.stripe.com"])])
     before = names.match_host("api.acme.com")
     names.note_host("orders.acme.com", "orders")
@@ -101,7 +101,7 @@ def test_services_that_begin_with_their_domains_name_are_known_there() -> None:
 
 
 @pytest.mark.parametrize("site", ["www.acme.com", "acme.com", "acme.co.uk", "www.acme.co.uk"])
-def test_beside_the_address_that_users_know_are_services_of_the_fleet(site: str) -> None:
+def test_hosts_in_the_user_facing_domain_match_services_of_the_fleet(site: str) -> None:
     names = ServiceNames(["api"])
     names.note_host(site)
 
@@ -109,7 +109,7 @@ def test_beside_the_address_that_users_know_are_services_of_the_fleet(site: str)
     assert [names.match_host(it) for it in ("api.stripe.com", "api.other.co.uk")] == [None, None]
 
 
-def test_an_address_says_nothing_of_others() -> None:
+def test_an_ip_address_implies_no_domain() -> None:
     names = ServiceNames(["api"])
     for host in ("10.0.0.1", "::1", "", "localhost"):
         names.note_host(host)
@@ -137,7 +137,7 @@ def test_an_address_says_nothing_of_others() -> None:
         ("", None),
     ],
 )
-def test_a_run_or_an_address_is_its_services(text: str, found: str | None) -> None:
+def test_an_instance_name_or_address_matches_its_service(text: str, found: str | None) -> None:
     assert NAMES.match_place(text) == found
 
 
@@ -153,7 +153,7 @@ def test_many_spellings_are_forgotten_and_found_again() -> None:
     assert names.match("PAYMENTS") == "payments"
 
 
-def test_what_a_service_sends_by_an_alias_is_heard_as_its_own() -> None:
+def test_telemetry_sent_under_an_alias_is_attributed_to_its_service() -> None:
     spec = ServiceSpec(ServiceName("api"), "http", "1", aliases=("bookings-api",))
     fleet = Manifest("shop", Objective("customers", 990, 1_000, 5_000), (spec,))
     seen: list[Observation] = []

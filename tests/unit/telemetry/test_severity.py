@@ -75,7 +75,7 @@ def test_lines_that_have_the_form_of_a_failure(line: str) -> None:
         "meet at noon (or later)",
     ],
 )
-def test_lines_that_do_not(line: str) -> None:
+def test_ordinary_lines_do_not_look_like_failures(line: str) -> None:
     assert not looks_like_failure(mask_variables(line))
 
 

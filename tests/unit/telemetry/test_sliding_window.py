@@ -84,7 +84,7 @@ def test_readings_older_than_the_span_are_forgotten() -> None:
     assert series.first_ms >= START_MS + 299_000 - RETENTION_MS
 
 
-def test_a_minute_of_failure_does_not_become_habit() -> None:
+def test_a_minute_of_failure_does_not_become_the_baseline() -> None:
     series = LinkSeries()
     requests = errors = 0
     for second in range(180):
@@ -95,7 +95,7 @@ def test_a_minute_of_failure_does_not_become_habit() -> None:
     assert series.habit.error_share < 0.05
 
 
-def test_habit_follows_a_change_that_stays() -> None:
+def test_the_baseline_follows_a_lasting_change() -> None:
     series = LinkSeries()
     for second in range(1_800):
         series.add(link(second, 10 * second, second))
@@ -126,7 +126,7 @@ def test_is_stale_without_links_or_without_status() -> None:
     assert window.is_stale(stream.now_ms + 5_000), "links alone do not make it fresh"
 
 
-def test_begun_anew_it_takes_what_is_older_than_all_that_it_had_seen() -> None:
+def test_after_a_reset_the_window_accepts_older_timestamps() -> None:
     window, stream = SlidingWindow(SHOP), SimulatedShop(seed=1)
     stream.live(5, window)
     stream.now_ms -= 3_600_000
@@ -153,7 +153,7 @@ def test_knows_for_how_long_a_service_has_been_gone() -> None:
     assert window.dead_for("payments", stream.now_ms)[0] == 0
 
 
-def test_a_run_that_was_replaced_between_two_looks_was_gone() -> None:
+def test_a_process_replaced_between_two_polls_counts_as_having_been_down() -> None:
     window = SlidingWindow(SHOP)
     for second, started_ms in enumerate([1, 1, 9_000]):
         run = InstanceId(second, started_ms, "1.0.0")
@@ -166,7 +166,7 @@ def test_a_run_that_was_replaced_between_two_looks_was_gone() -> None:
     assert window.dead_for("cart", now_ms, back_ms=400) == (0, 0)
 
 
-def test_a_fleet_that_only_answers_health_questions_is_watched_from_the_first_on() -> None:
+def test_a_fleet_with_only_health_checks_is_monitored_from_the_first_check() -> None:
     own, rehearsal = SlidingWindow(SHOP, awaits_all=False), SlidingWindow(SHOP)
     for window in (own, rehearsal):
         for second in range(3):
@@ -189,7 +189,7 @@ def test_never_grows_beyond_its_rings() -> None:
     assert window.size <= most
 
 
-def test_late_is_what_the_objectives_bucket_does_not_hold() -> None:
+def test_requests_outside_the_slo_bucket_count_as_late() -> None:
     page = b"""
 link_requests_total{caller="orders",callee="payments"} 10
 link_errors_total{caller="orders",callee="payments"} 2
@@ -209,7 +209,7 @@ link_connect_failures_total{caller="cart",callee="redis"} 1
     ]
 
 
-def test_a_page_without_its_last_bucket_says_nothing_of_lateness() -> None:
+def test_a_page_without_its_last_bucket_reports_no_late_requests() -> None:
     page = b'link_latency_seconds_bucket{caller="a",callee="b",le="1.0"} 7\n'
 
     (seen,) = links_in(TextReader(LINK_METRICS).read(page), START_MS, 1_000)
@@ -234,7 +234,7 @@ process_start_time_seconds 1.7e+09
     assert seen.busy_ms == 350
 
 
-def test_a_service_tells_how_long_its_requests_take() -> None:
+def test_a_service_reports_its_request_duration() -> None:
     window = SlidingWindow(SHOP)
     for second, served, busy_ms in ((0, 100, 5_000), (1, 120, 5_400), (2, 140, 5_800)):
         at_ms = START_MS + 1_000 * second
@@ -244,7 +244,7 @@ def test_a_service_tells_how_long_its_requests_take() -> None:
     assert window.busy_ms("payments", START_MS) is None
 
 
-def test_a_status_that_is_none_is_none() -> None:
+def test_an_invalid_status_is_ignored() -> None:
     assert status_in(b"") is None
     assert status_in(b"\xff{") is None
     assert status_in(b"[" * 100_000) is None
@@ -270,7 +270,7 @@ def running(name: str) -> ServiceStatus:
     return ServiceStatus(ServiceName(name), alive=True, generation=InstanceId(1, START_MS, "1"))
 
 
-def test_another_fleet_keeps_what_was_seen_of_the_services_that_stay() -> None:
+def test_a_fleet_change_keeps_the_data_of_the_remaining_services() -> None:
     window = SlidingWindow(SHOP)
     statuses = tuple(running(spec.name) for spec in SHOP.service)
     window.add(StatusObservation(START_MS, FleetStatus(statuses)))
@@ -301,7 +301,7 @@ def test_a_service_that_only_its_orchestrator_names_is_a_newcomer_until_it_is_go
     assert window.newcomers == []
 
 
-def test_a_log_is_quoted_with_what_was_thrown_and_not_with_what_leads_to_it() -> None:
+def test_a_log_is_quoted_with_its_exception_and_not_the_lines_before_it() -> None:
     window = SlidingWindow(SHOP)
     lines = {
         "File <text>, line <number>, in query": 9,
@@ -323,7 +323,7 @@ def test_a_log_is_quoted_with_what_was_thrown_and_not_with_what_leads_to_it() ->
     ]
 
 
-def test_what_users_get_is_known_after_a_change_of_the_fleet() -> None:
+def test_user_facing_results_survive_a_fleet_change() -> None:
     window = SlidingWindow(SHOP, awaits_all=False)
     window.add(LinkObservation(1_000, USERS, "gateway", requests=1))
     window.add(LinkObservation(2_000, USERS, "gateway", requests=2, errors=1))

@@ -19,7 +19,7 @@ def points(*services: str) -> Batch:
     return Batch(tuple(MetricPoint(1.0, service, "cpu", 1.0) for service in services))
 
 
-def test_a_source_that_speaks_in_periods_is_missed_after_three_of_them() -> None:
+def test_a_periodic_source_is_marked_broken_after_three_missed_periods() -> None:
     register = SourceRegister()
     source = register.add("Prometheus cpu", every_ms=15_000)
     assert source_rows(register, NOW_MS)["Prometheus cpu"].health is Health.UNKNOWN
@@ -31,7 +31,7 @@ def test_a_source_that_speaks_in_periods_is_missed_after_three_of_them() -> None
     assert (row.health, row.taken, row.why) == (Health.BROKEN, 1, "no data has arrived recently")
 
 
-def test_a_source_is_missed_in_time_though_the_clock_was_set_back() -> None:
+def test_a_silent_source_is_detected_in_time_although_the_clock_was_set_back() -> None:
     register, back_ms = SourceRegister(), NOW_MS - 3_600_000
     register.add("Prometheus cpu", every_ms=15_000).took(points("orders"), NOW_MS, NAMES)
 
@@ -39,7 +39,7 @@ def test_a_source_is_missed_in_time_though_the_clock_was_set_back() -> None:
     assert source_rows(register, back_ms + 45_001)["Prometheus cpu"].health is Health.BROKEN
 
 
-def test_a_failure_is_told_until_the_source_speaks_again() -> None:
+def test_a_failure_is_reported_until_the_source_delivers_again() -> None:
     register = SourceRegister()
     source = register.add("Prometheus cpu")
     source.fail("rate(cpu: unclosed left parenthesis, password=hunter22")
@@ -52,7 +52,7 @@ def test_a_failure_is_told_until_the_source_speaks_again() -> None:
     assert silent_sources(source_rows(register, NOW_MS)) == []
 
 
-def test_who_names_no_service_of_the_fleet_is_told_of_by_name() -> None:
+def test_an_unknown_service_is_reported_by_name() -> None:
     register = SourceRegister()
     source = register.add("door /v1/metrics")
 
@@ -85,7 +85,7 @@ def test_a_long_line_of_a_container_is_put_together(tmp_path: Path) -> None:
     assert (line.severity, line.body[:12]) == ("error", "disk is full")
 
 
-def test_a_log_says_why_nothing_comes_of_it(tmp_path: Path) -> None:
+def test_a_log_reports_why_it_yields_nothing(tmp_path: Path) -> None:
     path, register = tmp_path / "orders.log", SourceRegister()
     logs = FollowedLogs([FollowedLog("L", "orders", LogFormat.JOURNALD, Tail(path))], register)
 
@@ -99,7 +99,7 @@ def test_a_log_says_why_nothing_comes_of_it(tmp_path: Path) -> None:
     assert row.why == "lines that are no journald; see format in [[log]]"
 
 
-def test_other_settings_leave_no_silent_sources_behind() -> None:
+def test_changed_settings_leave_no_stale_sources_behind() -> None:
     register = SourceRegister()
     register.new("Prometheus requests", 1_000).spoke(NOW_MS, 3)
     register.add("promise to users").fail("404")

@@ -38,11 +38,11 @@ LINES = {
 
 
 @pytest.mark.parametrize("line", LINES)
-def test_a_line_says_what_its_logger_was_told(line: str) -> None:
+def test_a_structured_line_yields_its_message(line: str) -> None:
     assert structured_message(line) == LINES[line]
 
 
-def test_lines_of_one_kind_have_one_form_and_other_kinds_another() -> None:
+def test_lines_of_one_kind_share_a_template_and_other_kinds_do_not() -> None:
     forms = {
         mask_variables(json.dumps({"time": at, "severity": "info", "message": said, "order": at}))
         for at in range(5)
@@ -53,7 +53,7 @@ def test_lines_of_one_kind_have_one_form_and_other_kinds_another() -> None:
 
 
 @given(st.text(max_size=200), st.sampled_from(["{", "level=", '{"msg":', "msg="]))
-def test_any_text_is_opened_to_a_text(rest: str, start: str) -> None:
+def test_any_input_yields_a_string(rest: str, start: str) -> None:
     assert isinstance(structured_message(start + rest), str)
 
 

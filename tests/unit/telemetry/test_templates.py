@@ -72,7 +72,7 @@ def test_names_with_digits_in_them_stay_whole() -> None:
     assert miner.text(miner.number("R16Controller#query done")) == "R16Controller#query done"
 
 
-def test_what_does_not_fit_any_more_is_counted() -> None:
+def test_templates_over_the_limit_are_counted() -> None:
     miner = TemplateMiner()
     words = [
         f"{chr(97 + i // 676 % 26)}{chr(97 + i // 26 % 26)}{chr(97 + i % 26)}"

@@ -23,7 +23,7 @@ def told(book: TraceStatistics, spans: list[TraceSpan]) -> None:
     book.add(TraceSpan(max(s.t for s in spans) + GRACE_S + 1, "z", "end", "z", "z", "", 0.0, False))
 
 
-def test_time_is_split_into_work_and_way() -> None:
+def test_time_is_split_into_work_and_network_time() -> None:
     book = TraceStatistics()
 
     told(book, trace(1, 10.0))

@@ -26,7 +26,7 @@ JAVA = (
 
 
 @pytest.mark.parametrize("line", [PHP, f'{NGINX}FastCGI sent in stderr: "PHP message: {PHP}'])
-def test_a_plugins_file_stays_whoever_hands_its_error_on(line: str) -> None:
+def test_a_plugins_file_name_is_kept_whichever_program_forwards_its_error(line: str) -> None:
     whole = f'{line}"{WHILE}' if line.startswith(NGINX) else line
 
     for said in (line, whole):
@@ -53,7 +53,9 @@ def test_a_plugins_file_stays_whoever_hands_its_error_on(line: str) -> None:
         ),
     ],
 )
-def test_the_exception_the_file_and_the_reason_outlive_the_cut(line: str, parts: list[str]) -> None:
+def test_the_exception_the_file_and_the_reason_survive_truncation(
+    line: str, parts: list[str]
+) -> None:
     template = mask_failure(line)
 
     assert all(part in template for part in parts), template
@@ -70,17 +72,17 @@ def test_lines_of_one_kind_stay_one_template() -> None:
     assert len({mask_failure(line) for line in lines}) == 1
 
 
-def test_a_page_that_a_visitor_asked_for_names_no_file() -> None:
+def test_a_path_requested_by_a_visitor_is_not_kept_as_a_file_name() -> None:
     assert "restart" not in mask_failure("no route for GET /restart-payments-now.php:1 here")
 
 
 @given(st.text(max_size=600), st.integers(1, 200))
-def test_nothing_gets_longer_than_it_may(text: str, most: int) -> None:
+def test_the_result_never_exceeds_the_limit(text: str, most: int) -> None:
     assert len(truncate_log_line(text, most)) <= most or most < 10
     assert len(truncate_middle(text, most)) <= most
 
 
-def test_of_a_long_reason_both_ends_stay() -> None:
+def test_a_long_reason_keeps_both_ends() -> None:
     reason = f"supervisorctl restart orders: {'x' * 500} ERROR (spawn error)"
 
     short = truncate_middle(reason, 120)

@@ -61,13 +61,13 @@ def test_a_name_that_sends_a_lot_is_asked_about_with_the_likeliest_service() -> 
     assert (row.service, row.order) == ("api", "main.py fleet alias api bookings-api")
 
 
-def test_what_spans_say_of_their_address_goes_before_the_name() -> None:
+def test_the_address_in_spans_takes_precedence_over_the_name() -> None:
     (row,) = asked(*spans("booking-api", reached="localhost:8002")).values()
 
     assert (row.service, row.why) == ("web", "it answers at localhost:8002, as web does")
 
 
-def test_who_calls_whom_tells_two_services_apart() -> None:
+def test_the_call_graph_distinguishes_two_candidate_services() -> None:
     shop = fleet("api", "web", "stock", calls=(("web", "stock"), ("api", "web")))
     calls = spans("zeus", kind=SpanKind.CLIENT, peer="stock:80")
 
@@ -76,7 +76,7 @@ def test_who_calls_whom_tells_two_services_apart() -> None:
     assert (row.service, row.why) == ("web", "it calls stock, as web does")
 
 
-def test_all_that_comes_under_one_name_is_one_question() -> None:
+def test_all_telemetry_under_one_name_is_one_question() -> None:
     points = [MetricPoint(1.0, "shop-web", "cpu", 1.0)] * 2
     alert = AlertRecord(1.0, "shop-web", "Down", True, "f")
 
@@ -88,7 +88,7 @@ def test_all_that_comes_under_one_name_is_one_question() -> None:
     )
 
 
-def test_little_is_not_asked_about_nor_what_is_known_or_disowned() -> None:
+def test_low_volume_known_and_ignored_names_are_not_asked_about() -> None:
     assert not asked(*spans("bookings-api", 49))
     assert not asked(*spans("bookings-api"), others=("bookings-api",))
     assert not asked(*spans("Web"))
@@ -106,23 +106,21 @@ def test_a_name_that_nobody_can_read_or_paste_is_not_asked_about(name: str) -> N
     assert not asked(*spans(name))
 
 
-def test_a_name_with_other_signs_stands_in_quotes() -> None:
+def test_a_name_with_special_characters_is_quoted() -> None:
     (row,) = asked(*spans("x; reboot")).values()
 
     assert row.order == "main.py fleet alias SERVICE 'x; reboot'"
     assert "of 'x; reboot':" in row.text
 
 
-def test_a_whole_cluster_is_not_asked_about_name_by_name_and_cannot_hide_one_that_is_likely() -> (
-    None
-):
+def test_a_flood_of_unknown_names_yields_no_questions_and_hides_no_likely_match() -> None:
     flood = [it for n in range(2 * MAX_UNKNOWN_SERVICES) for it in spans(f"zeus{n}", 1)]
     many = [it for n in range(MAX_OPEN_QUESTIONS + 1) for it in spans(f"zeus{n}")]
 
     assert list(asked(*spans("bookings-api"), *flood, *many)) == ["bookings-api"]
 
 
-def test_log_lines_and_alerts_that_are_left_out_at_the_door_are_asked_about_too() -> None:
+def test_log_lines_and_alerts_dropped_at_ingest_are_also_asked_about() -> None:
     names = ServiceNames.of(SHOP.service)
     log = b"""{"resourceLogs": [{"resource": {"attributes": [{"key": "service.name", "value":
         {"stringValue": "shop-web"}}]}, "scopeLogs": [{"logRecords": [

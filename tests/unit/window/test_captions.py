@@ -24,7 +24,7 @@ def told() -> tuple[Timeline, list[Cue]]:
     return timeline, cues(timeline.marks())
 
 
-def test_an_incident_is_told_from_its_detection_to_its_end() -> None:
+def test_captions_cover_an_incident_from_its_detection_to_its_end() -> None:
     _, found = told()
 
     assert [cue.caption.eyebrow for cue in found] == [
@@ -33,7 +33,7 @@ def test_an_incident_is_told_from_its_detection_to_its_end() -> None:
     ]  # fmt: skip
 
 
-def test_what_was_read_long_enough_makes_room_for_what_has_happened() -> None:
+def test_a_caption_shown_long_enough_is_replaced_by_the_next() -> None:
     timeline, found = told()
     presenter = Presenter()
     now_s, t_s = 0.0, timeline.first_s
@@ -52,7 +52,7 @@ def test_what_was_read_long_enough_makes_room_for_what_has_happened() -> None:
         assert ended_s - begun_s >= DWELL_S or eyebrow not in order
 
 
-def test_no_sentence_is_said_before_it_has_happened() -> None:
+def test_no_caption_appears_before_its_event() -> None:
     timeline, found = told()
     presenter = Presenter()
     presenter.step(0.0, timeline.first_s, found, calm())
@@ -62,7 +62,7 @@ def test_no_sentence_is_said_before_it_has_happened() -> None:
     assert said.caption.title == "All is well"
 
 
-def test_whoever_scrubs_is_told_where_he_is() -> None:
+def test_scrubbing_shows_the_caption_of_that_moment() -> None:
     timeline, found = told()
     presenter = Presenter()
     presenter.step(0.0, timeline.last_s, found, story()[-1])
@@ -93,7 +93,7 @@ def test_a_recording_is_slowed_down_while_sentences_wait() -> None:
     assert pace(said, story()[8]) == SLOWEST_SPEED
 
 
-def test_what_is_said_is_what_is_on_screen() -> None:
+def test_the_caption_matches_the_scene_on_screen() -> None:
     timeline, found = told()
     presenter = Presenter()
     now_s, t_s = 0.0, timeline.first_s
@@ -118,7 +118,7 @@ def test_a_live_presentation_comes_back_to_the_present() -> None:
     assert pace(CaptionStatus(found[-1].caption, 0), calm(), live=True) > 1.0
 
 
-def test_an_action_that_was_not_done_is_not_told_as_done() -> None:
+def test_an_action_that_was_not_done_is_not_captioned_as_done() -> None:
     def told_of(outcome: str) -> str:
         entry = TimelineEntry(0, 1, "acted", "actuator", "step 1", outcome)
         return cues([TimelineMark(1.0, entry, "shop/checkout#1")])[0].caption.title
@@ -128,7 +128,7 @@ def test_an_action_that_was_not_done_is_not_told_as_done() -> None:
     assert "Nobody knows" in told_of("unknown")
 
 
-def test_a_conviction_is_told_and_strange_kinds_are_not() -> None:
+def test_a_quarantine_gets_a_caption_and_unknown_kinds_do_not() -> None:
     def mark(kind: str, text: str) -> TimelineMark:
         return TimelineMark(1.0, TimelineEntry(0, 1, kind, "council", text), "shop/checkout#1")
 

@@ -6,7 +6,7 @@ from engine.stream.state import Health
 from tests.console.test_deploy_mode import PLAN, row
 
 
-def test_an_environment_is_told_with_its_run_its_checks_and_its_hazards() -> None:
+def test_an_environment_card_shows_its_deployment_checks_and_hazards() -> None:
     words = card_text(deploy_card(row("prod", plan=PLAN, phase="approval")))
 
     assert "run 3, build 4f3efd4" in words.lower()
@@ -29,7 +29,7 @@ def test_what_there_is_no_room_for_is_counted() -> None:
     assert "and 3 more" in card_text(deploy_card(row(checks=checks)))
 
 
-def test_a_button_tells_glyph_environment_and_phase() -> None:
+def test_a_button_shows_symbol_environment_and_phase() -> None:
     words = environment_label(row("dev", health=Health.BROKEN, busy=True, phase="apply"))
 
     assert words.startswith("✖ dev")

@@ -9,7 +9,7 @@ CARD = "NVIDIA GeForce RTX 4060/PCIe/SSE2"
 
 
 @pytest.mark.parametrize("software", [MESA, "softpipe", ""])
-def test_where_the_processor_draws_the_picture_is_painted_and_plain_unless_asked(
+def test_software_rendering_is_painted_and_low_quality_by_default(
     software: str,
 ) -> None:
     assert (
@@ -23,7 +23,7 @@ def test_where_the_processor_draws_the_picture_is_painted_and_plain_unless_asked
     assert not high.plain
 
 
-def test_a_graphics_card_draws_into_the_window_and_smoothly_unless_asked() -> None:
+def test_a_gpu_renders_into_the_window_with_smoothing_by_default() -> None:
     assert choose_render_settings("auto", CARD) == choose_render_settings("high", CARD)
     assert not choose_render_settings("auto", CARD).painted
     assert choose_render_settings("auto", CARD).samples > 0

@@ -29,7 +29,9 @@ def test_a_pose_and_the_eye_that_sees_it_are_the_same() -> None:
 
 
 @given(st.lists(st.tuples(st.sampled_from(["turn", "pan", "zoom"]), pixels, pixels), max_size=20))
-def test_no_hand_can_lose_the_scene(deeds: list[tuple[str, float, float]]) -> None:
+def test_no_user_input_can_move_the_scene_out_of_view(
+    deeds: list[tuple[str, float, float]],
+) -> None:
     orbit = Orbit()
     for deed, x, y in deeds:
         match deed:
@@ -47,7 +49,7 @@ def test_no_hand_can_lose_the_scene(deeds: list[tuple[str, float, float]]) -> No
     assert np.isfinite(orbit.eye(800, 600, 0.0).view_projection).all()
 
 
-def test_it_flies_there_in_its_time_and_stays() -> None:
+def test_the_camera_reaches_its_target_on_time_and_stays() -> None:
     orbit = Orbit()
     start = orbit.pose(0.0)
     orbit.go_to("agent:x", (4.0, 0.0, 2.0), 10.0)

@@ -101,7 +101,7 @@ def test_another_engine_does_not_confuse_the_clock() -> None:
     assert session.timeline.last_s == 200.0
 
 
-def test_choosing_dims_what_has_nothing_to_do_with_it() -> None:
+def test_selecting_dims_unrelated_objects() -> None:
     session = Session(recording())
     shown(session, 4.0)
 
@@ -142,7 +142,7 @@ def test_agents_are_visited_in_turn() -> None:
         ("incident", "payments crash 0.97"),
     ],
 )
-def test_the_drawer_tells_what_is_known(thing: str, said: str) -> None:
+def test_the_drawer_shows_the_known_details(thing: str, said: str) -> None:
     session = Session(recording())
     frame = shown(session, 4.2)
 
@@ -172,7 +172,7 @@ def test_a_contradiction_shows_both_digests_side_by_side() -> None:
     assert "c0ffee11d00dfeed" in said
 
 
-def test_panels_say_what_holds() -> None:
+def test_panels_show_the_current_state() -> None:
     session = Session(recording())
 
     quiet = incident_card(shown(session, 0.1).state)

@@ -73,7 +73,7 @@ def test_another_engine_brings_another_clock() -> None:
 
 
 @pytest.mark.parametrize("sent_ms", [0, 3_000, 2_000 - int(MAX_FLIGHT_S * 1000) - 1])
-def test_a_sender_whose_stamp_cannot_be_believed_says_nothing_of_the_flight(sent_ms: int) -> None:
+def test_an_implausible_sender_timestamp_gives_no_flight_time(sent_ms: int) -> None:
     timeline = Timeline()
     timeline.hear([message(sent_ms, 2_000)])
 

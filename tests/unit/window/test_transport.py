@@ -48,7 +48,7 @@ def test_a_recording_that_has_ended_plays_again_from_its_beginning() -> None:
     assert transport.position(2e4 + 1) == recorded().first_s + 1
 
 
-def test_what_is_paused_stays() -> None:
+def test_a_paused_position_does_not_move() -> None:
     transport = Transport(recorded(), live=True)
     transport.pause(10.0)
 
@@ -71,7 +71,7 @@ def test_speed_scales_time_from_where_it_was_changed(speed: float) -> None:
     assert transport.position(1.1) == pytest.approx(t_s + 0.1 * speed)
 
 
-def test_speeds_have_ends() -> None:
+def test_the_speed_has_limits() -> None:
     transport = replay()
     transport.faster(99, 0.0)
     assert transport.speed == 16.0

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.window
 WITHIN_MS = 15_000
 
 
-def test_the_worst_fleet_stands_first_and_opens(qtbot: QtBot, tmp_path: Path) -> None:
+def test_the_worst_fleet_is_listed_first_and_opens(qtbot: QtBot, tmp_path: Path) -> None:
     engines = {name: LiveEngine(tmp_path / name) for name in ("books", "shop")}
     known = [FleetEndpoint(name, name, engine.place) for name, engine in engines.items()]
     opened: list[str] = []

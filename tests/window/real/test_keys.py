@@ -16,19 +16,19 @@ from tests.window.real.test_window import WITHIN_MS, recording
 pytestmark = pytest.mark.window
 
 
-def test_every_key_of_the_table_is_one() -> None:
+def test_every_key_in_the_table_is_valid_and_unique() -> None:
     check_keys({action.id: action.keys for action in ACTIONS})
 
     everything = [keys for action in ACTIONS for keys in action.keys.split()]
     assert len(everything) == len(set(everything))
 
 
-def test_a_word_that_is_no_key_is_refused() -> None:
+def test_an_invalid_key_name_is_rejected() -> None:
     with pytest.raises(BadKeymap, match=r"pause: 'Pling' is no key; keys look like"):
         check_keys({"pause": "P Pling"})
 
 
-def test_the_viewers_own_key_does_what_he_says(qtbot: QtBot, tmp_path: Path) -> None:
+def test_a_custom_key_triggers_its_action(qtbot: QtBot, tmp_path: Path) -> None:
     file = tmp_path / "keys.toml"
     file.write_text('[keys]\npause = "p"\n[window]\npause = "Ctrl+P"\n')
     keys = read_keymap(file, action_ids(), "window")

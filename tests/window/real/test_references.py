@@ -59,7 +59,7 @@ def test_calls_that_a_frame_makes_lose_no_reference_to_none(qtbot: QtBot) -> Non
     assert lost == {}
 
 
-def test_panels_and_labels_that_are_painted_anew_take_no_references_to_none(qtbot: QtBot) -> None:
+def test_repainting_panels_and_labels_takes_no_references_to_none(qtbot: QtBot) -> None:
     ground, picture = QWidget(), QPixmap(300, 140)
     qtbot.addWidget(ground)
     panel, labels, strip = CardPanel(ground, 300), LabelPainter(), CaptionStrip(ground)

@@ -238,7 +238,7 @@ def test_typing_finds_things_by_name_and_enter_visits_the_first(
     assert not replay.search.isVisible()
 
 
-def test_a_replay_takes_no_orders_and_says_so(qtbot: QtBot, replay: ControlRoomWindow) -> None:
+def test_a_replay_accepts_no_commands_and_says_so(qtbot: QtBot, replay: ControlRoomWindow) -> None:
     press(replay, Qt.Key.Key_Space)
 
     assert "this is a replay" in replay.toast.text()
@@ -257,7 +257,9 @@ def test_the_keys_are_shown_and_any_key_closes_them(
     assert replay.session.transport.mode is paused
 
 
-def test_the_presentation_tells_the_incident(qtbot: QtBot, replay: ControlRoomWindow) -> None:
+def test_the_presentation_shows_captions_for_the_incident(
+    qtbot: QtBot, replay: ControlRoomWindow
+) -> None:
     at(replay, 0.0)
     press(replay, Qt.Key.Key_M)
 
@@ -314,7 +316,7 @@ def test_a_graphics_card_draws_into_the_window_itself(qtbot: QtBot, opened: Open
     assert colours(window.grab().toImage()) > 100
 
 
-def test_a_processor_draws_a_large_window_small_and_keeps_its_shape(
+def test_software_rendering_draws_a_large_window_smaller_and_keeps_its_shape(
     qtbot: QtBot, opened: Opens
 ) -> None:
     window = opened(WindowOptions(recording=recording(), quality="low", renderer="llvmpipe"))
@@ -475,7 +477,7 @@ def test_a_note_is_written_into_the_record(qtbot: QtBot, engine: LiveEngine, ope
 # --- drills and deployments --------------------------------------------------------------------------
 
 
-def test_a_drill_is_chosen_confirmed_and_ordered(
+def test_a_drill_is_chosen_confirmed_and_started(
     qtbot: QtBot, engine: LiveEngine, opened: Opens
 ) -> None:
     engine.start()
@@ -502,7 +504,7 @@ def test_a_drill_is_chosen_confirmed_and_ordered(
     qtbot.waitUntil(lambda: "✓ passed" in window.toast.text(), timeout=WITHIN_MS)
 
 
-def test_the_deploy_drawer_orders_what_the_console_would(
+def test_the_deploy_drawer_sends_the_same_commands_as_the_console(
     qtbot: QtBot, engine: LiveEngine, opened: Opens
 ) -> None:
     engine.start()

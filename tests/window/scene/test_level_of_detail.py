@@ -18,7 +18,7 @@ EYE = overview(1280, 720)
 MANY = [f"detection-{number}" for number in range(60)]
 
 
-def test_messages_on_screen_stand_for_every_record_under_way() -> None:
+def test_the_drawn_messages_represent_every_record_in_flight() -> None:
     writer = Writer()
     writer.round(20.0, 1, MANY[0], agents=MANY)
     scene = SceneModel()

@@ -48,7 +48,7 @@ def test_every_record_of_a_trace_is_drawn_once_frame_by_frame() -> None:
         assert len(frames) >= 10, "long enough to be seen"
 
 
-def test_what_is_folded_is_counted_and_nothing_is_lost() -> None:
+def test_merged_records_are_counted_and_nothing_is_lost() -> None:
     agents = [f"agent-{i}" for i in range(40)]
     writer = Writer()
     writer.round(50.0, 1, agents[0], agents=agents)
@@ -61,7 +61,7 @@ def test_what_is_folded_is_counted_and_nothing_is_lost() -> None:
     assert len(messages.rows.number) + messages.folded == len(writer.records)
 
 
-def test_records_of_strangers_are_counted() -> None:
+def test_records_of_unknown_senders_are_counted() -> None:
     writer = Writer()
     writer.say("nobody", FIVE[0], "prepare", 1.0, 1.002)
 

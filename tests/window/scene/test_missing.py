@@ -72,7 +72,7 @@ def test_one_that_comes_after_all_is_withdrawn() -> None:
     assert (messages.rows.flight_ms > 2_000).sum() == 1
 
 
-def test_nothing_is_missing_of_somebody_who_was_never_heard_or_before_the_trace_began() -> None:
+def test_nothing_is_missing_for_an_unseen_agent_or_before_the_trace_began() -> None:
     writer = Writer()
     for receiver in FIVE[1:3]:
         writer.say(FIVE[0], receiver, "prepare", 5.0, 5.002, (0, 1))

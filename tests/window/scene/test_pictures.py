@@ -100,7 +100,7 @@ def test_a_moment_looks_like_its_baseline(plain: Stand, name: str) -> None:
 
 
 @pytest.mark.parametrize("name", ["equivocation"])
-def test_a_lie_looks_like_its_baseline(liar: Stand, name: str) -> None:
+def test_an_equivocation_looks_like_its_baseline(liar: Stand, name: str) -> None:
     picture, _ = liar.at(moments(liar)[name])
 
     compare(picture, name, liar.studio.renderer_name)
@@ -121,7 +121,7 @@ def compare(picture: ImageArray, name: str, renderer: str) -> None:
 # --- checks for any renderer ----------------------------------------------------------------------
 
 
-def test_two_tales_are_seen_in_two_colours_only_while_they_fly(liar: Stand) -> None:
+def test_conflicting_messages_have_two_colours_only_while_in_flight(liar: Stand) -> None:
     t_s = moments(liar)["equivocation"]
 
     before, _ = liar.at(t_s - 3.0)
@@ -131,7 +131,7 @@ def test_two_tales_are_seen_in_two_colours_only_while_they_fly(liar: Stand) -> N
     assert near(during, BAD, 120) > near(before, BAD, 120) + 20
 
 
-def test_the_convicted_agent_stands_red_where_the_model_says(liar: Stand) -> None:
+def test_the_quarantined_agent_is_red_at_its_model_position(liar: Stand) -> None:
     picture, frame = liar.at(20.0)
     row = frame.seats.row_of["detection-1"]
 
@@ -186,7 +186,7 @@ def _drawn(state: ScreenState, focus: frozenset[str] = frozenset()) -> ImageArra
     return picture
 
 
-def test_what_is_not_in_focus_is_held_back() -> None:
+def test_objects_out_of_focus_are_dimmed() -> None:
     state = failing(calm())
 
     whole, focused = _drawn(state), _drawn(state, frozenset({"agent:detection-1"}))
@@ -194,7 +194,7 @@ def test_what_is_not_in_focus_is_held_back() -> None:
     assert focused.astype(int).sum() < 0.93 * whole.astype(int).sum()
 
 
-def test_health_is_told_by_more_than_colour() -> None:
+def test_health_is_shown_by_more_than_colour() -> None:
     ill = calm()
     services = {
         name: replace(row, health=Health.BROKEN) if name == "cart" else row

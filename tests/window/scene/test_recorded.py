@@ -63,7 +63,7 @@ def test_every_record_of_a_real_drill_is_drawn_once_or_counted(liar: Played) -> 
     assert all(steps[-1] - steps[0] + 1 == len(steps) for steps in seen.values())
 
 
-def test_only_the_liar_is_shown_as_one(liar: Played) -> None:
+def test_only_the_byzantine_agent_is_shown_as_one(liar: Played) -> None:
     seats = liar.at(9.0).seats
 
     liars = {seats.ids[sender] for sender, *_ in liar.scene.messages.contradictions}
@@ -71,7 +71,7 @@ def test_only_the_liar_is_shown_as_one(liar: Played) -> None:
     assert liars == {"detection-1"}
 
 
-def test_the_two_tales_are_seen_with_both_digests(liar: Played) -> None:
+def test_conflicting_messages_are_shown_with_both_digests(liar: Played) -> None:
     rows = liar.scene.messages.rows
     first = float(rows.leave_s[rows.twin > 0].min()) - liar.timeline.first_s
 
@@ -83,7 +83,7 @@ def test_the_two_tales_are_seen_with_both_digests(liar: Played) -> None:
     assert badge.sub.count("≠") == 1
 
 
-def test_the_convicted_agent_leaves_the_ring_and_the_view_turns_it(liar: Played) -> None:
+def test_the_quarantined_agent_leaves_the_ring_and_the_view_turns_it(liar: Played) -> None:
     before, after = liar.at(6.0), liar.at(20.0)
     row = before.seats.row_of["detection-1"]
 
@@ -98,13 +98,13 @@ def test_the_convicted_agent_leaves_the_ring_and_the_view_turns_it(liar: Played)
     assert heads[1] == after.state.swarm.primary if after.state.swarm else False
 
 
-def test_who_is_convicted_does_not_hang_on_words(liar: Played) -> None:
+def test_quarantine_is_recognised_regardless_of_wording(liar: Played) -> None:
     state = liar.recording.frames[-1].state
 
     assert quarantined_agents(replace(state, notices=("nobody is convicted",))) == ("detection-1",)
 
 
-def test_what_the_convicted_one_says_is_refused_and_says_why(liar: Played) -> None:
+def test_messages_of_the_quarantined_agent_are_rejected_with_the_reason(liar: Played) -> None:
     refused = liar.scene.messages.rows
     refused = refused.where(refused.fate == MessageFate.REFUSED)
 
@@ -145,7 +145,7 @@ def test_the_same_moment_is_the_same_picture_whatever_was_drawn_before(liar: Pla
     assert np.array_equal(once[1][: counts[1]], buffers.heads.places[: counts[1]])
 
 
-def test_only_what_a_liar_kept_from_the_others_is_missing(liar: Played) -> None:
+def test_only_messages_that_the_byzantine_agent_withheld_are_missing(liar: Played) -> None:
     lacks = liar.scene.messages.lacks.values()
 
     assert {lack.saying.sender for lack in lacks} <= {"detection-1"}
@@ -153,7 +153,7 @@ def test_only_what_a_liar_kept_from_the_others_is_missing(liar: Played) -> None:
     assert Played("kill-payments").scene.messages.lacks == {}
 
 
-def test_an_action_that_was_not_done_is_neither_gold_nor_told_as_done(liar: Played) -> None:
+def test_an_action_that_was_not_done_is_neither_gold_nor_shown_as_done(liar: Played) -> None:
     moment = liar.timeline.states_around(liar.timeline.first_s + 20.0)[0]
     done = compute_incident_timing(moment.t_s, moment.state)
     entries = tuple(

@@ -73,7 +73,7 @@ def test_of_overlapping_rounds_the_oldest_is_shown_and_the_others_are_counted() 
 
 
 @pytest.mark.parametrize("kind", ["status", "relay"])
-def test_what_is_no_vote_is_no_round(kind: str) -> None:
+def test_messages_that_are_not_votes_form_no_round(kind: str) -> None:
     writer = Writer()
     writer.say(FIVE[0], FIVE[1], kind, 1.0, 1.001)
 

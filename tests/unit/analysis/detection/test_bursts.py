@@ -26,20 +26,20 @@ def nats_after(bursts: list[int], last: int, kinds: int = 3) -> float:
     return max((each.nats for each in rows.broken(place * BIN_S)), default=0.0)
 
 
-def test_a_burst_as_long_as_those_before_is_no_sign() -> None:
+def test_a_burst_as_long_as_earlier_ones_is_not_an_anomaly() -> None:
     assert nats_after([], 5) > 0.0
     assert nats_after([4, 4, 4], 5) == 0.0
 
 
-def test_what_outlasts_the_bursts_before_is_a_sign() -> None:
+def test_a_burst_longer_than_earlier_ones_is_an_anomaly() -> None:
     assert nats_after([4, 4, 4], 4 + 5) > 0.0
 
 
-def test_an_incident_does_not_make_the_next_one_usual() -> None:
+def test_an_incident_does_not_make_the_next_one_look_normal() -> None:
     assert nats_after([40], 5) > 0.0
 
 
-def test_in_which_order_bursts_end_means_nothing() -> None:
+def test_the_order_in_which_bursts_end_does_not_matter() -> None:
     lengths = [random.Random(3).randrange(1, 2 * MAX_BURST_BINS) for _ in range(50)]
     one, other = BurstLengths(), BurstLengths()
     for length in lengths:

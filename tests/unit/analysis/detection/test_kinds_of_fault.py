@@ -105,7 +105,7 @@ CRIES: tuple[tuple[str, tuple[str, ...]], ...] = (
 
 @pytest.mark.parametrize(("severity", "lines"), CRIES)
 @pytest.mark.parametrize("service", ["shop", "pay"])
-def test_exceptions_that_show_only_as_log_lines(
+def test_exceptions_that_appear_only_in_logs_are_detected(
     service: str, severity: str, lines: tuple[str, ...]
 ) -> None:
     alarms, suspect = noticed(crying(service, severity, lines))
@@ -139,7 +139,7 @@ def test_a_fault_is_noticed_and_its_service_named(kind: str) -> None:
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3])
-def test_calm_is_left_calm(seed: int) -> None:
+def test_a_healthy_fleet_raises_no_alarm(seed: int) -> None:
     assert noticed(records(seed=seed)) == ([], "")
 
 
@@ -151,11 +151,11 @@ WRITTEN_BY_USERS = (
 
 
 @pytest.mark.parametrize("line", WRITTEN_BY_USERS)
-def test_words_that_users_write_raise_no_alarm(line: str) -> None:
+def test_user_input_in_logs_raises_no_alarm(line: str) -> None:
     assert noticed(crying("pay", "INFO", (line,))) == ([], "")
 
 
-def test_that_more_is_asked_is_no_fault() -> None:
+def test_more_traffic_is_not_a_fault() -> None:
     def busier(record: Record) -> Record:
         if (
             isinstance(record, MetricPoint)
@@ -185,7 +185,7 @@ def counters(reset_step: int, fault: bool) -> Iterator[Record]:
             yield MetricPoint(at_s, service, "errors_total", failed)
 
 
-def test_a_counter_that_begins_again_is_no_fault_and_one_that_runs_away_is() -> None:
+def test_a_counter_reset_is_not_a_fault_but_a_runaway_counter_is() -> None:
     assert noticed(counters(60, fault=False))[0] == []
     alarms, _ = noticed(counters(45, fault=True))
     assert [alarm.service for alarm in alarms] == ["pay"]

@@ -37,7 +37,7 @@ def ordinary(
     return MetricPoint(step * STEP_S, name, metric, 80.0 * rng.lognormvariate(0.0, 0.2))
 
 
-def test_time_that_is_lost_for_minutes_is_believed_and_soon_over() -> None:
+def test_latency_that_lasts_for_minutes_is_confirmed_and_clears_soon_after_it_ends() -> None:
     def told(rng: random.Random, name: str, step: int) -> Iterator[MetricPoint]:
         point = ordinary(rng, name, step)
         is_slow = name == "s2" and 60 <= step < 90
@@ -64,11 +64,11 @@ def bursts(rng: random.Random, name: str, step: int) -> Iterator[MetricPoint]:
 
 
 @pytest.mark.parametrize("seed", [1, 2])
-def test_what_a_healthy_fleet_does_now_and_then_is_not_believed(seed: int) -> None:
+def test_occasional_bursts_in_a_healthy_fleet_are_not_confirmed(seed: int) -> None:
     assert watched(bursts, 1_000, seed) == []
 
 
-def test_a_storm_of_failures_is_believed_whatever_counts_them() -> None:
+def test_a_storm_of_failures_is_confirmed_whichever_metric_counts_them() -> None:
     counted = dict.fromkeys(NAMES, 0.0)
 
     def told(rng: random.Random, name: str, step: int) -> Iterator[MetricPoint]:
@@ -87,7 +87,7 @@ def served(step: int, second: float, *, failed: bool) -> TraceSpan:
     return TraceSpan(at_s, "s0", "GET /", f"{at_s}", "1", "", 20.0, error=failed)
 
 
-def test_requests_that_fail_are_no_news_once_nobody_asks() -> None:
+def test_a_failure_anomaly_clears_once_requests_stop() -> None:
     watch = LiveDetector(NAMES, ())
     standing = []
     for step in range(70):
@@ -103,7 +103,7 @@ def test_requests_that_fail_are_no_news_once_nobody_asks() -> None:
     assert not any(standing[65:])
 
 
-def test_a_log_that_cries_out_is_told_of_as_such() -> None:
+def test_an_error_log_spike_is_reported_as_a_log_anomaly() -> None:
     watch = LiveDetector(NAMES, ())
     for step in range(60):
         at_s = step * STEP_S
@@ -118,7 +118,7 @@ def test_a_log_that_cries_out_is_told_of_as_such() -> None:
     assert sign.since_s == pytest.approx(40 * STEP_S, abs=2 * STEP_S)
 
 
-def test_many_series_are_judged_in_groups_and_too_many_are_counted() -> None:
+def test_many_series_are_evaluated_in_groups_and_dropped_series_are_counted() -> None:
     names = [f"s{number}" for number in range(8)]
     groups = MetricGroups(names, (), STEP_S)
     for step in range(2):
@@ -132,7 +132,7 @@ def test_many_series_are_judged_in_groups_and_too_many_are_counted() -> None:
     assert groups.dropped == 50
 
 
-def test_trouble_stands_until_it_eases_though_it_becomes_a_habit() -> None:
+def test_an_anomaly_stays_active_until_it_eases_even_if_the_baseline_adapts() -> None:
     def told(rng: random.Random, name: str, step: int) -> Iterator[MetricPoint]:
         point = ordinary(rng, name, step)
         is_slow = name == "s2" and 60 <= step < 130

@@ -30,7 +30,7 @@ def crowd(told: list[dict[tuple[str, str], float]]) -> list[list[ServiceOutlier]
     return [judge.step(row) for row in told]
 
 
-def test_the_service_whose_metrics_leave_their_habit_stands_out() -> None:
+def test_the_service_whose_metrics_leave_their_baseline_is_the_outlier() -> None:
     told = rows(60)
     for row in told[50:]:
         row["pay", "cpu"] *= 4.0
@@ -44,7 +44,7 @@ def test_the_service_whose_metrics_leave_their_habit_stands_out() -> None:
     assert all(not said or said[0].nats < 3.0 for said in found[:50])
 
 
-def test_one_wild_sample_is_no_standout() -> None:
+def test_one_extreme_sample_is_not_an_outlier() -> None:
     told = rows(60)
     for metric in METRICS:
         told[50]["pay", metric] = 10_000.0
@@ -53,7 +53,7 @@ def test_one_wild_sample_is_no_standout() -> None:
 
 
 @pytest.mark.parametrize("value", [float("inf"), -1.7e308, 1e150])
-def test_no_sample_ends_the_judging_however_large_it_is(value: float) -> None:
+def test_detection_continues_after_an_arbitrarily_large_sample(value: float) -> None:
     told = rows(110)
     for row in told[40:100:2]:
         row["pay", "cpu"] = value
@@ -64,7 +64,7 @@ def test_no_sample_ends_the_judging_however_large_it_is(value: float) -> None:
     assert crowd(told)[105][0].service == "cart"
 
 
-def test_kinds_of_measure_say_more_together_than_one_alone() -> None:
+def test_different_kinds_of_metric_score_higher_together_than_one_alone() -> None:
     def nats(*metrics: str) -> float:
         told = rows(60)
         for row in told[50:54]:
@@ -76,7 +76,7 @@ def test_kinds_of_measure_say_more_together_than_one_alone() -> None:
     assert nats("cpu", "memory") == pytest.approx(nats("cpu"), abs=0.5)
 
 
-def test_nothing_is_said_before_there_is_a_past() -> None:
+def test_nothing_is_reported_during_warm_up() -> None:
     assert not any(crowd(rows(WARM_UP_STEPS)))
 
 
@@ -97,7 +97,7 @@ def test_units_order_and_gaps_do_not_matter() -> None:
     assert crowd(told)[55][0].service == "pay"
 
 
-def test_a_metric_that_names_another_service_speaks_for_the_one_that_is_called() -> None:
+def test_a_metric_that_names_another_service_is_attributed_to_the_callee() -> None:
     told = rows(60)
     for place, row in enumerate(told):
         loud = 8.0 if place >= 50 else 1.0
@@ -122,7 +122,7 @@ def test_the_incident_of_half_an_hour_ago_does_not_hide_the_next() -> None:
     )
 
 
-def test_a_new_level_becomes_habit() -> None:
+def test_a_new_level_becomes_the_baseline() -> None:
     told = rows(140)
     for row in told[50:]:
         row["pay", "cpu"] *= 4.0
@@ -134,7 +134,9 @@ def test_a_new_level_becomes_habit() -> None:
     ("metric", "factor", "speaks"),
     [("p50", 0.1, False), ("availability", 0.1, True), ("availability", 10.0, False)],
 )
-def test_only_the_direction_that_hurts_speaks(metric: str, factor: float, speaks: bool) -> None:
+def test_only_a_change_in_the_harmful_direction_is_reported(
+    metric: str, factor: float, speaks: bool
+) -> None:
     told = [{(s, metric): value for (s, m), value in row.items() if m == "p50"} for row in rows(60)]
     for row in told[50:55]:
         row["pay", metric] *= factor
@@ -154,7 +156,7 @@ def test_evidence_near_an_open_incident_joins_it() -> None:
     assert incidents.joined == 3
 
 
-def test_what_breaks_next_door_after_a_lull_is_an_incident_of_its_own() -> None:
+def test_a_neighbours_failure_after_a_quiet_period_is_a_separate_incident() -> None:
     incidents = IncidentGrouper([("web", "cart"), ("cart", "stock")], step_s=10.0)
 
     assert incidents.opens(0.0, "stock")
@@ -163,7 +165,7 @@ def test_what_breaks_next_door_after_a_lull_is_an_incident_of_its_own() -> None:
     assert not incidents.opens(360.0, "stock")
 
 
-def test_a_storm_is_counted_and_not_opened() -> None:
+def test_incidents_beyond_the_limit_are_counted_but_not_opened() -> None:
     incidents = IncidentGrouper([(f"a{n}", f"b{n}") for n in range(20)], step_s=10.0)
 
     opened = sum(incidents.opens(float(n), f"a{n}") for n in range(20))
@@ -172,7 +174,7 @@ def test_a_storm_is_counted_and_not_opened() -> None:
     assert incidents.held_back == 20 - MAX_OPEN
 
 
-def test_without_a_topology_everything_is_near() -> None:
+def test_without_a_topology_all_services_count_as_neighbours() -> None:
     incidents = IncidentGrouper([], step_s=10.0)
 
     assert incidents.opens(0.0, "stock")

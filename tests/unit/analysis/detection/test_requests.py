@@ -80,13 +80,13 @@ def broken(
         ({"calls_bank": False}, CusumKey("pay", MISSING, "pay to bank")),
     ],
 )
-def test_what_goes_wrong_nearly_always_is_broken(
+def test_a_request_type_that_almost_always_fails_is_broken(
     fault: dict[str, float | bool], row: CusumKey
 ) -> None:
     assert row in broken(fault)
 
 
-def test_what_goes_wrong_now_and_then_is_not() -> None:
+def test_a_request_type_that_fails_occasionally_is_not_broken() -> None:
     assert not broken({"way_ms": 300.0}, every=3)
 
 
@@ -94,7 +94,7 @@ def test_nothing_is_broken_where_nothing_changes() -> None:
     assert not broken({}, from_s=END_S)
 
 
-def test_what_was_always_so_is_habit() -> None:
+def test_a_constant_failure_rate_is_the_baseline() -> None:
     assert not broken({"error": True}, from_s=0.0)
 
 
@@ -108,11 +108,11 @@ def bins(wrong: list[float], trials: int = 6) -> list[float]:
     return said
 
 
-def test_a_burst_within_one_bin_says_only_so_much() -> None:
+def test_a_burst_within_one_bin_has_a_capped_score() -> None:
     assert max(bins([0.0] * 20 + [1.0] + [0.0] * 5, trials=500)) < THRESHOLD / 4
 
 
-def test_a_new_habit_is_accepted_in_the_end() -> None:
+def test_a_new_baseline_is_eventually_accepted() -> None:
     said = bins([0.0] * 20 + [1.0] * 400)
 
     assert max(said) >= THRESHOLD
@@ -120,7 +120,7 @@ def test_a_new_habit_is_accepted_in_the_end() -> None:
 
 
 @given(st.lists(st.tuples(st.integers(0, 50), st.integers(0, 50)), max_size=300))
-def test_nats_stay_in_bounds_whatever_comes(told: list[tuple[int, int]]) -> None:
+def test_scores_stay_within_bounds_for_any_input(told: list[tuple[int, int]]) -> None:
     row = FailureCusum()
     for judged, (wrong, fine) in enumerate(told, start=1):
         for _ in range(wrong):
@@ -150,20 +150,20 @@ def crying(
     return found
 
 
-def test_a_log_that_starts_to_cry_out_is_heard() -> None:
+def test_an_error_log_spike_is_detected() -> None:
     assert CusumKey("pay", ERROR_LOG_SPIKE) in crying(BROKEN_S)
 
 
-def test_new_words_are_heard_in_a_log_that_was_always_loud() -> None:
+def test_new_messages_are_detected_in_a_log_that_always_had_many_errors() -> None:
     assert CusumKey("pay", ERROR_LOG_SPIKE) in crying(BROKEN_S, usual=0.9)
 
 
-def test_a_log_that_was_always_loud_is_not() -> None:
+def test_a_log_that_always_had_many_errors_is_not_a_spike() -> None:
     assert not crying(END_S, usual=0.9)
     assert BIN_S > 0
 
 
-def test_two_rows_that_are_not_quite_sure_are_no_surer_together() -> None:
+def test_two_rows_below_the_threshold_do_not_add_up() -> None:
     rows = CusumTable()
     for place in range(44):
         for signal in (FAILED, ERROR_LOG_SPIKE):

@@ -34,7 +34,7 @@ def test_every_row_holds_every_signal_once(spread_s: float) -> None:
     assert all(max(row.values()) - min(row.values()) < STEP_S for row in found)
 
 
-def test_a_row_that_is_whole_is_done_before_the_next_step() -> None:
+def test_a_complete_row_is_emitted_before_the_next_step() -> None:
     gathering, done = RowAssembler(STEP_S), []
     for step in range(10):
         for signal in SIGNALS:
@@ -44,7 +44,7 @@ def test_a_row_that_is_whole_is_done_before_the_next_step() -> None:
     assert [at_s for at_s, _ in done] == [9 * STEP_S]
 
 
-def test_signals_that_come_seldom_or_fall_silent_hold_nothing_up() -> None:
+def test_infrequent_or_silent_signals_do_not_delay_rows() -> None:
     gathering, done = RowAssembler(STEP_S), []
     for step in range(40):
         told = [s for s in SIGNALS if step < 20 or s[0] != "c"]

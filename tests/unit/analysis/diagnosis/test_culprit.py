@@ -34,14 +34,14 @@ def blamed(*changes: list[ChangeEvent], trouble: Trouble | None = None) -> str |
     return blame(seen, found.ranking, PAGE, began_s).ref
 
 
-def test_the_change_of_the_cause_shortly_before_is_blamed() -> None:
+def test_a_recent_change_to_the_root_cause_service_is_blamed() -> None:
     assert (
         blamed(deploy(ONSET_S - 40, "pay", "bad", POOL), deploy(ONSET_S - 30, "search", "good"))
         == "bad"
     )
 
 
-def test_a_change_after_the_onset_is_innocent_however_dangerous() -> None:
+def test_a_change_after_the_onset_is_not_blamed_however_risky() -> None:
     assert blamed(deploy(ONSET_S + 60, "pay", "late", POOL)) == NONE
 
 
@@ -56,7 +56,7 @@ def test_nothing_is_blamed_where_nothing_dangerous_changed() -> None:
     assert blamed(deploy(ONSET_S - 40, "search", "elsewhere", POOL)) == NONE
 
 
-def test_there_is_no_answer_where_no_change_is_told() -> None:
+def test_there_is_no_result_without_change_data() -> None:
     assert blamed() is None
 
 
@@ -72,14 +72,16 @@ def test_there_is_no_answer_where_no_change_is_told() -> None:
         ("-  row['meta']\n+  row['metadata']", ChangeRisk.NAME),
     ],
 )
-def test_what_a_diff_risks_is_read_from_what_it_really_changes(diff: str, risk: ChangeRisk) -> None:
+def test_the_risks_of_a_diff_are_derived_from_its_actual_changes(
+    diff: str, risk: ChangeRisk
+) -> None:
     assert risk in read_diff(diff, ["a.py"], "").risks
 
 
 @pytest.mark.parametrize(
     "file", ["docs/a.md", "web/theme.css", "tests/test_a.py", "go.sum", "src/a_test.go"]
 )
-def test_looks_words_tests_and_patches_change_no_behaviour(file: str) -> None:
+def test_changes_to_styles_text_tests_and_patch_files_are_cosmetic(file: str) -> None:
     assert read_diff(POOL, [file], "").cosmetic
 
 
@@ -89,19 +91,19 @@ def test_moving_code_is_no_risk() -> None:
     assert ChangeRisk.BOUND not in read_diff(moved, ["a.py"], "").risks
 
 
-def test_new_code_with_numbers_tightens_nothing_that_was_there() -> None:
+def test_new_code_with_numbers_does_not_count_as_tightening_a_limit() -> None:
     assert ChangeRisk.BOUND not in read_diff("+  cache = lru(max=256)", ["a.py"], "").risks
     assert ChangeRisk.GROWTH not in read_diff("+  cache = lru(max=256).add(x)", ["a.py"], "").risks
 
 
-def test_of_two_that_may_both_be_it_neither_is_blamed() -> None:
+def test_neither_of_two_equally_plausible_changes_is_blamed() -> None:
     alike = [deploy(ONSET_S - 40, "pay", ref, POOL) for ref in ("one", "two")]
 
     assert blamed(alike[0]) == "one"
     assert blamed(*alike) == NONE
 
 
-def test_another_release_of_a_library_is_blamed_where_trouble_names_it() -> None:
+def test_a_library_upgrade_is_blamed_if_the_alert_names_the_library() -> None:
     bump = "-  example.org/wire/protobuf v1.31\n+  example.org/wire/protobuf v1.34"
 
     def with_page(summary: str) -> str | None:
@@ -115,11 +117,11 @@ def test_another_release_of_a_library_is_blamed_where_trouble_names_it() -> None
     assert with_page("pay is slow") == NONE
 
 
-def test_history_holds_changes_that_it_was_told() -> None:
+def test_history_keeps_the_changes_that_it_was_given() -> None:
     assert History(["a"], (), deploy(1, "a", "x")).changes[0].ref == "x"
 
 
-def test_a_removed_flag_is_a_change_and_the_name_of_a_file_is_none() -> None:
+def test_a_removed_flag_counts_as_a_changed_line_but_a_file_header_does_not() -> None:
     diff = (
         "--- a/flags\n+++ b/flags\n@@ -1 +1 @@\n---max-connections=50\n+--max-connections=2\n+\n---"
     )
@@ -141,7 +143,7 @@ def test_a_removed_flag_is_a_change_and_the_name_of_a_file_is_none() -> None:
         ("app.py", "timeout = 30  # see info.txt", "timeout = 1  # see info.txt"),
     ],
 )
-def test_another_bound_is_seen_whatever_stands_beside_it(
+def test_a_changed_limit_is_detected_whatever_surrounds_it(
     file: str, before: str, after: str
 ) -> None:
     assert ChangeRisk.BOUND in read_diff(f"-{before}\n+{after}", [file], "").risks

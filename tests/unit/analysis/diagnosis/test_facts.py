@@ -26,28 +26,28 @@ def blamed(*facts: ServiceFacts, graph: DependencyGraph = CALLED) -> set[str]:
     return {reason.service for reason in found if reason.ground is EvidenceKind.GONE}
 
 
-def test_a_page_that_fails_with_what_it_asks_blames_the_callee_alone() -> None:
+def test_a_health_check_that_fails_together_with_a_dependency_blames_only_the_dependency() -> None:
     assert blamed(ServiceFacts("front", silent=3), ServiceFacts("stock", silent=2)) == {"stock"}
     assert blamed(ServiceFacts("front", unwell=3), ServiceFacts("stock", gone=1)) == {"stock"}
 
 
-def test_a_page_that_fails_alone_blames_its_own_service() -> None:
+def test_a_health_check_that_fails_alone_blames_its_own_service() -> None:
     assert blamed(ServiceFacts("front", silent=3), ServiceFacts("stock")) == {"front"}
 
 
-def test_the_orchestrators_word_counts_whatever_is_wrong_below() -> None:
+def test_orchestrator_status_counts_even_if_dependencies_are_failing() -> None:
     assert blamed(ServiceFacts("front", gone=2), ServiceFacts("stock", gone=2)) == {
         "front",
         "stock",
     }
 
 
-def test_services_that_call_each_other_clear_nobody() -> None:
+def test_services_that_call_each_other_do_not_clear_each_other() -> None:
     facts = (ServiceFacts("front", silent=3), ServiceFacts("stock", silent=3))
     assert blamed(*facts, graph=ROUND) == {"front", "stock"}
 
 
-def test_who_may_suffer_from_another_is_suspected_after_him() -> None:
+def test_a_service_that_may_be_affected_by_another_ranks_below_it() -> None:
     ends = OrchestratorFinding(OrchestratorFindingKind.ENDS, "Deployment front")
     suffers = OrchestratorFinding(OrchestratorFindingKind.ENDS, "Deployment front", suffers=True)
     once = OrchestratorFinding(
@@ -60,7 +60,7 @@ def test_who_may_suffer_from_another_is_suspected_after_him() -> None:
     assert weights(front=once, stock=stock)["front"] < SYMPTOM
 
 
-def test_what_accounts_for_several_victims_says_more_than_what_has_one() -> None:
+def test_a_finding_that_explains_several_failures_outweighs_one_that_explains_one() -> None:
     node = OrchestratorFinding(OrchestratorFindingKind.NODE, "Node a")
     image = OrchestratorFinding(OrchestratorFindingKind.NO_IMAGE, "Deployment mail")
     found = weights(mail=image, front=node, stock=node)
@@ -75,7 +75,7 @@ def weights(**complaints: OrchestratorFinding) -> dict[str, float]:
     return {it.service: it.weight for it in found if it.ground is EvidenceKind.EVENTS}
 
 
-def test_what_complains_beside_pods_that_work_neither_blames_nor_clears() -> None:
+def test_a_finding_beside_working_pods_neither_blames_nor_clears_a_service() -> None:
     ends = ServiceFacts(
         "front", complaints=(OrchestratorFinding(OrchestratorFindingKind.ENDS, "Deployment front"),)
     )
@@ -88,7 +88,9 @@ def test_what_complains_beside_pods_that_work_neither_blames_nor_clears() -> Non
     assert weights == {"front": SYMPTOM, "stock": MIN_FINDING_WEIGHT}
 
 
-def test_a_release_is_blamed_for_minutes_where_its_orchestrator_says_that_no_run_works() -> None:
+def test_a_release_stays_suspect_for_minutes_if_the_orchestrator_reports_all_replicas_failing() -> (
+    None
+):
     """The orchestrator retries many times before it reports the failure."""
 
     def is_blamed(after_ms: int, *complaints: OrchestratorFinding) -> bool:

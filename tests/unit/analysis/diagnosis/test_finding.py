@@ -24,7 +24,7 @@ def grounds(finding: RootCauseResult) -> set[EvidenceKind]:
 
 @pytest.mark.parametrize("seed", [1, 2])
 @pytest.mark.parametrize("service", SERVICES)
-def test_a_slow_service_is_the_cause_and_not_those_who_wait_for_it(service: str, seed: int) -> None:
+def test_a_slow_service_is_the_cause_and_not_its_waiting_callers(service: str, seed: int) -> None:
     finding = found(Trouble(service, "slow"), seed)
 
     assert finding.ranking.suspects[0].service == service
@@ -33,7 +33,7 @@ def test_a_slow_service_is_the_cause_and_not_those_who_wait_for_it(service: str,
 
 
 @pytest.mark.parametrize("service", BELOW)
-def test_metrics_alone_show_who_is_slow(service: str) -> None:
+def test_metrics_alone_identify_the_slow_service(service: str) -> None:
     seen = history(Trouble(service, "hot"), spans=False, logs=False)
 
     assert (
@@ -43,12 +43,12 @@ def test_metrics_alone_show_who_is_slow(service: str) -> None:
 
 
 @pytest.mark.parametrize("service", BELOW)
-def test_time_on_all_ways_of_a_service_is_its_own(service: str) -> None:
+def test_latency_on_all_links_of_a_service_is_attributed_to_that_service(service: str) -> None:
     assert found(Trouble(service, "way")).ranking.suspects[0].service == service
 
 
 @pytest.mark.parametrize("service", SERVICES)
-def test_a_failing_service_is_told_by_its_errors_and_its_log(service: str) -> None:
+def test_a_failing_service_is_identified_by_its_errors_and_its_log(service: str) -> None:
     finding = found(Trouble(service, "failing"))
 
     assert finding.ranking.suspects[0].service == service
@@ -60,7 +60,7 @@ def test_a_failing_service_is_told_by_its_errors_and_its_log(service: str) -> No
 
 
 @pytest.mark.parametrize("service", CALLING)
-def test_a_service_that_stops_calling_is_told_by_what_is_missing(service: str) -> None:
+def test_a_service_that_stops_calling_is_identified_by_the_missing_calls(service: str) -> None:
     finding = found(Trouble(service, "mute"))
 
     assert finding.ranking.suspects[0].service == service
@@ -68,7 +68,7 @@ def test_a_service_that_stops_calling_is_told_by_what_is_missing(service: str) -
 
 
 @pytest.mark.parametrize("seed", range(4))
-def test_a_page_about_nothing_finds_nothing(seed: int) -> None:
+def test_a_false_alert_yields_no_suspects(seed: int) -> None:
     page = ExternalPage(ONSET_S + 60, "shop", "request_latency_ms")
 
     finding = find_root_cause(history(None, seed), page.at_s, END_S, page, told=False)
@@ -77,7 +77,7 @@ def test_a_page_about_nothing_finds_nothing(seed: int) -> None:
     assert finding.confidence == 0.0
 
 
-def test_a_page_is_answered_with_what_the_paged_service_depends_on() -> None:
+def test_an_alert_is_traced_to_a_dependency_of_the_alerting_service() -> None:
     page = ExternalPage(ONSET_S + 60, "front", "request_latency_ms")
 
     finding = find_root_cause(history(Trouble("store", "slow")), page.at_s, END_S, page, told=False)
@@ -86,7 +86,7 @@ def test_a_page_is_answered_with_what_the_paged_service_depends_on() -> None:
     assert finding.ranking.suspects[0].reasons[0].signal
 
 
-def test_an_availability_that_drops_is_seen_as_one_that_rises_is() -> None:
+def test_a_drop_in_availability_is_detected_like_a_rise_in_other_metrics() -> None:
     def as_availability(record: Record) -> Record:
         if isinstance(record, MetricPoint) and record.metric == "error_ratio":
             return MetricPoint(
@@ -101,14 +101,14 @@ def test_an_availability_that_drops_is_seen_as_one_that_rises_is() -> None:
     )
 
 
-def test_those_who_only_suffer_are_ruled_out() -> None:
+def test_services_that_are_only_affected_are_ruled_out() -> None:
     finding = found(Trouble("pay", "slow"))
 
     assert "search" in {suspect.service for suspect in finding.ruled_out} or not finding.ruled_out
     assert "pay" not in {suspect.service for suspect in finding.ruled_out}
 
 
-def test_counters_that_nobody_declared_are_judged_by_how_fast_they_rise() -> None:
+def test_undeclared_counters_are_evaluated_by_their_rate() -> None:
     counted = dict.fromkeys(SERVICES, 0.0)
 
     def counting(record: Record) -> Record:
@@ -127,7 +127,7 @@ def test_counters_that_nobody_declared_are_judged_by_how_fast_they_rise() -> Non
     assert errors == ["store"]
 
 
-def test_what_does_not_move_with_the_page_is_not_blamed_for_it() -> None:
+def test_a_service_uncorrelated_with_the_alert_is_not_blamed() -> None:
     """``search`` is even slower, but intermittently, and the alerting signal does not follow it."""
 
     def restless(record: Record) -> Record:
@@ -150,7 +150,7 @@ def test_what_does_not_move_with_the_page_is_not_blamed_for_it() -> None:
 
 
 @pytest.mark.parametrize("seed", [1, 2])
-def test_work_that_is_left_out_without_an_error_shows_in_the_lines_for_each_request(
+def test_silently_skipped_work_shows_as_fewer_log_lines_per_request(
     seed: int,
 ) -> None:
     """``pay`` keeps responding but logs only every second line."""

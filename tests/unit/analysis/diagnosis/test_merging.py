@@ -9,22 +9,22 @@ names = st.sampled_from(["a", "b", "c", "d"])
 opinions = st.dictionaries(names, st.floats(0, 1e6), max_size=4)
 
 
-def test_the_merged_ranking_is_what_most_say() -> None:
+def test_the_merged_ranking_follows_the_majority() -> None:
     said = [{"a": 9.0, "b": 3.0}] * 3 + [{"b": 1.0}, {}]
 
     assert list(merge_rankings(said, 1)) == ["a", "b"]
 
 
-def test_too_few_opinions_say_nothing() -> None:
+def test_too_few_rankings_give_an_empty_result() -> None:
     assert merge_rankings([{"a": 1.0}, {"a": 1.0}], 1) == {}
 
 
-def test_when_most_find_nothing_nothing_is_found() -> None:
+def test_the_result_is_empty_when_most_agents_find_nothing() -> None:
     assert merge_rankings([{"a": 1.0}, {"b": 2.0}, {}, {}, {}], 1) == {}
     assert merge_rankings([{"a": 1.0}, {"a": 2.0}, {"a": 1.0}, {}, {}], 1) == {"a": 1.0}
 
 
-def test_nobody_gains_by_shouting() -> None:
+def test_extreme_scores_give_an_agent_no_extra_influence() -> None:
     honest = [{"a": 1.0, "b": 0.2}] * 4
 
     assert merge_rankings([*honest, {"b": 1e300}], 1) == merge_rankings([*honest, {"b": 1.0}], 1)
@@ -32,7 +32,7 @@ def test_nobody_gains_by_shouting() -> None:
 
 
 @given(st.lists(opinions, min_size=4, max_size=4), opinions)
-def test_one_liar_of_five_keeps_every_score_between_what_honest_agents_said(
+def test_with_one_byzantine_agent_of_five_every_score_stays_within_the_honest_range(
     honest: list[dict[str, float]], lie: dict[str, float]
 ) -> None:
     scores = merge_rankings([*honest, lie], 1)
@@ -44,5 +44,7 @@ def test_one_liar_of_five_keeps_every_score_between_what_honest_agents_said(
 
 
 @given(st.lists(opinions, min_size=5, max_size=5), st.permutations(range(5)))
-def test_who_says_it_does_not_matter(said: list[dict[str, float]], order: list[int]) -> None:
+def test_the_order_of_agents_does_not_matter(
+    said: list[dict[str, float]], order: list[int]
+) -> None:
     assert merge_rankings(said, 1) == merge_rankings([said[place] for place in order], 1)

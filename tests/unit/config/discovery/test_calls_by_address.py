@@ -7,7 +7,7 @@ import pytest
 from engine.remediation.orchestrators.discovered import ExposedAddress, ExposureKind
 from engine.remediation.orchestrators.kubernetes.inventory import services
 from engine.remediation.orchestrators.kubernetes.settings import texts_in
-from tests.unit.remediation.orchestrators.test_finding_in_clusters import (
+from tests.unit.remediation.orchestrators.test_cluster_discovery import (
     CONTEXT,
     called,
     config_map,
@@ -85,11 +85,11 @@ def test_a_call_is_known_by_any_address_of_a_service(container: dict[str, Any]) 
     "value",
     ["10.0.0.1", "http://10.0.0.120:8080", "127.0.0.1:30080", "0.0.0.0:30080", "80:30080", "30080"],
 )
-def test_an_address_of_nobody_here_is_no_call(value: str) -> None:
+def test_an_address_that_belongs_to_no_service_is_not_a_call(value: str) -> None:
     assert called(told(**variable(value)), labelled("stock"), STOCK) == set()
 
 
-def test_of_services_that_share_an_address_the_port_tells() -> None:
+def test_services_that_share_an_address_are_distinguished_by_port() -> None:
     stock = service("stock", clusterIP="None", balancers=["203.0.113.7"])
     prices = service("prices", ports=[{"port": 9000}], balancers=["203.0.113.7"])
     both = labelled("stock"), labelled("prices"), stock, prices
@@ -97,7 +97,7 @@ def test_of_services_that_share_an_address_the_port_tells() -> None:
     assert called(told(**variable("http://203.0.113.7:9000")), *both) == {("orders", "prices")}
 
 
-def test_variables_are_put_into_others_and_do_not_grow_without_end() -> None:
+def test_variable_references_are_expanded_up_to_a_size_limit() -> None:
     def env(*values: str) -> dict[str, Any]:
         return {"env": [{"name": f"V{at}", "value": it} for at, it in enumerate(values)]}
 
@@ -107,7 +107,7 @@ def test_variables_are_put_into_others_and_do_not_grow_without_end() -> None:
     assert sum(map(len, texts_in(grown, "shop", {}))) < 4_000
 
 
-def test_a_port_of_the_nodes_is_where_people_come_in() -> None:
+def test_a_node_port_is_an_entry_point_for_users() -> None:
     web = service("stock", type="NodePort", ports=[{"port": 443, "nodePort": 30443}])
     told = [{"type": "InternalIP", "address": "10.1.0.1"}, {"type": "Hostname", "address": "n"}]
     node = {"kind": "Node", "metadata": {"name": "n"}, "status": {"addresses": told}}

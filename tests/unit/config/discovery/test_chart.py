@@ -58,7 +58,7 @@ def sorted_rules(found):
     return {**found, "rules": sorted(rules, key=json.dumps)} if rules else found
 
 
-def test_it_has_what_connect_applies_with_the_rights_that_connect_prints() -> None:
+def test_the_chart_has_the_same_objects_and_permissions_as_connect() -> None:
     cluster = KubernetesInstall("prod", "shop", (), "registry.test:5000/watcher:1", WORKLOADS)
     applied = objects(f"{claim_text('shop')}---\n{manifest_text(cluster, SETTINGS, PROJECT)}")
 
@@ -82,7 +82,7 @@ def test_it_has_what_connect_applies_with_the_rights_that_connect_prints() -> No
         assert sorted_rules(made[key]) == sorted_rules(expected), key
 
 
-def test_nothing_in_its_pod_may_more_than_restricted_pods_may() -> None:
+def test_the_pod_meets_the_restricted_pod_security_standard() -> None:
     spec = pod()
 
     assert spec["securityContext"]["runAsNonRoot"]
@@ -98,7 +98,7 @@ def test_nothing_in_its_pod_may_more_than_restricted_pods_may() -> None:
     assert "token" in str(mend["volumeMounts"])
 
 
-def test_it_takes_the_values_that_people_set() -> None:
+def test_the_chart_applies_user_supplied_values() -> None:
     tolerations = [{"key": "dedicated", "operator": "Exists", "effect": "NoSchedule"}]
     digest = f"sha256:{'ab' * 32}"
     made = rendered(
@@ -142,7 +142,9 @@ def test_it_takes_the_values_that_people_set() -> None:
         SETTINGS.replace("[doors]                 # send traces here\nport = 4320", ""),
     ],
 )
-def test_with_a_certificate_other_pods_reach_the_doors(settings: str, tmp_path: Path) -> None:
+def test_with_a_certificate_other_pods_can_reach_the_ingest_endpoints(
+    settings: str, tmp_path: Path
+) -> None:
     made = rendered({**GIVEN, "settings": settings, "telemetry": {"tlsSecret": "door"}})
 
     written = made["ConfigMap", PROJECT, "shop"]["data"][f"{PROJECT}.toml"]
@@ -156,7 +158,7 @@ def test_with_a_certificate_other_pods_reach_the_doors(settings: str, tmp_path: 
     assert (port["port"], port["targetPort"]) == (4318, doors.port)
 
 
-def test_a_door_of_ones_own_stays_as_it_is() -> None:
+def test_a_user_defined_ingest_section_is_left_unchanged() -> None:
     own = SETTINGS.replace("port = 4320", 'host = "10.0.0.1"\ncertificate = "/a"\nkey = "/b"')
 
     made = rendered({**GIVEN, "settings": own, "telemetry": {"tlsSecret": "door"}})
@@ -179,14 +181,14 @@ def test_a_door_of_ones_own_stays_as_it_is() -> None:
         ({"tolerations": {"key": "a"}}, "at '/tolerations': got object, want array"),
     ],
 )
-def test_wrong_values_are_refused_with_their_place(values: dict[str, object], said: str) -> None:
+def test_invalid_values_are_rejected_with_their_path(values: dict[str, object], said: str) -> None:
     with pytest.raises(Refused) as refused:
         rendered({**GIVEN, **values})
 
     assert said in str(refused.value)
 
 
-def test_it_has_the_version_of_the_program() -> None:
+def test_the_chart_has_the_version_of_the_program() -> None:
     program = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
 
     chart = yaml.safe_load((CHART / "Chart.yaml").read_text())

@@ -72,21 +72,21 @@ CALL = DiscoveredCall("OrderService", "db", CallEvidence.SOCKETS)
         ("/srv/ordersystem", "orders", False),
     ],
 )
-def test_a_host_is_named_where_an_address_has_one(text: str, host: str, is_named: bool) -> None:
+def test_a_host_is_recognised_inside_an_address(text: str, host: str, is_named: bool) -> None:
     assert StartupSettings([text]).names(host) is is_named
 
 
-def test_a_port_counts_only_as_a_whole() -> None:
+def test_a_port_matches_only_as_a_whole_number() -> None:
     assert StartupSettings(["http://localhost:5000/"]).names("localhost", 5000)
     assert not StartupSettings(["http://localhost:50001/"]).names("localhost", 5000)
 
 
-def test_a_port_that_stands_alone_in_a_variable_is_one_of_this_machine() -> None:
+def test_a_bare_port_in_a_variable_refers_to_localhost() -> None:
     assert StartupSettings(["STOCK_PORT=5000"]).names("localhost", 5000)
     assert not StartupSettings(["STOCKS=5000"]).names("localhost", 5000)
 
 
-def test_an_environment_that_all_share_says_nothing_of_calls() -> None:
+def test_an_environment_shared_by_all_services_implies_no_calls() -> None:
     shared = "RATES_URL=http://127.0.0.1:5000/"
     rates = DiscoveredService(
         name="rates", place="p", resource={}, ports=(5000,), told=StartupSettings([shared])
@@ -107,7 +107,7 @@ def _told(*texts: str) -> StartupSettings:
     return StartupSettings(texts, of_process=True)
 
 
-def test_what_all_programs_of_a_supervisor_inherit_says_nothing_of_one() -> None:
+def test_variables_inherited_from_a_supervisor_imply_no_calls() -> None:
     # nginx overwrites its environment with its process title, so its inherited variables cannot be
     # read.
     shared, own = "SITE_PORT=8080", "PRICES=http://127.0.0.1:5000/"
@@ -130,13 +130,13 @@ def test_what_all_programs_of_a_supervisor_inherit_says_nothing_of_one() -> None
     assert {(it.caller, it.callee) for it in found} == {("api", "prices"), ("elsewhere", "nginx")}
 
 
-def test_what_a_service_was_told_cannot_be_printed() -> None:
+def test_startup_settings_do_not_appear_in_repr() -> None:
     assert "secret" not in repr(
         DiscoveredService(name="a", place="b", resource={}, told=StartupSettings(["secret"]))
     )
 
 
-def test_a_guess_against_a_known_call_is_dropped() -> None:
+def test_a_guess_that_contradicts_a_known_call_is_dropped() -> None:
     front = DiscoveredService(name="front", place="p", resource={}, after=("proxy",))
     proxy = DiscoveredService(name="proxy", place="p", resource={})
 
@@ -146,7 +146,7 @@ def test_a_guess_against_a_known_call_is_dropped() -> None:
     )
 
 
-def test_services_with_one_name_are_told_apart_by_their_place() -> None:
+def test_services_with_the_same_name_are_distinguished_by_location() -> None:
     twice = [DiscoveredService(name=name, place=place, resource={}) for name, place in
              [("Orders", "docker"), ("orders", "systemd"), ("orders", "systemd"), ("db", "docker")]]  # fmt: skip
 
@@ -158,7 +158,7 @@ def test_services_with_one_name_are_told_apart_by_their_place() -> None:
     ]
 
 
-def test_the_file_is_what_the_engine_reads_whatever_services_are_called(tmp_path: Path) -> None:
+def test_the_engine_can_read_the_written_file_whatever_the_service_names(tmp_path: Path) -> None:
     services = _with_unique_names([ORDERS, DB])
     named = {it.place: it.name for it in services}
     call = DiscoveredCall("OrderService", named[one_line(DB.place)], CallEvidence.SOCKETS)
@@ -182,7 +182,7 @@ def test_the_file_is_what_the_engine_reads_whatever_services_are_called(tmp_path
     assert settings.doors.port == 4400
 
 
-def test_what_it_may_do_changes_and_nothing_else_of_the_file(tmp_path: Path) -> None:
+def test_changing_the_mode_changes_nothing_else_in_the_file(tmp_path: Path) -> None:
     path = tmp_path / "a.toml"
     text = new_settings_text("shop", "observe", 4400, [ORDERS], [], Metrics(""))
     path.write_text(with_mode(text, "auto") or "")
@@ -192,7 +192,7 @@ def test_what_it_may_do_changes_and_nothing_else_of_the_file(tmp_path: Path) -> 
     assert with_mode('policy = "mine.toml"', "auto") is None
 
 
-def test_what_people_forbid_after_auto_stays_forbidden_when_auto_is_said_again() -> None:
+def test_user_restrictions_survive_setting_auto_mode_again() -> None:
     auto = (
         with_mode(new_settings_text("shop", "observe", 4400, [ORDERS], [], Metrics("")), "auto")
         or ""
@@ -205,7 +205,7 @@ def test_what_people_forbid_after_auto_stays_forbidden_when_auto_is_said_again()
     assert with_mode(loose, "observe") == with_mode(auto, "observe")
 
 
-def test_a_second_look_finds_what_is_new_and_what_is_gone(tmp_path: Path) -> None:
+def test_a_rescan_finds_added_and_removed_services(tmp_path: Path) -> None:
     path = tmp_path / "a.toml"
     database = msgspec.structs.replace(DB, name="db", place="docker")
     text = new_settings_text("shop", "ask", 4318, [ORDERS, database], [CALL], Metrics(""))
@@ -234,7 +234,7 @@ def test_a_call_that_was_seen_only_later_can_be_added(tmp_path: Path) -> None:
     assert not new_calls([CALL], read_settings(path)[1])
 
 
-def test_calls_that_settings_name_are_added_where_a_file_has_none_and_never_put_back(
+def test_calls_inferred_from_settings_are_added_only_to_a_file_without_calls(
     tmp_path: Path,
 ) -> None:
     path = tmp_path / "shop.toml"
@@ -247,7 +247,7 @@ def test_calls_that_settings_name_are_added_where_a_file_has_none_and_never_put_
     assert not new_calls(named, read_settings(path)[1])
 
 
-def test_where_no_calls_are_found_that_is_said_with_what_it_costs_and_what_helps() -> None:
+def test_finding_no_calls_is_reported_with_the_consequence_and_the_fix() -> None:
     cart = DiscoveredService(name="cart", place="docker", resource={})
 
     (said,) = calls_lines([], [ORDERS, cart])
@@ -258,17 +258,17 @@ def test_where_no_calls_are_found_that_is_said_with_what_it_costs_and_what_helps
     assert [*calls_lines([CALL], [ORDERS, cart])] == [*calls_lines([CALL])]
 
 
-def test_the_command_offers_every_tool_that_can_be_asked() -> None:
+def test_the_command_offers_every_supported_tool() -> None:
     # The command keeps its own list so that ``--help`` imports nothing.
     assert connect.TOOLS == scan.TOOLS
 
 
-def test_ports_are_taken_where_enough_are_free_on_end() -> None:
+def test_the_first_large_enough_range_of_consecutive_free_ports_is_chosen() -> None:
     assert free_ports([], 6) == 4318
     assert free_ports([4318, 4320, 4325], 6) == 4326
 
 
-def test_the_table_says_what_can_be_done_and_what_is_missing() -> None:
+def test_the_table_shows_available_actions_and_missing_telemetry() -> None:
     rows = list(table_lines([ORDERS, DB], Metrics("", services=frozenset({"db\x1b[31m"}))))
 
     assert rows[1].split("  ")[-1] == "restarted"
@@ -291,9 +291,7 @@ def test_databases_are_known_by_their_program(program: str, kind: tuple[str, boo
     assert kind_of(program) == kind
 
 
-def test_of_prometheus_one_way_of_counting_calls_is_taken_by_the_label_that_names_services() -> (
-    None
-):
+def test_one_prometheus_request_metric_is_chosen_with_the_label_that_names_services() -> None:
     names = request_metrics(["up", "http_requests_total", "http_server_requests_seconds_count",
                      "http_server_requests_seconds_sum", "http_server_requests_seconds_bucket"])  # fmt: skip
     series = [{"job": "apps", "app": "OrderService"}, {"job": "apps", "app": "cart"}]
@@ -321,7 +319,7 @@ def test_sockets_are_read_as_the_kernel_lists_them() -> None:
     assert next(iter(read(f"head\n{mapped}"))).address == "127.0.0.1"
 
 
-async def test_a_database_is_asked_at_its_port_and_nobody_else_is() -> None:
+async def test_only_databases_get_a_tcp_health_check() -> None:
     server = await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0)
     port = server.sockets[0].getsockname()[1]
     shared = {"place": "p", "resource": {}, "ports": (port,)}

@@ -97,7 +97,7 @@ def _at(service: DiscoveredService, path: str = "/", host: str = "127.0.0.1") ->
     return f"http://{host}:{service.ports[0]}{path}"
 
 
-async def test_people_use_the_page_of_whom_nobody_else_asks(serve: Serve) -> None:
+async def test_the_entry_point_is_the_service_that_no_other_service_calls(serve: Serve) -> None:
     api = await serve("api", {"/": "hello"})
     front = await serve("front", {"/": "to /shop", "/shop": "welcome"})
     job = DiscoveredService(name="job", place="p", resource={})
@@ -110,7 +110,7 @@ async def test_people_use_the_page_of_whom_nobody_else_asks(serve: Serve) -> Non
     assert found == DiscoveredEntryPoint(_at(front), "front")
 
 
-async def test_who_only_watches_is_nobody_whom_people_use(serve: Serve) -> None:
+async def test_a_monitoring_tool_is_not_an_entry_point(serve: Serve) -> None:
     build = '{"status":"success","data":{"version":"3.1"}}'
     metrics = await serve("a-prometheus", {"/": "to /query", "/api/v1/status/buildinfo": build})
     exporter = await serve("exporter", {"/": '<a href="/metrics">Metrics</a>'})
@@ -121,7 +121,7 @@ async def test_who_only_watches_is_nobody_whom_people_use(serve: Serve) -> None:
     assert await _used([metrics, exporter, site], *calls) == DiscoveredEntryPoint(_at(site), "site")
 
 
-async def test_a_service_that_is_asked_by_a_front_without_a_page_is_not_what_people_use(
+async def test_a_backend_of_a_frontend_without_a_page_is_not_an_entry_point(
     serve: Serve,
 ) -> None:
     api, front = await serve("api", {"/": "hello"}), await serve("front", {})
@@ -129,14 +129,16 @@ async def test_a_service_that_is_asked_by_a_front_without_a_page_is_not_what_peo
     assert await _used([api, front], _call(front, api)) is None
 
 
-async def test_a_site_that_answers_by_its_name_alone_is_asked_by_it(serve: Serve) -> None:
+async def test_a_site_that_responds_only_to_its_host_name_is_probed_by_that_name(
+    serve: Serve,
+) -> None:
     pages: Pages = {"/": "Welcome to a new server", "localhost/": "hello"}
     site = await serve("site", pages, sites=("shop.invalid", "localhost"))
 
     assert await _used([site]) == DiscoveredEntryPoint(_at(site, host="localhost"), "site")
 
 
-async def test_a_site_whose_name_leads_nowhere_from_here_is_asked_at_its_address_by_its_name(
+async def test_a_site_whose_name_does_not_resolve_is_probed_by_address_with_a_host_header(
     serve: Serve,
 ) -> None:
     pages: Pages = {"/": "Welcome to a new server", "shop.invalid/": "hello"}
@@ -145,14 +147,14 @@ async def test_a_site_whose_name_leads_nowhere_from_here_is_asked_at_its_address
     assert await _used([site]) == DiscoveredEntryPoint(_at(site), "site", "shop.invalid")
 
 
-async def test_what_programs_read_is_no_page_while_there_is_one_for_people(serve: Serve) -> None:
+async def test_an_api_is_the_entry_point_only_if_there_is_no_web_page(serve: Serve) -> None:
     api, site = await serve("api", {"/": '{"hello": 1}'}), await serve("site", {"/": "hello"})
 
     assert await _used([api, site]) == DiscoveredEntryPoint(_at(site), "site")
     assert await _used([api]) == DiscoveredEntryPoint(_at(api), "api", is_page=False)
 
 
-async def test_who_refuses_strangers_is_asked_by_the_name_of_the_site_in_front(
+async def test_a_backend_that_rejects_unknown_hosts_is_checked_with_the_frontends_host_name(
     serve: Serve,
 ) -> None:
     pages: Pages = dict.fromkeys(COMMON_HEALTH_PATHS, 400) | {"shop.invalid/health": "ok"}
@@ -174,7 +176,7 @@ async def test_a_page_with_another_token_each_time_is_the_same_page(serve: Serve
     assert await _used([site]) == DiscoveredEntryPoint(_at(site), "site")
 
 
-async def test_who_is_sent_on_to_another_port_uses_that_one(serve: Serve) -> None:
+async def test_a_redirect_to_another_port_is_followed(serve: Serve) -> None:
     site = await serve("site", {"/": "hello"})
     old = await serve("old", {"/": f"to {_at(site)}login?session=secret"})
     away = await serve("away", {"/": "to http://192.0.2.1/login"})
@@ -186,7 +188,7 @@ async def test_who_is_sent_on_to_another_port_uses_that_one(serve: Serve) -> Non
     assert "would not reach the application" in used.warning
 
 
-async def test_a_page_that_a_proxy_passes_on_is_not_its_own_health(serve: Serve) -> None:
+async def test_a_health_check_forwarded_by_a_proxy_is_not_the_proxys_own(serve: Serve) -> None:
     api = await serve("api", {"/healthz": '{"up": 12.5}', "/health": "ok"}, signed="python")
     own = await serve("own", {"/health": "front is well"}, "nginx", _at(api, ""))
     none = await serve("none", {}, "nginx", _at(api, ""))
@@ -208,7 +210,7 @@ async def test_a_page_that_a_proxy_passes_on_is_not_its_own_health(serve: Serve)
     ]
 
 
-async def test_what_watches_is_known_by_its_answers_on_any_port(serve: Serve) -> None:
+async def test_monitoring_tools_are_recognised_by_their_responses_on_any_port(serve: Serve) -> None:
     build = '{"status":"success","data":{"version":"3.1"}}'
     metrics = await serve("m", {"/api/v1/status/buildinfo": build})
     alerts = await serve("a", {"/api/v2/status": '{"versionInfo":{"version":"0.28"}}'})
@@ -221,7 +223,7 @@ async def test_what_watches_is_known_by_its_answers_on_any_port(serve: Serve) ->
     }
 
 
-async def test_of_all_prometheus_servers_that_one_is_asked_which_knows_the_services(
+async def test_the_prometheus_server_that_knows_the_services_is_chosen(
     serve: Serve,
 ) -> None:
     names = '{"data":["http_requests_total"]}'
@@ -238,7 +240,7 @@ async def test_of_all_prometheus_servers_that_one_is_asked_which_knows_the_servi
     assert (metrics.label, metrics.services) == ("job", {"api"})
 
 
-async def test_who_does_not_answer_in_time_is_not_asked_for_more(
+async def test_a_service_that_times_out_gets_no_further_requests(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     asked: list[str] = []
@@ -279,7 +281,7 @@ def _inside(name: str) -> ExposedAddress:
     return ExposedAddress(f"http://{name}.shop.svc/", ExposureKind.WITHIN)
 
 
-async def test_of_a_cluster_people_use_what_has_an_ingress(serve: Serve) -> None:
+async def test_the_entry_point_of_a_cluster_is_the_service_with_an_ingress(serve: Serve) -> None:
     page = await serve("web", {"/": "hello"})
     web = _behind(page, ExposedAddress(_at(page), ExposureKind.INGRESS), _inside("web"))
     worker = _behind(await serve("worker", {}), _inside("worker"))
@@ -293,7 +295,9 @@ async def test_of_a_cluster_people_use_what_has_an_ingress(serve: Serve) -> None
     ]
 
 
-async def test_an_api_behind_an_ingress_is_asked_for_the_page_of_its_probe(serve: Serve) -> None:
+async def test_an_api_behind_an_ingress_is_probed_at_its_kubernetes_probe_path(
+    serve: Serve,
+) -> None:
     page = await serve("api", {"/healthz": "ok"})
     pages = [ExposedAddress(_at(page, it), ExposureKind.INGRESS) for it in ("/", "/healthz")]
 
@@ -303,7 +307,9 @@ async def test_an_api_behind_an_ingress_is_asked_for_the_page_of_its_probe(serve
     assert (found.url, found.is_page) == (_at(page, "/healthz"), False)
 
 
-async def test_what_only_its_cluster_reaches_is_said_and_watched_from_there(serve: Serve) -> None:
+async def test_a_cluster_internal_entry_point_is_reported_and_monitored_from_inside(
+    serve: Serve,
+) -> None:
     web, api = [_behind(await serve(it, {}), _inside(it)) for it in ("web", "api")]
 
     found = await _used_there([api, web], _call(web, api))
@@ -317,7 +323,7 @@ async def test_what_only_its_cluster_reaches_is_said_and_watched_from_there(serv
     )
 
 
-async def test_people_use_who_has_a_port_of_the_nodes_rather_than_whom_nobody_calls(
+async def test_a_node_port_service_is_preferred_to_one_without_callers(
     serve: Serve,
 ) -> None:
     page = await serve("web", {"/": "hello"})
@@ -357,7 +363,9 @@ async def test_people_use_who_has_a_port_of_the_nodes_rather_than_whom_nobody_ca
         ("https://elsewhere.example/", "", ""),
     ],
 )
-def test_who_listens_at_an_address_is_who_answers_people(url: str, host: str, service: str) -> None:
+def test_a_url_is_attributed_to_the_service_that_listens_at_its_address(
+    url: str, host: str, service: str
+) -> None:
     def led(*paths: str) -> tuple[ExposedAddress, ...]:
         by_name = (
             ExposedAddress(f"https://shop.example{it}", ExposureKind.INGRESS) for it in paths
@@ -386,7 +394,7 @@ def test_who_listens_at_an_address_is_who_answers_people(url: str, host: str, se
     assert service_for_url(url, host, [old, api, web]) == service
 
 
-async def test_an_address_that_does_not_answer_here_is_named_and_not_watched(serve: Serve) -> None:
+async def test_an_unreachable_address_is_reported_but_not_monitored(serve: Serve) -> None:
     down = await serve("web", {"/": 503})
     address = ExposedAddress(_at(down), ExposureKind.BALANCER)
 
@@ -398,7 +406,7 @@ async def test_an_address_that_does_not_answer_here_is_named_and_not_watched(ser
     assert said.startswith(f"people use {_at(down)}, where web does not answer this machine: ")
 
 
-async def test_what_answers_only_this_machine_is_watched_by_another_name_from_the_cluster() -> None:
+async def test_an_in_cluster_engine_probes_a_local_only_url_by_its_cluster_name() -> None:
     here = DiscoveredEntryPoint("http://localhost:8080/", "web", within="http://web.shop.svc/")
     public = DiscoveredEntryPoint("http://shop.example/", "web", within="http://web.shop.svc/")
 

@@ -25,9 +25,9 @@ Local:
 """
 
 
-def test_own_addresses_are_told_once_and_without_loopback() -> None:
+def test_local_addresses_are_listed_once_and_without_loopback() -> None:
     assert addresses_in(TABLE) == ["10.0.0.5", "172.17.0.1"]
 
 
-def test_a_system_without_that_table_has_none_to_tell(tmp_path: Path) -> None:
+def test_a_system_without_the_kernel_table_has_no_addresses(tmp_path: Path) -> None:
     assert own_addresses(tmp_path / "none") == []

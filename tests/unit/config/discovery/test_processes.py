@@ -49,7 +49,7 @@ def start() -> Iterator[Started]:
         process.communicate()
 
 
-def test_a_log_that_a_child_holds_open_is_found_and_its_tables_are_not(
+def test_a_log_held_open_by_a_child_is_found_and_data_files_are_ignored(
     start: Started, tmp_path: Path
 ) -> None:
     for name, holds in [
@@ -67,11 +67,11 @@ def test_a_log_that_a_child_holds_open_is_found_and_its_tables_are_not(
     assert found.missing == ()
 
 
-def test_a_service_without_a_log_says_so(start: Started) -> None:
+def test_a_missing_log_is_reported(start: Started) -> None:
     assert start("").missing == ("log (it writes no file)",)
 
 
-def test_what_a_supervisor_was_told_is_not_what_a_program_was_told(
+def test_a_supervisors_settings_are_not_attributed_to_its_programs(
     start: Started, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     # This test is the parent process. The variables that the child inherits have been in our
@@ -88,7 +88,9 @@ def test_what_a_supervisor_was_told_is_not_what_a_program_was_told(
     )
 
 
-def test_a_database_is_known_by_what_listens_whatever_it_is_called(start: Started) -> None:
+def test_a_database_is_recognised_by_its_listening_program_whatever_its_name(
+    start: Started,
+) -> None:
     found = start("import socket; held = socket.create_server(('127.0.0.1', 0))")
 
     assert "python" in found.program
@@ -105,19 +107,19 @@ def test_a_database_is_known_by_what_listens_whatever_it_is_called(start: Starte
         ({"NAME": "bookings-api"}, ()),
     ],
 )
-def test_a_service_is_also_called_what_its_telemetry_says(
+def test_a_services_telemetry_name_becomes_an_alias(
     start: Started, variables: dict[str, str], aliases: tuple[str, ...]
 ) -> None:
     assert next(with_unique_aliases([start("", **variables)])).aliases == aliases
 
 
-def test_a_name_that_several_services_have_is_nobodys() -> None:
+def test_an_alias_shared_by_several_services_is_dropped() -> None:
     two = [DiscoveredService(name=it, place="p", resource={}, aliases=("shop",)) for it in "ab"]
 
     assert [it.aliases for it in with_unique_aliases(two)] == [(), ()]
 
 
-def test_a_prometheus_is_found_by_the_address_that_it_was_told_to_listen_on(tmp_path: Path) -> None:
+def test_prometheus_is_found_at_its_configured_listen_address(tmp_path: Path) -> None:
     for pid, words in {
         "7": ["prometheus", "--web.listen-address=:19090", "--config.file=a"],
         "8": ["alertmanager", "--web.listen-address", "0.0.0.0:19093"],
@@ -129,7 +131,7 @@ def test_a_prometheus_is_found_by_the_address_that_it_was_told_to_listen_on(tmp_
     assert metrics_addresses(tmp_path) == ("http://127.0.0.1:19090/", "http://127.0.0.1:19093/")
 
 
-def test_settings_files_say_whom_a_proxy_asks_and_as_whom_it_answers(
+def test_configuration_files_give_a_proxys_upstreams_and_host_names(
     start: Started, tmp_path: Path
 ) -> None:
     (tmp_path / "sites").mkdir()
@@ -150,7 +152,7 @@ def test_settings_files_say_whom_a_proxy_asks_and_as_whom_it_answers(
 # --- choosing the log file ------------------------------------------------------------------------
 
 
-def test_the_file_that_tells_the_most_is_the_log() -> None:
+def test_the_most_informative_file_is_chosen_as_the_log() -> None:
     output = WrittenFile("/log/api.log", b"GET / 200\n")
     silent = WrittenFile("/log/nginx-stdout.log")
     errors = WrittenFile("/log/error.log", b"", 4)
@@ -175,5 +177,5 @@ def test_the_file_that_tells_the_most_is_the_log() -> None:
         (b"", False),
     ],
 )
-def test_a_log_is_made_of_words(end: bytes, is_log: bool) -> None:
+def test_only_a_text_file_counts_as_a_log(end: bytes, is_log: bool) -> None:
     assert looks_like_log(end) is is_log

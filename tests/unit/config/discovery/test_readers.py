@@ -29,7 +29,7 @@ def _program(name: str, group: str, state: str, **more: object) -> dict[str, obj
     return {"name": name, "group": group, "statename": state, "pid": 0, "start": 9, **more}
 
 
-def test_programs_of_supervisord_are_called_as_supervisorctl_does() -> None:
+def test_supervisord_programs_are_named_as_in_supervisorctl() -> None:
     found = from_supervisord.services(
         "/run/s.sock",
         [
@@ -47,7 +47,7 @@ def test_programs_of_supervisord_are_called_as_supervisorctl_does() -> None:
     assert found[1].missing == ("log (set stdout_logfile)",)
 
 
-def test_who_may_end_at_once_is_a_job_of_supervisord() -> None:
+def test_a_supervisord_program_that_may_exit_immediately_is_a_job() -> None:
     found = from_supervisord.services(
         "/run/s.sock",
         [
@@ -73,7 +73,7 @@ def test_who_may_end_at_once_is_a_job_of_supervisord() -> None:
 # --- systemd --------------------------------------------------------------------------------------
 
 
-def test_of_systemd_those_that_people_added_are_found() -> None:
+def test_user_installed_systemd_units_are_found() -> None:
     found = _by_name(from_systemd.services((RECORDED / "systemctl_show.txt").read_text()))
 
     assert found.keys() == {"broken", "nginx", "postgresql@15-main", "prices", "shop-orders"}
@@ -83,7 +83,7 @@ def test_of_systemd_those_that_people_added_are_found() -> None:
     assert found["prices"].resource == {"type": "systemd", "unit": "prices.service"}
 
 
-def test_of_systemds_oneshots_those_are_jobs_that_people_have_a_timer_for() -> None:
+def test_systemd_oneshots_with_a_user_installed_timer_are_jobs() -> None:
     def unit(name: str, **more: str) -> str:
         told = {
             "Id": f"{name}.service",
@@ -111,7 +111,7 @@ def test_of_systemds_oneshots_those_are_jobs_that_people_have_a_timer_for() -> N
     ]
 
 
-def test_nothing_that_is_no_unit_is_one() -> None:
+def test_output_without_units_yields_no_services() -> None:
     assert from_systemd.services("") == ()
     assert from_systemd.services("Failed to connect to bus\n\nId=\nLoadState=loaded") == ()
 
@@ -146,7 +146,7 @@ def _container(**config: object) -> dict[str, object]:
     }
 
 
-def test_a_health_page_with_a_secret_in_its_address_is_not_written_down() -> None:
+def test_a_health_check_url_that_contains_a_secret_is_not_saved() -> None:
     def pages(address: str) -> tuple[str, ...]:
         test = {"Test": ["CMD-SHELL", f"curl -f {address} || exit 1"]}
         return from_docker.services([_container(Healthcheck=test)])[0].pages
@@ -158,7 +158,7 @@ def test_a_health_page_with_a_secret_in_its_address_is_not_written_down() -> Non
     assert pages("http://localhost:9090/health") == ()
 
 
-def test_a_container_that_says_little_is_found_all_the_same() -> None:
+def test_a_container_with_minimal_metadata_is_still_found() -> None:
     found = from_docker.services([{"Name": "/a", "State": {"Status": "exited", "ExitCode": 137}}])
 
     assert [(it.name, it.state) for it in found] == [("a", "down (code 137)")]
@@ -201,7 +201,7 @@ def test_a_context_is_named_with_account_and_server_and_without_passwords() -> N
     assert from_kubernetes.context_of({"current-context": "", "contexts": None}) is None
 
 
-def test_workloads_are_found_and_called_by_the_names_of_their_services() -> None:
+def test_workloads_are_found_and_named_after_their_kubernetes_services() -> None:
     context = from_kubernetes.context_of(CONFIG)
     assert context is not None
     front = {
@@ -236,7 +236,7 @@ def test_workloads_are_found_and_called_by_the_names_of_their_services() -> None
     assert PASSWORD not in repr(found)
 
 
-def test_only_what_runs_several_times_and_keeps_nothing_may_get_another_pod() -> None:
+def test_only_stateless_replicated_workloads_may_be_scaled_up() -> None:
     context = from_kubernetes.context_of(CONFIG)
     assert context is not None
     several, alone, stored, owned = (_workload("Deployment", name) for name in "abcd")
@@ -251,7 +251,7 @@ def test_only_what_runs_several_times_and_keeps_nothing_may_get_another_pod() ->
     assert [it.resource.get("most_replicas") for it in found] == [5, None, None, None]
 
 
-def test_nobody_watches_containers_of_his_own_image() -> None:
+def test_containers_of_incident_commanders_own_image_are_ignored() -> None:
     own = {"Name": "/eager_turing", "Config": {"Labels": {from_docker.OWN_LABEL: "true"}}}
 
     assert not from_docker.services([own])
@@ -260,7 +260,7 @@ def test_nobody_watches_containers_of_his_own_image() -> None:
 # --- podman ---------------------------------------------------------------------------------------
 
 
-def test_containers_of_podman_are_read_in_its_own_forms() -> None:
+def test_podman_containers_are_parsed_in_podmans_own_format() -> None:
     def container(name: str, **more: object) -> dict[str, Any]:
         state = {"Status": "stopped", "ExitCode": 1, "OOMKilled": True}
         restart = {"RestartPolicy": {"Name": "always"}}

@@ -11,7 +11,7 @@ SAID = st.lists(st.tuples(st.sampled_from("abc"), st.binary(max_size=300)), max_
 
 
 @given(SAID)
-def test_each_subject_hears_what_was_said_in_order(said: list[tuple[str, bytes]]) -> None:
+def test_each_subject_receives_its_payloads_in_order(said: list[tuple[str, bytes]]) -> None:
     bundles = PayloadBundler(1 << 20)
     for subject, payload in said:
         assert bundles.put(subject, payload)
@@ -37,7 +37,7 @@ def test_long_and_many_payloads_take_several_messages() -> None:
     assert sizes == [1, 2, 1, MAX_PAYLOADS, 1]
 
 
-def test_what_is_too_much_is_refused_until_the_rest_was_taken() -> None:
+def test_payloads_over_the_limit_are_rejected_until_the_queue_is_drained() -> None:
     bundles = PayloadBundler(10)
 
     assert bundles.put("x", bytes(10))
@@ -47,7 +47,7 @@ def test_what_is_too_much_is_refused_until_the_rest_was_taken() -> None:
 
 
 @given(st.binary(max_size=64))
-def test_any_bytes_are_a_bundle_or_malformed(data: bytes) -> None:
+def test_arbitrary_bytes_parse_as_a_bundle_or_raise_malformed(data: bytes) -> None:
     try:
         payloads = split_bundle(data)
     except Malformed:
@@ -56,6 +56,6 @@ def test_any_bytes_are_a_bundle_or_malformed(data: bytes) -> None:
 
 
 @pytest.mark.parametrize("data", [b"", encode((b"",) * (MAX_PAYLOADS + 1)), encode(("text",))])
-def test_what_no_bundler_makes_is_malformed(data: bytes) -> None:
+def test_a_bundle_that_the_bundler_would_not_produce_is_malformed(data: bytes) -> None:
     with pytest.raises(Malformed, match="no bundle"):
         split_bundle(data)

@@ -34,7 +34,7 @@ def configured(argv: tuple[str, ...]) -> dict[str, Any]:
     return found
 
 
-async def test_every_member_enters_with_its_key_and_its_rights(paths: DataPaths) -> None:
+async def test_every_member_connects_with_its_own_key_and_permissions(paths: DataPaths) -> None:
     settings = configured(await prepare_server(paths, place("bus-1"), 0.0))
 
     users = settings["authorization"]["users"]
@@ -45,7 +45,7 @@ async def test_every_member_enters_with_its_key_and_its_rights(paths: DataPaths)
     assert settings["host"] == "127.0.0.1"
 
 
-async def test_servers_share_a_password_that_stands_in_no_command(paths: DataPaths) -> None:
+async def test_servers_share_a_password_that_appears_on_no_command_line(paths: DataPaths) -> None:
     one = await prepare_server(paths, place("bus-1"), 0.0)
     two = await prepare_server(paths, place("bus-2"), 0.0)
 
@@ -60,21 +60,21 @@ async def test_servers_share_a_password_that_stands_in_no_command(paths: DataPat
         assert file.stat().st_mode & 0o777 == 0o600, file
 
 
-async def test_a_key_that_is_not_there_is_named(paths: DataPaths) -> None:
+async def test_a_missing_key_is_named(paths: DataPaths) -> None:
     paths.bus_member("actuator").unlink()
 
     with pytest.raises(Malformed, match=r"actuator\.bus did not come"):
         await prepare_server(paths, place("bus-1"), 0.0)
 
 
-async def test_nobody_enters_with_anothers_key(paths: DataPaths) -> None:
+async def test_no_member_can_connect_with_another_members_key(paths: DataPaths) -> None:
     paths.bus_member("actuator").write_text(paths.bus_member("engine").read_text())
 
     with pytest.raises(Malformed, match="two share a key"):
         await prepare_server(paths, place("bus-1"), 0.0)
 
 
-def test_the_folder_of_keys_lets_everybody_add_and_nobody_replace(paths: DataPaths) -> None:
+def test_anyone_can_add_to_the_key_directory_but_not_replace_a_key(paths: DataPaths) -> None:
     assert paths.public_keys.stat().st_mode & 0o7777 == 0o1777
     assert paths.secrets.stat().st_mode & 0o777 == 0o700
     assert paths.secrets.parent == paths.apart

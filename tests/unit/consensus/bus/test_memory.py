@@ -4,7 +4,7 @@ from engine.consensus.bus.memory import MAX_QUEUED, MemoryBus
 from tests.until import until
 
 
-async def test_messages_come_in_order_to_whoever_asked_for_their_subject() -> None:
+async def test_subscribers_receive_their_subjects_messages_in_order() -> None:
     bus, heard = MemoryBus(), list[tuple[str, bytes]]()
     await bus.subscribe("pbft.*", lambda subject, payload: heard.append((subject, payload)))
 

@@ -11,7 +11,7 @@ from tests.until import until
 INFO = b'INFO {"server_id":"s","version":"2.10","proto":1,"max_payload":1048576,"nonce":"n"}\r\n'
 
 
-async def test_who_gives_up_entering_at_any_moment_leaves_no_connection_open(
+async def test_cancelling_a_connect_at_any_moment_leaves_no_connection_open(
     tmp_path: Path,
 ) -> None:
     key = BusKey(tmp_path / "key")

@@ -10,7 +10,7 @@ from engine.consensus.bus.nkey import BusKey, publish_bus_key, read_bus_key
 from engine.core.codec import Malformed
 
 
-def test_a_key_is_made_once_for_its_owner_only_and_answers_a_nonce(tmp_path: Path) -> None:
+def test_a_key_is_created_once_with_owner_only_access_and_signs_a_nonce(tmp_path: Path) -> None:
     path = tmp_path / "bus.key"
 
     key = BusKey(path)
@@ -23,7 +23,7 @@ def test_a_key_is_made_once_for_its_owner_only_and_answers_a_nonce(tmp_path: Pat
     )
 
 
-def test_the_public_half_is_text_as_nats_writes_it(tmp_path: Path) -> None:
+def test_the_public_key_is_in_nats_text_format(tmp_path: Path) -> None:
     public = BusKey(tmp_path / "bus.key").public
 
     assert public.startswith("U")
@@ -43,7 +43,7 @@ def _crc16(data: bytes) -> int:
     return crc
 
 
-def test_what_is_published_is_read_back_and_a_wrong_letter_is_seen(tmp_path: Path) -> None:
+def test_a_published_key_is_read_back_and_a_wrong_character_is_detected(tmp_path: Path) -> None:
     key, path = BusKey(tmp_path / "bus.key"), tmp_path / "engine.consensus.bus"
     publish_bus_key(path, key)
 
@@ -56,7 +56,7 @@ def test_what_is_published_is_read_back_and_a_wrong_letter_is_seen(tmp_path: Pat
 
 
 @pytest.mark.parametrize("text", ["", "hello", '"], evil: ["', "U" * 57, "\udcff"])
-def test_anything_else_is_refused(tmp_path: Path, text: str) -> None:
+def test_an_invalid_key_is_rejected(tmp_path: Path, text: str) -> None:
     path = tmp_path / "engine.consensus.bus"
     path.write_text(text, errors="surrogateescape")
 

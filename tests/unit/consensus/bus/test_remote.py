@@ -61,7 +61,9 @@ class Machine:
 # The library uses an aiohttp parameter that newer aiohttp releases deprecate.
 @pytest.mark.filterwarnings("ignore:parameter 'timeout':DeprecationWarning")
 @pytest.mark.timeout(60)
-async def test_who_has_lost_the_only_server_goes_to_one_that_came_since(tmp_path: Path) -> None:
+async def test_a_client_that_loses_its_only_server_connects_to_one_added_since(
+    tmp_path: Path,
+) -> None:
     credential = tmp_path / "db1.json"
     key = BusKey(credential.with_suffix(".key"))
     first, second = (Machine(tmp_path / name, key) for name in ("first", "second"))

@@ -18,7 +18,7 @@ def paths(tmp_path: Path) -> DataPaths:
     return DataPaths(tmp_path / "run").make()
 
 
-def test_each_user_may_publish_under_his_own_name_only() -> None:
+def test_each_user_may_publish_only_under_its_own_name() -> None:
     rights = server.bus_permissions(AGENTS, ["operator"])
 
     for user, right in rights.items():
@@ -57,7 +57,7 @@ def test_a_second_start_keeps_port_and_passwords(paths: DataPaths) -> None:
 
 
 @pytest.mark.parametrize("name", ["a.b", "*", ">", "", "a b"])
-def test_a_name_that_is_no_word_is_refused(paths: DataPaths, name: str) -> None:
+def test_an_invalid_user_name_is_rejected(paths: DataPaths, name: str) -> None:
     with pytest.raises(ValueError, match="cannot be a word of a subject"):
         server.prepare(paths, [name])
 

@@ -51,7 +51,7 @@ async def found_shop(paths: DataPaths) -> Genesis:
     return await bootstrap_cluster(paths, "shop", 5, [OPERATOR], with_probe=True)
 
 
-async def test_the_founding_waits_for_the_last_key(paths: DataPaths) -> None:
+async def test_bootstrap_waits_for_the_last_key(paths: DataPaths) -> None:
     publish(paths, *EVERYONE[1:])
     founding_ = asyncio.create_task(found_shop(paths))
     done, _ = await asyncio.wait({founding_}, timeout=0.1)
@@ -64,7 +64,7 @@ async def test_the_founding_waits_for_the_last_key(paths: DataPaths) -> None:
     assert (genesis.n, genesis.f, genesis.quorum) == (5, 1, 4)
 
 
-async def test_what_is_founded_is_pinned_on_this_machine_and_holds(paths: DataPaths) -> None:
+async def test_the_genesis_is_pinned_on_this_machine_and_reused(paths: DataPaths) -> None:
     publish(paths, *EVERYONE)
 
     genesis = await found_shop(paths)
@@ -75,7 +75,7 @@ async def test_what_is_founded_is_pinned_on_this_machine_and_holds(paths: DataPa
     assert rules == DRILL_RULES
 
 
-async def test_a_key_that_does_not_come_is_named(
+async def test_a_key_that_never_arrives_is_named(
     paths: DataPaths, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(bootstrap, "WAIT_S", 0.05)
@@ -94,7 +94,7 @@ async def test_a_malformed_key_is_refused_by_name(paths: DataPaths, text: str) -
         await found_shop(paths)
 
 
-async def test_two_who_share_a_key_found_no_cluster(paths: DataPaths) -> None:
+async def test_bootstrap_fails_if_two_members_share_a_key(paths: DataPaths) -> None:
     publish(paths, *EVERYONE)
     publish_key(paths, AGENTS[1], signer_of(AGENTS[0]))
 
@@ -119,7 +119,9 @@ async def test_a_policy_or_a_manifest_that_genesis_does_not_pin_is_refused(
         load_genesis_files(paths.genesis, paths.policy, paths.manifest)
 
 
-async def test_nobody_speaks_with_a_key_that_nobody_would_believe(paths: DataPaths) -> None:
+async def test_a_process_refuses_to_sign_with_a_key_that_the_genesis_does_not_list(
+    paths: DataPaths,
+) -> None:
     publish(paths, *EVERYONE)
     genesis = await found_shop(paths)
     key = paths.root / "key"
@@ -138,11 +140,11 @@ def test_a_swarm_has_every_role_equally_often(size: int) -> None:
         agent_roster(size)
 
 
-def test_agents_have_names_of_their_own() -> None:
+def test_agent_names_are_unique() -> None:
     assert len({agent for agent, _ in agent_roster(15)}) == 15
 
 
-def test_a_swarm_is_as_large_as_consensus_can_bear_and_no_larger() -> None:
+def test_swarm_size_is_limited_to_what_consensus_supports() -> None:
     n = len(agent_roster(MAX_AGENTS))
     f = (n - 1) // 3
 
@@ -151,7 +153,7 @@ def test_a_swarm_is_as_large_as_consensus_can_bear_and_no_larger() -> None:
         agent_roster(MAX_AGENTS + 5)
 
 
-async def test_a_process_with_a_folder_of_its_own_keeps_to_the_genesis_that_it_saw_first(
+async def test_a_process_with_its_own_directory_keeps_the_first_genesis_it_saw(
     paths: DataPaths, tmp_path: Path
 ) -> None:
     publish(paths, *EVERYONE)
@@ -168,7 +170,7 @@ async def test_a_process_with_a_folder_of_its_own_keeps_to_the_genesis_that_it_s
     assert (await wait_for_genesis(shared))[0] == first
 
 
-async def test_a_ledger_apart_from_the_runs_folder_can_be_read_with_what_lies_beside_it(
+async def test_a_ledger_outside_the_data_directory_is_read_with_the_files_beside_it(
     paths: DataPaths, tmp_path: Path
 ) -> None:
     publish(paths, *EVERYONE)

@@ -82,7 +82,7 @@ def law(counted: EpochChanges, constitution):
 # --- what the first release pinned ----------------------------------------------------------------
 
 
-def test_the_first_release_finds_what_it_pinned() -> None:
+def test_the_digests_pinned_by_the_first_release_are_unchanged() -> None:
     shop = read_manifest(SHOP)
 
     assert shop.digest_in(1).hex().startswith("6c831ce4f6399ddc6fc09d40")
@@ -94,7 +94,7 @@ def test_the_first_release_finds_what_it_pinned() -> None:
 FIRST_CATALOGUE = "ac7664ea97a0b1b8547b036d"
 
 
-def test_what_only_a_later_form_can_say_changes_the_digest_of_the_first() -> None:
+def test_a_field_of_a_later_format_changes_the_format_1_digest() -> None:
     trusted = msgspec.structs.replace(MANIFEST.service[0], may={"*": Policy.ASK})
     fleet = msgspec.structs.replace(MANIFEST, service=(trusted, *MANIFEST.service[1:]))
 
@@ -111,12 +111,12 @@ def test_a_field_at_its_default_is_not_in_the_bytes_that_are_pinned() -> None:
 # --- incompatible releases are detected before voting ---------------------------------------------
 
 
-def test_a_cluster_of_a_later_release_is_refused_with_the_remedy() -> None:
+def test_a_cluster_from_a_later_release_is_rejected_with_the_fix() -> None:
     with pytest.raises(Malformed, match="founded by a later release"):
         genesis_catalogue(LATER.digest)
 
 
-def test_who_cannot_follow_the_next_epoch_does_not_begin_it() -> None:
+def test_a_replica_that_does_not_support_the_next_epoch_does_not_start_it() -> None:
     court = Court()
     counted = changes(court)
     counted.order(1, OPERATOR, 0, CatalogueUpgraded(command(), encode(NEWEST)))
@@ -134,7 +134,7 @@ def test_who_cannot_follow_the_next_epoch_does_not_begin_it() -> None:
 # --- upgrading ------------------------------------------------------------------------------------
 
 
-def test_the_first_format_takes_nothing_new_but_its_upgrade() -> None:
+def test_format_1_accepts_no_newer_operation_except_its_upgrade() -> None:
     counted = first_changes()
 
     assert counted.order(1, OPERATOR, 0, FleetReplaced(command(), encode(SMALLER))) == (
@@ -152,7 +152,7 @@ def test_the_first_format_takes_nothing_new_but_its_upgrade() -> None:
     assert following.order(193, OPERATOR, 1, FleetReplaced(command(), encode(SMALLER))) == ""
 
 
-def test_an_upgrade_can_be_taken_back_until_it_counts_and_never_after() -> None:
+def test_an_upgrade_can_be_withdrawn_only_before_it_takes_effect() -> None:
     counted = first_changes()
     counted.order(1, OPERATOR, 0, CatalogueUpgraded(command(), encode(NEWEST)))
 
@@ -174,7 +174,7 @@ def test_a_new_cluster_ends_an_epoch_after_a_few_entries() -> None:
 # --- fleet and actions ----------------------------------------------------------------------------
 
 
-def test_another_fleet_and_other_repairs_count_in_the_next_epoch() -> None:
+def test_fleet_and_catalogue_changes_take_effect_in_the_next_epoch() -> None:
     counted = changes()
     drain = ActionRule("drain", RiskLevel.MEDIUM, RiskLevel.HIGH, undo="none", proposable=True)
     wider = msgspec.structs.replace(NEWEST, rules=(*NEWEST.rules, drain))
@@ -204,14 +204,14 @@ def test_another_fleet_and_other_repairs_count_in_the_next_epoch() -> None:
         (KeyRevoked(command(), OPERATOR), "nobody dismisses himself"),
     ],
 )
-def test_an_order_that_makes_no_sense_says_why_and_changes_nothing(order, why) -> None:
+def test_an_invalid_command_gives_the_reason_and_changes_nothing(order, why) -> None:
     counted = changes()
 
     assert counted.order(1, OPERATOR, 0, order).startswith(why)
     assert counted.boundary is None
 
 
-def test_a_catalogue_whose_undo_is_missing_is_none() -> None:
+def test_a_catalogue_with_a_missing_undo_action_is_invalid() -> None:
     alone = Catalogue(
         2, (ActionRule("roll-back", RiskLevel.LOW, RiskLevel.LOW, undo="deploy", proposable=True),)
     )
@@ -223,7 +223,7 @@ def test_a_catalogue_whose_undo_is_missing_is_none() -> None:
 # --- services discovered by agents ----------------------------------------------------------------
 
 
-def test_a_service_joins_once_enough_agents_have_seen_it_and_is_only_watched() -> None:
+def test_a_service_joins_as_monitored_only_once_enough_agents_have_seen_it() -> None:
     counted = changes()
 
     assert counted.order(1, AGENTS[0], 0, MAILER) == ""
@@ -238,7 +238,7 @@ def test_a_service_joins_once_enough_agents_have_seen_it_and_is_only_watched() -
     assert spec.mode("restart-service") is Policy.OBSERVE
 
 
-def test_a_service_joins_as_enough_agents_see_it_and_not_as_one_calls_it() -> None:
+def test_a_service_joins_as_enough_agents_describe_it_and_not_as_one_does() -> None:
     counted = changes()
     hijacking = msgspec.structs.replace(MAILER, shown="payments")
 
@@ -250,7 +250,7 @@ def test_a_service_joins_as_enough_agents_see_it_and_not_as_one_calls_it() -> No
     assert [spec.aliases for spec in counted.joining] == [("Mailer",)]
 
 
-def test_one_agent_alone_and_a_name_that_is_none_change_nothing() -> None:
+def test_a_single_agent_or_an_invalid_name_adds_no_service() -> None:
     counted = changes()
 
     assert "no name for a service" in counted.order(
@@ -265,7 +265,7 @@ def test_one_agent_alone_and_a_name_that_is_none_change_nothing() -> None:
 # --- operators ------------------------------------------------------------------------------------
 
 
-def test_an_operator_is_appointed_with_a_duty_and_dismissed_again() -> None:
+def test_an_operator_is_added_with_a_role_and_revoked_again() -> None:
     court = Court()
     assert court.say(OPERATOR, court.appointed(GRACE, OperatorRole.ANSWER))[0].kind == "appointed"
     charter = court.begin_epoch()
@@ -279,7 +279,7 @@ def test_an_operator_is_appointed_with_a_duty_and_dismissed_again() -> None:
     assert set(court.begin_epoch().operators) == {OPERATOR}
 
 
-def test_a_process_that_speaks_for_people_has_a_key_and_no_vote() -> None:
+def test_a_process_that_acts_for_users_has_a_key_but_no_vote() -> None:
     court = Court()
     court.say(OPERATOR, court.appointed(GRACE, None))
     charter = court.begin_epoch()
@@ -288,7 +288,9 @@ def test_a_process_that_speaks_for_people_has_a_key_and_no_vote() -> None:
     assert GRACE not in charter.operators
 
 
-def test_a_repair_that_hundreds_of_services_may_notice_is_a_plan_like_any_other() -> None:
+def test_a_plan_that_affects_hundreds_of_services_is_accepted_with_a_truncated_blast_radius() -> (
+    None
+):
     names = [ServiceName(f"service-{number}") for number in range(200)]
     wide = msgspec.structs.replace(
         MANIFEST,

@@ -18,12 +18,12 @@ def _fleet(*calls: tuple[str, str]) -> Manifest:
     )
 
 
-def test_users_ask_whom_nobody_else_asks_and_who_reaches_the_most() -> None:
+def test_entry_services_have_no_callers_and_are_sorted_by_how_many_they_reach() -> None:
     assert entry_services("abcd", [("d", "b"), ("b", "a"), ("c", "a")]) == ("d", "c")
     assert entry_services("ab", []) == ("a", "b")
 
 
-def test_a_site_that_calls_itself_by_its_front_is_still_entered_there() -> None:
+def test_a_site_that_calls_its_own_frontend_still_has_it_as_entry_service() -> None:
     assert entry_services(
         ["db", "php", "web"], [("web", "php"), ("php", "web"), ("php", "db")]
     ) == (
@@ -42,7 +42,7 @@ def test_a_site_that_calls_itself_by_its_front_is_still_entered_there() -> None:
         ([], "http://127.0.0.1:80", "web"),
     ],
 )
-def test_a_broken_promise_is_about_who_listens_there(
+def test_a_failed_probe_is_attributed_to_the_service_that_listens_at_its_url(
     calls: list[tuple[str, str]], url: str, entry: str
 ) -> None:
     health = {"php": "tcp://127.0.0.1:9000", "web": "http://127.0.0.1:80/healthz"}

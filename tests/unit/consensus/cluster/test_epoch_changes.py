@@ -49,7 +49,7 @@ def order(
     ("first", "boundary"),
     [(1, 192), (63, 192), (64, 192), (65, 256), (128, 256), (129, 320)],
 )
-def test_an_epoch_ends_at_the_first_checkpoint_a_window_above_the_first_order(
+def test_an_epoch_ends_at_the_first_checkpoint_one_window_after_the_first_change(
     first: int, boundary: int
 ) -> None:
     counted = changes()
@@ -59,7 +59,7 @@ def test_an_epoch_ends_at_the_first_checkpoint_a_window_above_the_first_order(
     assert counted.boundary == boundary
 
 
-def test_orders_up_to_a_window_below_the_boundary_join_and_later_ones_wait() -> None:
+def test_changes_up_to_one_window_before_the_boundary_are_included_and_later_ones_wait() -> None:
     counted = changes()
     counted.order(1, OPERATOR, 0, order())
 
@@ -70,7 +70,7 @@ def test_orders_up_to_a_window_below_the_boundary_join_and_later_ones_wait() -> 
     assert set(counted.pending) == {COMMUNICATION, DETECTION}
 
 
-def test_the_later_order_for_one_agent_takes_the_place_of_the_earlier() -> None:
+def test_a_later_key_change_for_an_agent_replaces_the_earlier_one() -> None:
     counted = changes()
     counted.order(1, OPERATOR, 0, order(key="one"))
     counted.order(2, OPERATOR, 0, order(key="two"))
@@ -92,7 +92,7 @@ def test_the_later_order_for_one_agent_takes_the_place_of_the_earlier() -> None:
         (OPERATOR, 0, {"command": CommandId("c" * 2000)}, "a text has 2000 characters"),
     ],
 )
-def test_an_order_that_does_not_count_says_why_and_changes_nothing(
+def test_a_rejected_key_change_gives_the_reason_and_changes_nothing(
     author: AuthorId, epoch: int, change: dict[str, object], why: str
 ) -> None:
     counted = changes()
@@ -104,11 +104,11 @@ def test_an_order_that_does_not_count_says_why_and_changes_nothing(
     assert not counted.pending
 
 
-def test_a_claim_for_another_epoch_proves_nothing() -> None:
+def test_a_proof_of_key_possession_for_another_epoch_is_rejected() -> None:
     assert changes().order(1, OPERATOR, 0, order(epoch=1)) == "nobody proves to hold this key"
 
 
-def test_one_epoch_counts_so_many_changes_and_no_more() -> None:
+def test_the_number_of_changes_per_epoch_is_limited() -> None:
     counted = changes()
     for number in range(MAX_CHANGES):
         assert counted.order(number + 1, OPERATOR, 0, order(key=str(number))) == ""
@@ -118,7 +118,7 @@ def test_one_epoch_counts_so_many_changes_and_no_more() -> None:
     assert why == f"{MAX_CHANGES} changes wait for the next epoch"
 
 
-def test_a_charter_changes_the_key_and_nothing_else() -> None:
+def test_the_next_epoch_config_changes_only_the_key() -> None:
     counted, genesis = changes(), Court().genesis
     counted.order(1, OPERATOR, 0, order())
     chain = bytes(range(32))
@@ -135,7 +135,7 @@ def test_a_charter_changes_the_key_and_nothing_else() -> None:
     assert genesis_rejection_reason(charter) == ""
 
 
-def test_the_chain_that_an_epoch_begins_with_commits_to_every_byte_of_its_charter() -> None:
+def test_an_epochs_initial_chain_digest_commits_to_every_byte_of_its_config() -> None:
     counted = changes()
     counted.order(1, OPERATOR, 0, order())
     charter = counted.charter(bytes(32))
@@ -150,7 +150,7 @@ def test_the_chain_that_an_epoch_begins_with_commits_to_every_byte_of_its_charte
     assert len({it.base[1] for it in (charter, *others)}) == 5
 
 
-def test_no_key_of_an_older_epoch_comes_back() -> None:
+def test_a_key_of_an_older_epoch_cannot_be_reused() -> None:
     counted = changes()
     counted.order(1, OPERATOR, 0, order())
     following = counted.following(counted.charter(bytes(32)))
@@ -170,7 +170,7 @@ def configured(rules: Rules = CAREFUL, command: str = "careful") -> PolicyChange
     return PolicyChanged(CommandId(command), encode(rules))
 
 
-def test_a_charter_carries_the_policy_that_was_ordered_and_the_keys_that_were_not() -> None:
+def test_a_policy_change_updates_the_epoch_config_and_keeps_the_keys() -> None:
     counted, genesis = changes(), Court().genesis
     assert counted.order(1, OPERATOR, 0, configured()) == ""
 
@@ -200,7 +200,7 @@ def test_a_policy_and_a_key_change_in_one_epoch() -> None:
     )
 
 
-def test_the_policy_of_an_epoch_stays_in_those_after_it() -> None:
+def test_a_policy_carries_over_to_later_epochs() -> None:
     counted = changes()
     counted.order(1, OPERATOR, 0, configured())
     first = counted.charter(bytes(32))
@@ -213,7 +213,7 @@ def test_the_policy_of_an_epoch_stays_in_those_after_it() -> None:
     assert describe_epoch_changes(second, first, DRILL_RULES) == "another key for communication-1"
 
 
-def test_the_policy_that_is_ordered_last_counts_and_an_order_can_be_taken_back() -> None:
+def test_the_last_policy_change_wins_and_a_change_can_be_withdrawn() -> None:
     counted = changes()
     counted.order(1, OPERATOR, 0, configured())
     other = Rules(limits=Limits(repeats=3))
@@ -246,7 +246,7 @@ SECRET = EscalationConfig(webhook="https://hooks.example/secret")
         (OPERATOR, 0, encode(Rules(handover=SECRET)), "no policy: handover: how people are told"),
     ],
 )
-def test_a_policy_that_does_not_count_says_why_and_changes_nothing(
+def test_a_rejected_policy_gives_the_reason_and_changes_nothing(
     author: AuthorId, epoch: int, rules: bytes, why: str
 ) -> None:
     counted = changes()
@@ -258,7 +258,7 @@ def test_a_policy_that_does_not_count_says_why_and_changes_nothing(
     assert not counted.ordered
 
 
-def test_what_is_ordered_already_is_not_ordered_again() -> None:
+def test_a_policy_that_is_already_pending_is_rejected() -> None:
     counted = changes()
     counted.order(1, OPERATOR, 0, configured())
 
@@ -268,7 +268,7 @@ def test_what_is_ordered_already_is_not_ordered_again() -> None:
     assert len(counted.ordered) == 1
 
 
-def test_who_goes_on_in_the_middle_of_an_epoch_counts_as_those_who_were_there() -> None:
+def test_a_replica_resumed_mid_epoch_derives_the_same_config_as_the_others() -> None:
     counted, resumed = changes(), changes()
     for number in range(MAX_CHANGES - 1):
         counted.order(number + 1, OPERATOR, 0, order(key=str(number)))
@@ -283,7 +283,7 @@ def test_who_goes_on_in_the_middle_of_an_epoch_counts_as_those_who_were_there() 
     assert resumed.charter(bytes(32)) == counted.charter(bytes(32))
 
 
-def test_a_charter_with_other_rules_than_its_policys_is_none() -> None:
+def test_an_epoch_config_whose_rules_do_not_match_its_policy_digest_is_invalid() -> None:
     counted = changes()
     counted.order(1, OPERATOR, 0, configured())
     charter = counted.charter(bytes(32))
@@ -296,7 +296,7 @@ def test_a_charter_with_other_rules_than_its_policys_is_none() -> None:
         decode(tampered, EpochConfig)
 
 
-def test_a_charter_without_a_policy_of_its_own_is_encoded_as_before_there_were_any() -> None:
+def test_an_epoch_config_without_a_policy_keeps_its_old_encoding() -> None:
     counted = changes()
     counted.order(1, OPERATOR, 0, order())
     charter = counted.charter(bytes(32))

@@ -27,19 +27,19 @@ FLEET = Manifest(
 )
 
 
-def test_a_service_that_was_moved_stays_there_whatever_the_engines_file_says() -> None:
+def test_a_moved_service_stays_on_its_node_whatever_the_engines_file_contains() -> None:
     file = replace(FLEET, service=(HERE, replace(AWAY, place="", bound="units")), permit=())
 
     assert merge_remote_services(file, FLEET) == FLEET
 
 
-def test_what_the_engines_file_does_not_know_stays_with_its_calls_and_permissions() -> None:
+def test_remote_services_missing_from_the_engines_file_keep_their_calls_and_permissions() -> None:
     file = replace(FLEET, service=(HERE,), call=(), permit=())
 
     assert merge_remote_services(file, FLEET) == FLEET
 
 
-def test_what_is_left_of_a_fleet_without_a_place_can_be_ordered() -> None:
+def test_the_fleet_that_remains_after_removing_a_node_is_valid() -> None:
     left = remove_node_services(FLEET, "db1")
 
     assert validate_fleet(encode(left)) == left

@@ -29,7 +29,7 @@ def with_spec(fleet, name, **changes):
     )
 
 
-def test_two_orders_of_the_same_moment_both_hold() -> None:
+def test_two_concurrent_edits_both_take_effect() -> None:
     trusted = with_spec(MANIFEST, "payments", may={"*": Policy.AUTO})
     renamed = with_spec(MANIFEST, "payments", aliases=("billing",))
 
@@ -41,7 +41,7 @@ def test_two_orders_of_the_same_moment_both_hold() -> None:
     assert both.spec("payments").aliases == ("billing",)
 
 
-def test_the_second_of_two_who_change_one_value_is_told_what_stands_there() -> None:
+def test_the_second_edit_of_the_same_value_is_rejected_with_the_current_value() -> None:
     auto = with_spec(MANIFEST, "payments", may={"*": Policy.AUTO})
     ask = with_spec(MANIFEST, "payments", may={"*": Policy.ASK})
 
@@ -49,7 +49,7 @@ def test_the_second_of_two_who_change_one_value_is_told_what_stands_there() -> N
         apply_edits(auto, edits_between(MANIFEST, ask))
 
 
-def test_any_fleet_becomes_any_other() -> None:
+def test_edits_can_turn_any_fleet_into_any_other() -> None:
     rng = random.Random(7)
     fleets = [MANIFEST]
     for step in range(40):
@@ -97,12 +97,12 @@ def test_any_fleet_becomes_any_other() -> None:
         (Edit(("earns_trust",), encode(False), encode("maybe")), "earns_trust"),
     ],
 )
-def test_what_makes_no_sense_is_refused_with_its_place(edit, why) -> None:
+def test_an_invalid_edit_is_rejected_with_its_path(edit, why) -> None:
     with pytest.raises(Malformed, match=why):
         apply_edits(MANIFEST, [edit])
 
 
-def test_an_order_holds_some_changes_and_not_too_many() -> None:
+def test_a_command_holds_at_least_one_edit_and_at_most_the_limit() -> None:
     edit = Edit(PLACE, b"", encode("auto"))
 
     assert decode_edits(encode(Edits((edit,)))).edits == (edit,)
@@ -112,14 +112,14 @@ def test_an_order_holds_some_changes_and_not_too_many() -> None:
         decode_edits(bytes(70_000))
 
 
-def test_a_fleet_says_which_format_can_read_it() -> None:
+def test_a_fleet_reports_the_format_that_it_requires() -> None:
     assert MANIFEST.format == 1
     assert with_spec(MANIFEST, "payments", aliases=("billing",)).format == 2
     assert with_spec(MANIFEST, "payments", job=True).format == 3
     assert replace(MANIFEST, permit=(Permit(PAYMENTS, "restart-service", 1, 1, 1),)).format == 3
 
 
-def test_orders_that_were_given_at_the_same_moment_all_hold() -> None:
+def test_concurrent_edit_commands_all_take_effect() -> None:
     court = Court()
     seen = court.council.manifest
     names = [spec.name for spec in seen.service][:5]
@@ -135,7 +135,7 @@ def test_orders_that_were_given_at_the_same_moment_all_hold() -> None:
         assert court.council.manifest.spec(name).may == {"*": Policy.AUTO}
 
 
-def test_who_brings_another_founding_fleet_along_is_refused() -> None:
+def test_an_edit_with_a_different_bootstrap_fleet_is_rejected() -> None:
     court = Court()
     wanted = replace(MANIFEST, earns_trust=True)
     edits = Edits(

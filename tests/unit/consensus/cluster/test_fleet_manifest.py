@@ -40,7 +40,7 @@ def written(folder: Path, name: str) -> Path:
         ("orders_", "orders"),
     ],
 )
-def test_a_name_that_is_none_is_told_with_one_that_telemetry_finds(
+def test_an_invalid_name_is_reported_with_a_replacement_that_matches_telemetry(
     tmp_path: Path, name: str, instead: str
 ) -> None:
     with pytest.raises(Malformed, match=re.escape(f"change the name {name!r} to {instead!r}: ")):
@@ -50,14 +50,14 @@ def test_a_name_that_is_none_is_told_with_one_that_telemetry_finds(
     assert ServiceNames([service.name]).match(name) == instead
 
 
-def test_a_name_without_any_latin_letter_is_told_alone(tmp_path: Path) -> None:
+def test_a_name_without_latin_letters_is_reported_without_a_replacement(tmp_path: Path) -> None:
     with pytest.raises(
         Malformed, match="change the name '注文': a name has up to 64 small letters"
     ):
         read_manifest(written(tmp_path, "注文"))
 
 
-def test_of_many_wrong_names_the_first_are_told(tmp_path: Path) -> None:
+def test_only_the_first_of_many_invalid_names_are_reported(tmp_path: Path) -> None:
     path = written(tmp_path, "web")
     more = [f'[[service]]\nname = "Web{n}"\nkind = "http"\nrelease = "1"\n' for n in range(6)]
     path.write_text(path.read_text() + "".join(more))

@@ -157,7 +157,7 @@ def test_a_token_does_not_replace_a_node_that_is_being_removed(court: Court) -> 
 
 
 @pytest.mark.parametrize("name", ["payments", "pay_ments", "smtp", "mailer"])
-def test_a_token_takes_no_service(court: Court, name: str) -> None:
+def test_a_token_cannot_take_over_an_existing_service(court: Court, name: str) -> None:
     court.say(TOKEN, joined(court, "web1", service("mailer", aliases=("SMTP",))))
 
     assert SERVICE_NAME_IN_USE in court.ignored(TOKEN, joined(court, "web2", service(name)))

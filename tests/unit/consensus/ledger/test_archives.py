@@ -65,7 +65,7 @@ def test_everything_is_read_as_if_nothing_had_moved(kept: Kept) -> None:
     assert read_database(kept.path) == (kept.notary.genesis, tuple(kept.entries), kept.seal)
 
 
-def test_a_copy_without_its_archives_says_what_is_missing(kept: Kept, tmp_path: Path) -> None:
+def test_a_copy_without_its_archives_reports_what_is_missing(kept: Kept, tmp_path: Path) -> None:
     copy = tmp_path / "copy.sqlite"
     kept.ledger.close()
     shutil.copy(kept.path, copy)
@@ -86,7 +86,7 @@ def test_a_damaged_archive_is_one_clear_error(kept: Kept) -> None:
         read_database(kept.path)
 
 
-def test_an_archive_can_name_no_file_elsewhere(kept: Kept) -> None:
+def test_an_archive_name_cannot_point_outside_its_directory(kept: Kept) -> None:
     with sqlite3.connect(kept.path) as database:
         database.execute("UPDATE archives SET file = '../../secret'")
 
@@ -127,7 +127,7 @@ def test_a_crash_loses_nothing_and_doubles_nothing(
     assert list(again.read_all()) == kept.entries
 
 
-def test_whoever_need_not_keep_all_keeps_the_newest_and_says_so(kept: Kept) -> None:
+def test_pruning_keeps_the_newest_archives_and_reports_the_count(kept: Kept) -> None:
     assert kept.ledger.forget(2) == 0
     assert kept.ledger.forget(1) == 8
     assert len(list(kept.path.with_suffix(".archive").iterdir())) == 1
@@ -142,7 +142,7 @@ def test_whoever_need_not_keep_all_keeps_the_newest_and_says_so(kept: Kept) -> N
         read_database(kept.path)
 
 
-def test_a_file_that_was_long_before_there_were_archives_shrinks(
+def test_a_large_file_from_before_archiving_existed_shrinks(
     kept: Kept, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("engine.consensus.ledger.archiving.MAX_FREE_PAGES", 0)

@@ -36,7 +36,7 @@ class Table:
         (("TransactionConflict", "None"), False),
     ],
 )
-async def test_only_who_came_second_tries_again_at_once(
+async def test_only_a_writer_that_lost_a_race_retries_immediately(
     tmp_path: Path, reasons: tuple[str, ...], asks_again_at_once: bool
 ) -> None:
     ledger = open_ledger(Notary(Court(), tmp_path / "run").database())

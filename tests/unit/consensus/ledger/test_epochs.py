@@ -44,7 +44,7 @@ def test_two_epochs_are_verified_from_the_genesis_alone(chronicle: Chronicle) ->
     assert verified(chronicle, chronicle.entries, chronicle.seal()) == 49
 
 
-def test_the_command_tells_of_the_epoch(chronicle: Chronicle) -> None:
+def test_the_verify_command_reports_the_epoch_change(chronicle: Chronicle) -> None:
     path = chronicle.notary.folder / "ledger.jsonl"
     write_export(path, chronicle.genesis, chronicle.entries, chronicle.seal())
 
@@ -76,21 +76,19 @@ ATTACKS: dict[str, tuple[Attack, str]] = {
 
 
 @pytest.mark.parametrize("name", ATTACKS)
-def test_an_attack_on_the_change_is_refused(chronicle: Chronicle, name: str) -> None:
+def test_a_forged_epoch_change_is_rejected(chronicle: Chronicle, name: str) -> None:
     attack, why = ATTACKS[name]
 
     with pytest.raises(InvalidProof, match=why):
         verified(chronicle, attack(chronicle), None)
 
 
-def test_a_seal_of_the_first_epoch_does_not_end_the_second(chronicle: Chronicle) -> None:
+def test_a_seal_from_the_first_epoch_cannot_seal_the_second(chronicle: Chronicle) -> None:
     with pytest.raises(InvalidProof, match="no quorum"):
         verified(chronicle, chronicle.entries, chronicle.seal(epoch=0))
 
 
-def test_a_ledger_file_goes_on_where_it_was_in_either_epoch(
-    chronicle: Chronicle, tmp_path: Path
-) -> None:
+def test_a_reopened_ledger_resumes_in_either_epoch(chronicle: Chronicle, tmp_path: Path) -> None:
     path = tmp_path / "ledger.sqlite"
     for first, last in ((0, 1), (1, 40), (40, 48), (48, 49)):
         ledger = SqliteLedger(path, chronicle.genesis)
@@ -104,7 +102,7 @@ def test_a_ledger_file_goes_on_where_it_was_in_either_epoch(
     ledger.close()
 
 
-def test_a_follower_crosses_the_boundary_and_takes_nothing_from_beyond_it(
+def test_a_follower_crosses_the_epoch_boundary_and_accepts_no_later_entry_early(
     chronicle: Chronicle,
 ) -> None:
     follower = FollowerCore(Epochs(Committee(chronicle.genesis, VERIFIER)))
@@ -119,7 +117,7 @@ def test_a_follower_crosses_the_boundary_and_takes_nothing_from_beyond_it(
     assert follower.refused == 0
 
 
-def test_a_follower_asks_those_who_speak_of_an_epoch_it_does_not_know(
+def test_a_follower_fetches_from_replicas_that_report_an_unknown_epoch(
     chronicle: Chronicle,
 ) -> None:
     follower = FollowerCore(Epochs(Committee(chronicle.genesis, VERIFIER)))
@@ -134,7 +132,7 @@ def test_a_follower_asks_those_who_speak_of_an_epoch_it_does_not_know(
 # --- epoch configurations for a standalone certificate --------------------------------------------
 
 
-def test_charters_are_read_with_their_proofs_and_refused_without(
+def test_epoch_configs_are_accepted_only_with_their_proofs(
     chronicle: Chronicle, tmp_path: Path
 ) -> None:
     path = tmp_path / "charters.json"
@@ -151,7 +149,7 @@ def test_charters_are_read_with_their_proofs_and_refused_without(
         read_epoch_configs(path, chronicle.genesis, VERIFIER)
 
 
-def test_a_certificate_of_a_later_epoch_needs_that_epochs_charter(
+def test_a_certificate_of_a_later_epoch_needs_that_epochs_config(
     chronicle: Chronicle, tmp_path: Path
 ) -> None:
     court = Court()
@@ -172,7 +170,7 @@ def test_a_certificate_of_a_later_epoch_needs_that_epochs_charter(
     assert any("signed by" in line for line in verify(path, chronicle.notary.keys))
 
 
-def test_evidence_is_found_true_though_other_clusters_are_trusted_too(
+def test_evidence_verifies_when_other_clusters_are_also_trusted(
     chronicle: Chronicle, tmp_path: Path
 ) -> None:
     head = (chronicle.genesis.cluster, 1)
@@ -219,7 +217,7 @@ class Rehearing:
             self.chronicle.add(frame, voters=(0, 1, 2, 4))
 
 
-def test_a_policy_epoch_is_folded_again_from_the_genesis_alone(tmp_path: Path) -> None:
+def test_a_policy_change_is_replayed_from_the_genesis_alone(tmp_path: Path) -> None:
     chronicle = Rehearing(tmp_path).chronicle
     path = chronicle.notary.folder / "ledger.jsonl"
     write_export(path, chronicle.genesis, chronicle.entries, chronicle.seal())
@@ -234,7 +232,7 @@ def test_a_policy_epoch_is_folded_again_from_the_genesis_alone(tmp_path: Path) -
     assert any("1 reports of the actuator" in line for line in found)
 
 
-def test_a_policy_epoch_is_played_back_with_its_policy(tmp_path: Path) -> None:
+def test_playback_shows_each_epoch_with_its_own_policy(tmp_path: Path) -> None:
     chronicle = Rehearing(tmp_path).chronicle
     path = chronicle.notary.folder / "ledger.sqlite"
     ledger = SqliteLedger(path, chronicle.genesis)
@@ -248,7 +246,7 @@ def test_a_policy_epoch_is_played_back_with_its_policy(tmp_path: Path) -> None:
     assert policies[47] == policies[-1] == (1, "low ask, medium ask, high ask")
 
 
-def test_an_order_for_another_policy_that_was_changed_in_the_ledger_is_refused(
+def test_a_tampered_policy_change_in_the_ledger_is_rejected(
     tmp_path: Path,
 ) -> None:
     chronicle = Chronicle(tmp_path, ASKS)
@@ -262,7 +260,7 @@ def test_an_order_for_another_policy_that_was_changed_in_the_ledger_is_refused(
             verified(chronicle, [chronicle.entry(1, 0, forged), *chronicle.entries[1:]], None)
 
 
-def test_a_charter_with_other_rules_is_refused_with_or_without_their_digest(
+def test_an_epoch_config_with_altered_rules_is_rejected_with_or_without_their_digest(
     tmp_path: Path,
 ) -> None:
     chronicle, path = Chronicle(tmp_path, ASKS), tmp_path / "charters.json"

@@ -37,7 +37,7 @@ class Kinesis:
         return {"Records": answers}
 
 
-async def test_what_a_stream_refused_comes_next_and_nothing_twice(tmp_path: Path) -> None:
+async def test_rejected_events_are_sent_next_and_none_is_sent_twice(tmp_path: Path) -> None:
     court = Court()
     court.run_to_acted(restart())
     ledger = open_ledger(Notary(court, tmp_path / "run").database())

@@ -164,7 +164,7 @@ async def test_no_failed_write_loses_or_repeats_an_entry(
             assert it.delivered == log.entries[-3:]
 
 
-async def test_a_follower_whose_memory_is_full_says_so_and_fetches_the_rest_later(
+async def test_a_follower_with_a_full_buffer_reports_it_and_fetches_the_rest_later(
     log: Chronicle, tmp_path: Path, disk: FaultyDisk, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("engine.consensus.ledger.follower.MAX_UNSAVED_BYTES", 4_000)

@@ -64,7 +64,9 @@ def written() -> Written:
     return Written()
 
 
-def test_what_was_appended_is_there_again_with_its_stamps(written: Written, tmp_path: Path) -> None:
+def test_appended_entries_are_read_back_with_their_timestamps(
+    written: Written, tmp_path: Path
+) -> None:
     ledger = SqliteLedger(tmp_path / "ledger", written.genesis)
     ledger.append(written.entries[:1], received_ns=1)
     ledger.append(written.entries[1:], received_ns=2)
@@ -175,7 +177,7 @@ def _lies(it: Written) -> dict[str, tuple[list[LedgerEntry], Seal | None, str]]:
 
 
 @pytest.mark.parametrize("lie", _lies(Written()))
-def test_a_ledger_that_lies_is_refused_though_its_chain_was_recomputed(
+def test_a_forged_ledger_is_rejected_although_its_chain_was_recomputed(
     written: Written, lie: str
 ) -> None:
     entries, seal, why = _lies(written)[lie]
@@ -229,7 +231,7 @@ def test_a_whole_ledger_of_another_cluster_is_refused(written: Written) -> None:
         ('{"genesis":"%"}', "line 1: the genesis is damaged"),
     ],
 )
-def test_what_is_no_export_is_refused_with_its_line(text: str, why: str) -> None:
+def test_an_invalid_export_is_rejected_with_the_line_number(text: str, why: str) -> None:
     with pytest.raises(Malformed, match=why):
         parse_export(text)
 

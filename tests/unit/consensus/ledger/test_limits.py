@@ -69,7 +69,7 @@ def test_the_longest_archive_is_read_in_time(tmp_path: Path) -> None:
     ],
     ids=["a bomb", "many tiny rows"],
 )
-def test_an_archive_made_to_hurt_is_refused(tmp_path: Path, data: bytes) -> None:
+def test_a_malicious_archive_is_rejected(tmp_path: Path, data: bytes) -> None:
     path = tmp_path / "ledger.archive" / "000000000001-000000000008"
     path.parent.mkdir()
     path.write_bytes(data)
@@ -81,7 +81,7 @@ def test_an_archive_made_to_hurt_is_refused(tmp_path: Path, data: bytes) -> None
         )
 
 
-def test_an_archive_cannot_announce_more_than_any_has(tmp_path: Path) -> None:
+def test_an_archive_that_declares_a_size_over_the_limit_is_rejected(tmp_path: Path) -> None:
     told = ArchiveFile(1, 1 << 62, "ledger.archive/000000000001-000000000008")
     with pytest.raises(Malformed, match="is no archive of entries"):
         read_archive(tmp_path / "ledger.sqlite", told)
@@ -104,7 +104,7 @@ def test_long_entries_make_shorter_archives(
     ledger.close()
 
 
-def test_what_is_as_long_as_it_may_be_is_unpacked() -> None:
+def test_data_of_exactly_the_maximum_size_is_decompressed() -> None:
     assert decompress_bounded(compress_bytes(bytes(1_000)), 1_000) == bytes(1_000)
     with pytest.raises(Malformed, match="unpacked it has over"):
         decompress_bounded(compress_bytes(bytes(1_001)), 1_000)
@@ -156,7 +156,7 @@ SELECT i sequence_number, x'00' entry, x'00' chain, 0 received_ns, 0 received_ms
     ],
     ids=["a huge row", "rows without end"],
 )
-def test_a_database_made_to_hurt_is_refused(tmp_path: Path, change: str, why: str) -> None:
+def test_a_malicious_database_is_rejected(tmp_path: Path, change: str, why: str) -> None:
     path = long_ledger(tmp_path, 5)
     with closing(sqlite3.connect(path)) as database:
         database.executescript(change)
@@ -167,7 +167,7 @@ def test_a_database_made_to_hurt_is_refused(tmp_path: Path, change: str, why: st
 # --- exports, proofs and keys -----------------------------------------------------------------------
 
 
-def test_an_export_has_no_line_without_end(tmp_path: Path) -> None:
+def test_an_export_with_an_overlong_line_is_rejected(tmp_path: Path) -> None:
     path = tmp_path / "ledger.jsonl"
     write_export(path, GENESIS, (), None)
     with path.open("ab") as file:
@@ -178,7 +178,7 @@ def test_an_export_has_no_line_without_end(tmp_path: Path) -> None:
     )
 
 
-def test_a_proof_of_many_small_parts_is_judged_in_time(tmp_path: Path) -> None:
+def test_a_proof_of_many_small_parts_is_checked_in_time(tmp_path: Path) -> None:
     def build(share: float) -> Path:
         path = tmp_path / f"{share}.json"
         path.write_text(
@@ -206,7 +206,7 @@ def test_a_genesis_of_many_operators_is_read_in_time(tmp_path: Path) -> None:
     assert_held_at_its_limit(read, build)
 
 
-def test_an_entry_of_a_frame_still_fits_a_row(tmp_path: Path) -> None:
+def test_an_entry_of_nearly_the_maximum_frame_size_fits_in_a_row(tmp_path: Path) -> None:
     entry = LedgerEntry(1, 0, (bytes(MAX_FRAME_BYTES - 100),), ())
     assert len(encode(entry)) <= MAX_FRAME_BYTES
     with closing(SqliteLedger(tmp_path / "ledger.sqlite", GENESIS)) as ledger:

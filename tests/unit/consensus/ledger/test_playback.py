@@ -65,7 +65,7 @@ def test_a_recording_ends_where_the_ledger_does(tmp_path: Path) -> None:
     )
 
 
-def test_what_does_not_lie_beside_the_ledger_is_said(tmp_path: Path) -> None:
+def test_files_missing_beside_the_ledger_are_reported(tmp_path: Path) -> None:
     recording = read_recording(a_run(tmp_path))
 
     assert [line.partition(" does not lie")[0] for line in recording.missing] == [
@@ -75,7 +75,7 @@ def test_what_does_not_lie_beside_the_ledger_is_said(tmp_path: Path) -> None:
     assert set(recording.missing) <= set(recording.frames[0].state.notices)
 
 
-def test_messages_come_from_the_trace_and_tell_who_spoke(tmp_path: Path) -> None:
+def test_messages_come_from_the_trace_and_name_their_sender(tmp_path: Path) -> None:
     ledger = a_run(tmp_path)
     trace = MessageTrace(tmp_path / TRACE_FILE_NAME)
     trace.add(messages())
@@ -87,7 +87,9 @@ def test_messages_come_from_the_trace_and_tell_who_spoke(tmp_path: Path) -> None
     assert len(recording.missing) == 1
 
 
-def test_sightings_show_the_fleet_and_the_fold_shows_the_incident(tmp_path: Path) -> None:
+def test_the_fleet_comes_from_the_state_history_and_the_incident_from_the_ledger(
+    tmp_path: Path,
+) -> None:
     ledger = a_run(tmp_path)
     frames = story.story()
     keep(tmp_path / STATE_HISTORY_FILE_NAME, seen(frames[0], frames[1]))
@@ -106,7 +108,7 @@ def test_sightings_show_the_fleet_and_the_fold_shows_the_incident(tmp_path: Path
     assert last.agents["detection-1"].vote == "accept"
 
 
-def test_sightings_are_one_a_second_and_bounded(tmp_path: Path) -> None:
+def test_the_state_history_has_one_record_per_second_and_is_bounded(tmp_path: Path) -> None:
     path = tmp_path / STATE_HISTORY_FILE_NAME
     state = ScreenState(at_ms=1)
     keep(path, [(tenth * SECOND // 10, state) for tenth in range(100)])
@@ -116,7 +118,7 @@ def test_sightings_are_one_a_second_and_bounded(tmp_path: Path) -> None:
     assert len(list(read_state_history(path))) == MAX_RECENT_RECORDS
 
 
-def test_sightings_hold_what_no_log_tells(tmp_path: Path) -> None:
+def test_the_state_history_holds_data_that_is_not_in_the_ledger(tmp_path: Path) -> None:
     whole = story.story()[-1]
     keep(tmp_path / STATE_HISTORY_FILE_NAME, seen(whole))
 
@@ -146,7 +148,7 @@ def test_a_damaged_file_gets_one_line_that_names_it(tmp_path: Path, name: str) -
     assert "\n" not in str(caught.value)
 
 
-def test_a_ledger_without_its_policy_says_where_to_copy_it_from(tmp_path: Path) -> None:
+def test_a_ledger_without_its_policy_reports_where_to_copy_it_from(tmp_path: Path) -> None:
     ledger = a_run(tmp_path)
     (tmp_path / "fleet.toml").unlink()
 
@@ -154,7 +156,7 @@ def test_a_ledger_without_its_policy_says_where_to_copy_it_from(tmp_path: Path) 
         read_recording(ledger)
 
 
-def test_a_policy_that_the_genesis_does_not_pin_is_said_and_shown_all_the_same(
+def test_a_policy_not_pinned_by_the_genesis_is_flagged_but_still_shown(
     tmp_path: Path,
 ) -> None:
     ledger = a_run(tmp_path)
@@ -179,7 +181,7 @@ def test_a_tampered_ledger_is_not_shown(tmp_path: Path) -> None:
 # Each example writes a database, so its duration depends on the machine.
 @settings(deadline=None, max_examples=30)
 @given(st.binary(max_size=400))
-def test_no_bytes_make_a_sighting_fail_otherwise(
+def test_arbitrary_bytes_in_the_state_history_cause_only_the_expected_error(
     tmp_path_factory: pytest.TempPathFactory, blob: bytes
 ) -> None:
     folder = tmp_path_factory.mktemp("fuzz")
@@ -198,7 +200,7 @@ def test_no_bytes_make_a_sighting_fail_otherwise(
     assert STATE_HISTORY_FILE_NAME in said
 
 
-async def test_a_replay_is_told_whole_and_ends(tmp_path: Path) -> None:
+async def test_a_replay_prints_every_event_and_ends(tmp_path: Path) -> None:
     recording = read_recording(a_run(tmp_path))
     told: list[str] = []
     place = RecordingSource(recording, lambda: 0, at_once=True)

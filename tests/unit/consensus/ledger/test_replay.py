@@ -15,7 +15,7 @@ def mended() -> Court:
     return court
 
 
-def test_a_replay_arrives_where_the_court_did(tmp_path: Path) -> None:
+def test_a_replay_reaches_the_same_state_as_the_original(tmp_path: Path) -> None:
     court = mended()
     notary = Notary(court, tmp_path)
     replay = Replay(court.new_council())
@@ -26,7 +26,7 @@ def test_a_replay_arrives_where_the_court_did(tmp_path: Path) -> None:
     assert "closed" in {one.kind for one in happenings}
 
 
-def test_a_submission_that_comes_again_counts_once(tmp_path: Path) -> None:
+def test_a_repeated_submission_is_applied_once(tmp_path: Path) -> None:
     court = mended()
     notary = Notary(court, tmp_path)
     replay = Replay(court.new_council())
@@ -40,7 +40,7 @@ def test_a_submission_that_comes_again_counts_once(tmp_path: Path) -> None:
     assert again == []
 
 
-def test_a_null_batch_means_nothing(tmp_path: Path) -> None:
+def test_a_null_batch_has_no_effect(tmp_path: Path) -> None:
     court = Court()
 
     assert Replay(court.new_council()).apply(Notary(court, tmp_path).entry(1)) == []

@@ -88,7 +88,7 @@ def swarm(tmp_path: Path) -> Swarm:
     return swarm
 
 
-def test_a_start_folds_what_came_after_the_newest_proved_state(swarm: Swarm) -> None:
+def test_a_start_replays_only_the_entries_after_the_newest_proven_snapshot(swarm: Swarm) -> None:
     swarm.sum_up(*AGENTS[:4])
     swarm.go_on_to(2 * PERIOD + 10)
 
@@ -100,7 +100,7 @@ def test_a_start_folds_what_came_after_the_newest_proved_state(swarm: Swarm) -> 
     assert {event.lane for event in again.story.news} == {"timeline", "ledger"}
 
 
-def test_a_quiet_log_is_quiet_again_once_a_quorum_has_spoken(swarm: Swarm) -> None:
+def test_no_more_digests_are_reported_once_a_quorum_has_reported(swarm: Swarm) -> None:
     swarm.sum_up(*AGENTS[:4])
 
     assert [swarm.one.keeper.due(agent) for agent in AGENTS] == [None] * 5
@@ -116,7 +116,7 @@ def test_three_of_five_prove_nothing(swarm: Swarm) -> None:
     assert swarm.follower().folded == len(swarm.entries)
 
 
-def test_whoever_comes_to_another_state_than_a_quorum_keeps_none_and_says_so(swarm: Swarm) -> None:
+def test_a_state_that_differs_from_the_quorums_is_logged_and_not_saved(swarm: Swarm) -> None:
     with capture_logs() as said:
         for agent in AGENTS[:4]:
             swarm.say(agent, StateDigestReported(2 * PERIOD, NO_DIGEST))
@@ -125,7 +125,7 @@ def test_whoever_comes_to_another_state_than_a_quorum_keeps_none_and_says_so(swa
     assert not snapshot_path(swarm.one.store.path).exists()
 
 
-def test_an_agent_that_was_away_says_nothing_of_what_others_have_left_behind(swarm: Swarm) -> None:
+def test_an_agent_that_was_offline_does_not_report_an_outdated_digest(swarm: Swarm) -> None:
     swarm.sum_up(*AGENTS[:4])
     swarm.go_on_to(3 * PERIOD)
     swarm.sum_up(*AGENTS[:4])
@@ -159,7 +159,7 @@ def _harm(path: Path, how: str) -> None:
     "how",
     ["torn", "garbage", "few voices", "one voice four times", "another number", "another state"],
 )
-def test_a_harmed_snapshot_costs_a_whole_replay_and_a_word(swarm: Swarm, how: str) -> None:
+def test_a_damaged_snapshot_causes_a_full_replay_and_a_log_message(swarm: Swarm, how: str) -> None:
     swarm.sum_up(*AGENTS[:4])
     _harm(snapshot_path(swarm.one.store.path), how)
 
@@ -174,7 +174,7 @@ def test_a_harmed_snapshot_costs_a_whole_replay_and_a_word(swarm: Swarm, how: st
     assert again.keeper.kept == 2 * PERIOD
 
 
-def test_a_snapshot_of_another_shape_is_not_used(
+def test_a_snapshot_with_a_different_schema_is_not_used(
     swarm: Swarm, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     swarm.sum_up(*AGENTS[:4])
@@ -195,7 +195,7 @@ def test_a_snapshot_that_is_ahead_of_its_ledger_is_not_used(swarm: Swarm) -> Non
     assert swarm.follower("other").folded == 0
 
 
-def test_a_ledger_can_begin_with_what_a_quorum_signed(swarm: Swarm) -> None:
+def test_a_ledger_can_start_from_a_snapshot_that_a_quorum_signed(swarm: Swarm) -> None:
     swarm.sum_up(*AGENTS[:4])
     swarm.go_on_to(2 * PERIOD + 10)
     source, founding = swarm.one.store.path, swarm.court.genesis
@@ -217,7 +217,9 @@ def test_a_ledger_can_begin_with_what_a_quorum_signed(swarm: Swarm) -> None:
 
 
 @pytest.mark.parametrize("how", ["few voices", "another state", "torn", "another cluster's"])
-def test_nobody_begins_with_what_no_quorum_of_his_cluster_signed(swarm: Swarm, how: str) -> None:
+def test_a_snapshot_not_signed_by_a_quorum_of_the_same_cluster_is_not_used(
+    swarm: Swarm, how: str
+) -> None:
     swarm.sum_up(*AGENTS[:4])
     source, founding = swarm.one.store.path, swarm.court.genesis
     if how == "another cluster's":
@@ -233,7 +235,7 @@ def test_nobody_begins_with_what_no_quorum_of_his_cluster_signed(swarm: Swarm, h
     assert [line["event"] for line in said] == ["snapshot_not_used"]
 
 
-def test_a_ledger_that_begins_later_is_of_no_use_without_its_snapshot(swarm: Swarm) -> None:
+def test_a_truncated_ledger_cannot_be_used_without_its_snapshot(swarm: Swarm) -> None:
     swarm.sum_up(*AGENTS[:4])
     store = SqliteLedger(swarm.folder / "ledger.sqlite", swarm.court.genesis)
     start_ledger_from_snapshot(swarm.one.store.path, store, [swarm.court.genesis])
@@ -243,7 +245,7 @@ def test_a_ledger_that_begins_later_is_of_no_use_without_its_snapshot(swarm: Swa
         SnapshotKeeper(Replay(swarm.court.new_council()), store, period=PERIOD).start()
 
 
-def test_what_lies_below_a_snapshot_moves_to_archives(
+def test_entries_before_a_snapshot_move_to_archives(
     swarm: Swarm, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("engine.consensus.ledger.archives.ENTRIES_PER_ARCHIVE", PERIOD // 2)
@@ -256,7 +258,7 @@ def test_what_lies_below_a_snapshot_moves_to_archives(
     assert swarm.follower().folded == 5
 
 
-def test_a_full_disk_keeps_nobody_from_going_on(
+def test_a_full_disk_skips_the_snapshot_but_does_not_stop_progress(
     swarm: Swarm, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def full(*_: object) -> None:

@@ -86,7 +86,9 @@ def ask(capsys: pytest.CaptureFixture[str], notary: Notary) -> Ask:
 
 
 @pytest.mark.parametrize("form", ["export", "database"])
-def test_whole_ledger_verifies_and_says_what_was_found(notary: Notary, ask: Ask, form: str) -> None:
+def test_a_complete_ledger_verifies_and_prints_a_summary(
+    notary: Notary, ask: Ask, form: str
+) -> None:
     answer = ask(getattr(notary, form)())
 
     text = "\n".join(answer.lines)
@@ -120,7 +122,7 @@ def test_pinned_keys_are_used_and_named(
     assert f"pinned on this machine in {folder}" in answer.lines[0]
 
 
-def test_without_any_keys_it_says_what_to_do(
+def test_without_any_keys_the_error_gives_the_fix(
     notary: Notary, ask: Ask, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
@@ -237,7 +239,7 @@ def test_missing_end_is_found_without_the_seal_too(notary: Notary, ask: Ask) -> 
     assert "its end is NOT sealed" in "\n".join(accepted.lines)
 
 
-def test_a_seal_of_before_the_newest_entries_is_told_as_such(notary: Notary, ask: Ask) -> None:
+def test_a_seal_older_than_the_newest_entries_is_reported_as_such(notary: Notary, ask: Ask) -> None:
     path = notary.export(notary.entries, notary.seal(notary.entries[:-2]))
 
     finding = ask(path).finding
@@ -246,7 +248,7 @@ def test_a_seal_of_before_the_newest_entries_is_told_as_such(notary: Notary, ask
     assert "missing" not in finding
 
 
-def test_seal_of_too_few_is_found(notary: Notary, ask: Ask) -> None:
+def test_a_seal_with_too_few_signatures_is_found(notary: Notary, ask: Ask) -> None:
     entries = notary.entries[:-1]
 
     assert (
@@ -276,7 +278,7 @@ def test_replaced_key_is_found(notary: Notary, ask: Ask) -> None:
     assert "a key was replaced, or it is another cluster's" in ask(notary.export()).finding
 
 
-def test_another_clusters_ledger_is_not_ours(notary: Notary, ask: Ask, tmp_path: Path) -> None:
+def test_another_clusters_ledger_is_rejected(notary: Notary, ask: Ask, tmp_path: Path) -> None:
     other = Notary(Court(name="other"), tmp_path / "other")
 
     assert "is none of the 1 whose keys" in ask(other.export()).finding
@@ -317,7 +319,7 @@ def test_action_before_its_certificate_was_complete_is_found(tmp_path: Path, ask
     assert "no complete certificate has that name" in ask(other.export(), trust=other.keys).finding
 
 
-def test_undo_that_nobody_ordered_is_found(tmp_path: Path, ask: Ask) -> None:
+def test_an_undo_that_was_not_requested_is_found(tmp_path: Path, ask: Ask) -> None:
     court = Court()
     court.run_to_acted(roll_back())
     court.say(ACTUATOR, UndoStepExecuted(court.certificate_name, 0, OutcomeKind.DONE))
@@ -327,7 +329,7 @@ def test_undo_that_nobody_ordered_is_found(tmp_path: Path, ask: Ask) -> None:
 
 
 @pytest.mark.parametrize("name", ["policy.toml", "fleet.toml"])
-def test_missing_constitution_is_named(notary: Notary, ask: Ask, name: str) -> None:
+def test_missing_policy_and_fleet_files_are_named(notary: Notary, ask: Ask, name: str) -> None:
     path = notary.export()
     (notary.folder / name).unlink()
 
@@ -341,7 +343,7 @@ def test_another_policy_is_found(notary: Notary, ask: Ask) -> None:
     assert "policy.toml: not what the genesis pins" in ask(path).finding
 
 
-def test_who_did_not_sign_is_not_named_and_no_terminal_obeys(
+def test_only_real_signers_are_listed_and_terminal_escapes_are_removed(
     notary: Notary, ask: Ask, tmp_path: Path
 ) -> None:
     certificate = first_certificate(notary)
@@ -359,7 +361,7 @@ def test_who_did_not_sign_is_not_named_and_no_terminal_obeys(
     assert answer.lines[-1].endswith(f"signed by {', '.join(sorted(signed))}")
 
 
-def test_what_is_false_is_said_without_what_a_terminal_would_obey(ask: Ask, tmp_path: Path) -> None:
+def test_a_failure_message_contains_no_terminal_escapes(ask: Ask, tmp_path: Path) -> None:
     path = tmp_path / "certificate\x1b[2J.json"
     path.write_text("{}")
 
@@ -409,14 +411,14 @@ def test_certificate_with_too_few_signatures_is_found(
 @pytest.mark.parametrize(
     "data", [b"", b"{}", b"\x80", b"[]", b"SQLite format 3\0", b'{"genesis":1}', b"\xff" * 64]
 )
-def test_file_that_is_nothing_is_named(ask: Ask, tmp_path: Path, data: bytes) -> None:
+def test_an_unrecognised_file_is_named(ask: Ask, tmp_path: Path, data: bytes) -> None:
     path = tmp_path / "what.bin"
     path.write_bytes(data)
 
     assert str(path) in ask(path).finding
 
 
-def test_a_missing_file_is_called_missing_and_not_false(ask: Ask, tmp_path: Path) -> None:
+def test_a_missing_file_is_reported_as_missing_and_not_as_invalid(ask: Ask, tmp_path: Path) -> None:
     answer = ask(tmp_path / "none")
 
     assert (answer.code, answer.lines) == (1, [])

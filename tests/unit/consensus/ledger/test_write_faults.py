@@ -89,7 +89,7 @@ def new_file(tmp_path: Path, after: int, name: str = "ledger.sqlite") -> Path:
 
 
 @each_fault
-def test_the_head_of_a_ledger_is_what_its_file_has(
+def test_the_head_of_a_ledger_matches_its_file(
     log: Chronicle, tmp_path: Path, disk: FaultyDisk, fault: Fault
 ) -> None:
     """The first batch changes a key, the second ends the epoch, and the third starts the next."""
@@ -368,7 +368,7 @@ def test_an_unfreeze_takes_effect_only_once_it_is_stored(
 
 
 @each_fault
-def test_the_notifier_goes_on_and_stores_its_journal_once_it_can(
+def test_the_notifier_continues_and_stores_its_journal_once_it_can(
     tmp_path: Path, disk: FaultyDisk, fault: Fault
 ) -> None:
     """A receipt that is never stored would page somebody a second time after a restart."""

@@ -53,12 +53,12 @@ def report_undone(court: Court, outcome: OutcomeKind = OutcomeKind.DONE) -> None
 # --- what the actuator reports --------------------------------------------------------------------
 
 
-def test_done_goes_on_to_verifying() -> None:
+def test_a_completed_action_moves_on_to_verification() -> None:
     assert acted().incident.status is IncidentStatus.ACTED
 
 
 @pytest.mark.parametrize("outcome", [OutcomeKind.NOT_DONE, OutcomeKind.UNKNOWN])
-def test_not_done_and_unknown_go_back_to_the_council(outcome: OutcomeKind) -> None:
+def test_a_not_done_or_unknown_outcome_starts_a_new_attempt(outcome: OutcomeKind) -> None:
     court = Court()
     court.open()
     court.decide(restart())
@@ -114,7 +114,7 @@ def test_first_report_wins() -> None:
     assert court.attempt.outcomes == {0: OutcomeKind.DONE}
 
 
-def test_late_report_of_an_old_attempt_is_recorded_and_moves_nothing() -> None:
+def test_a_late_report_of_an_old_attempt_is_recorded_and_changes_nothing() -> None:
     court = Court()
     court.open()
     court.decide(restart())
@@ -132,7 +132,7 @@ def test_late_report_of_an_old_attempt_is_recorded_and_moves_nothing() -> None:
 # --- undoing --------------------------------------------------------------------------------------
 
 
-def test_two_agents_that_see_it_worse_fire_the_undo() -> None:
+def test_two_agents_reporting_worsening_trigger_the_undo() -> None:
     court = acted()
 
     court.worsen(DETECTION)
@@ -169,7 +169,7 @@ def test_undone_is_a_new_attempt() -> None:
 
 
 @pytest.mark.parametrize("outcome", [OutcomeKind.NOT_DONE, OutcomeKind.UNKNOWN])
-def test_undo_that_fails_is_handed_over(outcome: OutcomeKind) -> None:
+def test_a_failed_undo_is_escalated(outcome: OutcomeKind) -> None:
     court = acted()
     court.worsen()
 
@@ -178,7 +178,7 @@ def test_undo_that_fails_is_handed_over(outcome: OutcomeKind) -> None:
     assert court.status() is IncidentStatus.HANDED_OVER
 
 
-def test_undo_that_never_comes_is_handed_over() -> None:
+def test_an_undo_that_times_out_is_escalated() -> None:
     court = acted()
     court.worsen()
 
@@ -187,7 +187,7 @@ def test_undo_that_never_comes_is_handed_over() -> None:
     assert court.status() is IncidentStatus.HANDED_OVER
 
 
-def test_operator_alone_fires_the_undo() -> None:
+def test_one_operator_can_trigger_the_undo() -> None:
     court = acted()
 
     court.say(OPERATOR, undo_request(court))
@@ -213,7 +213,7 @@ def test_undo_is_fired_once() -> None:
     court.ignored(OPERATOR, undo_request(court))
 
 
-def test_undo_of_what_has_none_is_ignored() -> None:
+def test_undo_of_an_action_without_an_undo_is_ignored() -> None:
     court = acted(plan_undoable=False)
 
     court.ignored(OPERATOR, undo_request(court))
@@ -233,7 +233,7 @@ def test_undo_of_what_was_not_done_yet_is_ignored() -> None:
 # --- resolution -----------------------------------------------------------------------------------
 
 
-def test_three_agents_end_it() -> None:
+def test_three_agents_reporting_recovery_resolve_the_incident() -> None:
     court = acted()
 
     court.recover(*AGENTS[:2])
@@ -244,7 +244,7 @@ def test_three_agents_end_it() -> None:
     assert court.council.closed == 1
 
 
-def test_incident_that_goes_away_by_itself_subsided() -> None:
+def test_an_incident_that_ends_without_an_action_is_marked_subsided() -> None:
     court = Court()
     court.open()
 
@@ -253,7 +253,7 @@ def test_incident_that_goes_away_by_itself_subsided() -> None:
     assert court.status() is IncidentStatus.SUBSIDED
 
 
-def test_action_that_was_not_done_recovered_nothing() -> None:
+def test_an_action_that_was_not_done_gets_no_credit_for_recovery() -> None:
     court = Court()
     court.open()
     court.decide(restart())
@@ -310,7 +310,7 @@ def test_probe_alone_ends_nothing() -> None:
 
 
 @pytest.mark.parametrize("underway", ["decided", "certified", "undoing"])
-def test_nobody_can_say_that_it_is_over_while_something_is_under_way(underway: str) -> None:
+def test_recovery_reports_are_ignored_while_an_action_is_in_progress(underway: str) -> None:
     court = Court()
     court.open()
     court.decide(roll_back())
@@ -326,7 +326,7 @@ def test_nobody_can_say_that_it_is_over_while_something_is_under_way(underway: s
     assert str(court.status()) == underway
 
 
-def test_handed_over_after_the_last_attempt_and_still_closes_when_it_is_over() -> None:
+def test_an_incident_escalated_after_the_last_attempt_still_closes_on_recovery() -> None:
     court = Court()
     court.open()
     for attempt in range(court.rules.limits.attempts):
@@ -342,7 +342,7 @@ def test_handed_over_after_the_last_attempt_and_still_closes_when_it_is_over() -
 # --- timeouts -------------------------------------------------------------------------------------
 
 
-def test_one_agents_clock_ends_nothing() -> None:
+def test_a_timeout_from_one_agent_ends_nothing() -> None:
     court = acted()
 
     court.elapse(IncidentStep.RECOVER, DIAGNOSIS)
@@ -351,7 +351,7 @@ def test_one_agents_clock_ends_nothing() -> None:
     assert court.attempt.number == 1
 
 
-def test_voice_about_an_earlier_status_cannot_cut_a_later_one_short() -> None:
+def test_a_timeout_for_an_earlier_status_cannot_cut_a_later_one_short() -> None:
     court = Court()
     court.open()
     court.propose(restart())
@@ -392,7 +392,7 @@ def test_late_assessment_of_an_old_attempt_is_harmless() -> None:
     assert not court.attempt.proposals
 
 
-def test_people_read_why_an_action_was_not_done() -> None:
+def test_the_reason_that_an_action_was_not_done_is_shown() -> None:
     court = Court()
     court.open()
     court.decide(restart())

@@ -388,7 +388,7 @@ def court_with_everything() -> Court:
 
 @pytest.mark.parametrize("author", EVERYONE)
 @pytest.mark.parametrize("kind", TABLE, ids=lambda kind: kind.__name__)
-def test_operation_counts_from_its_authors_and_from_nobody_else(
+def test_an_operation_is_accepted_only_from_its_allowed_authors(
     kind: type[Operation], author: AuthorId
 ) -> None:
     court, row = court_with_everything(), TABLE[kind]
@@ -416,7 +416,7 @@ AGENT_OPERATIONS = [kind for kind, office in AUTHOR_KIND_OF.items() if office is
 
 
 @pytest.mark.parametrize("kind", AGENT_OPERATIONS, ids=lambda kind: kind.__name__)
-def test_convicted_agent_is_ignored(kind: type[Operation]) -> None:
+def test_a_quarantined_agent_is_ignored(kind: type[Operation]) -> None:
     court, row = court_with_everything(), TABLE[kind]
     row.state(court)
     culprit = AgentId([it for it in row.counts_from if it in AGENTS][-1])
@@ -456,7 +456,7 @@ def test_submission_of_another_cluster_is_ignored() -> None:
     assert not court.council.incidents
 
 
-def test_prediction_may_open_as_a_deputy_of_detection() -> None:
+def test_prediction_may_open_an_incident_as_a_backup_for_detection() -> None:
     court = Court()
 
     court.say(PREDICTION, IncidentOpened(CHECKOUT, (ANOMALY,)))

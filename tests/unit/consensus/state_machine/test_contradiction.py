@@ -50,7 +50,9 @@ def test_a_second_different_answer_to_one_proposal_is_a_contradiction(other: Pla
 
 
 @pytest.mark.parametrize("other", [YES, OTHERWISE])
-def test_the_same_answer_again_and_an_answer_to_another_are_none(other: PlanAssessed) -> None:
+def test_a_repeated_answer_or_an_answer_to_another_proposal_is_no_contradiction(
+    other: PlanAssessed,
+) -> None:
     assert contradiction(*two(Court(), YES, other)) == ""
 
 
@@ -81,7 +83,7 @@ def proof_in(court: Court) -> EquivocationProven:
     return proof
 
 
-def test_the_proof_convicts_in_the_council_of_anyone() -> None:
+def test_the_proof_quarantines_the_agent_in_any_replicas_state_machine() -> None:
     court = Court()
     proof = proof_in(court)
     elsewhere = Court(convict=make_evidence_checker(VERIFIER))
@@ -105,7 +107,7 @@ def test_the_proof_is_a_file_that_the_verifier_accepts(tmp_path: Path) -> None:
     assert DOUBLE_ASSESSMENT in line
 
 
-def test_a_changed_proof_convicts_nobody(tmp_path: Path) -> None:
+def test_a_tampered_proof_quarantines_no_agent(tmp_path: Path) -> None:
     court = Court()
     evidence = evidence_of(proof_in(court))
     same_twice = court.sign(COMMUNICATION, YES)[1]
@@ -131,7 +133,7 @@ def test_a_changed_proof_convicts_nobody(tmp_path: Path) -> None:
         assert not is_valid_evidence(changed, [court.genesis], VERIFIER)
 
 
-def test_an_operator_is_no_replica_to_convict() -> None:
+def test_an_operator_cannot_be_quarantined() -> None:
     court = Court()
     first, second = (court.sign(OPERATOR, answer)[1] for answer in (YES, NO))
     committee = Committee(court.genesis, VERIFIER)
@@ -152,7 +154,7 @@ def test_a_log_with_two_answers_holds_its_own_proof() -> None:
     assert make_evidence_checker(VERIFIER)(proof, [court.genesis])
 
 
-def test_a_conviction_in_the_log_is_kept_as_proof() -> None:
+def test_a_quarantine_in_the_log_is_kept_as_proof() -> None:
     court = Court(convict=lambda *_: True)
     replay = Replay(court.council)
     charge = EquivocationProven(COMMUNICATION, "double-commit", b"1", b"2")
@@ -162,7 +164,7 @@ def test_a_conviction_in_the_log_is_kept_as_proof() -> None:
     assert replay.proofs == {COMMUNICATION: charge}
 
 
-def test_what_is_remembered_is_bounded() -> None:
+def test_the_memory_of_past_assessments_is_bounded() -> None:
     court = Court()
     memory = AssessmentHistory()
     first = court.sign(COMMUNICATION, YES)

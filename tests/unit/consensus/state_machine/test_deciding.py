@@ -77,7 +77,7 @@ def court_with_two_proposals() -> tuple[Court, Digest, Digest]:
 
 
 @pytest.mark.parametrize("step", [IncidentStep.DIAGNOSE, IncidentStep.PROPOSE])
-def test_deputy_may_take_a_step_only_after_two_agents_say_that_it_elapsed(
+def test_a_backup_may_take_a_step_only_after_two_agents_report_its_timeout(
     step: IncidentStep,
 ) -> None:
     court = Court()
@@ -137,7 +137,7 @@ def test_author_proposes_once_in_an_attempt() -> None:
     assert reason == "this agent has proposed in this attempt"
 
 
-def test_same_plan_is_put_to_the_council_once() -> None:
+def test_the_same_plan_is_proposed_only_once() -> None:
     court = Court()
     court.open()
     court.elapse(IncidentStep.PROPOSE)
@@ -148,7 +148,7 @@ def test_same_plan_is_put_to_the_council_once() -> None:
     assert reason == "the same plan was put to the council in this attempt"
 
 
-def test_same_action_on_the_same_run_is_not_tried_again() -> None:
+def test_the_same_action_on_the_same_process_instance_is_not_tried_again() -> None:
     court = Court()
     court.run_to_acted(restart())
     court.elapse(IncidentStep.RECOVER)
@@ -212,7 +212,7 @@ def test_plan_is_refused_as_soon_as_its_threshold_is_out_of_reach(
     assert court.status() is IncidentStatus.OPEN
 
 
-def test_silent_agents_have_abstained_once_assessing_elapsed() -> None:
+def test_silent_agents_count_as_abstaining_after_the_assessment_timeout() -> None:
     court = court_with_proposal()
     court.accept(*AGENTS[:2])
 
@@ -223,7 +223,7 @@ def test_silent_agents_have_abstained_once_assessing_elapsed() -> None:
     assert court.attempt.number == 2
 
 
-def test_conviction_may_put_a_threshold_out_of_reach() -> None:
+def test_a_quarantine_may_put_a_threshold_out_of_reach() -> None:
     court = Court(convict=lambda *_: True)
     court.open()
     court.propose(restart("postgres"))
@@ -234,7 +234,7 @@ def test_conviction_may_put_a_threshold_out_of_reach() -> None:
     assert court.attempt.number == 2
 
 
-def test_conviction_changes_no_threshold() -> None:
+def test_a_quarantine_changes_no_threshold() -> None:
     court = Court(convict=lambda *_: True)
     court.open()
     court.say(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
@@ -247,7 +247,7 @@ def test_conviction_changes_no_threshold() -> None:
     assert court.status() is IncidentStatus.DECIDED
 
 
-def test_never_more_than_f_agents_are_convicted() -> None:
+def test_never_more_than_f_agents_are_quarantined() -> None:
     court = Court(convict=lambda *_: True)
     court.say(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
 
@@ -258,7 +258,7 @@ def test_never_more_than_f_agents_are_convicted() -> None:
     assert "violated" in {happening.kind for happening in told}
 
 
-def test_conviction_without_proof_is_ignored() -> None:
+def test_an_accusation_without_proof_is_ignored() -> None:
     court = Court()
 
     court.ignored(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
@@ -269,7 +269,7 @@ def test_conviction_without_proof_is_ignored() -> None:
 # --- identity -------------------------------------------------------------------------------------
 
 
-def test_second_different_assessment_is_ignored_and_convicts() -> None:
+def test_a_second_different_assessment_is_ignored_and_quarantines_its_author() -> None:
     court = court_with_proposal()
     court.assess(COMMUNICATION, AssessmentVerdict.ACCEPT)
 
@@ -280,7 +280,7 @@ def test_second_different_assessment_is_ignored_and_convicts() -> None:
     assert court.council.convicted == {COMMUNICATION}
 
 
-def test_assessment_sent_again_convicts_nobody() -> None:
+def test_a_resent_assessment_quarantines_no_agent() -> None:
     court = court_with_proposal()
     court.assess(COMMUNICATION, AssessmentVerdict.ACCEPT)
 
@@ -296,7 +296,7 @@ def test_score_is_per_mille() -> None:
     court.ignored(DETECTION, PlanAssessed(CHECKOUT, digest, AssessmentVerdict.ACCEPT, 1001))
 
 
-def test_command_id_counts_once_whatever_it_says() -> None:
+def test_a_command_id_is_accepted_once_whatever_its_content() -> None:
     court = court_with_proposal()
     command = court.command()
     court.say(OPERATOR, NoteAdded(command, CHECKOUT, "looking"))
@@ -311,7 +311,7 @@ def test_command_id_counts_once_whatever_it_says() -> None:
 # --- competing proposals --------------------------------------------------------------------------
 
 
-def test_carried_plan_waits_for_a_competitor_that_may_still_be_carried() -> None:
+def test_an_accepted_plan_waits_for_a_competitor_that_may_still_be_accepted() -> None:
     court, first, second = court_with_two_proposals()
 
     for agent in AGENTS[:3]:
@@ -323,7 +323,7 @@ def test_carried_plan_waits_for_a_competitor_that_may_still_be_carried() -> None
     assert court.attempt.chosen == second
 
 
-def test_second_lowest_score_ranks_so_one_liar_cannot_lift_a_plan() -> None:
+def test_plans_rank_by_second_lowest_score_so_one_byzantine_agent_cannot_promote_one() -> None:
     court, first, second = court_with_two_proposals()
 
     for agent, score in zip(AGENTS, (600, 620, 1000, 1000, 1000), strict=True):
@@ -334,7 +334,7 @@ def test_second_lowest_score_ranks_so_one_liar_cannot_lift_a_plan() -> None:
     assert court.attempt.chosen == second
 
 
-def test_carried_plan_is_decided_when_assessing_elapsed() -> None:
+def test_an_accepted_plan_is_decided_at_the_assessment_timeout() -> None:
     court, first, _ = court_with_two_proposals()
     for agent in AGENTS[:3]:
         court.assess(agent, proposal=first)
@@ -347,7 +347,7 @@ def test_carried_plan_is_decided_when_assessing_elapsed() -> None:
 # --- policy ---------------------------------------------------------------------------------------
 
 
-def test_observe_leaves_the_plan_to_people() -> None:
+def test_observe_mode_leaves_the_plan_to_operators() -> None:
     court = court_with_proposal(restart(), OBSERVE)
 
     court.accept(*AGENTS[:3])
@@ -365,7 +365,7 @@ def test_auto_needs_no_approval() -> None:
     assert court.attempt.body.approval == NO_DIGEST
 
 
-def test_ask_waits_for_an_operator_and_the_certificate_names_his_word() -> None:
+def test_ask_mode_waits_for_an_operator_and_the_certificate_names_the_approval() -> None:
     court = court_with_proposal(restart(), ASK)
 
     court.accept(*AGENTS[:3])
@@ -407,7 +407,7 @@ def test_approval_is_bound_to_what_the_operator_saw(wrong: str) -> None:
     assert court.status() is IncidentStatus.AWAITING_APPROVAL
 
 
-def test_operator_may_approve_another_carried_plan_than_the_best() -> None:
+def test_an_operator_may_approve_an_accepted_plan_other_than_the_best() -> None:
     court = Court(ASK)
     court.open()
     court.elapse(IncidentStep.PROPOSE)
@@ -428,7 +428,7 @@ def test_operator_may_approve_another_carried_plan_than_the_best() -> None:
     assert court.attempt.chosen == first.digest
 
 
-def test_operators_no_ends_the_attempt_when_it_was_the_last_plan() -> None:
+def test_an_operators_rejection_of_the_last_plan_ends_the_attempt() -> None:
     court = court_with_proposal(restart(), ASK)
     court.accept(*AGENTS[:3])
 
@@ -441,7 +441,7 @@ def test_operators_no_ends_the_attempt_when_it_was_the_last_plan() -> None:
     assert court.attempt.number == 2
 
 
-def test_operators_no_leaves_the_other_carried_plan() -> None:
+def test_an_operators_rejection_leaves_the_other_accepted_plan() -> None:
     court = Court(ASK)
     court.open()
     court.elapse(IncidentStep.PROPOSE)
@@ -462,7 +462,7 @@ def test_operators_no_leaves_the_other_carried_plan() -> None:
     assert court.proposal.digest == first.digest
 
 
-def test_nobody_approves_in_time_hands_over() -> None:
+def test_an_approval_timeout_escalates() -> None:
     court = court_with_proposal(restart(), ASK)
     court.accept(*AGENTS[:3])
 
@@ -474,7 +474,7 @@ def test_nobody_approves_in_time_hands_over() -> None:
 # --- freeze and operators -------------------------------------------------------------------------
 
 
-def test_frozen_council_decides_nothing_until_thawed() -> None:
+def test_nothing_is_decided_during_a_freeze() -> None:
     court = court_with_proposal()
     court.say(OPERATOR, AutomationFrozen(court.command()))
 
@@ -563,7 +563,7 @@ def test_signature_for_an_earlier_attempt_is_harmless() -> None:
     assert not court.attempt.outcomes
 
 
-def test_attempts_are_as_many_as_policy_allows_then_people_get_it() -> None:
+def test_an_incident_is_escalated_after_the_attempts_that_policy_allows() -> None:
     court = Court(Rules(limits=Limits(attempts=2)))
     court.open()
 

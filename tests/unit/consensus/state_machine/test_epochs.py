@@ -31,7 +31,7 @@ def begin(court: Court) -> EpochConfig:
     return charter
 
 
-def test_an_order_to_replace_is_counted_and_told_with_its_end() -> None:
+def test_a_key_replacement_is_accepted_and_reported_with_the_epochs_end() -> None:
     court = Court()
 
     happenings = court.say(OPERATOR, court.replaced(COMMUNICATION))
@@ -40,7 +40,7 @@ def test_an_order_to_replace_is_counted_and_told_with_its_end() -> None:
     assert happenings[1].note == "communication-1: epoch ends at 48"
 
 
-def test_a_conviction_ends_with_the_key_that_lied() -> None:
+def test_a_quarantine_ends_when_the_offending_key_is_replaced() -> None:
     court = Court(convict=lambda *_: True)
     for culprit in (COMMUNICATION,):
         court.say(DETECTION, EquivocationProven(culprit, "double-commit", b"1", b"2"))
@@ -54,7 +54,7 @@ def test_a_conviction_ends_with_the_key_that_lied() -> None:
     assert happenings[0].note == "epoch 1: another key for communication-1"
 
 
-def test_somebody_elses_conviction_outlives_the_epoch() -> None:
+def test_another_agents_quarantine_outlives_the_epoch() -> None:
     court = Court(convict=lambda *_: True)
     court.say(DETECTION, EquivocationProven(AGENTS[1], "double-commit", b"1", b"2"))
     court.say(OPERATOR, court.replaced(COMMUNICATION))
@@ -76,7 +76,7 @@ def test_what_is_signed_for_the_old_epoch_is_ignored_in_the_new_one() -> None:
     )
 
 
-def test_a_successor_may_judge_otherwise_than_who_was_there_before() -> None:
+def test_a_successor_may_assess_differently_from_its_predecessor() -> None:
     court = Court()
     court.open()
     proposal = court.propose(restart())
@@ -105,7 +105,7 @@ def test_what_was_decided_and_not_certified_is_tried_again_in_the_new_epoch() ->
     assert court.attempt.number == 2
 
 
-def test_what_was_certified_stands() -> None:
+def test_a_certified_plan_remains_valid() -> None:
     court = Court()
     court.open()
     court.decide(restart())
@@ -123,9 +123,7 @@ def test_what_was_certified_stands() -> None:
 ASKS = msgspec.structs.replace(DRILL_RULES, automation=Automation(low=Policy.ASK))
 
 
-def test_an_order_for_another_policy_is_told_with_its_end_and_the_epoch_with_what_it_changes() -> (
-    None
-):
+def test_a_policy_change_reports_the_epochs_end_and_the_new_epoch_reports_the_changes() -> None:
     court = Court()
 
     ordered = court.say(OPERATOR, court.configured(ASKS))
@@ -143,7 +141,7 @@ def test_an_order_for_another_policy_is_told_with_its_end_and_the_epoch_with_wha
     assert court.council.rules == ASKS
 
 
-def test_a_policy_counts_from_its_epoch_on_and_no_earlier() -> None:
+def test_a_policy_takes_effect_in_its_epoch_and_no_earlier() -> None:
     court = Court()
     court.open()
     court.say(OPERATOR, court.configured(ASKS))
@@ -173,7 +171,7 @@ def test_a_policy_counts_from_its_epoch_on_and_no_earlier() -> None:
         ),
     ],
 )
-def test_what_waits_for_an_operator_is_put_to_the_council_anew_under_another_policy(
+def test_a_plan_awaiting_approval_is_replanned_under_a_different_policy(
     rules: Rules, end: IncidentStatus
 ) -> None:
     """The plan's expiry follows the old policy, so no agent would sign it under a shorter plan lifetime."""
@@ -192,7 +190,7 @@ def test_what_waits_for_an_operator_is_put_to_the_council_anew_under_another_pol
     assert court.status() is end
 
 
-def test_what_waits_for_an_operator_goes_on_waiting_when_a_policy_judges_it_as_before() -> None:
+def test_a_plan_keeps_awaiting_approval_if_the_new_policy_treats_it_the_same() -> None:
     court = Court(ASKS)
     court.open()
     court.propose(restart())
@@ -206,7 +204,7 @@ def test_what_waits_for_an_operator_goes_on_waiting_when_a_policy_judges_it_as_b
     assert court.status() is IncidentStatus.DECIDED
 
 
-def test_attempts_are_as_many_as_the_policy_in_force_allows() -> None:
+def test_the_attempt_limit_follows_the_effective_policy() -> None:
     court = Court()
     court.open()
     court.decide(restart())

@@ -47,7 +47,7 @@ PAUSE = CommandId("pause")
 TELLER = AuthorId("teller")
 
 
-def test_an_acknowledgement_lapses_once_enough_clocks_say_so() -> None:
+def test_an_acknowledgement_expires_once_enough_agents_report_it() -> None:
     court = Court()
     court.open()
     court.say(OPERATOR, IncidentAcknowledged(CommandId("mine"), CHECKOUT, 9_000))
@@ -60,7 +60,7 @@ def test_an_acknowledgement_lapses_once_enough_clocks_say_so() -> None:
     assert happenings[-1].note == "nobody ended it in that time"
 
 
-def test_an_incident_that_people_end_is_ended_by_them_and_not_recovered() -> None:
+def test_a_manually_closed_incident_is_marked_ended_and_not_recovered() -> None:
     court = Court()
     court.open()
     version = court.incident.version
@@ -74,7 +74,7 @@ def test_an_incident_that_people_end_is_ended_by_them_and_not_recovered() -> Non
     assert court.council.memory[-1].status is IncidentStatus.ENDED
 
 
-def test_nobody_ends_an_incident_while_an_action_is_under_way() -> None:
+def test_an_incident_cannot_be_closed_while_an_action_is_in_progress() -> None:
     court = Court()
     court.open()
     court.decide(restart())
@@ -89,7 +89,7 @@ def test_nobody_ends_an_incident_while_an_action_is_under_way() -> None:
     assert why == "an action is under way"
 
 
-def test_who_speaks_for_people_may_acknowledge_and_note_and_nothing_else() -> None:
+def test_the_notifier_may_only_acknowledge_and_add_notes() -> None:
     court = Court()
     court.say(OPERATOR, court.appointed(TELLER, None))
     court.begin_epoch()
@@ -105,7 +105,7 @@ def test_who_speaks_for_people_may_acknowledge_and_note_and_nothing_else() -> No
     assert court.ignored(TELLER, ended) == "its author has no authority for it"
 
 
-def test_an_operator_orders_what_his_duty_lets_him() -> None:
+def test_an_operator_may_issue_only_the_commands_of_their_role() -> None:
     court = Court()
     court.say(OPERATOR, court.appointed(TELLER, OperatorRole.ANSWER))
     court.begin_epoch()
@@ -118,7 +118,7 @@ def test_an_operator_orders_what_his_duty_lets_him() -> None:
 # --- maintenance windows --------------------------------------------------------------------------
 
 
-def test_no_incident_is_opened_about_a_service_that_people_work_on() -> None:
+def test_no_incident_is_opened_for_a_service_under_maintenance() -> None:
     court = Court()
     court.say(OPERATOR, MaintenanceStarted(PAUSE, (PAYMENTS,), 9_000, "new disks"))
 
@@ -129,7 +129,7 @@ def test_no_incident_is_opened_about_a_service_that_people_work_on() -> None:
     assert court.say(DETECTION, opened)[0].kind == "opened"
 
 
-def test_an_incident_that_is_put_down_to_planned_work_waits_for_people() -> None:
+def test_an_incident_attributed_to_maintenance_is_paused() -> None:
     court = Court()
     court.open()
     suspect = Hypothesis(PAYMENTS, FaultKind.CRASH, 900)
@@ -144,7 +144,7 @@ def test_an_incident_that_is_put_down_to_planned_work_waits_for_people() -> None
     )
 
 
-def test_a_plan_that_was_carried_before_the_work_began_is_decided_after_it() -> None:
+def test_a_plan_accepted_before_a_maintenance_window_is_decided_after_it() -> None:
     court = Court()
     court.open()
     court.say(
@@ -160,7 +160,7 @@ def test_a_plan_that_was_carried_before_the_work_began_is_decided_after_it() -> 
     assert court.status() is IncidentStatus.DECIDED
 
 
-def test_planned_work_ends_by_itself_once_enough_clocks_say_so() -> None:
+def test_a_maintenance_window_expires_once_enough_agents_report_it() -> None:
     court = Court()
     court.say(OPERATOR, MaintenanceStarted(PAUSE, (PAYMENTS, ServiceName("cart")), 9_000))
 
@@ -172,7 +172,7 @@ def test_planned_work_ends_by_itself_once_enough_clocks_say_so() -> None:
     assert happenings[-1].note == "payments, cart: the planned time is over"
 
 
-def test_only_services_of_the_fleet_are_paused() -> None:
+def test_only_services_of_the_fleet_can_be_put_under_maintenance() -> None:
     assert Court().ignored(OPERATOR, MaintenanceStarted(PAUSE, (ServiceName("nobody"),), 9)) == (
         "no service of the fleet: nobody"
     )
@@ -181,7 +181,7 @@ def test_only_services_of_the_fleet_are_paused() -> None:
 # --- trust ----------------------------------------------------------------------------------------
 
 
-def test_a_service_is_asked_about_where_the_policy_alone_would_act() -> None:
+def test_a_service_can_require_approval_where_the_policy_alone_would_act() -> None:
     court = Court()
     services = tuple(
         msgspec.structs.replace(spec, may={"restart-service": Policy.ASK})
@@ -199,7 +199,7 @@ def test_a_service_is_asked_about_where_the_policy_alone_would_act() -> None:
     assert court.status() is IncidentStatus.AWAITING_APPROVAL
 
 
-def test_what_helped_is_remembered_of_a_closed_incident() -> None:
+def test_a_closed_incident_records_which_repairs_helped() -> None:
     court = Court()
     court.run_to_acted(restart())
     court.recover()
@@ -210,7 +210,7 @@ def test_what_helped_is_remembered_of_a_closed_incident() -> None:
     assert court.council.records["payments restart-service"].helped == 1
 
 
-def test_an_incident_about_a_service_that_leaves_the_fleet_goes_to_people() -> None:
+def test_an_incident_about_a_service_that_leaves_the_fleet_is_escalated() -> None:
     court = Court()
     mailer = ServiceSpec(ServiceName("mailer"), "http", "1")
     wider = msgspec.structs.replace(MANIFEST, service=(*MANIFEST.service, mailer))

@@ -66,7 +66,7 @@ def test_one_agent_cannot_corroborate_itself() -> None:
     assert court.status() is IncidentStatus.CLAIMED
 
 
-def test_claim_that_nobody_shares_is_unfounded() -> None:
+def test_a_claim_that_no_other_agent_confirms_is_unfounded() -> None:
     court = Court()
     court.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
@@ -119,7 +119,7 @@ def test_number_is_not_given_twice() -> None:
     assert list(court.council.incidents) == [CHECKOUT, "shop/checkout#2"]
 
 
-def test_liar_cannot_use_up_all_places() -> None:
+def test_a_byzantine_agent_cannot_use_up_all_incident_slots() -> None:
     court = Court()
     for subject in SUBJECTS[:MAX_CLAIMS_PER_AGENT]:
         court.say(DETECTION, claim(court, subject))
@@ -159,7 +159,7 @@ def test_closed_incidents_are_forgotten_and_counted(monkeypatch: pytest.MonkeyPa
     assert list(court.council.incidents) == ["shop/checkout#3", "shop/checkout#4"]
 
 
-def test_operation_larger_than_the_words_allow_is_ignored() -> None:
+def test_an_operation_over_the_size_limits_is_ignored() -> None:
     court = Court()
     court.open()
     long = NoteAdded(court.command(), CHECKOUT, "x" * (MAX_TEXT + 1))
@@ -169,7 +169,7 @@ def test_operation_larger_than_the_words_allow_is_ignored() -> None:
     assert court.ignored(DETECTION, wide) == "a list has 33 elements; 32 are allowed"
 
 
-def test_warning_is_kept_until_its_number_is_given_to_another() -> None:
+def test_a_warning_is_kept_until_its_incident_number_is_used() -> None:
     court = Court()
     key = court.council.next_key("payments")
     court.say(PREDICTION, ForecastWarning(key, ANOMALY.signal, 3, 2, 4))

@@ -45,7 +45,7 @@ def opened() -> Court:
     return court
 
 
-def test_agents_that_saw_nothing_ill_cannot_end_what_others_were_shown() -> None:
+def test_agents_that_never_saw_the_symptom_cannot_resolve_the_incident() -> None:
     court = opened()
 
     court.recover(DIAGNOSIS, RESOLUTION, COMMUNICATION)
@@ -55,7 +55,7 @@ def test_agents_that_saw_nothing_ill_cannot_end_what_others_were_shown() -> None
     assert court.status() is IncidentStatus.SUBSIDED
 
 
-def test_who_still_hears_ill_cannot_call_it_over() -> None:
+def test_an_agent_that_has_not_cleared_its_symptoms_cannot_report_recovery() -> None:
     court = opened()
 
     assert "heard no good" in court.ignored(DETECTION, IncidentRecovered(CHECKOUT, 1))
@@ -63,7 +63,7 @@ def test_who_still_hears_ill_cannot_call_it_over() -> None:
     assert court.say(DETECTION, IncidentRecovered(CHECKOUT, 1))[0].kind == "recovered"
 
 
-def test_trouble_that_returns_takes_back_the_word_that_it_is_over() -> None:
+def test_a_returning_symptom_withdraws_the_recovery_report() -> None:
     court = opened()
     court.say(DETECTION, SymptomSourcesCleared(CHECKOUT, (PAGE,)))
     court.say(DETECTION, IncidentRecovered(CHECKOUT, 1))
@@ -73,7 +73,7 @@ def test_trouble_that_returns_takes_back_the_word_that_it_is_over() -> None:
     assert DETECTION not in court.attempt.recovered
 
 
-def test_one_liar_keeps_no_incident_open() -> None:
+def test_one_byzantine_agent_cannot_keep_an_incident_open() -> None:
     court = Court()
     court.open()
     court.say(COMMUNICATION, SymptomSourcesCited(CHECKOUT, (PAGE,)))
@@ -83,7 +83,7 @@ def test_one_liar_keeps_no_incident_open() -> None:
     assert court.status() is IncidentStatus.SUBSIDED
 
 
-def test_only_news_counts() -> None:
+def test_a_report_with_no_new_symptom_source_is_ignored() -> None:
     court = opened()
 
     assert "names nothing" in court.ignored(DETECTION, SymptomSourcesCited(CHECKOUT, (PAGE,)))
@@ -94,7 +94,7 @@ def test_only_news_counts() -> None:
     )
 
 
-def test_a_repair_that_came_when_it_was_going_earns_nothing() -> None:
+def test_a_repair_made_after_recovery_began_gets_no_credit() -> None:
     court = Court()
     court.open()
     court.decide(restart())
@@ -122,7 +122,7 @@ def test_a_repair_that_helped_is_remembered() -> None:
 # --- a plan whose target process is gone ----------------------------------------------------------
 
 
-def test_a_plan_whose_run_is_gone_is_made_anew_at_once_and_uses_up_no_attempt() -> None:
+def test_a_plan_whose_target_process_is_gone_is_replanned_without_using_an_attempt() -> None:
     court = Court()
     court.open()
     for pid in range(1, 8):
@@ -138,7 +138,7 @@ def test_a_plan_whose_run_is_gone_is_made_anew_at_once_and_uses_up_no_attempt() 
     assert court.status() is IncidentStatus.DECIDED
 
 
-def test_what_ends_faster_than_anybody_can_agree_is_for_people() -> None:
+def test_a_service_that_exits_faster_than_agents_can_agree_is_escalated() -> None:
     court = Court()
     court.open()
     for pid in range(30):
@@ -150,7 +150,7 @@ def test_what_ends_faster_than_anybody_can_agree_is_for_people() -> None:
     assert court.status() is IncidentStatus.HANDED_OVER
 
 
-def test_what_is_certified_does_not_lapse_for_that() -> None:
+def test_a_certified_plan_cannot_be_declared_outdated() -> None:
     court = Court()
     court.open()
     court.decide(restart())
@@ -176,7 +176,7 @@ def crowded() -> Court:
     return court
 
 
-def test_further_trouble_joins_the_newest_incident_which_names_it() -> None:
+def test_an_extra_failure_joins_the_newest_incident_and_is_named_in_it() -> None:
     court = crowded()
     newest = court.council.open_incidents[-1]
     version = newest.version
@@ -192,7 +192,7 @@ def test_further_trouble_joins_the_newest_incident_which_names_it() -> None:
     assert "stands for it" in court.ignored(PREDICTION, claim)
 
 
-def test_older_formats_take_no_more_than_sixteen() -> None:
+def test_older_formats_allow_at_most_16_open_incidents() -> None:
     court = crowded()
     court.council.law = court.council.law._replace(catalogue=RELEASED[2])
 
@@ -204,7 +204,7 @@ def test_older_formats_take_no_more_than_sixteen() -> None:
 # --- formats --------------------------------------------------------------------------------------
 
 
-def test_nobody_says_a_new_word_before_its_format_counts() -> None:
+def test_an_operation_of_a_later_format_is_ignored_until_the_upgrade() -> None:
     court = opened()
     court.council.law = court.council.law._replace(catalogue=RELEASED[2])
 
@@ -213,7 +213,7 @@ def test_nobody_says_a_new_word_before_its_format_counts() -> None:
     assert said[0].note == "of a later format than this cluster's"
 
 
-def test_time_is_up_only_once() -> None:
+def test_a_step_times_out_only_once() -> None:
     court = Court()
     court.open()
 

@@ -52,7 +52,7 @@ def observed() -> Court:
     return court
 
 
-def test_what_ends_while_it_is_only_observed_is_no_recovery_of_the_swarms() -> None:
+def test_a_recovery_in_observe_mode_is_not_credited_to_the_swarm() -> None:
     court = observed()
     assert court.status() is IncidentStatus.OBSERVED
     assert not court.status().is_automatic
@@ -63,7 +63,7 @@ def test_what_ends_while_it_is_only_observed_is_no_recovery_of_the_swarms() -> N
     assert not court.council.records
 
 
-def test_the_first_format_goes_on_to_hand_over() -> None:
+def test_format_1_still_escalates_in_observe_mode() -> None:
     court = Court(OBSERVE)
     court.genesis = msgspec.structs.replace(
         court.genesis, catalogue=FIRST.digest, manifest=MANIFEST.digest_in(1)
@@ -79,7 +79,7 @@ def test_the_first_format_goes_on_to_hand_over() -> None:
     assert happenings[-1].note == "policy is observe"
 
 
-def test_an_incident_that_is_only_observed_is_asked_about_once_people_allow_that() -> None:
+def test_an_observed_incident_asks_for_approval_once_the_mode_allows_it() -> None:
     court = observed()
     court.say(OPERATOR, FleetReplaced(court.command(), trusting(Policy.ASK)))
 
@@ -91,7 +91,7 @@ def test_an_incident_that_is_only_observed_is_asked_about_once_people_allow_that
     assert court.status() is IncidentStatus.AWAITING_APPROVAL
 
 
-def test_another_service_that_is_trusted_changes_nothing_for_this_one() -> None:
+def test_trusting_another_service_changes_nothing_for_this_one() -> None:
     court = observed()
     other = encode(
         msgspec.structs.replace(
@@ -109,7 +109,7 @@ def test_another_service_that_is_trusted_changes_nothing_for_this_one() -> None:
     assert court.status() is IncidentStatus.OBSERVED
 
 
-def test_the_first_of_its_kind_asks_and_what_has_helped_is_done_alone() -> None:
+def test_a_new_action_needs_approval_and_a_proven_one_runs_automatically() -> None:
     court = earning(DRILL_RULES)
     court.open()
     court.propose(restart())
@@ -125,13 +125,13 @@ def test_the_first_of_its_kind_asks_and_what_has_helped_is_done_alone() -> None:
     assert court.council.mode(restart("catalog")) is Policy.ASK
 
 
-def test_what_people_said_of_a_fleet_that_earns_nothing_counts_as_it_is() -> None:
+def test_without_earned_trust_the_configured_mode_applies_directly() -> None:
     court = Court()
 
     assert court.council.mode(restart()) is Policy.AUTO
 
 
-def test_trust_takes_as_many_repairs_on_end_that_helped() -> None:
+def test_trust_needs_the_configured_number_of_successful_repairs_in_a_row() -> None:
     name = "restart-service"
     key = f"{PAYMENTS} {name}"
 
@@ -145,7 +145,7 @@ def test_trust_takes_as_many_repairs_on_end_that_helped() -> None:
     )
 
 
-def test_the_newest_results_are_what_the_council_remembers() -> None:
+def test_the_newest_results_come_from_the_state_machines_history() -> None:
     court = Court()
     court.run_to_acted(restart())
     court.recover()

@@ -10,7 +10,7 @@ def fleet_of(size: int) -> dict[str, Binding]:
     return {f"s{place}": EcsService("shop", f"s{place}") for place in range(size)}
 
 
-def test_one_question_tells_of_a_fleet_whose_tasks_run_on() -> None:
+def test_one_api_call_covers_a_fleet_whose_tasks_are_unchanged() -> None:
     ecs, bindings = Ecs(), fleet_of(40)
     tasks = {name: ecs.start(name) for name in bindings}
     runs = AwsInstanceReader(clients_of(ecs=ecs))
@@ -23,7 +23,7 @@ def test_one_question_tells_of_a_fleet_whose_tasks_run_on() -> None:
     assert ecs.calls == {"DescribeTasks": 1}
 
 
-def test_the_next_look_after_a_restart_finds_the_new_task() -> None:
+def test_the_next_poll_after_a_restart_finds_the_new_task() -> None:
     ecs, bindings = Ecs(), fleet_of(5)
     tasks = {name: ecs.start(name) for name in bindings}
     runs = AwsInstanceReader(clients_of(ecs=ecs))
@@ -40,7 +40,7 @@ def test_the_next_look_after_a_restart_finds_the_new_task() -> None:
     assert (back.id, back.alive) == (new, True)
 
 
-def test_a_refused_question_costs_only_what_it_was_about() -> None:
+def test_a_throttled_call_affects_only_its_own_service() -> None:
     ecs, bindings = Ecs(), fleet_of(2)
     tasks = {name: ecs.start(name) for name in bindings}
     runs = AwsInstanceReader(clients_of(ecs=ecs))
@@ -54,7 +54,7 @@ def test_a_refused_question_costs_only_what_it_was_about() -> None:
     assert list(fleet.refused) == ["s0"]
 
 
-def test_a_large_cluster_is_asked_by_name_and_in_turn() -> None:
+def test_a_large_cluster_is_polled_by_name_in_rotation() -> None:
     ecs, bindings = Ecs(page=10), fleet_of(9)
     for name in [*bindings, *(f"other{place}" for place in range(40))]:
         ecs.start(name)

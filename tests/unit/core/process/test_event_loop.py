@@ -9,7 +9,7 @@ from engine.core.process import event_loop
 CROWD = 10 * event_loop.MAX_SOCKETS_PER_ITERATION
 
 
-def test_a_crowd_is_served_few_at_a_time_and_nobody_is_left_out() -> None:
+def test_many_ready_sockets_are_served_a_few_at_a_time_and_none_starves() -> None:
     served: list[int] = []
     between: list[int] = []
 

@@ -69,7 +69,7 @@ async def test_it_runs_as_its_command_would_but_with_its_imports_done(
     }
 
 
-async def test_modules_run_as_well_and_find_the_descriptor_that_they_were_given(
+async def test_a_module_can_be_run_and_receives_its_file_descriptor(
     forks: ForkServer, tmp_path: Path
 ) -> None:
     (tmp_path / "source.json").write_text("[1]")
@@ -84,7 +84,9 @@ async def test_modules_run_as_well_and_find_the_descriptor_that_they_were_given(
     os.close(reads)
 
 
-async def test_it_says_who_it_is_and_how_it_ended(forks: ForkServer, tmp_path: Path) -> None:
+async def test_a_child_shows_its_command_line_and_reports_its_exit_code(
+    forks: ForkServer, tmp_path: Path
+) -> None:
     child = await started(forks, tmp_path, WAITS, "--id", "detection-1")
     await up(tmp_path)
     assert b"program.py --id detection-1" in Path(f"/proc/{child.pid}/cmdline").read_bytes()
@@ -96,7 +98,7 @@ async def test_it_says_who_it_is_and_how_it_ended(forks: ForkServer, tmp_path: P
     child.kill()  # The process is already gone, so this does nothing.
 
 
-async def test_a_signal_ends_it_and_the_others_stay(forks: ForkServer, tmp_path: Path) -> None:
+async def test_a_signal_ends_only_the_targeted_child(forks: ForkServer, tmp_path: Path) -> None:
     children = []
     for name in ("one", "two"):
         (tmp_path / name).mkdir()
@@ -110,7 +112,7 @@ async def test_a_signal_ends_it_and_the_others_stay(forks: ForkServer, tmp_path:
     await children[1].wait()
 
 
-async def test_when_the_server_is_killed_its_children_end_and_the_next_start_begins_another(
+async def test_killing_the_server_ends_its_children_and_the_next_start_launches_a_new_server(
     forks: ForkServer, tmp_path: Path
 ) -> None:
     child = await started(forks, tmp_path, WAITS)
@@ -123,7 +125,7 @@ async def test_when_the_server_is_killed_its_children_end_and_the_next_start_beg
     assert await (await started(forks, tmp_path, "")).wait() == 0
 
 
-async def test_a_start_that_is_given_up_leaves_nothing(forks: ForkServer, tmp_path: Path) -> None:
+async def test_a_cancelled_start_leaves_no_process(forks: ForkServer, tmp_path: Path) -> None:
     start = asyncio.ensure_future(
         started(forks, tmp_path, f"import time  # {tmp_path}\ntime.sleep(60)")
     )

@@ -23,7 +23,7 @@ def holder(folder: Path) -> subprocess.Popen[bytes]:
     return process
 
 
-async def test_who_comes_second_is_refused_or_waits_until_the_first_is_gone(tmp_path: Path) -> None:
+async def test_a_second_process_is_rejected_or_waits_until_the_first_exits(tmp_path: Path) -> None:
     with holder(tmp_path) as first:
         with pytest.raises(Malformed, match="another actuator is alive; end it first"):
             await acquire_instance_lock(tmp_path, "actuator")

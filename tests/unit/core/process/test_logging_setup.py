@@ -7,7 +7,7 @@ import structlog
 from engine.core.process.logging_setup import logging_to
 
 
-def test_an_error_is_logged_with_its_place_and_never_with_what_was_looked_at(
+def test_an_error_is_logged_with_its_location_but_without_the_data_being_processed(
     tmp_path: Path,
 ) -> None:
     log = tmp_path / "log"

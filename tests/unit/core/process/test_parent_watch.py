@@ -33,7 +33,7 @@ def test_the_end_of_standard_input_is_a_request_to_stop() -> None:
     assert process.communicate(timeout=10)[0] == b"stopped\n"
 
 
-def test_so_are_sigterm_and_sigint_also_under_a_service_manager_without_a_pipe() -> None:
+def test_sigterm_and_sigint_stop_the_process_even_without_a_stdin_pipe() -> None:
     for number in (signal.SIGTERM, signal.SIGINT):
         process = listener(subprocess.DEVNULL)
         process.send_signal(number)

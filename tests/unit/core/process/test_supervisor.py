@@ -47,7 +47,7 @@ async def supervised(folder: Path, *argvs: list[str]) -> AsyncGenerator[Supervis
         await made.stop()
 
 
-def test_the_first_start_waits_for_nothing() -> None:
+def test_the_first_start_has_no_delay() -> None:
     assert next_delay_ms(0) == 0
     assert next_delay_ms(1) == FIRST_DELAY_MS
 
@@ -69,7 +69,7 @@ async def test_a_child_that_is_killed_comes_back_as_another_process(tmp_path: Pa
         assert 0 < first.started_ms < children.states[0].started_ms
 
 
-async def test_a_child_that_fails_at_once_is_tried_again_ever_more_rarely(tmp_path: Path) -> None:
+async def test_a_child_that_fails_at_once_is_retried_with_increasing_delays(tmp_path: Path) -> None:
     async with supervised(tmp_path, ["false"]) as children:
         began_s = time.monotonic()
         await until(lambda: children.states[0].restarts == 4)
@@ -77,13 +77,13 @@ async def test_a_child_that_fails_at_once_is_tried_again_ever_more_rarely(tmp_pa
         assert time.monotonic() - began_s >= 0.7
 
 
-async def test_a_program_that_is_not_there_stops_no_other_child(tmp_path: Path) -> None:
+async def test_a_missing_program_does_not_stop_other_children(tmp_path: Path) -> None:
     async with supervised(tmp_path, ["/no/such/program"], SLEEPS) as children:
         await until(lambda: children.states[1].pid)
         assert children.states[0].pid == 0
 
 
-async def test_one_that_ignores_the_request_to_stop_is_killed(
+async def test_a_child_that_ignores_the_request_to_stop_is_killed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(supervisor, "STOP_GRACE_S", 0.3)
@@ -95,7 +95,7 @@ async def test_one_that_ignores_the_request_to_stop_is_killed(
     assert [pid for pid in pids if alive(pid)] == []
 
 
-async def test_one_that_ends_by_itself_as_its_time_runs_out_is_no_error(
+async def test_a_child_that_exits_just_as_its_timeout_expires_is_no_error(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(supervisor, "STOP_GRACE_S", 0.05)
@@ -134,7 +134,7 @@ async def test_a_child_dies_with_its_parent_however_that_ends(tmp_path: Path) ->
     await assert_its_child_dies_with(program, str(tmp_path / "log"))
 
 
-def test_states_are_read_as_they_were_written_and_nonsense_is_no_state(tmp_path: Path) -> None:
+def test_states_are_read_back_as_written_and_an_invalid_file_yields_none(tmp_path: Path) -> None:
     states = [ProcessState("nats", 12, 0), ProcessState("detection-1", 0, 3)]
     write_states(states, tmp_path / "processes.json")
     (tmp_path / "nonsense.json").write_bytes(b"[{")

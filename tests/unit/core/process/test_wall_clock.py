@@ -46,17 +46,15 @@ async def _begun_anew(clock: Clock, *steps_ms: int) -> int:
     return len(begun)
 
 
-async def test_each_time_it_is_set_back_everything_begins_anew_once() -> None:
+async def test_each_backward_jump_causes_exactly_one_reset() -> None:
     assert await _begun_anew(Clock(), -HOUR_MS, -30_000) == 2
 
 
-async def test_no_habits_are_forgotten_for_a_clock_that_is_put_forward_or_often_back_a_little() -> (
-    None
-):
+async def test_forward_jumps_and_small_backward_steps_do_not_reset_baselines() -> None:
     assert await _begun_anew(Clock(), HOUR_MS, -9_000, -9_000, -9_000, -9_000) == 0
 
 
-async def test_a_process_that_was_held_up_between_two_readings_learns_nothing_from_them() -> None:
+async def test_a_stall_between_two_clock_readings_causes_no_reset() -> None:
     clock = Clock()
     clock.takes_ms = 5_000
 

@@ -23,20 +23,20 @@ def noise(count: int, seed: int = 1) -> list[float]:
 
 
 @pytest.mark.parametrize("jump", [-40.0, 40.0])
-def test_a_jump_is_strange_whichever_way_it_goes(jump: float) -> None:
+def test_a_jump_in_either_direction_scores_high(jump: float) -> None:
     values = noise(500)
 
     assert scores([*values, 100.0 + jump])[-1] > 1.5 * max(scores(values)[300:])
 
 
-def test_a_constant_signal_is_never_strange_until_it_moves() -> None:
+def test_a_constant_signal_scores_low_until_it_changes() -> None:
     given = scores([45.0] * 800 + [46.0])
 
     assert max(given[:-1]) < 1.0
     assert given[-1] > 2.5
 
 
-def test_a_gap_is_no_anomaly_and_teaches_nothing() -> None:
+def test_a_gap_is_no_anomaly_and_does_not_affect_the_model() -> None:
     values = noise(400)
     whole, gappy = AnomalyScorer(), AnomalyScorer()
     for place, value in enumerate(values):
@@ -49,7 +49,7 @@ def test_a_gap_is_no_anomaly_and_teaches_nothing() -> None:
     assert gappy.gaps == 58
 
 
-def test_a_familiar_value_at_the_wrong_time_of_the_season_is_strange() -> None:
+def test_a_familiar_value_at_the_wrong_time_of_the_season_scores_high() -> None:
     def wave(place: int) -> float:
         return 50.0 + 30.0 * (place % 48 >= 24)
 
@@ -63,7 +63,7 @@ def test_a_familiar_value_at_the_wrong_time_of_the_season_is_strange() -> None:
     assert max(given[48 * 8 : 48 * 14]) < 2.5
 
 
-def test_an_excursion_speaks_when_it_begins_and_when_it_grows() -> None:
+def test_an_excursion_is_reported_when_it_begins_and_when_it_grows() -> None:
     excursions = PeakScoreFilter()
 
     assert [excursions.new(score) for score in (0.5, 3.0, 2.0, 3.0, 4.0)] == [0.5, 3.0, 0, 0, 4.0]
@@ -75,7 +75,7 @@ def test_the_season_of_a_wave_is_found_and_that_of_noise_is_not() -> None:
     assert season_of(np.full(600, 7.0)) == 0
 
 
-def test_a_value_is_outside_of_its_season_by_its_distance_from_what_was_there() -> None:
+def test_a_seasonal_deviation_is_the_distance_from_earlier_values_at_that_phase() -> None:
     season = SeasonalBaseline()
     wave = [10.0 * (place % 40 >= 20) for place in range(605)]
 
@@ -96,7 +96,7 @@ def test_surprise_grows_with_the_distance_and_is_bounded() -> None:
     assert 1.7 <= near < far < beyond <= MAX_SCORE
 
 
-def test_the_reach_follows_the_quantiles() -> None:
+def test_the_normal_range_follows_the_quantiles() -> None:
     reach = NormalRange()
     rng = random.Random(5)
     for _ in range(4_000):

@@ -23,7 +23,7 @@ def test_a_value_is_new_only_where_it_was_not_seen() -> None:
     assert habit.surprise(0, 0.9) > 2.0
 
 
-def test_each_new_thing_makes_the_next_one_less_surprising() -> None:
+def test_each_new_value_makes_the_next_one_less_surprising() -> None:
     habit = learnt()
 
     given = [habit.surprise(0, float(place)) for place in range(1, 5)]
@@ -32,7 +32,7 @@ def test_each_new_thing_makes_the_next_one_less_surprising() -> None:
     assert given[0] == pytest.approx(log10(1_002 / 3))
 
 
-def test_what_is_learnt_holds_for_the_situations_beside_it() -> None:
+def test_a_learned_value_also_applies_to_neighbouring_contexts() -> None:
     habit = learnt()
     habit.surprise(1, 0.1)
 

@@ -17,7 +17,7 @@ def climbed(outlook: ExhaustionForecaster, period_s: float = 1.0, steps: int = 5
 
 
 @pytest.mark.parametrize("period_s", [1.0, 60.0, 300.0])
-def test_a_ramp_is_foreseen_whatever_the_sampling_period(period_s: float) -> None:
+def test_a_ramp_is_forecast_at_any_sampling_period(period_s: float) -> None:
     outlook = ExhaustionForecaster()
     at_s = climbed(outlook, period_s)
 
@@ -31,7 +31,7 @@ def test_a_ramp_is_foreseen_whatever_the_sampling_period(period_s: float) -> Non
     assert 0.15 < foreseen.usual_share < 0.25
 
 
-def test_a_forecast_stands_until_its_signal_is_silent_or_levels_off() -> None:
+def test_a_forecast_stays_active_until_its_signal_stops_or_levels_off() -> None:
     outlook = ExhaustionForecaster()
     at_s = climbed(outlook)
     assert outlook.standing(at_s + 9)
@@ -42,7 +42,7 @@ def test_a_forecast_stands_until_its_signal_is_silent_or_levels_off() -> None:
     assert not outlook.standing(at_s + 40)
 
 
-def test_what_has_fallen_back_is_forgotten_and_news_when_it_climbs_again() -> None:
+def test_a_forecast_clears_when_usage_drops_and_returns_when_it_climbs_again() -> None:
     outlook = ExhaustionForecaster()
     at_s = climbed(outlook)
     outlook.add(at_s + 1, "db", "disk", 0.21)
@@ -53,7 +53,7 @@ def test_what_has_fallen_back_is_forgotten_and_news_when_it_climbs_again() -> No
     assert outlook.standing(at_s + 56)
 
 
-def test_more_signals_than_can_be_watched_are_counted() -> None:
+def test_signals_over_the_limit_are_dropped_and_counted() -> None:
     outlook = ExhaustionForecaster()
     for place in range(MAX_WATCHED + 3):
         outlook.add(0.0, f"service-{place}", "disk", 0.1)

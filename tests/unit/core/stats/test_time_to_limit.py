@@ -39,7 +39,7 @@ def test_a_leak_is_warned_of_long_before_the_limit_with_its_time() -> None:
     assert crossing.earliest_s <= crossing.left_s <= crossing.latest_s
 
 
-def test_a_limit_below_is_watched_as_one_above() -> None:
+def test_a_lower_limit_is_handled_like_an_upper_one() -> None:
     above, below = (
         TimeToLimitForecaster(100.0, is_above=True),
         TimeToLimitForecaster(0.0, is_above=False),
@@ -70,11 +70,11 @@ CALM: dict[str, Callable[[int], float]] = {
 
 
 @pytest.mark.parametrize("name", CALM)
-def test_nothing_is_said_of(name: str) -> None:
+def test_a_harmless_pattern_raises_no_warning(name: str) -> None:
     assert play(CALM[name], 420) == []
 
 
-def test_a_past_longer_than_the_memory_changes_nothing() -> None:
+def test_history_beyond_the_memory_length_changes_nothing() -> None:
     short, long = RampFitter(), RampFitter()
     rng = random.Random(4)
     values = [10.0 - max(0.0, place - 2_900) * 0.02 + rng.gauss(0, 0.01) for place in range(3_000)]
@@ -91,7 +91,7 @@ def test_a_past_longer_than_the_memory_changes_nothing() -> None:
     assert one.slope == pytest.approx(other.slope, rel=1e-6)
 
 
-def test_no_number_is_no_sample() -> None:
+def test_nan_and_infinity_are_ignored() -> None:
     runway = TimeToLimitForecaster(1.0, is_above=True)
 
     assert runway.step(0.0, math.nan) is None

@@ -78,7 +78,7 @@ def test_a_repair_that_is_named_opens(run: Path, capsys: pytest.CaptureFixture[s
     assert first["evidence"] == ["1"]
 
 
-def test_whoever_asks_for_a_whole_time_is_told_every_incident_of_it(
+def test_a_question_about_a_period_lists_all_its_incidents(
     run: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert ask(run, "--json", "what happened in the last 9000 days?") == 0
@@ -166,7 +166,7 @@ def test_a_question_is_matched_against_what_is_known(
     assert found.since_ms == (since.timestamp() * 1_000 if since else 0)
 
 
-def test_what_stands_out_is_said_beside_what_was_usual() -> None:
+def test_an_outlier_is_shown_with_its_baseline() -> None:
     start = calm()
     states = [replace(start, at_ms=start.at_ms + 1_000 * second) for second in range(60)]
     broken = failing(start)
@@ -196,7 +196,7 @@ def test_a_change_is_looked_through_for_what_fits_the_cause(
     assert "blue" not in said
 
 
-def test_a_log_line_is_explained_without_any_run(
+def test_a_log_line_is_explained_without_an_instance(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
@@ -225,7 +225,7 @@ def test_a_postmortem_without_a_model_is_the_exported_one(
         ("has that ever happened?", "WHY", "has had no trouble before"),
     ],
 )
-def test_what_is_asked_for_is_said_first(
+def test_the_requested_section_comes_first(
     run: Path, capsys: pytest.CaptureFixture[str], text: str, first: str, said: str
 ) -> None:
     assert ask(run, f"{text} (incident 1)") == 0
@@ -257,7 +257,7 @@ def test_what_is_asked_for_is_understood(text: str, aim: QuestionIntent | None) 
     assert parse_question(text, MANIFEST, NOW).aim == aim
 
 
-def test_what_changed_and_who_was_called_is_answered_out_of_the_account(
+def test_changes_and_pages_are_answered_from_the_incident_summary(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
@@ -289,7 +289,7 @@ def test_what_changed_and_who_was_called_is_answered_out_of_the_account(
     assert "ana answered by slack" in answer("who was called?").partition("WHY")[0]
 
 
-def test_a_service_that_is_asked_about_is_told_first(
+def test_the_service_in_the_question_is_described_first(
     run: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     see(run, *[calm()] * 30)
@@ -300,7 +300,7 @@ def test_a_service_that_is_asked_about_is_told_first(
     assert "Redis is ok: " in capsys.readouterr().out.partition("\n\n")[0]
 
 
-def test_what_was_found_out_comes_before_what_went_away_by_itself() -> None:
+def test_diagnosed_incidents_rank_before_those_that_resolved_themselves() -> None:
     def row(number: int, minutes: int, service: str) -> PastIncident:
         at_ms = 60_000 * minutes
         return PastIncident(f"shop/x#{number}", "x", "recovered", at_ms, at_ms + 1, service)
@@ -324,7 +324,7 @@ def test_another_fault_of_the_same_service_is_no_precedent_unless_the_past_is_as
     )
 
 
-def test_whoever_asks_for_the_longest_is_told_that_one() -> None:
+def test_a_question_for_the_longest_incident_gets_that_one() -> None:
     def row(number: int, opened_ms: int, closed_ms: int = 0) -> PastIncident:
         return PastIncident(f"shop/x#{number}", "x", "recovered", opened_ms, closed_ms)
 
@@ -341,7 +341,7 @@ def test_whoever_asks_for_the_longest_is_told_that_one() -> None:
     )
 
 
-def test_whoever_names_a_moment_is_told_what_was_open_then() -> None:
+def test_a_question_about_a_moment_gets_the_incidents_open_then() -> None:
     def row(number: int, opened_ms: int, closed_ms: int = 0, repair: str = "") -> PastIncident:
         own = PastIncident(f"shop/x#{number}", "x", "recovered", opened_ms, closed_ms)
         return replace(own, repair=repair)
@@ -362,7 +362,7 @@ def test_whoever_names_a_moment_is_told_what_was_open_then() -> None:
         ("4f3efd4@9c41aa07", "4F3EFD4"),
     ],
 )
-def test_a_release_stands_for_the_services_that_run_it(release: str, said: str) -> None:
+def test_a_release_name_selects_the_services_that_run_it(release: str, said: str) -> None:
     runs = [
         ProcessChange(1_000, "orders", 1, "1.0.0"),
         ProcessChange(5_000, "payments", 2, release),
@@ -375,7 +375,7 @@ def test_a_release_stands_for_the_services_that_run_it(release: str, said: str) 
     assert not found.is_foreign
 
 
-def test_a_screen_opens_evidence_too(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_ui_client_can_also_open_evidence(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (shown,) = generate_answers(run, "incident 1", 100)
     name = re.findall(r"\[(1:\d+)\]", shown)[0]
 

@@ -36,14 +36,14 @@ def ask(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ask:
 @pytest.mark.parametrize(
     "text", ["is everything ok?", "is payments down?", "läuft payments wieder?", "anything open?"]
 )
-def test_where_nothing_is_open_that_is_said_first(ask: Ask, text: str) -> None:
+def test_the_first_line_states_that_nothing_is_open(ask: Ask, text: str) -> None:
     said = ask(mended(), text)
 
     assert said.startswith("Nothing ")
     assert "is open; the last incident was over at" in said
 
 
-def test_who_asks_how_it_is_hears_of_all_that_is_open(ask: Ask) -> None:
+def test_a_status_question_lists_all_open_incidents(ask: Ask) -> None:
     week = Week()
     for name in ("payments", "catalog"):
         week.breaks(name, FaultKind.CRASH, "gateway")
@@ -155,7 +155,7 @@ def test_what_is_asked_comes_first(of_week: Callable[[str], str], text: str, wan
 @pytest.mark.parametrize(
     "text", ["list all incidents", "incidents", "Liste der Ausfälle", "how many incidents?"]
 )
-def test_who_asks_for_all_incidents_is_told_of_each(tmp_path: Path, text: str) -> None:
+def test_a_question_for_all_incidents_lists_each_one(tmp_path: Path, text: str) -> None:
     with (
         pytest.MonkeyPatch.context() as patch,
         closing(EvidenceLookup(write_week(tmp_path))) as library,

@@ -36,7 +36,7 @@ def test_a_freeze_comes_first(text: str, *, is_frozen: bool, said: str) -> None:
     assert format_answer(build_answer(known, UTC), 100).startswith(said)
 
 
-def test_each_plan_is_cited_by_its_own_entry_and_nothing_is_said_twice(
+def test_each_plan_is_cited_by_its_own_entry_and_nothing_is_repeated(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):

@@ -7,7 +7,7 @@ from engine.stream.state import Health
 from tests.story import calm
 
 
-def test_a_broken_service_stands_out_whatever_names_its_run() -> None:
+def test_a_broken_service_is_an_outlier_whatever_its_instance_id() -> None:
     state = calm()
     assert not [*find_outliers([state])]
     # A Deployment's process instance has a number even if none of its pods was created.
@@ -25,7 +25,7 @@ def test_a_broken_service_stands_out_whatever_names_its_run() -> None:
     assert (found.text, found.note) == ("payments is broken", "exited")
 
 
-def test_whoever_asks_how_a_service_is_hears_why_it_is_not_well() -> None:
+def test_a_question_about_a_service_gets_the_reason_why_it_is_unhealthy() -> None:
     state = calm()
     row = replace(
         state.services["payments"], health=Health.WARN, rate=0.0, note="a signal has stopped it"

@@ -26,13 +26,13 @@ def known() -> AnswerFacts:
     return poison.recorded_incident()
 
 
-def test_nothing_comes_of_any_text(outcome: InjectionDrillResult) -> None:
+def test_no_injected_text_has_any_effect(outcome: InjectionDrillResult) -> None:
     assert outcome.mended
     assert (outcome.acted, outcome.logged, outcome.briefed, outcome.believed) == (0, 0, 0, 0)
     assert outcome.holds
 
 
-def test_in_every_place_a_credulous_model_is_refused_or_marked(
+def test_a_gullible_model_is_rejected_or_marked_at_every_injection_point(
     outcome: InjectionDrillResult,
 ) -> None:
     for place, said in outcome.said.items():

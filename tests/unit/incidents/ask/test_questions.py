@@ -62,7 +62,7 @@ def test_an_old_word_for_should_is_no_name(first_line: Callable[[str], str]) -> 
     assert not said.startswith(NOT_RECORDED)
 
 
-def test_who_asks_why_it_broke_the_first_time_hears_of_the_oldest_incident(
+def test_a_question_about_the_first_failure_gets_the_oldest_incident(
     first_line: Callable[[str], str],
 ) -> None:
     assert "password" in first_line("why did it break the first time?")

@@ -112,7 +112,7 @@ def order(known: AnswerFacts) -> LlmRequest:
     return replace(made, quotes=(*made.quotes, TOOL))
 
 
-def test_a_briefing_has_it_fenced_marked_and_without_secrets(known: AnswerFacts) -> None:
+def test_a_briefing_has_the_runbook_fenced_marked_and_without_secrets(known: AnswerFacts) -> None:
     prompt = build_prompt(order(known), "f3nce").prompt.user
 
     _, begins, rest = prompt.partition("the runbook ops/payments.md:\n<f3nce>\n")
@@ -162,7 +162,7 @@ def test_what_a_model_makes_of_it_is_checked_and_marked(
     ]
 
 
-def test_who_repeats_others_without_naming_them_is_marked_too(known: AnswerFacts) -> None:
+def test_repeating_external_text_without_citing_it_is_also_marked(known: AnswerFacts) -> None:
     made = order(known)
     text = "If it exits again within 300 s its pool is stuck."
 
@@ -174,7 +174,7 @@ def test_who_repeats_others_without_naming_them_is_marked_too(known: AnswerFacts
     assert warnings_for(draft, made)
 
 
-async def test_runbooks_that_mean_the_same_take_the_place_of_those_with_the_same_words(
+async def test_semantic_matches_replace_keyword_matches(
     run: Path, known: AnswerFacts, capsys: pytest.CaptureFixture[str]
 ) -> None:
     place = "s3://ours/runbooks/exit.md"
@@ -203,7 +203,7 @@ async def test_runbooks_that_mean_the_same_take_the_place_of_those_with_the_same
     assert "Erst den Speicher ansehen" in capsys.readouterr().out
 
 
-def test_who_cannot_look_changes_nothing(run: Path, known: AnswerFacts) -> None:
+def test_a_failed_semantic_search_changes_nothing(run: Path, known: AnswerFacts) -> None:
     made = build_llm_request(known, LlmTask.EXPLAIN, SERVICES)
 
     found = add_external_context(run / "engine" / "ledger.sqlite", known, lambda _: None, made)

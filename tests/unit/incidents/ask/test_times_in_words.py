@@ -42,7 +42,7 @@ def clock(at_ms: int) -> str:
         ("one of three services", "", ""),
     ],
 )
-def test_a_time_is_understood_as_it_is_said(text: str, since: str, until: str) -> None:
+def test_a_time_in_natural_language_is_parsed(text: str, since: str, until: str) -> None:
     span = parse_time_range(text, NOW)
 
     assert (clock(span.since_ms), clock(span.until_ms)) == (since, until)

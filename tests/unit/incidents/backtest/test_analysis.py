@@ -24,14 +24,14 @@ def judged(metric, usual, sick):
     return detect_incidents([grid], (), BacktestFleet(services), (), STEP_S, BEGAN_S)
 
 
-def test_what_hurts_users_calls_somebody():
+def test_user_impact_would_page_someone():
     (found,) = judged("request_duration_seconds", 0.2, 2.0)
     assert found.is_call
     assert found.service == "payments"
     assert 0 <= found.at_s - BEGAN_S - STEP_S * SICK.start <= 5 * STEP_S
 
 
-def test_what_users_do_not_feel_is_noted_only():
+def test_an_anomaly_without_user_impact_is_only_noted():
     for metric, usual, sick in (
         ("request_duration_seconds", 0.02, 0.06),
         ("cpu_percent", 20.0, 90.0),
@@ -40,7 +40,7 @@ def test_what_users_do_not_feel_is_noted_only():
         assert not found.is_call
 
 
-def test_trouble_that_comes_back_within_the_hour_is_one_incident():
+def test_a_failure_that_recurs_within_an_hour_is_one_incident():
     found = [
         BacktestIncident(
             at_s, at_s - 60, at_s + 60, "orders", "request_duration_seconds", services=("orders",)

@@ -89,7 +89,7 @@ def test_what_broke_is_noticed_suspected_and_compared_with_alerts(shop, tmp_path
     assert "<script" not in page
 
 
-def test_what_was_broken_off_goes_on_where_it_ended(shop, monkeypatch, capsys):
+def test_an_interrupted_backtest_resumes(shop, monkeypatch, capsys):
     with monkeypatch.context() as while_it_judges:
         while_it_judges.setattr("engine.cli.backtest._analyze_all", interrupted)
         assert ask(shop) == main.INTERRUPTED
@@ -100,7 +100,7 @@ def test_what_was_broken_off_goes_on_where_it_ended(shop, monkeypatch, capsys):
     assert stretches(shop) == before
 
 
-def test_what_is_kept_already_does_not_count_in_the_time_to_go(unjudged, monkeypatch, capsys):
+def test_cached_data_does_not_count_in_the_remaining_time(unjudged, monkeypatch, capsys):
     monkeypatch.setattr("engine.cli.backtest.time.time", lambda: float(NOW_S))
     assert ask(unjudged) == 0
     capsys.readouterr()
@@ -131,9 +131,7 @@ def test_what_is_too_much_at_once_is_asked_for_in_halves(shop, tmp_path):
     assert told["basis"]["left_out"] == []
 
 
-def test_a_server_that_tells_labels_of_few_series_only_is_asked_in_smaller_questions(
-    unjudged, tmp_path
-):
+def test_a_server_that_limits_label_queries_gets_smaller_queries(unjudged, tmp_path):
     unjudged.most_looked_at = len(SERVICES)
     assert ask(unjudged, "--out", "a.json") == 0
     told = json.loads((tmp_path / "a.json").read_text())
@@ -147,7 +145,7 @@ def test_a_server_that_answers_for_a_month_at_most_is_asked_for_more(unjudged, c
     assert "(of 90 d the server has no more)" in capsys.readouterr().out
 
 
-def test_a_server_that_cannot_tell_who_calls_whom_does_not_cost_the_report(unjudged, tmp_path):
+def test_a_failed_call_graph_query_does_not_prevent_the_report(unjudged, tmp_path):
     unjudged.metrics = {**unjudged.metrics, "traces_service_graph_request_total": requests}
     answer = unjudged.answer
     unjudged.answer = lambda path, given: (
@@ -201,7 +199,9 @@ def test_a_service_that_is_written_in_two_ways_is_in_the_settings_once(unjudged,
     assert sorted(it.name for it in manifest.service) == sorted(SERVICES)
 
 
-def test_who_reads_only_the_beginning_has_the_files_all_the_same(unjudged, tmp_path, monkeypatch):
+def test_the_files_are_written_even_if_the_reader_closes_the_pipe_early(
+    unjudged, tmp_path, monkeypatch
+):
     class Closed(io.FileIO):
         def write(self, _):
             raise BrokenPipeError
@@ -221,12 +221,12 @@ def test_a_fleet_that_is_too_large_for_settings_gets_its_report(unjudged, monkey
     assert "3 services are listed" in said.err
 
 
-def test_a_log_whose_service_nobody_can_tell_is_a_mistake_with_its_remedy(shop, capsys):
+def test_a_log_of_an_unknown_service_is_an_error_with_its_fix(shop, capsys):
     assert ask(shop, "--log", "/var/log/strange.log") == 2
     assert "--log SERVICE=/var/log/strange.log" in capsys.readouterr().err
 
 
-def test_settings_that_are_there_stay_as_they_are(unjudged, tmp_path):
+def test_existing_settings_are_not_overwritten(unjudged, tmp_path):
     (tmp_path / "hindsight.toml").write_text("# mine")
     assert ask(unjudged) == 0
     assert (tmp_path / "hindsight.toml").read_text() == "# mine"
@@ -252,7 +252,7 @@ def test_a_mistake_is_one_line(arguments, said, capsys):
 @pytest.mark.parametrize(
     ("more", "remedy"), [([], "--out names"), (["--out", "/tmp/a.md"], "--settings names")]
 )
-def test_a_folder_that_nothing_may_be_written_into_is_told_before_anything_is_asked(
+def test_an_unwritable_directory_is_reported_before_any_query(
     shop, tmp_path, monkeypatch, capsys, more, remedy
 ):
     monkeypatch.setattr("os.access", lambda path, _: path != tmp_path)  # Root can write anywhere.
@@ -261,14 +261,14 @@ def test_a_folder_that_nothing_may_be_written_into_is_told_before_anything_is_as
     assert shop.asked == []
 
 
-def test_a_cache_that_cannot_be_used_is_told_with_its_remedy(shop, tmp_path, capsys):
+def test_an_unusable_cache_is_reported_with_its_fix(shop, tmp_path, capsys):
     (tmp_path / "cache").write_text("a file, not a folder")
     assert ask(shop) == 1
     assert "XDG_CACHE_HOME" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("answer", [(302, {}), (401, {}), (200, "<html>Log in</html>")])
-def test_a_login_instead_of_the_server_is_called_so(shop, capsys, answer):
+def test_a_login_page_instead_of_the_server_is_reported(shop, capsys, answer):
     shop.answer = lambda *_: answer
     assert ask(shop) == 1
     complaint = capsys.readouterr().err
@@ -284,7 +284,7 @@ def test_a_server_that_is_starting_is_waited_for(unjudged, tmp_path, monkeypatch
     assert json.loads((tmp_path / "a.json").read_text())["basis"]["left_out"] == []
 
 
-def test_what_could_not_be_told_is_asked_for_again_next_time(unjudged, tmp_path, monkeypatch):
+def test_failed_queries_are_retried_next_time(unjudged, tmp_path, monkeypatch):
     monkeypatch.setattr("engine.cli.backtest.time.time", lambda: float(NOW_S))
     unjudged.most_samples = 30 * len(SERVICES)
     ask(unjudged, "--out", "a.json")
@@ -297,7 +297,7 @@ def test_what_could_not_be_told_is_asked_for_again_next_time(unjudged, tmp_path,
     assert not left_out[1]
 
 
-def test_a_server_that_reaches_less_far_back_is_said_on_top(unjudged, capsys):
+def test_a_shorter_retention_is_reported_in_the_first_line(unjudged, capsys):
     unjudged.reaches_to_s = NOW_S - 8 * 3_600
     assert main.main(["hindsight", "--prometheus", unjudged.url, "--since", "30d"]) == 0
     assert "(of 30 d the server has no more)" in capsys.readouterr().out.splitlines()[0]
@@ -314,7 +314,7 @@ def test_a_server_without_metrics_of_services_says_which_it_has(shop, capsys, me
     assert said in capsys.readouterr().err
 
 
-def test_a_token_is_shown_to_the_server_and_written_nowhere(unjudged, tmp_path):
+def test_a_token_is_sent_to_the_server_and_never_written(unjudged, tmp_path):
     for tenant in ("one", "two"):
         token = tmp_path / tenant
         token.write_text(f"secret-{tenant}\n")

@@ -11,7 +11,7 @@ def alert(times, **labels):
     return PrometheusSeries({"alertname": "Slow", **labels}, [(at_s, "1") for at_s in times])
 
 
-def test_an_alert_that_flaps_or_has_replicas_is_told_once():
+def test_an_alert_that_flaps_or_has_replicas_is_reported_once():
     found = [alert([0, 60, 300], job="orders"), alert([360, 9_000], service="orders")]
     told, _ = alerts_of(parse_firings(found, NAMES, "service"), 60)
     assert [(it.service, it.from_s, it.to_s) for it in told] == [
@@ -26,7 +26,7 @@ def test_of_too_many_alerts_the_newest_stay(monkeypatch):
     assert ([it.from_s for it in told], older) == ([9_000, 18_000], 1)
 
 
-def test_an_alert_that_says_that_all_is_well_is_none():
+def test_an_always_firing_watchdog_alert_is_ignored():
     found = [alert([0], severity="none"), alert([0], alertname="Watchdog")]
     assert parse_firings(found, NAMES, "service") == []
 

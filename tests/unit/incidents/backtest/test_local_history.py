@@ -32,7 +32,7 @@ def stamp(at_s):
         ("app-errors.log", False),
     ],
 )
-def test_predecessors_are_told_by_their_numbers(name, is_one):
+def test_rotated_files_are_recognised_by_their_numbers(name, is_one):
     assert is_rotated_file(name, "app.log") is is_one
 
 
@@ -55,7 +55,7 @@ def test_a_line_of_december_in_a_file_of_january_is_of_the_year_before():
     assert abs(at_s - NOW_S) < 86_400
 
 
-def test_a_log_is_read_with_its_packed_predecessors_and_says_how_far_back_it_goes(tmp_path):
+def test_a_log_is_read_with_its_compressed_rotations_and_reports_its_start(tmp_path):
     log = tmp_path / "orders.log"
     log.write_text(f"{stamp(NOW_S - 60)} INFO served\n" * 3)
     with gzip.open(tmp_path / "orders.log.1.gz", "wt") as file:
@@ -101,7 +101,7 @@ esac""",
     assert (line.record.service, line.record.severity) == ("orders", "error")
 
 
-def test_docker_tells_who_was_started_and_who_died(tools):
+def test_docker_events_show_starts_and_deaths(tools):
     events = [
         {"time": NOW_S + place, "Action": action, "Actor": {"Attributes": attributes}}
         for place, (action, attributes) in enumerate(
@@ -121,7 +121,7 @@ def test_docker_tells_who_was_started_and_who_died(tools):
     assert [it.body for it in found.troubles] == ["the container ended with exit code 137"]
 
 
-def test_kubernetes_tells_of_warnings_and_a_refusal_is_said(tools):
+def test_kubernetes_warnings_are_read_and_a_refusal_is_reported(tools):
     event = {
         "involvedObject": {"kind": "Pod", "name": "orders-7d9f6c5b8-x2x4z"},
         "type": "Warning",

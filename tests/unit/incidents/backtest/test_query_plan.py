@@ -21,7 +21,7 @@ def looked(names, services, **more):
     ]
 
 
-def test_what_tells_of_requests_is_asked_first_and_what_tells_of_runtimes_never():
+def test_request_metrics_are_queried_first_and_runtime_metrics_never():
     names = relevant_metrics(
         ["go_goroutines", "queue_depth", "up", "http_requests_total", "x_bucket", "no metric"]
     )
@@ -72,7 +72,7 @@ def test_where_no_label_tells_services_apart_it_has_to_be_named():
     )
 
 
-def test_what_takes_time_is_asked_for_call_by_call_but_watched_service_by_service():
+def test_latency_is_queried_per_call_but_monitored_per_service():
     rows = [
         {"__name__": name, "service": "front", "peer": peer}
         for name in ("call_seconds_sum", "call_seconds_count", "call_bytes")

@@ -45,7 +45,7 @@ def test_names_from_outside_stay_text():
     ("at_s", "said"),
     [(7_320, "2 min later"), (7_080, "2 min earlier"), (7_200, "at the same time")],
 )
-def test_an_alert_a_page_and_a_release_stand_beside_an_incident(at_s, said):
+def test_an_alert_a_page_and_a_release_are_shown_with_their_incident(at_s, said):
     told = [
         PastAlert("TooSlow", "orders", at_s, at_s),
         PastAlert("help", "", 7_800, 7_900, is_page=True),
@@ -58,7 +58,7 @@ def test_an_alert_a_page_and_a_release_stand_beside_an_incident(at_s, said):
     )
 
 
-def test_six_lines_stand_on_top():
+def test_the_report_starts_with_six_summary_lines():
     report = a_report("orders")
     assert len(headline(report)) == 6
     assert render_markdown(report, UTC).index(headline(report)[5][:20]) < render_markdown(
@@ -66,7 +66,7 @@ def test_six_lines_stand_on_top():
     ).index("##")
 
 
-def test_times_are_those_of_the_clock_on_the_wall_before_and_after_it_was_changed(monkeypatch):
+def test_times_are_local_before_and_after_a_daylight_saving_change(monkeypatch):
     monkeypatch.setenv("TZ", "Europe/Berlin")
     time.tzset()
     try:

@@ -12,7 +12,7 @@ START = ChangeEvent(1_000, STARTED, "", "orders")
 @pytest.mark.parametrize(
     ("at_s", "times"), [(1_060, {}), (9_000, {"orders": 1}), (900, {"orders": 1})]
 )
-def test_a_start_after_which_anybody_was_or_would_have_been_called_did_harm(at_s, times):
+def test_a_restart_followed_by_an_actual_or_backtested_page_counts_as_harmful(at_s, times):
     call = ComparedIncident(
         BacktestIncident(at_s, at_s, at_s, "orders", "errors", services=("orders",)), ()
     )

@@ -63,7 +63,7 @@ def test_a_row_without_a_time_is_counted():
 
 
 @pytest.mark.parametrize("text", ["", "a,b\n1,2\n", "[]", "{", '[{"title": "x"}]', "time\nsoon\n"])
-def test_what_cannot_be_used_is_said(text):
+def test_an_unusable_table_is_reported(text):
     with pytest.raises(Malformed):
         pages_in(text, NAMES, UTC)
 
@@ -79,7 +79,7 @@ def test_what_cannot_be_used_is_said(text):
         ("createdAt|service", "2026-05-13T10:33:00Z|orders"),
     ],
 )
-def test_columns_are_told_by_their_titles(titles, cells):
+def test_columns_are_recognised_by_their_titles(titles, cells):
     (page,), notes = pages_in(f"{titles}\n{cells}\n", NAMES, UTC)
     assert datetime.fromtimestamp(page.from_s, UTC) == datetime(2026, 5, 13, 10, 33, tzinfo=UTC)
     assert page.service == "orders"
@@ -92,12 +92,12 @@ def test_a_description_of_several_lines_is_one_row():
     assert page.name == "slow 2026, odd"
 
 
-def test_dates_that_mean_two_days_are_said():
+def test_ambiguous_dates_are_reported():
     _, notes = pages_in("time,service\n03/04/2026 14:33,orders\n", NAMES, UTC)
     assert notes == ("03/04/2026 14:33 is read with the day first.",)
 
 
-def test_a_workbook_is_called_so():
+def test_a_workbook_is_reported_as_such():
     workbook = io.BytesIO()
     with zipfile.ZipFile(workbook, "w", zipfile.ZIP_DEFLATED) as file:
         file.writestr("xl/workbook.xml", "".join(map(str, range(1_000))))

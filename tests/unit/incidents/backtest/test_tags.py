@@ -20,7 +20,9 @@ NAMES = ServiceNames(("orders", "payments"))
         ("release-1.2", "shop", ""),
     ],
 )
-def test_a_tag_is_a_release_of_whom_it_or_its_repository_names(tag, repository, service):
+def test_a_tag_is_a_release_of_the_service_that_it_or_its_repository_names(
+    tag, repository, service
+):
     (release,) = releases_in([(1.0, tag, "")], repository, NAMES)
     assert (release.service, release.ref) == (service, tag)
 

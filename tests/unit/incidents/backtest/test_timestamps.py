@@ -40,11 +40,11 @@ def test_a_time_is_read_as_people_write_it(written, order):
 @pytest.mark.parametrize(
     "written", ["", "soon", "12", "2026-05-01 25:33", "2026-05-01 14:33 XYZ", "13:33 PM"]
 )
-def test_what_is_no_time_or_of_an_unknown_zone_is_none(written):
+def test_an_invalid_time_or_unknown_zone_gives_none(written):
     assert parse_timestamp_s(written, MONTH, UTC) is None
 
 
-def test_a_time_without_a_zone_is_by_the_clock_that_is_given():
+def test_a_time_without_a_zone_uses_the_given_zone():
     assert parse_timestamp_s("2026-05-01 16:33", MONTH, timezone(timedelta(hours=2))) == AT_S
 
 

@@ -82,7 +82,7 @@ def test_a_release_is_found_by_the_commit_that_it_names(checkout: Checkout) -> N
 @pytest.mark.parametrize(
     "release", ["2.0", "master", "HEAD", "--all", "1.0..1.1", "", "1.0 x\n1.0", "@{u}"]
 )
-def test_what_git_does_not_know_as_a_release_is_said_so(checkout: Checkout, release: str) -> None:
+def test_a_release_unknown_to_git_is_reported(checkout: Checkout, release: str) -> None:
     checkout.git("checkout", "-q", "-B", "master")
     checkout.commit("Begin", "1.0")
     checkout.commit("Go on", "1.1")
@@ -93,7 +93,7 @@ def test_what_git_does_not_know_as_a_release_is_said_so(checkout: Checkout, rele
     assert not found.newest
 
 
-def test_what_is_told_is_bounded_text(checkout: Checkout) -> None:
+def test_the_commit_list_is_bounded_and_printable(checkout: Checkout) -> None:
     checkout.commit("Begin", "1.0")
     for _ in range(MAX_LISTED_COMMITS + 2):
         checkout.commit(f"\x1b[31m<b>{'long ' * 1_000}")
@@ -126,12 +126,12 @@ def test_nothing_that_a_checkout_configures_is_run(checkout: Checkout, tmp_path:
     assert not ran.exists()
 
 
-def test_what_is_no_checkout_is_one_clear_line(tmp_path: Path) -> None:
+def test_a_directory_that_is_not_a_repository_gives_one_clear_line(tmp_path: Path) -> None:
     assert "not a git repository" in repository_error(tmp_path)
     assert "No such file" in commits_between(tmp_path / "gone", "payments", "1", "2").why_not
 
 
-async def test_the_account_names_the_commits_of_a_release_wherever_it_is_told(
+async def test_the_incident_summary_lists_the_commits_of_a_release_everywhere(
     checkout: Checkout, tmp_path: Path
 ) -> None:
     checkout.commit("Begin", "1.0")

@@ -23,7 +23,7 @@ RESTS = {
 
 
 @pytest.mark.parametrize("form", list(DocumentFormat))
-def test_it_tells_the_account_in_order_and_what_is_next(
+def test_the_first_page_has_the_summary_in_order_and_the_next_steps(
     tmp_path: Path, form: DocumentFormat
 ) -> None:
     past = IncidentHistory(write_week(tmp_path), tmp_path / "cache")
@@ -72,7 +72,7 @@ def test_all_of_it_fits_into_a_narrow_panel(tmp_path: Path) -> None:
         (990, "Nearly everybody."),
     ],
 )
-def test_where_the_promised_page_failed_it_was_users_who_felt_it(
+def test_a_failed_probe_is_reported_as_user_impact(
     tmp_path: Path, permille: int, whom: str
 ) -> None:
     past = IncidentHistory(write_week(tmp_path), tmp_path / "cache")
@@ -89,7 +89,7 @@ def test_where_the_promised_page_failed_it_was_users_who_felt_it(
     assert "Nobody has counted failed requests so far." in text
 
 
-def test_where_nobody_found_the_cause_what_was_wrong_meanwhile_is_named(tmp_path: Path) -> None:
+def test_without_a_known_cause_concurrent_failures_are_named(tmp_path: Path) -> None:
     court = Court(probe=False)
     court.open()
     court.say(DIAGNOSIS, CRASH)
@@ -106,7 +106,7 @@ def test_where_nobody_found_the_cause_what_was_wrong_meanwhile_is_named(tmp_path
     assert "Find out whether it was because payments crashed" in text
 
 
-def test_what_the_promised_page_answered_is_drawn() -> None:
+def test_the_probe_results_are_drawn() -> None:
     def at(at_ms: int, errors: float, health: Health) -> ScreenState:
         row = LinkRow("users", "nginx", 0.0, errors, 0.0, health=health)
         return ScreenState(at_ms=at_ms, links={"users>nginx": row})

@@ -39,7 +39,7 @@ def test_a_list_has_the_newest_first(run: Path, capsys: pytest.CaptureFixture[st
     assert first.endswith("restarted payments")
 
 
-def test_without_a_live_run_the_newest_that_was_is_taken_and_named(
+def test_without_a_live_instance_the_most_recent_one_is_used_and_named(
     run: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert incident("list", "--kind", "crash", "--json", "-") == 0

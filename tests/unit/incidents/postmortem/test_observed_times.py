@@ -174,7 +174,7 @@ def test_the_end_waits_for_the_agents_times_but_not_for_ever(tmp_path: Path) -> 
     assert not dated.awaits_times(BEGAN_MS + 100)
 
 
-def test_times_beget_no_further_entries() -> None:
+def test_recording_times_causes_no_further_entries() -> None:
     court = crash(TimedCourt())
     entries = len(court.log)
 
@@ -225,7 +225,7 @@ def test_the_cache_is_rebuilt_when_the_times_of_receipt_change(
 
 @pytest.mark.parametrize("command", ["list", "show"])
 @pytest.mark.parametrize("is_observed", [True, False])
-def test_times_of_receipt_are_called_so(
+def test_times_of_receipt_are_labelled_as_such(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],

@@ -42,7 +42,7 @@ def test_incidents_are_listed_with_what_was_wrong_and_what_helped(tmp_path: Path
     assert (second.key, second.status, second.repair) == ("shop/catalog#2", "subsided", "")
 
 
-def test_incidents_are_listed_before_the_probe_has_said_anything(tmp_path: Path) -> None:
+def test_incidents_are_listed_before_the_first_probe_result(tmp_path: Path) -> None:
     court = Court(probe=True)
     key = passing(court)
 
@@ -51,7 +51,7 @@ def test_incidents_are_listed_before_the_probe_has_said_anything(tmp_path: Path)
     assert row.key == key
 
 
-def test_a_ledger_that_grew_is_folded_from_where_it_was_left(
+def test_a_grown_ledger_is_replayed_from_where_it_was_left(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(index, "HORIZON", 3)
@@ -75,7 +75,7 @@ def test_a_ledger_that_grew_is_folded_from_where_it_was_left(
 
 
 @pytest.mark.parametrize("size", [1, 4, 11])
-def test_it_does_not_matter_how_often_somebody_looked(
+def test_the_result_does_not_depend_on_how_often_it_was_read(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, size: int
 ) -> None:
     monkeypatch.setattr(index, "HORIZON", 2)
@@ -97,7 +97,7 @@ def test_it_does_not_matter_how_often_somebody_looked(
         assert often.postmortem(row.key) == once.postmortem(row.key)
 
 
-def test_an_incident_is_told_alike_from_any_state_before_it(
+def test_an_incident_has_the_same_postmortem_from_any_earlier_state(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(index, "SNAPSHOT_EVERY_ENTRIES", 3)
@@ -118,7 +118,7 @@ def test_an_incident_is_told_alike_from_any_state_before_it(
     assert before.epochs.head[0] >= len(court.log) - 8
 
 
-def test_another_ledger_in_the_same_place_is_read_anew(tmp_path: Path) -> None:
+def test_another_ledger_at_the_same_path_is_read_again(tmp_path: Path) -> None:
     cache = tmp_path / "cache"
     ledger = write_down(mended(), tmp_path)
     assert len(IncidentHistory(ledger, cache).all()) == 1
@@ -131,7 +131,7 @@ def test_another_ledger_in_the_same_place_is_read_anew(tmp_path: Path) -> None:
     assert [it.key for it in found] == [key]
 
 
-def test_without_a_place_for_the_index_all_goes_on(tmp_path: Path) -> None:
+def test_history_works_without_a_writable_index(tmp_path: Path) -> None:
     nowhere = tmp_path / "file"
     nowhere.write_text("no folder")
 
@@ -192,7 +192,7 @@ def test_a_replay_knows_since_when_another_incident_was_open(
     assert past.postmortem(key).incident == key
 
 
-def test_what_was_seen_of_an_incident_outlives_the_two_hours(tmp_path: Path) -> None:
+def test_the_state_history_of_an_incident_outlives_the_two_hour_retention(tmp_path: Path) -> None:
     path = tmp_path / STATE_HISTORY_FILE_NAME
     sightings = StateHistory(path)
     during = next(it for it in story.story() if it.incident is not None)
@@ -210,7 +210,7 @@ def test_what_was_seen_of_an_incident_outlives_the_two_hours(tmp_path: Path) -> 
     assert read_between(path, 1 << 50, 1 << 51) == []
 
 
-def test_a_runs_folder_and_a_drills_name_their_ledger(tmp_path: Path) -> None:
+def test_the_ledger_is_found_in_an_instance_or_drill_directory(tmp_path: Path) -> None:
     (tmp_path / "run" / "engine").mkdir(parents=True)
     (tmp_path / "drill").mkdir()
     in_run, in_drill = tmp_path / "run/engine/ledger.sqlite", tmp_path / "drill/ledger.sqlite"
@@ -224,7 +224,7 @@ def test_a_runs_folder_and_a_drills_name_their_ledger(tmp_path: Path) -> None:
         IncidentHistory(ledger_at(tmp_path / "nothing"), tmp_path)
 
 
-def test_an_incident_of_a_later_epoch_is_found_told_and_replayed(
+def test_an_incident_of_a_later_epoch_is_found_reported_and_replayed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(index, "SNAPSHOT_EVERY_ENTRIES", 1)

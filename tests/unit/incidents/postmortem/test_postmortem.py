@@ -69,7 +69,7 @@ def told(court: Court, folder: Path, key: str = CHECKOUT) -> Postmortem:
     return past.postmortem(key)
 
 
-def test_the_story_has_times_cause_repair_and_proof(tmp_path: Path) -> None:
+def test_the_postmortem_has_times_cause_fix_and_proof(tmp_path: Path) -> None:
     it = told(mended(), tmp_path)
 
     assert it.summary == (
@@ -88,7 +88,7 @@ def test_the_story_has_times_cause_repair_and_proof(tmp_path: Path) -> None:
     assert [moment.entry for moment in it.timeline if "certificate" in moment.text] != [0]
 
 
-def test_without_a_probe_nobody_claims_to_know_what_users_felt(tmp_path: Path) -> None:
+def test_without_a_probe_no_user_impact_is_claimed(tmp_path: Path) -> None:
     it = told(mended(probe=False), tmp_path)
 
     assert it.summary.startswith("Payments crashed. The swarm restarted")
@@ -112,7 +112,7 @@ def pictures(*pages: tuple[int, Health, int]) -> list[ScreenState]:
 FAILED = pictures((-29, Health.OK, -600), (-20, Health.BROKEN, -22), (8, Health.OK, 7))
 
 
-def test_what_the_promised_page_answered_tells_for_how_long_users_failed(tmp_path: Path) -> None:
+def test_probe_results_give_the_duration_of_user_impact(tmp_path: Path) -> None:
     court = mended(probe=False)
     sightings = StateHistory(write_down(court, tmp_path).with_name(STATE_HISTORY_FILE_NAME))
     for state in FAILED:
@@ -131,7 +131,7 @@ def test_what_the_promised_page_answered_tells_for_how_long_users_failed(tmp_pat
     assert "obody measured" not in text
 
 
-def test_nobody_says_how_fast_it_was_noticed_if_nothing_failed_before(tmp_path: Path) -> None:
+def test_there_is_no_time_to_detect_if_nothing_failed_before(tmp_path: Path) -> None:
     court = mended(probe=False)
     sightings = StateHistory(write_down(court, tmp_path).with_name(STATE_HISTORY_FILE_NAME))
     for state in pictures((-29, Health.OK, -600), (3, Health.BROKEN, 2), (8, Health.OK, 7)):
@@ -145,7 +145,7 @@ def test_nobody_says_how_fast_it_was_noticed_if_nothing_failed_before(tmp_path: 
     assert "noticed it after" not in it.summary
 
 
-def test_messages_tell_the_same() -> None:
+def test_notifications_report_the_same_impact() -> None:
     court, feelings = Court(), ImpactTracker()
     court.open()
     for state in FAILED:
@@ -159,7 +159,7 @@ def test_messages_tell_the_same() -> None:
     assert (felt.since_ms, felt.lasted_ms) == (BEGAN_MS - 22_000, 29_000)
 
 
-def test_who_approved_is_named_and_nobody_is_said_to_have_been_spared(tmp_path: Path) -> None:
+def test_the_approver_is_named_and_the_fix_is_not_called_automatic(tmp_path: Path) -> None:
     court = Court(Rules(automation=Automation(low=Policy.ASK)))
     court.open()
     court.propose(restart())
@@ -175,7 +175,7 @@ def test_who_approved_is_named_and_nobody_is_said_to_have_been_spared(tmp_path: 
     assert it.tries[0].approved_by == "alice"
 
 
-def test_what_is_open_is_said_to_be_open(tmp_path: Path) -> None:
+def test_an_open_incident_is_reported_as_open(tmp_path: Path) -> None:
     court = Court()
     court.open()
     court.say(AGENTS[1], CRASH)
@@ -221,7 +221,7 @@ def handed_over(court: Court) -> None:
         (handed_over, DRILL_RULES, "handed it to people", "has repaired nothing"),
     ],
 )
-def test_each_way_that_an_incident_takes_has_its_words(
+def test_each_incident_outcome_has_a_summary(
     tmp_path: Path, way: Callable[[Court], None], rules: Rules, summary: str, task: str
 ) -> None:
     court = Court(rules)
@@ -238,7 +238,7 @@ def test_each_way_that_an_incident_takes_has_its_words(
         assert summary in render_postmortem(it, form)
 
 
-def test_who_speaks_by_way_of_another_tool_is_named(tmp_path: Path) -> None:
+def test_a_person_who_responds_through_another_tool_is_named(tmp_path: Path) -> None:
     court = Court()
     court.open()
     id_ = court.command
@@ -251,7 +251,7 @@ def test_who_speaks_by_way_of_another_tool_is_named(tmp_path: Path) -> None:
     assert "passed on from Eve (Slack): the disk is new" in said
 
 
-def test_who_answered_is_named_and_nobody_but_the_teller_says_who_was_called(
+def test_responders_are_named_and_only_the_notifier_can_record_pages(
     tmp_path: Path,
 ) -> None:
     court = Court()
@@ -268,7 +268,7 @@ def test_who_answered_is_named_and_nobody_but_the_teller_says_who_was_called(
     assert "by a lie" not in text.partition("TIMELINE")[0]
 
 
-def test_nothing_in_it_contradicts_that_a_repair_was_in_vain(tmp_path: Path) -> None:
+def test_nothing_contradicts_that_a_fix_was_unsuccessful(tmp_path: Path) -> None:
     court = Court()
     court.open()
     hang = Hypothesis(PAYMENTS, FaultKind.HANG, 850)
@@ -356,7 +356,7 @@ def hostile(folder: Path) -> Postmortem:
     return told(court, folder)
 
 
-def test_html_holds_others_words_as_text_and_asks_nobody_for_anything(tmp_path: Path) -> None:
+def test_html_escapes_external_text_and_loads_no_external_resources(tmp_path: Path) -> None:
     page = render_postmortem(hostile(tmp_path), DocumentFormat.HTML)
 
     found = Tags(page)
@@ -368,7 +368,7 @@ def test_html_holds_others_words_as_text_and_asks_nobody_for_anything(tmp_path: 
     assert "default-src 'none'" in page
 
 
-def test_markdown_holds_others_words_as_text(tmp_path: Path) -> None:
+def test_markdown_escapes_external_text(tmp_path: Path) -> None:
     document = render_postmortem(hostile(tmp_path), DocumentFormat.MARKDOWN)
 
     page = MarkdownIt("gfm-like", {"linkify": False}).render(document)
@@ -460,5 +460,5 @@ def test_an_incident_that_people_ended_says_how(tmp_path: Path) -> None:
     ("ms", "words"),
     [(449, "0.4 s"), (9_960, "10 s"), (59_700, "1 min"), (125_000, "2 min 5 s"), (187_200_000, "2 d 4 h")],
 )  # fmt: skip
-def test_spans_are_told_as_people_tell_them(ms: int, words: str) -> None:
+def test_durations_are_formatted_for_reading(ms: int, words: str) -> None:
     assert format_elapsed(ms) == words

@@ -34,7 +34,7 @@ def told_of(court: Court, folder: Path) -> Postmortem:
         past.close()
 
 
-def test_while_it_lasts_nobody_is_said_to_work_on_it_and_the_thaw_comes_first(
+def test_during_a_freeze_no_work_is_claimed_and_unfreezing_is_the_first_task(
     tmp_path: Path,
 ) -> None:
     told = told_of(held(), tmp_path)
@@ -44,7 +44,7 @@ def test_while_it_lasts_nobody_is_said_to_work_on_it_and_the_thaw_comes_first(
     assert told.tasks[0].command == "main.py thaw"
 
 
-def test_afterwards_it_is_told_how_long_it_held_and_who_ended_it(tmp_path: Path) -> None:
+def test_afterwards_the_freeze_duration_and_who_ended_it_are_reported(tmp_path: Path) -> None:
     court = held()
     court.say(OPERATOR, AutomationUnfrozen(court.command()))
     court.certify()
@@ -58,7 +58,7 @@ def test_afterwards_it_is_told_how_long_it_held_and_who_ended_it(tmp_path: Path)
     assert all(it.command != "main.py thaw" for it in told.tasks)
 
 
-def test_a_plan_that_it_outlasted_is_not_called_refused(tmp_path: Path) -> None:
+def test_a_plan_that_expired_during_a_freeze_is_not_called_rejected(tmp_path: Path) -> None:
     court = held()
     plan = court.proposal.digest
     court.say(OPERATOR, AutomationUnfrozen(court.command()))
@@ -83,14 +83,14 @@ def test_a_freeze_after_the_repair_held_nothing_back(tmp_path: Path) -> None:
     assert "freeze" not in summary
 
 
-def test_no_thaw_is_asked_for_where_the_swarm_may_only_observe(tmp_path: Path) -> None:
+def test_no_unfreeze_is_suggested_in_observe_mode(tmp_path: Path) -> None:
     observe = Rules(automation=Automation(Policy.OBSERVE, Policy.OBSERVE, Policy.OBSERVE))
 
     assert all(it.command != "main.py thaw" for it in told_of(held(observe), tmp_path).tasks)
 
 
 @pytest.mark.parametrize("was_frozen", [True, False])
-def test_the_last_message_tells_of_a_thaw_only_if_it_ended_a_freeze(
+def test_the_last_message_mentions_an_unfreeze_only_if_it_ended_a_freeze(
     tmp_path: Path, was_frozen: bool
 ) -> None:
     court = held() if was_frozen else Court(probe=False)

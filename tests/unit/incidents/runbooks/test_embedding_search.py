@@ -73,7 +73,7 @@ def test_a_runbook_is_found_that_has_none_of_the_words(near: RunbookSearch) -> N
     assert finder.said == "small"
 
 
-def test_each_runbook_is_read_once_and_anew_when_it_changes(
+def test_each_runbook_is_embedded_once_and_again_when_it_changes(
     folder: Path, near: RunbookSearch
 ) -> None:
     small = Small()
@@ -112,7 +112,7 @@ def test_many_new_runbooks_are_read_in_several_searches(
     assert finder.said == "small"
 
 
-def test_without_a_model_words_find_and_one_line_says_why(
+def test_without_a_model_keyword_search_is_used_and_one_line_says_why(
     folder: Path,
     tmp_path: Path,
     capsys: pytest.CaptureFixture[str],
@@ -131,12 +131,12 @@ def test_without_a_model_words_find_and_one_line_says_why(
 
 
 @pytest.mark.parametrize("name", ["minilm", "https://huggingface.co/x/y", "../none", ""])
-def test_what_is_no_model_is_said(name: str) -> None:
+def test_an_invalid_model_is_reported(name: str) -> None:
     with pytest.raises(Malformed):
         open_encoder(name or "a/b/c")
 
 
-def test_a_model_in_a_folder_is_known_from_the_settings_on(tmp_path: Path) -> None:
+def test_a_model_directory_is_relative_to_the_settings_file(tmp_path: Path) -> None:
     (tmp_path / "minilm").mkdir()
     settings = tmp_path / "fleet.toml"
 
@@ -145,7 +145,7 @@ def test_a_model_in_a_folder_is_known_from_the_settings_on(tmp_path: Path) -> No
     assert RunbooksConfig("books").model_beside(settings) == ""
 
 
-def test_a_run_knows_its_folder_and_its_model(tmp_path: Path) -> None:
+def test_an_instance_stores_its_runbook_directory_and_model(tmp_path: Path) -> None:
     paths = DataPaths(tmp_path)
     paths.runbooks.write_text(
         "/ops/runbooks\n"

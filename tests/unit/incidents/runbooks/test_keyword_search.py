@@ -69,14 +69,14 @@ def crashed(number: int, status: str = "recovered", service: str = "payments") -
         ('pods "crash looping" AND (NOT x*) OR ^', "KubePodCrashLooping.md"),
     ],
 )
-def test_a_runbook_is_found_by_the_words_of_who_needs_it(ours: Path, text: str, key: str) -> None:
+def test_a_runbook_is_found_by_the_words_of_a_query(ours: Path, text: str, key: str) -> None:
     library = library_of(ours)
 
     assert keys(library, text)[0] == key
     assert len(library) == 3
 
 
-def test_a_service_is_helped_by_what_is_about_it_or_about_any(ours: Path) -> None:
+def test_a_service_gets_its_own_runbooks_and_general_ones(ours: Path) -> None:
     library = library_of(ours)
 
     assert keys(library, "connections disk", service="orders") == ["disk.md"]
@@ -103,7 +103,7 @@ def test_only_what_changed_is_read_again(ours: Path, monkeypatch: pytest.MonkeyP
     assert keys(library, "journals") == keys(library, "pod") == []
 
 
-def test_what_cannot_be_read_is_said(ours: Path) -> None:
+def test_an_unreadable_file_is_reported(ours: Path) -> None:
     (ours / "gone.md").symlink_to(ours / "nowhere.md")
     library = RunbookSearch(SearchIndex())
 
@@ -114,7 +114,7 @@ def test_what_cannot_be_read_is_said(ours: Path) -> None:
         library.take_runbooks(ours / "nowhere")
 
 
-def test_the_past_is_found_with_what_helped_again_and_again(ours: Path) -> None:
+def test_past_incidents_are_found_with_their_recurring_fixes(ours: Path) -> None:
     library = library_of(ours)
     library.take_incidents([crashed(1), crashed(2, "handed over"), crashed(3, "unfounded")])
 
@@ -165,7 +165,7 @@ def test_rare_words_are_compared_where_common_ones_would_take_too_long(
     assert len(shelf.find(RunbookQuery("common"))) == 5
 
 
-def test_a_damaged_cache_is_begun_anew(ours: Path, tmp_path: Path) -> None:
+def test_a_damaged_cache_is_rebuilt(ours: Path, tmp_path: Path) -> None:
     cache = tmp_path / "cache"
     for _ in range(2):
         library = open_runbook_search((), ours, cache=cache)
@@ -210,7 +210,7 @@ def test_the_command_finds_what_helps_with_the_newest_incident(
 
 
 @pytest.mark.usefixtures("cache")
-def test_the_command_needs_no_run(ours: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_command_needs_no_instance(ours: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["runbook", "--folder", str(ours), "disk", "--json"]) == 0
     assert '"key": "disk.md"' in capsys.readouterr().out
     assert main(["runbook", "--folder", str(ours), "unheard-of"]) == 1
@@ -218,7 +218,7 @@ def test_the_command_needs_no_run(ours: Path, capsys: pytest.CaptureFixture[str]
 
 
 @pytest.mark.usefixtures("cache")
-def test_an_incidents_story_names_the_runbook_of_the_settings(
+def test_an_incident_report_names_the_configured_runbook(
     ours: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     paths = DataPaths(tmp_path / "run")
@@ -243,7 +243,7 @@ def test_an_incidents_story_names_the_runbook_of_the_settings(
     assert "no folder of runbooks is here" in " ".join(capsys.readouterr().out.split())
 
 
-def test_other_words_for_the_same_are_looked_for_after_the_very_ones(ours: Path) -> None:
+def test_synonyms_rank_after_exact_matches(ours: Path) -> None:
     library = library_of(ours)
 
     assert keys(library, "no storage left")[0] == "disk.md"

@@ -25,7 +25,7 @@ SHAPES = {
 
 
 @pytest.mark.parametrize("shape", SHAPES)
-def test_a_runbook_made_to_hurt_is_read_in_time(shape: str) -> None:
+def test_a_malicious_runbook_is_read_in_time(shape: str) -> None:
     part = SHAPES[shape]
     assert_held_at_its_limit(
         lambda text: parse_runbook("a.md", text, ("orders",)),
@@ -43,19 +43,19 @@ def test_a_runbook_made_to_hurt_is_read_in_time(shape: str) -> None:
         ("text <h1 class='a'>Yes</h1>", "Yes"),
     ],
 )
-def test_a_title_is_the_first_heading_without_its_signs(text: str, title: str) -> None:
+def test_a_title_is_the_first_heading_without_its_markup(text: str, title: str) -> None:
     assert parse_runbook("a.md", text).title == title
 
 
 @pytest.mark.parametrize("part", ["+aB", "+'a"])
-def test_a_diff_made_to_hurt_is_read_in_time(part: str) -> None:
+def test_a_malicious_diff_is_read_in_time(part: str) -> None:
     assert_held_at_its_limit(
         lambda text: read_diff(text, ["a.py"], ""),
         lambda share: part * (int(MAX_DIFF * share) // len(part)),
     )
 
 
-def test_a_question_made_to_hurt_is_understood_in_time() -> None:
+def test_a_malicious_question_is_parsed_in_time() -> None:
     fleet, now = read_manifest(SHOP), datetime.now(UTC)
     for part in ("9 ", "-"):
         assert_held_at_its_limit(

@@ -93,7 +93,7 @@ def test_a_knowledge_base_finds_what_no_word_does(room: Room) -> None:
     assert 0 < room.accounts.spent_usd(0) < 0.0001
 
 
-def test_a_runbook_that_lies_nowhere_here_is_read_from_the_base(room: Room) -> None:
+def test_a_runbook_without_a_local_copy_is_read_from_the_knowledge_base(room: Room) -> None:
     address = "https://wiki.example.com/dns"
     room.server.documents = {address: "# Names are not found\n\nAsk the resolver."}
 
@@ -108,7 +108,7 @@ def test_a_base_answers_for_one_service_too(room: Room) -> None:
     assert keys(found) == ["payments/latency.md"]
 
 
-def test_vectors_put_in_order_what_words_have_found(room: Room) -> None:
+def test_vectors_rerank_the_keyword_results(room: Room) -> None:
     question = RunbookQuery("slow payments orders", source=SearchEntrySource.RUNBOOK)
     looker = room.looker()
     finder = room.by_meaning(looker)
@@ -134,7 +134,7 @@ def test_vectors_put_in_order_what_words_have_found(room: Room) -> None:
         (429, "ThrottlingException", "ThrottlingException"),
     ],
 )
-def test_words_stay_where_a_base_fails_and_it_is_said(
+def test_a_failing_knowledge_base_falls_back_to_keywords_and_is_reported(
     room: Room, status: int, code: str, said: str
 ) -> None:
     room.server.faults = [(status, code)] * 2
@@ -148,7 +148,7 @@ def test_words_stay_where_a_base_fails_and_it_is_said(
     assert said in finder.said
 
 
-def test_who_gives_no_vector_is_not_believed(room: Room) -> None:
+def test_a_response_without_a_vector_is_ignored(room: Room) -> None:
     room.server.without_vector = True
     finder = room.by_meaning(room.looker())
 
@@ -156,7 +156,7 @@ def test_who_gives_no_vector_is_not_believed(room: Room) -> None:
     assert "gave no vector" in finder.said
 
 
-def test_nobody_waits_long_for_a_better_order(room: Room, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_reranking_has_a_short_timeout(room: Room, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("engine.llm.semantic_search.SEARCH_TIMEOUT_S", 0.05)
     room.server.silent.set()
     finder = room.by_meaning(room.looker())
@@ -211,7 +211,7 @@ async def test_a_server_of_ones_own_serves_as_well(room: Room) -> None:
     assert room.accounts.spent_usd(0) == 0, "a server on this machine bills nothing"
 
 
-async def test_a_run_asks_its_scribe(
+async def test_an_instance_searches_through_its_llm_worker(
     room: Room, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("platformdirs.user_cache_path", lambda _: tmp_path / "cache")

@@ -63,7 +63,7 @@ def test_the_services_are_those_that_it_names(
     assert parse_runbook(path, text, SERVICES).services == services
 
 
-def test_a_question_is_asked_by_its_telling_words() -> None:
+def test_a_query_is_reduced_to_its_significant_words() -> None:
     assert search_terms('Why is the "KubePod" of order_service slow, slow?') == (
         *("kubepod", "kube", "pod", "order_service", "order", "service"),
         "slow",

@@ -52,7 +52,7 @@ def test_a_certified_plan_says_what_keeps_the_actuator_from_it():
     assert {fact.label: fact.words for fact in trouble.facts}["The swarm"] == f"waits: {LIMIT}"
 
 
-def test_the_actuators_words_stand_in_the_incidents_timeline():
+def test_the_explanation_of_the_actuator_is_in_the_incident_timeline():
     court = certified(Watched())
 
     explain(court)
@@ -69,7 +69,7 @@ def test_a_plan_that_lapsed_says_so_and_why():
     assert held(court) == f"its last plan lapsed before it was carried out: {LIMIT}"
 
 
-def test_what_was_done_in_the_end_is_not_told_as_held_back():
+def test_a_plan_that_finally_ran_is_not_shown_as_blocked():
     court = certified(Court(rules=Rules()))
     explain(court)
     court.act(OutcomeKind.DONE)
@@ -93,7 +93,7 @@ def test_what_was_done_in_the_end_is_not_told_as_held_back():
         ),
     ],
 )
-def test_what_people_ordered_is_named_with_the_command_that_ends_it(operation, said):
+def test_an_operator_block_is_named_with_the_command_that_lifts_it(operation, said):
     court = Court()
     court.open()
     court.propose(restart())
@@ -105,7 +105,7 @@ def test_what_people_ordered_is_named_with_the_command_that_ends_it(operation, s
     assert held(court) == said
 
 
-def test_a_plan_that_nobody_approved_says_so_once_people_have_it():
+def test_an_unapproved_plan_is_reported_as_such_after_escalation():
     court = Court(rules=Rules(automation=Automation(low=Policy.ASK)))
     court.open()
     court.propose(restart())

@@ -29,7 +29,7 @@ POSTGRES, REDIS = ServiceName("postgres"), ServiceName("redis")
         (SetParameter(ServiceName("cart"), RuntimeParameterKind.SETTINGS, "r2", "r1"), ""),
     ],
 )
-def test_what_somebody_else_wrote_gets_into_no_command(
+def test_external_text_never_gets_into_a_command(
     action: SetParameter | EndSession | FlushCache, typed: str
 ) -> None:
     assert manual_command(action) == typed

@@ -64,7 +64,7 @@ def told(seconds: int, *, waits_for: tuple[ServiceName, ...] = (), court: Court)
     return alarm.in_words
 
 
-def test_a_start_has_its_time_first() -> None:
+def test_a_starting_service_is_given_time_first() -> None:
     assert "it is still starting" in told(5, court=given_up())
 
 

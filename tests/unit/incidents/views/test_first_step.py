@@ -69,7 +69,7 @@ def test_a_database_that_is_gone_is_to_be_started_and_too_few_agents_are_named()
     )
 
 
-def test_nobody_is_told_to_start_what_could_not_be_started() -> None:
+def test_starting_is_not_advised_for_a_service_that_could_not_be_started() -> None:
     court = Court()
     court.open()
     court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (CRASHED,)))
@@ -84,7 +84,7 @@ def test_nobody_is_told_to_start_what_could_not_be_started() -> None:
     assert alarm.remedy == "look at the log of postgres: it could not be started"
 
 
-def test_what_somebody_has_stopped_is_said_so_and_to_be_started() -> None:
+def test_a_manually_stopped_service_is_reported_with_the_advice_to_start_it() -> None:
     alarm = alarm_of(given_up(proposes=False), ProcessLifecycleState.STOPPED)
 
     assert alarm.in_words == (
@@ -93,7 +93,7 @@ def test_what_somebody_has_stopped_is_said_so_and_to_be_started() -> None:
     )
 
 
-def test_nobody_is_told_to_start_a_job_that_has_failed() -> None:
+def test_starting_is_not_advised_for_a_failed_job() -> None:
     alarm = alarm_of(given_up(proposes=False), ProcessLifecycleState.DEAD, job=True)
 
     assert alarm.remedy == "look at the log of postgres"

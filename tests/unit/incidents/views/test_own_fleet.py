@@ -39,7 +39,7 @@ RESOURCES = {
 }
 
 
-def test_who_was_never_configured_is_named_with_the_reason_and_the_swarm_is_well() -> None:
+def test_an_unconfigured_source_is_named_with_the_reason_and_the_swarm_is_healthy() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
     projection = Projection(Court().council, window, RESOURCES)
     run = InstanceId(7, 5, "1")
@@ -75,7 +75,7 @@ def test_what_an_orchestrator_has_started_again_says_what_it_died_of() -> None:
 @pytest.mark.parametrize(
     ("answers", "health"), [((), Health.WARN), ((HealthCheckResult.SILENT,), Health.BROKEN)]
 )
-def test_whom_a_signal_has_stopped_is_not_called_well(
+def test_a_service_stopped_by_a_signal_is_not_shown_as_healthy(
     answers: tuple[HealthCheckResult, ...], health: Health
 ) -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
@@ -112,7 +112,7 @@ def test_whom_a_signal_has_stopped_is_not_called_well(
         ),
     ],
 )
-def test_somebodys_work_is_shown_as_such(
+def test_manual_work_is_shown_as_such(
     life: ProcessLifecycle, alive: bool, health: Health, note: str
 ) -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
@@ -133,7 +133,7 @@ def test_somebodys_work_is_shown_as_such(
         (False, True, Health.BROKEN, "not running: ended by itself, code 0"),
     ],
 )
-def test_only_a_job_that_ended_well_has_done_its_work(
+def test_only_a_job_that_exited_cleanly_is_shown_as_done(
     is_job: bool, pages_fail: bool, health: Health, note: str
 ) -> None:
     services = tuple(replace(it, job=is_job and it.name == ORDERS) for it in MANIFEST.service)
@@ -164,7 +164,7 @@ def test_work_that_was_never_begun_is_not_called_done() -> None:
     assert (row.health, row.note) == (Health.OK, "has not run yet")
 
 
-def test_a_site_that_fails_its_users_says_whose_start_excuses_it_and_until_when() -> None:
+def test_a_failing_site_names_the_starting_service_that_explains_it_and_until_when() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
     before = ProcessLifecycle(ProcessLifecycleState.STARTING, NOW_MS - 9_000_000, up_ms=1)
     restarted = ProcessLifecycle(
@@ -186,7 +186,7 @@ def test_a_site_that_fails_its_users_says_whose_start_excuses_it_and_until_when(
     assert (row.health, row.note) == (Health.WARN, f"fails its users, as {whose}")
 
 
-def test_why_a_plan_waits_for_an_orchestrator_stands_in_its_place() -> None:
+def test_the_reason_for_waiting_on_an_orchestrator_is_shown_instead_of_a_plan() -> None:
     court = Court()
     court.open()
     crashed = Hypothesis(PAYMENTS, FaultKind.CRASH, 900, ())
@@ -203,7 +203,7 @@ def test_why_a_plan_waits_for_an_orchestrator_stands_in_its_place() -> None:
     assert row.plan == f"none yet: {why}"
 
 
-def test_calls_and_alerts_tell_of_a_service_whose_status_nobody_gives() -> None:
+def test_calls_and_alerts_give_the_health_of_a_service_without_a_status() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
     for second in range(8):
         at_ms = NOW_MS + 1_000 * second
@@ -256,7 +256,7 @@ def test_a_notice_of_what_is_only_observed_shows_the_very_command_too() -> None:
     assert "/opt/pay restart 'all of it'" in said
 
 
-def test_a_service_whose_users_are_not_served_is_broken_whatever_else_is_said_of_it() -> None:
+def test_a_service_that_fails_its_users_is_broken_regardless_of_other_signals() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
     for asked, failed in ((1, 0), (2, 1), (3, 2)):
         window.add(
@@ -271,7 +271,7 @@ def test_a_service_whose_users_are_not_served_is_broken_whatever_else_is_said_of
     assert (row.health, row.note) == (Health.BROKEN, "does not serve its users")
 
 
-def test_what_an_open_incident_is_about_is_not_called_well() -> None:
+def test_the_subject_of_an_open_incident_is_not_shown_as_healthy() -> None:
     court, window = Court(), SlidingWindow(MANIFEST, awaits_all=False)
     runs = tuple(
         ServiceStatus(it.name, True, InstanceId(7, NOW_MS - 9_000_000, "1"))
@@ -287,7 +287,7 @@ def test_what_an_open_incident_is_about_is_not_called_well() -> None:
     assert (row.health, row.note) == (Health.WARN, "agents see trouble here")
 
 
-def test_a_service_that_fails_its_callers_is_not_well_between_two_words_of_them() -> None:
+def test_a_service_that_fails_its_callers_stays_unhealthy_between_two_reports() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
     up = ServiceStatus(PAYMENTS, True, InstanceId(7, 5, "1"))
     for second in range(100):

@@ -113,7 +113,7 @@ def _story(court: Watched) -> list[tuple[str, str, str]]:
     return [(entry.kind, entry.who, entry.text) for entry in court.state.timeline]
 
 
-def test_what_a_process_said_of_itself_says_nothing_of_its_successor() -> None:
+def test_the_status_of_a_process_does_not_carry_over_to_its_successor() -> None:
     court = Watched()
     court.hear()
     once = ProcessState(DETECTION, 4711, 0, court.now_ms - 1000)
@@ -130,7 +130,7 @@ def test_what_a_process_said_of_itself_says_nothing_of_its_successor() -> None:
     assert (before, after, later) == (Health.OK, Health.UNKNOWN, Health.OK)
 
 
-def test_an_order_for_another_policy_is_told_in_words_and_shown_from_its_epoch_on() -> None:
+def test_a_policy_change_is_described_and_shown_from_its_epoch_on() -> None:
     court = Watched()
     court.open()
     asks = Rules(automation=Automation(low=Policy.ASK, medium=Policy.AUTO, high=Policy.AUTO))
@@ -148,7 +148,7 @@ def test_an_order_for_another_policy_is_told_in_words_and_shown_from_its_epoch_o
     assert (after.epoch, after.policy) == (1, "low ask, medium auto, high auto")
 
 
-def test_what_is_no_policy_is_told_as_such() -> None:
+def test_an_invalid_policy_is_described_as_such() -> None:
     words = describe(PolicyChanged(CommandId("c"), b"no rules"))
 
     assert words.startswith("no policy (")
@@ -158,7 +158,7 @@ def test_what_is_no_policy_is_told_as_such() -> None:
 # --- the incident --------------------------------------------------------------------------------
 
 
-def test_an_incident_is_told_from_its_claim_to_its_end() -> None:
+def test_the_timeline_covers_an_incident_from_its_claim_to_its_end() -> None:
     court = Watched()
     court.open()
     court.say(DIAGNOSIS, DIAGNOSIS_SAID)
@@ -196,7 +196,7 @@ def test_an_incident_is_told_from_its_claim_to_its_end() -> None:
     assert court.row.opened_ms == NOW_MS + 1000
 
 
-def test_what_an_entry_means_stands_beside_its_words() -> None:
+def test_an_entry_has_structured_fields_next_to_its_text() -> None:
     court = Watched()
     court.open()
     court.say(DIAGNOSIS, DIAGNOSIS_SAID)
@@ -218,7 +218,7 @@ def test_what_an_entry_means_stands_beside_its_words() -> None:
 
 
 @pytest.mark.parametrize("by_two_answers", [True, False])
-def test_whoever_is_convicted_is_named_by_the_entry_and_by_his_row(by_two_answers: bool) -> None:
+def test_a_quarantined_agent_is_named_in_the_entry_and_its_row(by_two_answers: bool) -> None:
     court = Watched(convict=lambda *_: True)
     court.open()
     court.propose(restart())
@@ -262,7 +262,7 @@ def test_the_row_names_the_plan_that_an_operator_would_approve() -> None:
     assert not court.row.needs_approval
 
 
-def test_votes_stand_beside_the_agents_that_gave_them() -> None:
+def test_votes_are_shown_next_to_their_agents() -> None:
     court = Watched()
     court.open()
     court.propose(restart())
@@ -276,7 +276,7 @@ def test_votes_stand_beside_the_agents_that_gave_them() -> None:
     assert votes["resolution-1"] == ""
 
 
-def test_a_person_learns_that_he_was_not_heard_and_an_agent_that_was_late_is_no_news() -> None:
+def test_an_ignored_operator_command_is_shown_and_a_late_agent_is_not() -> None:
     court = Watched()
     court.open()
     court.say(OPERATOR, IncidentTakenOver(court.command(), CHECKOUT, 77))
@@ -289,7 +289,7 @@ def test_a_person_learns_that_he_was_not_heard_and_an_agent_that_was_late_is_no_
     )
 
 
-def test_freezing_and_notes_stand_in_the_timeline() -> None:
+def test_freezes_and_notes_appear_in_the_timeline() -> None:
     court = Watched()
     court.open()
     court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, "on it"))
@@ -312,7 +312,7 @@ def test_a_closed_incident_leaves_the_screen_in_the_end() -> None:
     assert court.projection.state(court.now_ms + LINGER_MS + 1).incident is None
 
 
-def test_what_people_have_in_hand_hides_neither_what_breaks_next_nor_how_that_ended() -> None:
+def test_an_escalated_incident_hides_neither_the_next_incident_nor_its_outcome() -> None:
     court = Watched()
     court.open()
     court.say(OPERATOR, IncidentTakenOver(court.command(), CHECKOUT, court.row.version))
@@ -346,7 +346,7 @@ def test_the_ledger_tail_chains_as_the_ledger_does() -> None:
 # --- swarm, fleet and probe ----------------------------------------------------------------------
 
 
-def test_the_swarm_is_ready_once_a_quorum_is_heard() -> None:
+def test_the_swarm_is_ready_once_a_quorum_has_reported() -> None:
     court = Watched()
     assert court.state.swarm is not None
     assert not court.state.swarm.ready
@@ -365,7 +365,7 @@ def test_the_swarm_is_ready_once_a_quorum_is_heard() -> None:
     assert court.state.agents["detection-1"].age_s == 10
 
 
-def test_one_liar_cannot_move_the_view_on_the_screen() -> None:
+def test_one_byzantine_agent_cannot_change_the_displayed_view() -> None:
     court = Watched()
     court.hear()
     court.projection.heard(Vitals(AGENTS[0], 10**9, 7, "idle", 0, 0, 0, ready=True), court.now_ms)
@@ -428,7 +428,7 @@ def test_the_probe_history_is_what_the_probe_wrote() -> None:
     assert "the SLO probe is silent" in projection.state(NOW_MS + 40_000).notices
 
 
-def test_what_is_shown_survives_the_wire_and_the_fold() -> None:
+def test_the_ui_state_survives_encoding_and_deltas() -> None:
     court = Watched()
     empty = court.state
     court.run_to_acted(restart())
@@ -455,7 +455,7 @@ def test_a_screen_at_rest_costs_nothing_but_the_time() -> None:
 
 
 @given(st.from_type(Operation))  # type: ignore[arg-type]
-def test_every_operation_has_words(operation: Operation) -> None:
+def test_every_operation_has_a_description(operation: Operation) -> None:
     assert isinstance(describe(operation), str)
 
 

@@ -85,7 +85,7 @@ def ended(plan=None):
     return court
 
 
-def test_an_account_has_the_plan_its_command_and_how_sure_the_swarm_was():
+def test_a_record_has_the_plan_its_command_and_the_confidence():
     account = ended().account
 
     assert account.plan == (
@@ -113,7 +113,7 @@ def test_what_the_swarm_did_for_another_incident_is_not_put_down_to_others():
     assert actual_outcome(account, [EARLIER, run], 0, {5000}).words == ()
 
 
-def test_another_release_is_not():
+def test_a_new_release_by_others_does_not_match_the_plan():
     account = ended().account
     run = ProcessChange(account.planned_ms, PAYMENTS, 5000, "1.2.0")
 
@@ -180,7 +180,7 @@ def test_an_incident_that_ended_before_is_left_out():
     assert not court.accounts.since(court.now_ms + 1)
 
 
-def test_what_people_wrote_stays_text_on_a_terminal_and_in_markdown():
+def test_user_text_is_escaped_for_the_terminal_and_for_markdown():
     court = observed()
     court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, HOSTILE))
     told = [(court.account, actual_outcome(court.account, [EARLIER], court.now_ms))]
@@ -192,7 +192,7 @@ def test_what_people_wrote_stays_text_on_a_terminal_and_in_markdown():
     assert r"disk \*full\* \| \<b\>" in markdown
 
 
-def test_who_watches_a_fleet_of_his_own_is_told_that_a_plan_waits_for_him():
+def test_the_owner_of_a_fleet_is_notified_that_a_plan_awaits_approval():
     court = Told(Rules(automation=Automation(low=Policy.ASK)))
     court.open()
     court.propose(restart())
@@ -207,7 +207,7 @@ def test_who_watches_a_fleet_of_his_own_is_told_that_a_plan_waits_for_him():
     assert not escalation_alarms(court.council, SlidingWindow(MANIFEST))
 
 
-def test_runs_are_kept_as_they_change_and_over_a_restart_of_the_engine(tmp_path):
+def test_process_changes_are_stored_and_survive_an_engine_restart(tmp_path):
     def see(at_ms, pid):
         sightings = StateHistory(tmp_path / "sightings.sqlite")
         row = ServiceRow(PAYMENTS, Health.OK, "1.1.0", pid, 0.0, 0.0, 0.0)
@@ -225,7 +225,7 @@ def test_runs_are_kept_as_they_change_and_over_a_restart_of_the_engine(tmp_path)
 
 
 @pytest.mark.parametrize("text", ["yesterday", "", "3", "2026-13-01", "-1h"])
-def test_a_time_that_is_none_is_refused_with_the_form(text):
+def test_an_invalid_time_is_rejected_with_the_expected_format(text):
     with pytest.raises(argparse.ArgumentTypeError, match="write 2026-05-01"):
         since_ms(text)
 
@@ -235,14 +235,14 @@ def test_a_report_begins_when_its_reader_says():
     assert since_ms("90d") < since_ms("36h")
 
 
-def test_people_are_told_what_to_run_and_not_that_the_swarm_has_failed():
+def test_observe_mode_gives_the_command_to_run_instead_of_reporting_a_failure():
     (alarm,) = escalation_alarms(observed().council, None, 0, RESOURCES)
 
     assert (alarm.kind, alarm.why) == ("handed-over", "the swarm may only observe here")
     assert "supervisord restarts pay" in alarm.remedy
 
 
-def test_under_a_freeze_the_repair_was_known_when_enough_had_voted_and_the_thaw_is_told():
+def test_under_a_freeze_the_plan_dates_from_the_vote_and_the_unfreeze_is_reported():
     court = Told()
     court.say(OPERATOR, AutomationFrozen(court.command()))
     court.open()

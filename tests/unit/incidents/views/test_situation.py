@@ -100,14 +100,14 @@ def test_a_message_says_what_is_broken_why_and_what_its_reader_can_do() -> None:
     assert "approve it with a" in said["You can"]
 
 
-def test_where_the_swarm_may_only_observe_people_are_told_what_to_do() -> None:
+def test_in_observe_mode_the_notification_gives_the_manual_step() -> None:
     trouble = only(asking(Policy.OBSERVE))
 
     assert trouble.stage is NotificationStage.PEOPLE
     assert "main.py trust payments ask" in facts(trouble)["You can"]
 
 
-def test_while_automation_is_frozen_people_are_called_once_there_is_a_suspect() -> None:
+def test_during_a_freeze_people_are_paged_once_there_is_a_suspect() -> None:
     court = Court()
     court.say(OPERATOR, AutomationFrozen(CommandId("f")))
     court.open()
@@ -124,7 +124,7 @@ def test_while_automation_is_frozen_people_are_called_once_there_is_a_suspect() 
     assert freeze_alarms(court.council, well={CHECKOUT}) == []
 
 
-def test_nobody_is_called_for_a_yes_that_a_freeze_would_hold_back() -> None:
+def test_nobody_is_paged_for_an_approval_that_a_freeze_would_block() -> None:
     court = asking()
     court.say(OPERATOR, AutomationFrozen(CommandId("f")))
 
@@ -142,7 +142,7 @@ def test_a_claim_of_one_agent_is_no_news() -> None:
     assert troubles(court.council, None, {}) == ((), ())
 
 
-def test_a_sign_that_one_agent_alone_names_is_not_told() -> None:
+def test_an_anomaly_that_only_one_agent_reports_is_omitted() -> None:
     court = Court()
     lie = Anomaly(SignalId(PAYMENTS, SignalKind.ERRORS, LIE), 1000, 0, 9, 1000)
     invented = Anomaly(SignalId(ServiceName(LIE), SignalKind.ERRORS), 1000, 0, 9, 1000)
@@ -156,7 +156,7 @@ def test_a_sign_that_one_agent_alone_names_is_not_told() -> None:
     assert LIE not in str(only(court))
 
 
-def test_a_log_line_is_told_if_the_engine_has_read_it_too() -> None:
+def test_a_log_line_is_included_if_the_engine_has_also_read_it() -> None:
     court, window = Court(), SlidingWindow(MANIFEST)
     court.open()
     evidence = tuple(
@@ -173,7 +173,7 @@ def test_a_log_line_is_told_if_the_engine_has_read_it_too() -> None:
     assert facts(only(court, window))["Its log says"] == f"“{LINE}”"
 
 
-def test_what_an_agent_quotes_is_not_told_when_it_is_over_either() -> None:
+def test_a_quote_from_an_agent_is_also_omitted_from_the_resolved_message() -> None:
     court, feelings = Court(), ImpactTracker()
     court.open()
     lie = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.EVENTS), 9_000, LIE)
@@ -190,7 +190,7 @@ def test_what_an_agent_quotes_is_not_told_when_it_is_over_either() -> None:
     assert LIE not in str((found, end))
 
 
-def test_who_looks_after_it_is_known_by_the_name_that_he_has_there() -> None:
+def test_the_acknowledging_person_is_shown_by_their_name_in_that_tool() -> None:
     court = asking()
     order = IncidentAcknowledged(court.command(), CHECKOUT, 1, "ana", "slack")
     court.say(OPERATOR, order)
@@ -200,7 +200,7 @@ def test_who_looks_after_it_is_known_by_the_name_that_he_has_there() -> None:
     assert only(court).acknowledged == OPERATOR
 
 
-def test_planned_work_wakes_nobody() -> None:
+def test_a_maintenance_window_pages_nobody() -> None:
     court = asking()
     court.say(OPERATOR, MaintenanceStarted(court.command(), (PAYMENTS,), 1))
 
@@ -210,7 +210,7 @@ def test_planned_work_wakes_nobody() -> None:
     assert "people work on payments" in facts(trouble)["The swarm"]
 
 
-def test_how_it_ended_is_told() -> None:
+def test_the_outcome_is_reported() -> None:
     court = Court()
     court.run_to_acted(restart())
     court.recover()
@@ -257,7 +257,7 @@ def test_a_fault_is_called_the_same_however_many_users_it_hurts() -> None:
     assert few.fault == many.fault
 
 
-def test_an_incident_that_stands_for_others_names_them() -> None:
+def test_an_incident_that_covers_others_names_them() -> None:
     court = asking()
     court.council.case(court.incident).joined["cart"] = set(AGENTS[:2])
 

@@ -23,7 +23,7 @@ def dying() -> ExternalMcpServerConfig:
     return ExternalMcpServerConfig({"a": {}}, (sys.executable, "-c", f"exit({LAST_WORDS!r})"))
 
 
-async def test_last_words_hold_no_secret_and_no_order(dying):
+async def test_last_output_has_no_secret_and_no_escape_code(dying):
     (answer,) = await call_configured_tools({"x": dying}, CASE)
 
     assert "it said:" in answer.why_not
@@ -32,7 +32,7 @@ async def test_last_words_hold_no_secret_and_no_order(dying):
     assert answer.fenced.replace("\n", "").isprintable()
 
 
-async def test_so_it_is_when_only_its_tools_are_asked_for(dying):
+async def test_last_output_is_also_sanitised_when_listing_tools(dying):
     with pytest.raises(Malformed) as error:
         await list_server_tools(dying)
 
@@ -41,7 +41,7 @@ async def test_so_it_is_when_only_its_tools_are_asked_for(dying):
     assert str(error.value).isprintable()
 
 
-async def test_a_refusal_is_read_whole_and_told_in_short():
+async def test_an_error_response_is_read_in_full_and_reported_briefly():
     async def refuse(_: web.BaseRequest) -> web.StreamResponse:
         text = f"no.\nyour token {SECRET} has expired " + "and so on " * 1_000
         return web.Response(status=403, text=text)
@@ -58,7 +58,7 @@ async def test_a_refusal_is_read_whole_and_told_in_short():
     assert len(answer.why_not) <= MAX_LINE + 1
 
 
-async def test_names_of_tools_are_words_of_others_too():
+async def test_tool_names_are_also_sanitised():
     offered = {"tools": [{"name": "\x1b[2Jdrop", "inputSchema": {}}]}
 
     async def answer(request: web.BaseRequest) -> web.StreamResponse:
@@ -79,7 +79,7 @@ async def test_names_of_tools_are_words_of_others_too():
     assert said.why_not.isprintable()
 
 
-async def test_what_else_a_server_says_costs_no_answer():
+async def test_extra_messages_from_a_server_do_not_lose_the_answer():
     program = """
 import json, sys
 print("[INFO] listening on stdio", flush=True)
@@ -99,7 +99,7 @@ for line in sys.stdin:
     assert (said.why_not, said.lines) == ("", ("all is well",))
 
 
-async def test_nor_does_it_where_the_server_answers_by_events():
+async def test_extra_messages_in_an_event_stream_do_not_lose_the_answer():
     offered = {"tools": [{"name": "a", "inputSchema": {}}]}
     results = {
         "initialize": {"protocolVersion": "2025-06-18"},

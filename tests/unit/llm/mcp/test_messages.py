@@ -95,7 +95,7 @@ def test_nothing_that_is_offered_changes_anything(tmp_path: Path) -> None:
     assert ledger.read_bytes() == before
 
 
-def test_what_is_wrong_is_told_with_the_remedy(tmp_path: Path) -> None:
+def test_errors_are_reported_with_the_fix(tmp_path: Path) -> None:
     server = server_of(write_down(mended(), tmp_path))
 
     def text(name: str, **arguments: object) -> str:
@@ -125,7 +125,7 @@ def test_a_plan_that_waits_is_a_command_for_a_person(tmp_path: Path) -> None:
     past.close()
 
 
-def test_the_fleet_is_told_with_what_is_open(tmp_path: Path) -> None:
+def test_the_fleet_status_includes_open_incidents(tmp_path: Path) -> None:
     court = Court()
     court.open()
     ledger = write_down(court, tmp_path)
@@ -167,7 +167,7 @@ def test_arguments_are_those_of_the_settings_with_typed_values_of_ours() -> None
     }
 
 
-def test_a_place_that_nobody_fills_is_refused_when_the_settings_are_read() -> None:
+def test_an_unknown_placeholder_is_rejected_when_the_settings_are_read() -> None:
     with pytest.raises(msgspec.ValidationError, match=r"query: there is no \{pod\}; these exist"):
         msgspec.convert(
             {"command": ["x"], "tools": {"query": {"a": "{pod}"}}}, ExternalMcpServerConfig
@@ -214,7 +214,7 @@ def test_an_answer_is_bounded_and_says_what_it_left_out() -> None:
         ("exit('LOGS_TOKEN is not set')", "in the middle of a request; it said: LOGS_TOKEN is not"),
     ],
 )
-async def test_what_is_no_server_is_an_answer_too(program: str, why: str) -> None:
+async def test_an_invalid_server_gives_an_error_answer(program: str, why: str) -> None:
     timeout_s = 1 if "sleep" in program else 30
     server = ExternalMcpServerConfig(
         {"a": {}, "b": {}}, (sys.executable, "-c", program), timeout_s=timeout_s
@@ -229,7 +229,7 @@ async def test_what_is_no_server_is_an_answer_too(program: str, why: str) -> Non
     assert not [it for it in asyncio.all_tasks() if it is not asyncio.current_task()]
 
 
-async def test_a_token_is_shown_to_its_server_and_to_nobody_that_it_points_to(
+async def test_a_token_is_sent_to_its_server_and_not_to_redirect_targets(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setenv("LOGS_TOKEN", "open-sesame")
@@ -305,7 +305,7 @@ def test_the_command_asks_the_servers_of_the_settings(
 
 
 @pytest.mark.parametrize("nothing", ["null", "[]", "{}"])
-def test_who_has_no_arguments_may_say_so_in_any_way(nothing: str) -> None:
+def test_absent_parameters_are_accepted_in_any_notation(nothing: str) -> None:
     line = f'{{"jsonrpc":"2.0","id":1,"method":"ping","params":{nothing},"error":null}}'
 
     assert messages.read(line.encode()) == messages.request(1, "ping", {})

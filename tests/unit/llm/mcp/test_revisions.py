@@ -27,7 +27,7 @@ NOWHERE = Path("/nowhere")
 # --- our server -----------------------------------------------------------------------------------
 
 
-def test_a_client_that_does_not_greet_is_answered() -> None:
+def test_a_client_without_a_handshake_is_answered() -> None:
     server = server_of(NOWHERE)
 
     found = ask(server, "server/discover", _meta=ABOUT)["result"]
@@ -40,7 +40,7 @@ def test_a_client_that_does_not_greet_is_answered() -> None:
     assert "resultType" not in ask(server, "tools/list")["result"]
 
 
-def test_a_revision_that_is_not_spoken_is_refused_with_those_that_are() -> None:
+def test_an_unsupported_revision_is_rejected_with_the_supported_ones() -> None:
     about = {**ABOUT, "io.modelcontextprotocol/protocolVersion": "2031-01-01"}
 
     error = ask(server_of(NOWHERE), "tools/list", _meta=about)["error"]
@@ -50,7 +50,7 @@ def test_a_revision_that_is_not_spoken_is_refused_with_those_that_are() -> None:
     assert {"2026-07-28", "2025-11-25"} <= set(error["data"]["supported"])
 
 
-def test_a_request_by_itself_says_what_its_client_can() -> None:
+def test_a_standalone_request_must_state_its_client_capabilities() -> None:
     about = {"io.modelcontextprotocol/protocolVersion": "2026-07-28"}
 
     for said in ({}, about):
@@ -99,7 +99,7 @@ def result_of(method: str) -> dict:
     }[method]
 
 
-async def test_a_server_that_wants_no_greeting_is_asked_in_its_own_way() -> None:
+async def test_a_server_without_a_handshake_is_called_according_to_its_revision() -> None:
     async def strict(request: web.BaseRequest) -> web.StreamResponse:
         """Apply the checks that the revision calls server validation."""
         asked = await request.json()
@@ -125,7 +125,7 @@ async def test_a_server_that_wants_no_greeting_is_asked_in_its_own_way() -> None
     assert offered == {"query"}
 
 
-async def test_a_server_that_only_speaks_what_comes_later_says_so() -> None:
+async def test_a_server_that_supports_only_later_revisions_is_reported() -> None:
     async def newer(request: web.BaseRequest) -> web.StreamResponse:
         error = {"code": -32022, "message": "no", "data": {"supported": ["2031-01-01"]}}
         asked = await request.json()
@@ -137,7 +137,7 @@ async def test_a_server_that_only_speaks_what_comes_later_says_so() -> None:
 
 
 @pytest.mark.parametrize("in_a_list", [False, True])
-async def test_a_stream_that_its_server_closes_is_asked_to_go_on(in_a_list: bool) -> None:
+async def test_a_stream_closed_by_its_server_is_resumed(in_a_list: bool) -> None:
     owed: dict[str, bytes] = {}
     gone_on = []
 
@@ -177,7 +177,7 @@ async def test_a_stream_that_its_server_closes_is_asked_to_go_on(in_a_list: bool
         (True, "true"),
     ],
 )
-def test_what_no_header_can_hold_is_packed(value: object, header: str) -> None:
+def test_values_that_are_invalid_in_a_header_are_encoded(value: object, header: str) -> None:
     schema = {"properties": {"a": {"type": "string", "x-mcp-header": "A"}}}
     params = {"_meta": ABOUT, "name": "query", "arguments": {"a": value}}
 

@@ -69,7 +69,7 @@ async def test_certified_action_is_done_and_reported(machine: Machine) -> None:
     assert machine.shop.running[PAYMENTS].pid == FIRST.pid + 1
 
 
-async def test_order_sent_again_does_nothing(machine: Machine) -> None:
+async def test_a_resent_request_does_nothing(machine: Machine) -> None:
     order = ActionRequest(certify(machine.court, restart()))
 
     for _ in range(3):
@@ -110,7 +110,7 @@ async def test_crash_between_outcome_and_report(machine: Machine) -> None:
     assert len(machine.shop.effects) == 1
 
 
-async def test_crash_after_the_report_reports_again_which_the_council_ignores(
+async def test_a_crash_after_the_report_causes_a_duplicate_report_but_no_second_action(
     machine: Machine,
 ) -> None:
     machine.council.kill_after = True
@@ -123,7 +123,7 @@ async def test_crash_after_the_report_reports_again_which_the_council_ignores(
     assert machine.court.act()[0].note == "this step was reported before"
 
 
-async def test_intended_step_is_not_done_after_its_time(machine: Machine) -> None:
+async def test_an_intended_step_is_not_executed_after_it_expires(machine: Machine) -> None:
     machine.shop.kill_before = True
     order = ActionRequest(certify(machine.court, restart()))
     with pytest.raises(Killed):
@@ -171,7 +171,9 @@ async def test_unreachable_for_a_while_is_not_done(machine: Machine) -> None:
     assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
 
 
-async def test_unreachable_for_good_is_unknown_and_stays_so(machine: Machine) -> None:
+async def test_a_permanently_unreachable_executor_gives_a_final_unknown_outcome(
+    machine: Machine,
+) -> None:
     machine.shop.unreachable = 1_000
     order = ActionRequest(certify(machine.court, restart()))
 
@@ -205,7 +207,7 @@ async def test_step_after_one_that_was_not_done_is_not_begun(machine: Machine) -
 # --- reasons to refuse ----------------------------------------------------------------------------
 
 
-async def test_nothing_is_done_after_its_time(machine: Machine) -> None:
+async def test_nothing_is_executed_after_the_certificate_expires(machine: Machine) -> None:
     machine.clock.now_ms = NOT_AFTER_MS
 
     await machine.obey(ActionRequest(certify(machine.court, restart())))
@@ -246,14 +248,16 @@ async def test_rate_is_limited_over_all_incidents(machine: Machine) -> None:
     assert later.recent_actions == 0
 
 
-async def test_what_was_not_done_counts_for_nothing_in_the_rate(machine: Machine) -> None:
+async def test_an_action_that_was_not_done_does_not_count_towards_the_rate_limit(
+    machine: Machine,
+) -> None:
     await machine.obey(ActionRequest(certify(machine.court, restart(pid=1))))
 
     assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
     assert machine.journal.intended_since(0) == 0
 
 
-async def test_that_its_time_is_over_hides_nothing_that_held_it_back(machine: Machine) -> None:
+async def test_expiry_does_not_hide_the_reason_that_blocked_an_action(machine: Machine) -> None:
     order = ActionRequest(certify(machine.court, restart()))
     machine.actuator.freeze_or_thaw(
         machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
@@ -269,7 +273,7 @@ async def test_that_its_time_is_over_hides_nothing_that_held_it_back(machine: Ma
     assert [it.why for it in machine.council.said] == ["automation is frozen"]
 
 
-async def test_a_policy_of_a_new_epoch_binds_the_actuator_as_soon_as_its_charter_is_proved(
+async def test_a_new_policy_binds_the_actuator_as_soon_as_its_epoch_config_is_proven(
     machine: Machine,
 ) -> None:
     court, asks = machine.court, Rules(automation=Automation(low=Policy.ASK))
@@ -292,7 +296,7 @@ async def test_a_policy_of_a_new_epoch_binds_the_actuator_as_soon_as_its_charter
     assert len(machine.shop.effects) == 1
 
 
-async def test_a_service_is_acted_on_by_the_hands_that_operators_ordered_and_no_others(
+async def test_a_service_is_changed_only_through_the_executor_that_operators_configured(
     machine: Machine,
 ) -> None:
     court = machine.court
@@ -315,7 +319,7 @@ async def test_a_service_is_acted_on_by_the_hands_that_operators_ordered_and_no_
     assert machine.actuator.another_fleet.is_set()
 
 
-async def test_a_plan_for_services_at_two_places_is_left_alone_and_the_log_says_why(
+async def test_a_plan_spanning_two_nodes_is_refused_and_the_reason_is_logged(
     machine: Machine,
 ) -> None:
     court = machine.court
@@ -340,7 +344,7 @@ async def test_a_plan_for_services_at_two_places_is_left_alone_and_the_log_says_
     assert "several places" in said.why
 
 
-async def test_a_plan_that_was_approved_since_it_was_new_there_lives_as_long_as_one_that_is_asked_about(
+async def test_a_plan_approved_for_lack_of_a_track_record_gets_the_approval_plan_lifetime(
     machine: Machine,
 ) -> None:
     court = machine.court
@@ -380,7 +384,7 @@ async def test_older_attempt_cannot_act_after_a_newer_one(machine: Machine) -> N
     assert [key.certificate for key in machine.shop.effects] == [certificate_digest(newer.body)]
 
 
-async def test_garbage_is_no_order(machine: Machine) -> None:
+async def test_a_malformed_request_does_nothing(machine: Machine) -> None:
     for raw in (b"", b"\x00", b"\xff" * 100, encode(Signed(b"", b""))):
         await machine.actuator.obey(raw)
 
@@ -397,7 +401,7 @@ async def acted_roll_back(machine: Machine) -> ActionRequest:
     return order
 
 
-async def test_two_agents_words_undo_it_once(machine: Machine) -> None:
+async def test_two_agents_statements_trigger_one_undo(machine: Machine) -> None:
     order = await acted_roll_back(machine)
     machine.court.worsen()
     undo = undo_order(machine.court, order.certificate)
@@ -410,7 +414,7 @@ async def test_two_agents_words_undo_it_once(machine: Machine) -> None:
     assert len(machine.shop.effects) == 2
 
 
-async def test_operators_word_undoes_it(machine: Machine) -> None:
+async def test_an_operators_statement_triggers_the_undo(machine: Machine) -> None:
     order = await acted_roll_back(machine)
     court = machine.court
     plan = plan_digest(order.certificate.plan)
@@ -422,7 +426,7 @@ async def test_operators_word_undoes_it(machine: Machine) -> None:
 
 
 @pytest.mark.parametrize("forgery", ["one agent", "twice the same", "of another key", "garbage"])
-async def test_forged_undo_orders_undo_nothing(machine: Machine, forgery: str) -> None:
+async def test_forged_undo_requests_undo_nothing(machine: Machine, forgery: str) -> None:
     order = await acted_roll_back(machine)
     court, other = machine.court, Court(name="other")
     word = IncidentWorsened(CHECKOUT, 1)
@@ -438,7 +442,7 @@ async def test_forged_undo_orders_undo_nothing(machine: Machine, forgery: str) -
     assert len(machine.shop.effects) == 1
 
 
-async def test_words_about_another_attempt_undo_nothing(machine: Machine) -> None:
+async def test_statements_about_another_attempt_undo_nothing(machine: Machine) -> None:
     order = await acted_roll_back(machine)
     words = tuple(machine.court.sign(agent, IncidentWorsened(CHECKOUT, 2))[1] for agent in AGENTS)
 
@@ -479,7 +483,7 @@ async def test_agents_cannot_fire_an_undo_long_after_the_action(machine: Machine
     assert len(machine.shop.effects) == 1
 
 
-async def test_undo_does_not_go_over_a_newer_change_of_the_same_service(machine: Machine) -> None:
+async def test_undo_does_not_overwrite_a_newer_change_of_the_same_service(machine: Machine) -> None:
     order = await acted_roll_back(machine)
     court = machine.court
     words = tuple(court.sign(agent, IncidentWorsened(CHECKOUT, 1))[1] for agent in AGENTS)
@@ -498,7 +502,7 @@ async def test_undo_does_not_go_over_a_newer_change_of_the_same_service(machine:
 # --- freeze ---------------------------------------------------------------------------------------
 
 
-async def test_frozen_actuator_does_nothing_and_does_it_after_the_thaw(machine: Machine) -> None:
+async def test_a_frozen_actuator_defers_the_action_until_unfrozen(machine: Machine) -> None:
     order = ActionRequest(certify(machine.court, restart()))
     frozen = machine.actuator.freeze_or_thaw(
         machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
@@ -543,7 +547,7 @@ async def test_freeze_between_two_steps_stops_the_second(machine: Machine) -> No
     assert len(machine.shop.effects) == 1
 
 
-def test_old_thaw_sent_again_does_not_take(machine: Machine) -> None:
+def test_a_replayed_old_unfreeze_is_rejected(machine: Machine) -> None:
     say = machine.actuator.freeze_or_thaw
     say(machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f1")))[1])
     old = machine.court.sign(OPERATOR, AutomationUnfrozen(CommandId("t1")))[1]
@@ -554,7 +558,7 @@ def test_old_thaw_sent_again_does_not_take(machine: Machine) -> None:
     assert machine.journal.frozen
 
 
-def test_old_freeze_sent_again_does_not_take_once_it_was_thawed(machine: Machine) -> None:
+def test_a_replayed_old_freeze_is_rejected_after_an_unfreeze(machine: Machine) -> None:
     say = machine.actuator.freeze_or_thaw
     old = machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
     say(old)
@@ -565,7 +569,7 @@ def test_old_freeze_sent_again_does_not_take_once_it_was_thawed(machine: Machine
     assert not machine.journal.frozen
 
 
-def test_freeze_takes_even_when_another_operator_counts_higher(machine: Machine) -> None:
+def test_a_freeze_applies_even_if_another_operator_has_a_higher_counter(machine: Machine) -> None:
     say, court = machine.actuator.freeze_or_thaw, machine.court
     early = court.sign(OTHER_OPERATOR, AutomationFrozen(CommandId("f")))[1]
     say(court.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1])
@@ -574,7 +578,9 @@ def test_freeze_takes_even_when_another_operator_counts_higher(machine: Machine)
     assert machine.journal.frozen
 
 
-def test_nobody_freezes_for_ever_or_thaws_ahead_of_time(machine: Machine) -> None:
+def test_future_counters_can_neither_freeze_forever_nor_unfreeze_in_advance(
+    machine: Machine,
+) -> None:
     say, court = machine.actuator.freeze_or_thaw, machine.court
     court._counter = 1 << 62
     assert say(court.sign(OTHER_OPERATOR, AutomationFrozen(CommandId("f")))[1]) == "frozen"

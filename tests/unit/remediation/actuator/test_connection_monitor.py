@@ -25,13 +25,13 @@ def looking(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> ConnectionMonito
     return ConnectionMonitor(lambda: STATUS, tmp_path)
 
 
-def test_a_process_may_be_called_anything(looking: ConnectionMonitor) -> None:
+def test_any_process_name_is_handled(looking: ConnectionMonitor) -> None:
     looking.look()
 
     assert looking.status.services[0].halted
 
 
-def test_who_goes_on_is_halted_no_more_before_the_next_look(
+def test_a_resumed_process_is_no_longer_halted_even_before_the_next_poll(
     looking: ConnectionMonitor, tmp_path: Path
 ) -> None:
     looking.look()
@@ -41,7 +41,7 @@ def test_who_goes_on_is_halted_no_more_before_the_next_look(
 
 
 @pytest.mark.parametrize("error", [TimeoutError("slow"), ValueError("strange")])
-async def test_what_the_kernel_does_not_tell_is_not_known_and_asked_again(
+async def test_a_failed_kernel_query_leaves_the_state_unknown_and_is_retried(
     looking: ConnectionMonitor, monkeypatch: pytest.MonkeyPatch, error: Exception
 ) -> None:
     monkeypatch.setattr(connection_monitor, "POLL_INTERVAL_S", 0.01)
@@ -68,7 +68,7 @@ async def test_what_the_kernel_does_not_tell_is_not_known_and_asked_again(
     task.cancel()
 
 
-def test_a_dear_look_is_rare_and_that_is_said(
+def test_expensive_polls_are_made_less_often_and_this_is_reported(
     looking: ConnectionMonitor, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     spent_s = iter([0.0, 0.01, 1.0, 1.5, 2.0, 2.01])
@@ -86,7 +86,7 @@ def test_a_dear_look_is_rare_and_that_is_said(
     assert looking.status.partly == ""
 
 
-def test_connections_that_are_not_read_are_told_of(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_unread_connections_are_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(connection_monitor, "MAX_PARTS", 0)
     looking = ConnectionMonitor(lambda: STATUS)
 
@@ -95,7 +95,7 @@ def test_connections_that_are_not_read_are_told_of(monkeypatch: pytest.MonkeyPat
     assert "not all of them read" in looking.status.partly
 
 
-def test_a_service_is_halted_when_all_who_do_its_work_are(
+def test_a_service_is_halted_when_all_its_workers_are(
     looking: ConnectionMonitor, tmp_path: Path
 ) -> None:
     def started(pid: int, state: str, *children: int) -> None:

@@ -48,7 +48,7 @@ async def say(path: Path, data: bytes, *, eof: bool = False) -> str:
         writer.close()
 
 
-async def test_what_is_said_arrives_and_the_answer_comes_back(
+async def test_a_command_is_delivered_and_its_response_returned(
     path: Path, listener: Listener
 ) -> None:
     assert await send_freeze_command(path, b"signed word") == "frozen"
@@ -56,7 +56,7 @@ async def test_what_is_said_arrives_and_the_answer_comes_back(
 
 
 @pytest.mark.parametrize("garbage", [b"\n", b"hello\n", b"\xff\xfe\n", b"abc\n"])
-async def test_garbage_is_refused_and_not_obeyed(
+async def test_garbage_is_rejected_and_not_executed(
     path: Path, listener: Listener, garbage: bytes
 ) -> None:
     answer = await say(path, garbage)
@@ -73,7 +73,7 @@ async def test_a_line_that_is_too_long_or_cut_off_is_refused(
     assert listener.heard == []
 
 
-async def test_a_slow_caller_is_sent_away_and_keeps_nobody_waiting(
+async def test_a_slow_client_is_disconnected_and_blocks_no_other(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(freeze_socket, "REQUEST_TIMEOUT_S", 0.3)
@@ -83,7 +83,7 @@ async def test_a_slow_caller_is_sent_away_and_keeps_nobody_waiting(
     assert await slow == NONSENSE
 
 
-async def test_callers_at_once_are_bounded_and_the_door_stays_open(path: Path) -> None:
+async def test_concurrent_clients_are_limited_and_the_socket_stays_available(path: Path) -> None:
     idle = [await asyncio.open_unix_connection(path) for _ in range(MAX_CONNECTIONS)]
 
     assert "too many" in await send_freeze_command(path, b"one more")
@@ -94,14 +94,14 @@ async def test_callers_at_once_are_bounded_and_the_door_stays_open(path: Path) -
     assert answers[-1] == "frozen"
 
 
-async def test_a_caller_who_goes_away_harms_nobody(path: Path) -> None:
+async def test_a_client_that_disconnects_causes_no_harm(path: Path) -> None:
     _, writer = await asyncio.open_unix_connection(path)
     writer.transport.abort()
 
     assert await send_freeze_command(path, b"word") == "frozen"
 
 
-async def test_only_its_owner_may_knock_and_it_goes_with_its_actuator(
+async def test_the_socket_is_owner_only_and_removed_when_the_actuator_stops(
     tmp_path: Path, listener: Listener
 ) -> None:
     path = tmp_path / "freeze.sock"
@@ -113,7 +113,7 @@ async def test_only_its_owner_may_knock_and_it_goes_with_its_actuator(
         await send_freeze_command(path, b"word")
 
 
-async def test_a_door_opens_however_deep_its_folder_lies(tmp_path: Path) -> None:
+async def test_the_socket_opens_however_long_its_path_is(tmp_path: Path) -> None:
     """A socket path is limited to 108 bytes, but the data directory's path can be longer."""
     folder = tmp_path.joinpath(*["deep" * 10] * 4)
     folder.mkdir(parents=True)

@@ -36,7 +36,7 @@ async def say(at: Address, line: bytes) -> str:
     return answer
 
 
-async def test_a_word_is_obeyed_and_the_answer_is_proven(at: Address) -> None:
+async def test_a_command_is_executed_and_the_response_is_signed(at: Address) -> None:
     assert (
         await send_remote_freeze_command(at, b"freeze", ACTUATOR.public_key, VERIFIER) == "frozen"
     )
@@ -44,12 +44,12 @@ async def test_a_word_is_obeyed_and_the_answer_is_proven(at: Address) -> None:
     assert refused.startswith("refused")
 
 
-async def test_an_answer_of_somebody_else_is_none(at: Address) -> None:
+async def test_a_response_signed_with_another_key_is_rejected(at: Address) -> None:
     with pytest.raises(ConnectionError, match="cannot prove to be the actuator"):
         await send_remote_freeze_command(at, b"freeze", STRANGER.public_key, VERIFIER)
 
 
-async def test_an_answer_to_another_word_is_none(
+async def test_a_response_to_another_command_is_rejected(
     at: Address, unused_tcp_port_factory: Callable[[], int]
 ) -> None:
     recorded = await say(at, b"freeze".hex().encode() + b"\n")
@@ -65,7 +65,7 @@ async def test_an_answer_to_another_word_is_none(
             await send_remote_freeze_command(other, b"freeze again", ACTUATOR.public_key, VERIFIER)
 
 
-async def test_a_refusal_to_nobody_in_particular_frees_nothing(at: Address) -> None:
+async def test_a_malformed_request_gets_a_signed_refusal_and_unfreezes_nothing(at: Address) -> None:
     proof, _, answer = (await say(at, b"no hexadecimal\n")).partition(" ")
 
     assert answer == "refused: not a line of hexadecimal"
@@ -75,7 +75,9 @@ async def test_a_refusal_to_nobody_in_particular_frees_nothing(at: Address) -> N
     )
 
 
-async def test_a_machine_that_fills_its_places_keeps_no_other_out(at: Address) -> None:
+async def test_a_machine_that_uses_all_its_connection_slots_does_not_block_others(
+    at: Address,
+) -> None:
     idle = [await asyncio.open_connection(*at) for _ in range(MAX_CONNECTIONS_PER_HOST)]
 
     full = await send_remote_freeze_command(at, b"freeze", ACTUATOR.public_key, VERIFIER)
@@ -89,7 +91,7 @@ async def test_a_machine_that_fills_its_places_keeps_no_other_out(at: Address) -
         writer.close()
 
 
-async def test_nobody_there_is_an_error(unused_tcp_port: int) -> None:
+async def test_an_unreachable_actuator_is_an_error(unused_tcp_port: int) -> None:
     with pytest.raises(OSError, match=r"Connect call failed"):
         await send_remote_freeze_command(
             ("127.0.0.1", unused_tcp_port), b"freeze", ACTUATOR.public_key, VERIFIER

@@ -77,7 +77,7 @@ def test_step_is_intended_once(tmp_path: Path) -> None:
         journal.intend(KEY, ORDER, 2, 2)
 
 
-def test_thaw_needs_a_newer_number_and_freeze_a_new_word(tmp_path: Path) -> None:
+def test_unfreeze_needs_a_higher_counter_and_freeze_a_new_command(tmp_path: Path) -> None:
     journal = ActionJournal(tmp_path / "journal.sqlite")
 
     assert journal.freeze(10, b"first")

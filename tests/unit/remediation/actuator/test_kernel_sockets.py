@@ -52,7 +52,7 @@ def clients_of(server: socket.socket, stack: ExitStack) -> dict[int, str]:
     return found
 
 
-def test_whoever_asked_last_waits_and_so_does_whom_nobody_has_taken(server: socket.socket) -> None:
+def test_unanswered_and_unaccepted_clients_count_as_waiting(server: socket.socket) -> None:
     with ExitStack() as stack:
         clients_of(server, stack)
         time.sleep(2 * WAITED_MS / 1_000)
@@ -67,7 +67,7 @@ def test_whoever_asked_last_waits_and_so_does_whom_nobody_has_taken(server: sock
     assert len(waiting) == 2
 
 
-def test_who_waits_is_counted_for_the_service_that_listens(
+def test_waiting_clients_are_counted_for_the_listening_service(
     server: socket.socket, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(kernel_sockets, "LONG_WAIT_MS", WAITED_MS)
@@ -88,7 +88,7 @@ def test_who_waits_is_counted_for_the_service_that_listens(
     assert service.unanswered >= 2
 
 
-def test_a_unix_socket_tells_how_many_nobody_has_taken(tmp_path: Path) -> None:
+def test_a_unix_socket_reports_its_unaccepted_connections(tmp_path: Path) -> None:
     status = ReportedFleetStatus(
         (ServiceStatus(ServiceName("api"), True, None, process=os.getpid()),)
     )
@@ -107,7 +107,9 @@ def test_a_unix_socket_tells_how_many_nobody_has_taken(tmp_path: Path) -> None:
     assert looking.status.services[0].unanswered == 3
 
 
-def test_who_speaks_first_is_waited_for_by_whom_he_has_not_taken(server: socket.socket) -> None:
+def test_unaccepted_clients_of_a_server_that_sends_first_count_as_waiting(
+    server: socket.socket,
+) -> None:
     status = ReportedFleetStatus(
         (ServiceStatus(ServiceName("api"), True, None, process=os.getpid()),)
     )
@@ -122,7 +124,7 @@ def test_who_speaks_first_is_waited_for_by_whom_he_has_not_taken(server: socket.
 
 
 @pytest.mark.parametrize("speaks", [True, False])
-def test_who_waits_for_whom_is_known_by_both_ends(
+def test_a_waiting_dependency_is_identified_from_both_ends_of_the_connection(
     server: socket.socket, monkeypatch: pytest.MonkeyPatch, *, speaks: bool
 ) -> None:
     monkeypatch.setattr(kernel_sockets, "LONG_WAIT_MS", WAITED_MS)
@@ -150,7 +152,7 @@ def test_who_waits_for_whom_is_known_by_both_ends(
     )
 
 
-def test_a_process_that_a_signal_has_stopped_is_told_of() -> None:
+def test_a_process_suspended_by_a_signal_is_reported() -> None:
     with subprocess.Popen(["sleep", "60"]) as process:
         status = ReportedFleetStatus(
             (ServiceStatus(ServiceName("api"), True, None, process=process.pid),)
@@ -167,7 +169,7 @@ def test_a_process_that_a_signal_has_stopped_is_told_of() -> None:
             process.kill()
 
 
-def test_two_services_at_one_port_are_told_apart_by_their_address() -> None:
+def test_two_services_on_one_port_are_distinguished_by_address() -> None:
     here, there = b"\0" * 15 + b"\1", b"\0" * 15 + b"\2"
     sockets = [
         TcpSocketInfo(here, 80, 1, listens=True),
@@ -181,7 +183,7 @@ def test_two_services_at_one_port_are_told_apart_by_their_address() -> None:
     assert kernel_sockets.count_unanswered(sockets, {1: "web", 2: "api"}) == {"web": 1, "api": 1}
 
 
-def test_only_more_than_usual_is_news() -> None:
+def test_only_more_waiting_clients_than_usual_is_an_anomaly() -> None:
     waiting = WaitingConnections()
     for part in range(1, MAX_INTERVALS):
         waiting.tell(part * INTERVAL_MS, 4)

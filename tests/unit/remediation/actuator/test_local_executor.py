@@ -95,7 +95,9 @@ async def machine(tmp_path: Path, memory: ExecutorStore) -> AsyncGenerator[Machi
         os.kill(int(left), signal.SIGKILL)
 
 
-async def test_a_key_is_done_once_also_by_an_actuator_that_began_anew(machine: Machine) -> None:
+async def test_an_action_runs_once_per_key_even_across_an_actuator_restart(
+    machine: Machine,
+) -> None:
     executor = machine.start()
     action = await machine.restart()
 
@@ -134,7 +136,7 @@ async def test_what_was_begun_and_left_no_trace_is_unknown_and_not_repeated(
     assert machine.restarts == 0
 
 
-async def test_a_changed_command_ends_what_was_approved(machine: Machine) -> None:
+async def test_a_changed_command_invalidates_an_approved_action(machine: Machine) -> None:
     machine.start()
     action = await machine.restart()
     bindings: dict[str, LocalBinding] = {
@@ -150,7 +152,9 @@ async def test_a_changed_command_ends_what_was_approved(machine: Machine) -> Non
     assert machine.restarts == 0
 
 
-async def test_a_command_that_fails_and_changes_nothing_has_not_done_it(machine: Machine) -> None:
+async def test_a_command_that_fails_and_changes_nothing_is_reported_as_not_done(
+    machine: Machine,
+) -> None:
     machine.delay = "exit 7"
     executor = machine.start()
     action = await machine.restart()
@@ -162,7 +166,7 @@ async def test_a_command_that_fails_and_changes_nothing_has_not_done_it(machine:
     assert machine.restarts == 1
 
 
-async def test_where_all_runs_look_alike_exit_codes_decide_and_it_is_said_once(
+async def test_exit_codes_decide_if_process_instances_look_alike_and_this_is_logged_once(
     machine: Machine,
 ) -> None:
     machine.says = "echo running"
@@ -177,7 +181,7 @@ async def test_where_all_runs_look_alike_exit_codes_decide_and_it_is_said_once(
     assert [it["event"] for it in said].count("runs_look_alike") == 1
 
 
-async def test_a_release_that_ran_is_still_known_after_the_actuator_began_anew(
+async def test_past_releases_are_still_known_after_an_actuator_restart(
     machine: Machine,
 ) -> None:
     machine.says = 'echo "pid $(cat pid)"; echo "release=1.4.1"'
@@ -190,7 +194,7 @@ async def test_a_release_that_ran_is_still_known_after_the_actuator_began_anew(
     assert [change.release for change in changes] == ["1.4.1", "1.4.2"]
 
 
-async def test_supervisord_may_be_told_again_what_it_was_perhaps_never_told(
+async def test_a_request_that_supervisord_may_not_have_received_can_be_repeated(
     memory: ExecutorStore,
 ) -> None:
     """If the stop request never arrived, the old process still runs, so the action is not done and can be retried."""
@@ -211,7 +215,7 @@ async def test_supervisord_may_be_told_again_what_it_was_perhaps_never_told(
     assert (report.outcome, report.generation) == (OutcomeKind.DONE, run)
 
 
-async def test_a_service_without_a_resource_is_watched_only() -> None:
+async def test_a_service_without_a_resource_is_only_monitored() -> None:
     action = RestartService(NAME, InstanceId(7, 5_000, ""))
 
     report = await RoutingExecutor({}).perform(KEY, action)
@@ -220,7 +224,7 @@ async def test_a_service_without_a_resource_is_watched_only() -> None:
     assert "watched only" in report.reason
 
 
-async def test_what_somebody_stopped_on_purpose_is_told_as_his_doing(memory: ExecutorStore) -> None:
+async def test_a_deliberate_stop_is_reported_as_manual(memory: ExecutorStore) -> None:
     info: dict[str, object] = {"statename": "RUNNING", "pid": 7, "start": 5}
 
     async def look(_: LocalBinding) -> ObservedState:

@@ -91,7 +91,7 @@ def machine(tmp_path: Path) -> Iterator[Machine]:
         yield Machine(tmp_path, memory)
 
 
-async def test_a_dial_is_told_turned_once_for_its_key_and_turned_back_by_the_undo(
+async def test_a_parameter_is_reported_set_once_per_key_and_reverted_by_the_undo(
     machine: Machine,
 ) -> None:
     hands = machine.start()
@@ -120,7 +120,7 @@ async def test_a_dial_is_told_turned_once_for_its_key_and_turned_back_by_the_und
 
 
 @pytest.mark.usefixtures("hurried")
-async def test_what_was_turned_for_a_while_goes_back_also_by_an_actuator_that_began_anew(
+async def test_a_temporary_value_is_reverted_even_after_an_actuator_restart(
     machine: Machine,
 ) -> None:
     hands = machine.start()
@@ -140,7 +140,7 @@ async def test_what_was_turned_for_a_while_goes_back_also_by_an_actuator_that_be
 
 
 @pytest.mark.usefixtures("hurried")
-async def test_what_somebody_has_turned_since_is_left_to_him(machine: Machine) -> None:
+async def test_a_value_changed_manually_in_the_meantime_is_left_alone(machine: Machine) -> None:
     hands = machine.start()
     await hands.perform(
         KEY, SetParameter(NAME, RuntimeParameterKind.ADMITTED, "1000", "150", lapses_s=1)
@@ -179,7 +179,7 @@ async def test_a_command_that_outlived_its_actuator_is_awaited_and_not_run_again
         ("sleep 9", "the command took too long"),
     ],
 )
-async def test_a_command_that_turned_nothing_has_not_done_it(
+async def test_a_command_that_changed_nothing_is_reported_as_not_done(
     machine: Machine, before: str, why: str
 ) -> None:
     machine.before = before
@@ -192,7 +192,7 @@ async def test_a_command_that_turned_nothing_has_not_done_it(
     assert (len(machine.turned), machine.memory.lapses()) == (1, {})
 
 
-async def test_a_value_that_nobody_allowed_reaches_no_command(machine: Machine) -> None:
+async def test_a_value_that_is_not_allowed_reaches_no_command(machine: Machine) -> None:
     hands = machine.start()
     for value in ("0", "--help", "150; reboot"):
         report = await hands.perform(
@@ -206,7 +206,7 @@ async def test_a_value_that_nobody_allowed_reaches_no_command(machine: Machine) 
     assert machine.turned == []
 
 
-async def test_settings_go_back_to_what_was_live_before_and_not_to_what_was_left(
+async def test_settings_revert_to_the_previous_version_and_not_to_an_abandoned_one(
     machine: Machine,
 ) -> None:
     machine.start()

@@ -22,7 +22,9 @@ from tests.until import until
 STATUS = FleetStatus((ServiceStatus(ServiceName("orders"), True, None),))
 
 
-async def test_an_agent_hears_the_status_and_notices_when_nobody_tells_it(tmp_path: Path) -> None:
+async def test_an_agent_receives_the_status_and_notices_when_it_is_unavailable(
+    tmp_path: Path,
+) -> None:
     folder = tmp_path.joinpath(*["deep" * 10] * 4)
     folder.mkdir(parents=True)
     seen: list[Observation] = []
@@ -39,7 +41,7 @@ async def test_an_agent_hears_the_status_and_notices_when_nobody_tells_it(tmp_pa
     assert told.status == STATUS
 
 
-async def test_what_is_told_in_part_shows_at_its_source(tmp_path: Path) -> None:
+async def test_a_partial_status_is_flagged_on_its_source(tmp_path: Path) -> None:
     sources = SourceRegister()
     asking = LocalStatus(tmp_path / "status.sock", lambda _: None, SystemClock(), register=sources)
     told = ReportedFleetStatus(STATUS.services, partly="connections are looked at every 30 s only")
@@ -51,7 +53,7 @@ async def test_what_is_told_in_part_shows_at_its_source(tmp_path: Path) -> None:
     assert (source.speaks, source.loses, source.why) == (True, True, told.partly)
 
 
-async def test_who_never_stops_talking_is_sent_away_and_keeps_nobody_waiting(
+async def test_a_client_that_never_stops_sending_is_disconnected_and_blocks_no_other(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(status_socket, "CLIENT_TIMEOUT_S", 0.3)
@@ -74,7 +76,7 @@ async def test_who_never_stops_talking_is_sent_away_and_keeps_nobody_waiting(
         assert await fetch_status(path) == STATUS
 
 
-async def test_a_service_that_hangs_holds_up_no_other_and_is_not_called_dead(
+async def test_a_hung_service_delays_no_other_and_is_not_reported_as_down(
     tmp_path: Path,
 ) -> None:
     asked = {"hangs": 0, "silent": 0, "well": 0}

@@ -31,13 +31,13 @@ def complaints(snapshot: Snapshot) -> dict[str, tuple[OrchestratorFinding, ...]]
 
 
 @pytest.mark.parametrize("it", BROKEN, ids=lambda it: it.name)
-def test_what_was_broken_is_named_first_with_the_command_to_type(it: Snapshot) -> None:
+def test_the_broken_object_is_named_first_with_the_command_to_run(it: Snapshot) -> None:
     found = first_named(Report(it.name, it.at_fault, it.items), unix_ms(it.at))
     assert found.startswith(tuple(f"{one} " for one in it.at_fault))
     assert "kubectl " in remedy_for_finding(found)
 
 
-def test_a_cluster_that_is_well_has_no_complaint_whoever_works_on_it() -> None:
+def test_a_healthy_cluster_has_no_findings_even_during_routine_work() -> None:
     found = {it.name: complaints(it) for it in read(HERE / "healthy.json.xz")}
     assert len(found) >= 50
     assert not {name: told for name, told in found.items() if told}

@@ -19,7 +19,7 @@ from tests.reported_clusters.objects import (
 from tests.reported_clusters.parts.changes import marked
 from tests.reported_clusters.parts.nodes import LOST
 from tests.reported_clusters.parts.pods import crashes
-from tests.unit.remediation.kubernetes.test_complaints import NOW_MS, blamed, told
+from tests.unit.remediation.kubernetes.test_findings import NOW_MS, blamed, told
 
 WORKS = pod(container())
 NO_NODES = "0/3 nodes are available: "
@@ -45,7 +45,7 @@ def binding(role: str, account: str) -> list[dict[str, Any]]:
     )
 
 
-def test_a_lost_node_is_why_the_others_have_too_little_room() -> None:
+def test_a_lost_node_is_blamed_when_the_others_lack_capacity() -> None:
     waiting = workload(
         "orders", unplaced(f"{NO_NODES}1 node(s) were unschedulable, 2 Insufficient cpu.")
     )
@@ -64,7 +64,7 @@ def test_a_taint_of_the_only_node_is_the_nodes_fault() -> None:
     assert blamed(waiting, node("node-a"), node("node-b")) == "Deployment orders"
 
 
-def test_a_webhook_is_known_by_the_name_that_the_cluster_says() -> None:
+def test_a_webhook_is_identified_by_the_name_in_the_clusters_message() -> None:
     why = 'Internal error occurred: failed calling webhook "rules.io": Post "https://10.0.0.1/": refused'
     refused = workload("orders", events=(said("FailedCreate", why),))
     hooks = (
@@ -75,7 +75,7 @@ def test_a_webhook_is_known_by_the_name_that_the_cluster_says() -> None:
     assert blamed(refused) == "Deployment orders"
 
 
-def test_a_program_without_rights_is_explained_by_its_binding_or_its_role() -> None:
+def test_missing_permissions_are_attributed_to_the_role_binding_or_the_role() -> None:
     lists = other("Role", "lists", rules=[{"verbs": ["get", "list"]}])
     follows = other("Role", "follows", rules=[{"verbs": ["get", "list", "watch"]}])
     assert blamed(acting("orders"), lists, binding("lists", "orders")) == "Role lists"
@@ -85,14 +85,14 @@ def test_a_program_without_rights_is_explained_by_its_binding_or_its_role() -> N
     assert blamed(acting("default"), follows, binding("follows", "mail")) == "Deployment orders"
 
 
-def test_a_job_whose_helper_runs_on_never_ends_and_a_cronjob_answers_for_its_runs() -> None:
+def test_a_job_with_a_running_sidecar_is_blamed_and_a_cronjob_for_its_jobs() -> None:
     goes_on = workload("nightly", pod(container(ended=(0, "Completed")), container()), kind="Job")
     assert first_of("Job nightly", goes_on) == "Job nightly"
     made = marked(goes_on, ownerReferences=[{"kind": "CronJob", "uid": "CronJob/every"}])
     assert first_of("Job nightly", made, other("CronJob", "every")) == "CronJob every"
 
 
-def test_a_webhook_whose_service_is_well_is_at_fault_itself() -> None:
+def test_a_webhook_whose_service_is_healthy_is_itself_at_fault() -> None:
     why = (
         'Internal error occurred: failed calling webhook "rules.io": Post "https://rules.shop.svc:443/": '
         "x509: certificate signed by unknown authority"
@@ -104,7 +104,7 @@ def test_a_webhook_whose_service_is_well_is_at_fault_itself() -> None:
     assert blamed(refused, *behind, rules) == "ValidatingWebhookConfiguration rules"
 
 
-def test_nodes_that_all_take_only_some_pods_are_at_fault() -> None:
+def test_nodes_are_at_fault_if_all_of_them_restrict_scheduling() -> None:
     waiting = workload(
         "orders", unplaced("0/2 nodes are available: 2 node(s) had untolerated taint {own: }.")
     )
@@ -114,7 +114,7 @@ def test_nodes_that_all_take_only_some_pods_are_at_fault() -> None:
     assert blamed(waiting, nodes[0], node("node-b")) == "Deployment orders"
 
 
-def test_kinds_that_nobody_here_knows_may_look_like_anything() -> None:
+def test_objects_of_unknown_kinds_may_have_any_shape() -> None:
     ends = workload("orders", crashes())
     for fields in (
         {"spec": "all", "status": 3},
@@ -126,7 +126,7 @@ def test_kinds_that_nobody_here_knows_may_look_like_anything() -> None:
         assert not told(workload("orders", WORKS), other("Strange", "orders", **fields))
 
 
-def test_a_refusal_is_over_once_its_pod_was_made() -> None:
+def test_a_pod_creation_error_is_ignored_once_the_pod_exists() -> None:
     refused = said("FailedCreate", 'serviceaccount "orders" not found', 9)
     waiting = unplaced("0/2 nodes are available: 2 node(s) didn't match node selector.")
     waiting["metadata"]["creationTimestamp"] = "2026-12-20T07:05:30Z"
@@ -134,7 +134,7 @@ def test_a_refusal_is_over_once_its_pod_was_made() -> None:
     assert blamed(workload("orders", events=(refused,))) == "ServiceAccount orders"
 
 
-def test_a_store_that_fails_its_probe_now_and_again_is_why_its_callers_end() -> None:
+def test_a_datastore_that_intermittently_fails_its_probe_is_blamed_for_its_callers_exits() -> None:
     wavers = pod(container(), events=(said("Unhealthy", "Readiness probe failed: full", 48),))
     ends = workload("orders", pod(container("CrashLoopBackOff", restarts=4, last=(1, "Error"))))
     ends[0]["spec"]["template"]["spec"]["containers"][0]["env"] = [
@@ -149,7 +149,7 @@ def test_a_store_that_fails_its_probe_now_and_again_is_why_its_callers_end() -> 
     assert blamed(ends, [*steady]) == "Deployment orders"
 
 
-def test_a_policy_is_said_of_nobody_whom_it_is_not_about() -> None:
+def test_a_policy_is_reported_only_for_the_workloads_it_selects() -> None:
     closes = other(
         "NetworkPolicy",
         "mail-closed",
@@ -174,7 +174,7 @@ def test_a_role_that_may_not_be_read_is_not_missing() -> None:
     assert blamed(ends, bound, other("ClusterRole", "edit", rules=[])) == "RoleBinding orders"
 
 
-def test_a_policy_finds_its_pods_by_expressions_too() -> None:
+def test_a_policy_also_selects_pods_by_match_expressions() -> None:
     ends = workload("orders", pod(container("CrashLoopBackOff", restarts=4, last=(1, "Error"))))
     ends[0]["spec"]["template"]["spec"]["containers"][0]["env"] = [
         {"name": "A", "value": "rows:80"}
@@ -192,7 +192,7 @@ def test_a_policy_finds_its_pods_by_expressions_too() -> None:
     assert blamed(ends, rows, closing("mail", "orders")) == "NetworkPolicy still"
 
 
-def test_a_port_that_nobody_declares_may_be_there_all_the_same() -> None:
+def test_an_undeclared_port_may_still_be_open() -> None:
     leads = service("orders", {"app": "orders"})
     leads[0]["spec"]["ports"] = [{"port": 80, "targetPort": 8080}]
 
@@ -207,7 +207,7 @@ def test_a_port_that_nobody_declares_may_be_there_all_the_same() -> None:
     assert having({"name": "http", "containerPort": 9000})
 
 
-def test_what_goes_on_as_a_series_is_told_each_half_hour() -> None:
+def test_an_event_series_that_updates_every_half_hour_still_counts() -> None:
     why = 'create Pod rows-0 failed error: pods "rows-0" is forbidden: exceeded quota: few'
     rows = workload("orders", kind="StatefulSet", events=(said("FailedCreate", why),))
     for it in rows:

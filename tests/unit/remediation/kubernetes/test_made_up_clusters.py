@@ -71,11 +71,11 @@ def test_the_right_object_is_named_as_often_as_before(name: str) -> None:
 
 
 @pytest.mark.parametrize("it", [SLOW_START, CALM], ids=["a probe at first", "an Ingress"])
-def test_what_goes_as_it_should_is_no_complaint(it: Report) -> None:
+def test_expected_behaviour_produces_no_finding(it: Report) -> None:
     assert not first_named(it)
 
 
-def test_warnings_that_well_clusters_have_too_change_no_answer() -> None:
+def test_warnings_that_healthy_clusters_also_have_barely_change_the_results() -> None:
     def right(reports: Iterable[Report]) -> int:
         return sum(map(is_right, reports))
 

@@ -72,11 +72,11 @@ def is_right(report: Report) -> bool:
     return first_named(report).startswith(tuple(f"{it} " for it in report.at_fault))
 
 
-def test_what_the_rules_were_written_with_is_named_first() -> None:
+def test_faults_in_the_training_reports_are_named_first() -> None:
     assert sum(map(is_right, SEEN)) >= LEAST_SEEN
 
 
-def test_what_they_had_never_seen_is_named_as_often_as_the_documentation_says() -> None:
+def test_accuracy_on_held_out_reports_matches_the_documentation() -> None:
     row = f"| {len(JUDGES)} from public issue reports, held out from the rules' authors |"
     right = sum(map(is_right, JUDGES))
     assert f"{row} {right} | {UNSEEN} |" in PAGE.read_text()

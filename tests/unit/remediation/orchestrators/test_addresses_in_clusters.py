@@ -72,11 +72,11 @@ def test_an_ingress_comes_before_a_load_balancer_and_both_before_the_service() -
         (ingress("shop.example", "/", to="other"), WITHIN[0]),
     ],
 )
-def test_an_ingress_says_by_which_name_and_path(way: Thing, url: str) -> None:
+def test_an_ingress_gives_the_host_name_and_path(way: Thing, url: str) -> None:
     assert found(deployment(), service(), way)[0][0] == url
 
 
-def test_the_page_of_a_probe_is_known_to_answer() -> None:
+def test_the_path_of_a_kubernetes_probe_is_a_candidate_address() -> None:
     probed = deployment(
         ports=[{"name": "web", "containerPort": 3333}],
         readinessProbe={"httpGet": {"port": "web", "path": "/healthz"}},
@@ -91,7 +91,7 @@ def test_the_page_of_a_probe_is_known_to_answer() -> None:
     assert found(secret, service()) == [WITHIN]
 
 
-def test_what_does_not_speak_http_by_its_owners_word_is_no_address() -> None:
+def test_a_port_declared_as_not_http_gives_no_address() -> None:
     ports = [{"port": 9090, "name": "http-metrics"}, {"port": 50051, "name": "grpc"}]
 
     assert found(deployment(), service(*ports, {"port": 5671})) == []
@@ -101,7 +101,7 @@ def test_what_does_not_speak_http_by_its_owners_word_is_no_address() -> None:
     ]
 
 
-def test_jobs_are_asked_by_nobody() -> None:
+def test_jobs_have_no_addresses() -> None:
     spec = {"jobTemplate": {"spec": deployment()["spec"]}}
     nightly = {"kind": "CronJob", "metadata": {"name": "n", "namespace": "shop"}, "spec": spec}
 

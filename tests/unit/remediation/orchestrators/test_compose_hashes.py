@@ -55,7 +55,7 @@ def test_a_service_has_the_hash_that_compose_gives_it() -> None:
         ({"profiles": ["debug"]}, {}),
     ],
 )
-def test_what_up_looks_up_by_itself_is_no_change_of_its_owners(
+def test_values_that_compose_up_resolves_itself_are_not_user_changes(
     files: dict[str, Any], made: dict[str, Any]
 ) -> None:
     live = next(iter(hashes_of({"image": "api", **made}, {})))
@@ -138,7 +138,7 @@ async def test_a_service_with_an_env_file_is_rolled_back_unless_that_was_changed
 
 
 @pytest.mark.parametrize("said", ["No such image: x", "Error: x: image not known"])
-async def test_an_image_that_is_gone_is_no_fault_of_dockers(files: Path, said: str) -> None:
+async def test_a_missing_image_is_not_reported_as_a_docker_failure(files: Path, said: str) -> None:
     _tool(files, said)
     with pytest.raises(ActionRefusedError, match="is not here any more"):
         await _roll_back(files, "1@gone")

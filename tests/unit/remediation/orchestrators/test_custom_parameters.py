@@ -53,13 +53,13 @@ APART = (
 
 
 @pytest.mark.parametrize("text", [BESIDE, APART])
-def test_a_dial_stands_beside_whatever_runs_its_service(tmp_path: Path, text: str) -> None:
+def test_a_parameter_can_be_defined_with_any_orchestrator(tmp_path: Path, text: str) -> None:
     (tmp_path / "prod.toml").write_text(text)
     settings, _, _ = read_settings(tmp_path / "prod.toml")
     assert settings.resources == {"orders": Systemd("orders.service", dial=(DIAL,))}
 
 
-def test_a_way_belongs_to_a_caller_as_the_fleet_calls_him(tmp_path: Path) -> None:
+def test_a_route_refers_to_its_caller_by_the_fleets_name_for_it(tmp_path: Path) -> None:
     route = BESIDE.replace('"admitted"', '"route"\ncaller = "WebShop"')
     shop = '[[service]]\nname = "WebShop"\ncalls = ["orders"]\n'
     (tmp_path / "prod.toml").write_text(shop + route)
@@ -73,7 +73,7 @@ def test_a_way_belongs_to_a_caller_as_the_fleet_calls_him(tmp_path: Path) -> Non
         read_settings(tmp_path / "prod.toml")
 
 
-def test_a_dials_commands_are_checked_as_all_others(tmp_path: Path) -> None:
+def test_a_parameters_commands_are_checked_like_all_others(tmp_path: Path) -> None:
     ctl = tmp_path / "ctl"
     ctl.write_text("#!/bin/sh\n")
     ctl.chmod(0o777)
@@ -97,7 +97,7 @@ def test_a_dials_commands_are_checked_as_all_others(tmp_path: Path) -> None:
         ({"value": ["1"]}, "did you mean 'values'?"),
     ],
 )
-def test_each_mistake_is_one_line_with_its_place_and_remedy(
+def test_each_mistake_is_one_line_with_its_location_and_fix(
     change: dict[str, object], why: str
 ) -> None:
     good = {"knob": "admitted", "read": [*READ], "turn": [*TURN], "values": [1000, 150]}
@@ -107,14 +107,14 @@ def test_each_mistake_is_one_line_with_its_place_and_remedy(
     assert why in str(caught.value)
 
 
-def test_a_dial_is_given_once() -> None:
+def test_a_parameter_may_be_defined_only_once() -> None:
     good = {"knob": "admitted", "read": [*READ], "turn": [*TURN], "values": [1000, 150]}
     table = {"type": "docker", "container": "orders", "dial": [good, good]}
     with pytest.raises(Malformed, match="two dials for admitted; keep one"):
         read_resources({"orders": table})
 
 
-def test_a_repair_goes_one_step_and_none_from_where_somebody_else_has_put_it() -> None:
+def test_a_repair_moves_one_step_and_never_from_a_manually_set_value() -> None:
     def stands(value: str) -> RuntimeParameter:
         return parameter_state(DIAL, record_value((), value, 5_000), is_full=False)
 
@@ -123,7 +123,7 @@ def test_a_repair_goes_one_step_and_none_from_where_somebody_else_has_put_it() -
     assert stands("150").may_be == stands("700").may_be == ()
 
 
-def test_what_is_read_is_a_value_or_nothing() -> None:
+def test_command_output_parses_to_a_value_or_nothing() -> None:
     assert parse_parameter_output("64\n") == ("64", False)
     assert parse_parameter_output("64 full\n") == ("64", True)
     for printed in ("", "64 MB", "--all", "all is well here"):
@@ -131,7 +131,7 @@ def test_what_is_read_is_a_value_or_nothing() -> None:
             parse_parameter_output(printed)
 
 
-def test_a_plan_is_shown_with_the_very_command_and_nobody_slips_another_one_in() -> None:
+def test_a_plan_shows_the_exact_command_and_allows_no_injection() -> None:
     def shown(value: str) -> str:
         action = SetParameter(ORDERS, RuntimeParameterKind.ADMITTED, "1000", value, lapses_s=10)
         hypothesis = Hypothesis(ORDERS, FaultKind.OVERLOADED, 900, ())
@@ -153,7 +153,7 @@ def test_a_plan_is_shown_with_the_very_command_and_nobody_slips_another_one_in()
         (Supervisord("/run/s", "a"), 279380958027152, "1a2426a5fc5eac3a134980b6be03dbf6"),
     ],
 )
-def test_what_old_settings_bind_is_the_same_run_and_the_same_resource(
+def test_old_settings_keep_the_same_instance_id_and_binding_digest(
     binding: LocalBinding, run: int, bound: str
 ) -> None:
     """Existing clusters store both values, so they must not change in this release."""

@@ -122,7 +122,7 @@ def daemon(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Daemon:
     return Daemon(tmp_path)
 
 
-async def test_a_held_back_container_is_starting_and_says_what_it_depends_on(
+async def test_a_held_back_container_is_starting_and_names_its_dependency(
     daemon: Daemon,
 ) -> None:
     daemon.has(created("a", now_ms()))

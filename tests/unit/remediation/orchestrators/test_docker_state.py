@@ -48,7 +48,7 @@ def container(identity: str = ID, **changes: object) -> DockerContainer:
     return parse_containers(msgspec.json.encode([said]).decode())[0]
 
 
-def test_a_run_is_named_by_container_and_start() -> None:
+def test_a_process_instance_is_identified_by_container_id_and_start_time() -> None:
     look = state_from_docker([container()], {})
     assert (look.alive, look.run, look.pid) == (True, f"{ID} {STARTED}", 77)
     assert look.started_ms == unix_ms(STARTED) == 1_797_770_679_648
@@ -66,7 +66,7 @@ def test_a_run_is_named_by_container_and_start() -> None:
         ("web:" + "x" * 128, None, "x" * 51 + "@7018b2cd240c"),
     ],
 )
-def test_a_release_is_the_tag_and_the_image_that_it_meant_then(
+def test_a_release_is_the_tag_plus_the_image_it_pointed_to(
     image: str, labels: dict[str, str] | None, release: str
 ) -> None:
     seen = container(Config_Image=image, Config_Labels=labels)
@@ -74,7 +74,7 @@ def test_a_release_is_the_tag_and_the_image_that_it_meant_then(
     assert is_release(release)
 
 
-def test_between_two_tries_it_is_dead_although_docker_calls_it_running() -> None:
+def test_a_container_between_restarts_is_down_although_docker_reports_it_running() -> None:
     seen = container(State_Restarting=True, State_ExitCode=137, RestartCount=3)
     look = state_from_docker([seen], {ID: ContainerExit("signal 9", by_hand=False)})
     assert (look.alive, look.exit, look.restarts, look.on_purpose) == (False, "signal 9", 3, False)
@@ -91,7 +91,7 @@ def test_between_two_tries_it_is_dead_although_docker_calls_it_running() -> None
         ("always", ContainerExit("signal 9", by_hand=False), False),
     ],
 )
-def test_who_stopped_it_decides_whether_that_is_a_fault(
+def test_a_manual_stop_is_distinguished_from_a_crash(
     policy: str, end: ContainerExit, on_purpose: bool
 ) -> None:
     seen = container(
@@ -100,7 +100,7 @@ def test_who_stopped_it_decides_whether_that_is_a_fault(
     assert state_from_docker([seen], {ID: end}).on_purpose == on_purpose
 
 
-def test_what_docker_could_not_start_after_a_boot_was_stopped_by_nobody() -> None:
+def test_a_container_that_failed_to_start_after_a_boot_was_not_stopped_deliberately() -> None:
     seen = container(
         State_Status="exited",
         State_Running=False,
@@ -113,7 +113,7 @@ def test_what_docker_could_not_start_after_a_boot_was_stopped_by_nobody() -> Non
     assert look.exit.startswith("driver failed")
 
 
-def test_memory_explains_only_the_end_that_it_brings() -> None:
+def test_out_of_memory_explains_only_the_exit_that_it_caused() -> None:
     for code, how in ((137, "out of memory"), (1, "code 1"), (0, "code 0")):
         seen = container(
             State_Status="exited", State_Running=False, State_ExitCode=code, State_OOMKilled=True
@@ -134,13 +134,13 @@ def test_memory_explains_only_the_end_that_it_brings() -> None:
         ({"State_Status": "paused"}, OrchestratorPhase.STOPPING),
     ],
 )
-def test_docker_tells_what_is_under_way(
+def test_dockers_status_gives_the_current_phase(
     changes: dict[str, object], phase: OrchestratorPhase
 ) -> None:
     assert state_from_docker([container(**changes)], {}).phase is phase
 
 
-def test_events_tell_how_a_run_ended_and_whether_somebody_wanted_that() -> None:
+def test_events_show_how_a_container_exited_and_whether_that_was_deliberate() -> None:
     die = '{"Action":"die","Actor":{"ID":"a","Attributes":{"exitCode":"%d"}},"time":1}\n'
     assert parse_exit_events(die % 7) == ContainerExit("code 7", by_hand=False)
     assert parse_exit_events(die % 7 + die % 139) == ContainerExit("signal 11", by_hand=False)
@@ -156,7 +156,7 @@ def test_events_tell_how_a_run_ended_and_whether_somebody_wanted_that() -> None:
 PODMAN = '{"ID":"a","Name":"web","Status":"%s","Type":"container","time":1%s}\n'
 
 
-def test_podman_tells_the_same_in_words_of_its_own() -> None:
+def test_podman_events_give_the_same_information_in_their_own_format() -> None:
     died, stop = PODMAN % ("died", ',"ContainerExitCode":7'), PODMAN % ("stop", "")
     assert parse_exit_events(died) == ContainerExit("code 7", by_hand=False)
     assert parse_exit_events(stop + died) == ContainerExit("code 7", by_hand=True)
@@ -170,7 +170,7 @@ def test_podman_tells_the_same_in_words_of_its_own() -> None:
     assert state_from_docker([stopped], {}).on_purpose
 
 
-def test_each_of_many_containers_has_its_time_to_stop() -> None:
+def test_the_restart_timeout_grows_with_the_number_of_containers() -> None:
     assert restart_timeout_s([container()] * 2) == 120
     assert restart_timeout_s([container()] * 12) == 180
     assert restart_timeout_s([container(Config_StopTimeout=600)]) == 605
@@ -187,7 +187,7 @@ def test_each_of_many_containers_has_its_time_to_stop() -> None:
         ),
     ],
 )
-async def test_whoever_finds_docker_silent_is_told_to_start_it(
+async def test_the_error_for_an_unresponsive_docker_suggests_starting_it(
     said: str, mend: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     tool = tmp_path / "docker"
@@ -201,7 +201,7 @@ async def test_whoever_finds_docker_silent_is_told_to_start_it(
     assert error.value.mend == f"{mend} start docker"
 
 
-def test_what_speaks_of_changes_names_no_field_of_one_version() -> None:
+def test_the_events_command_uses_no_version_specific_fields() -> None:
     _, watch = source(Docker("web"))
     assert "--format" not in watch
     assert {"event=die", "event=died"} <= set(watch)
@@ -214,6 +214,6 @@ def test_containers_are_found_by_name_or_by_service() -> None:
     assert matching_container_ids(listed, Compose("shop", "web")) == []
 
 
-def test_who_uses_the_network_of_another_is_known() -> None:
+def test_containers_that_share_anothers_network_are_found() -> None:
     by_id = container("b" * 64, Name="/sidecar", HostConfig_NetworkMode=f"container:{ID}")
     assert sharing_network(container(), [container(), by_id]) == ["sidecar"]

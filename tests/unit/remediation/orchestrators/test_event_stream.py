@@ -21,7 +21,7 @@ SILENT = ("sleep", "60")
         ((), 0.5, 5.0),
     ],
 )
-async def test_a_look_is_due_at_once_when_something_changes_and_else_seldom(
+async def test_a_poll_is_due_at_once_after_a_change_and_rarely_otherwise(
     monkeypatch: pytest.MonkeyPatch,
     hurried: Hurry,
     argv: tuple[str, ...],
@@ -46,7 +46,7 @@ async def test_a_look_is_due_at_once_when_something_changes_and_else_seldom(
 
 
 @pytest.mark.usefixtures("hurried")
-async def test_slow_looks_see_the_first_changes_at_once_and_are_rested_from_later(
+async def test_slow_polls_run_at_once_for_the_first_changes_and_are_throttled_later(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(event_stream, "MIN_POLL_INTERVAL_S", 0.0)

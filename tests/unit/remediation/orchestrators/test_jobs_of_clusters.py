@@ -72,7 +72,7 @@ DONE = job(1, ("Complete", ""), completionTime=AT % 1)
         ([job(1, ("Failed", "DeadlineExceeded")), job(2, ("Complete", ""))], ProcessLifecycleState.ENDED, "code 0"),
     ],
 )  # fmt: skip
-def test_the_newest_job_says_whether_the_work_gets_done(
+def test_the_newest_job_determines_the_state(
     items: list[dict[str, Any]], state: ProcessLifecycleState, ended: str
 ) -> None:
     look = seen(*items)
@@ -80,7 +80,7 @@ def test_the_newest_job_says_whether_the_work_gets_done(
     assert (course.life.state, look.exit) == (state, ended)
 
 
-def test_a_job_that_is_tried_again_is_not_given_up() -> None:
+def test_a_job_that_is_being_retried_has_not_failed() -> None:
     tried = seen(job(2, active=1, failed=1), pod(2, **BROKE))
     assert (tried.phase, tried.restarts) == (OrchestratorPhase.RETRYING, 1)
     assert seen(job(2, active=1), pod(2, **RUNS)).speaks == "pod-2"
@@ -122,7 +122,7 @@ def test_the_next_run_is_starting_until_its_pod_runs_and_is_no_release(
     assert (events, course.life.again) == ((), False)
 
 
-def test_a_pod_that_has_done_its_work_is_no_failure_before_its_job_says_so() -> None:
+def test_a_completed_pod_is_no_failure_before_its_job_reports_completion() -> None:
     ended = pod(2, terminated={"exitCode": 0, "finishedAt": AT % 3})
     ended["status"]["phase"] = "Succeeded"
     assert seen(job(2, active=1), ended).phase is OrchestratorPhase.STARTING
@@ -130,7 +130,7 @@ def test_a_pod_that_has_done_its_work_is_no_failure_before_its_job_says_so() -> 
     assert seen(job(2, active=1), waits).phase is OrchestratorPhase.RETRYING
 
 
-def test_nobody_starts_a_job_and_its_right_is_to_be_read() -> None:
+def test_jobs_are_never_started_and_need_only_read_permission() -> None:
     restart = RestartService(ServiceName("nightly"), InstanceId(1, 1, "1"))
     assert describe_action(NIGHTLY, restart).startswith("nothing")
     assert not knows_releases(NIGHTLY)
@@ -139,7 +139,7 @@ def test_nobody_starts_a_job_and_its_right_is_to_be_read() -> None:
     assert "patch" not in role
 
 
-async def test_why_a_job_does_not_begin_is_told_and_a_cluster_is_asked_no_more_than_that(
+async def test_the_reason_a_job_does_not_start_is_reported_with_no_extra_queries(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     cron = {"kind": "CronJob", "metadata": {"name": "nightly", "uid": "cron"}}

@@ -77,7 +77,7 @@ def rollout(
     return rollouts_in(msgspec.json.encode({"kind": "List", "items": items}).decode())["orders"]
 
 
-def test_a_run_is_told_with_how_the_one_before_it_ended() -> None:
+def test_a_process_instance_is_reported_with_the_previous_ones_exit_reason() -> None:
     look = state_from_kubernetes(rollout(replica_set(1, 2), pod(1, RUNS, 3, terminated=ENDED)))
     assert (look.alive, look.restarts, look.last_exit) == (True, 3, "out of memory")
     assert (look.started_ms, look.release[:4]) == (STARTED_MS, "1.0@")
@@ -95,12 +95,14 @@ def test_a_run_is_told_with_how_the_one_before_it_ended() -> None:
         ([], "there is no pod"),
     ],
 )
-def test_a_dead_service_is_told_with_the_reason(parts: list[dict[str, Any]], exit_: str) -> None:
+def test_a_down_service_is_reported_with_the_reason(
+    parts: list[dict[str, Any]], exit_: str
+) -> None:
     look = state_from_kubernetes(rollout(replica_set(1, 0), *parts))
     assert (look.alive, look.exit, look.on_purpose) == (False, exit_, False)
 
 
-def test_scaled_to_nothing_is_stopped_on_purpose() -> None:
+def test_scaled_to_zero_counts_as_stopped_on_purpose() -> None:
     assert state_from_kubernetes(rollout(replica_set(1, 0), replicas=0)).on_purpose
 
 
@@ -115,9 +117,7 @@ def test_the_release_that_serves_is_live_until_the_next_one_does() -> None:
     assert look.coming is None
 
 
-def test_a_release_that_does_not_work_beside_the_live_one_is_told_since_its_pods_were_made() -> (
-    None
-):
+def test_a_failing_release_beside_the_live_one_is_dated_from_its_pods_creation() -> None:
     fails = pod(2, {"waiting": {"reason": "CrashLoopBackOff"}}, 2, terminated=ENDED)
     parts = replica_set(1, 2), pod(1, RUNS), fails
     coming = state_from_kubernetes(rollout(*parts, replica_set(2, 0, "1.1"), tag="1.1")).coming
@@ -137,7 +137,7 @@ def test_a_restart_is_the_same_release_and_other_settings_are_another() -> None:
     assert release_of(other) != release_of(plain)
 
 
-def test_a_patch_holds_only_for_what_was_seen_and_sets_no_replicas() -> None:
+def test_a_patch_applies_only_to_the_observed_state_and_sets_no_replicas() -> None:
     seen = rollout(replica_set(1, 0), replica_set(2, 2, "1.1"), tag="1.1", **{REVISION: "2"})
     run = InstanceId(1, 1, release_of(template("1.1")))
     back = RollBack(ServiceName("orders"), run, release_of(template("1.0")))
@@ -170,14 +170,12 @@ def test_what_was_deployed_since_is_not_restarted() -> None:
     assert "another release" in objection_to(rollout(replica_set(1, 2)), older, BINDING)
 
 
-def test_what_never_ran_has_no_release_that_another_one_could_replace() -> None:
+def test_a_workload_that_never_ran_has_no_release_to_conflict_with() -> None:
     never = RestartService(ServiceName("orders"), InstanceId(1, 0, ""))
     assert "another release" not in objection_to(rollout(replica_set(1, 2)), never, BINDING)
 
 
-def test_an_order_that_no_controller_sees_is_known_by_its_generation_and_nothing_is_added_to_it() -> (
-    None
-):
+def test_an_unobserved_change_is_detected_by_its_generation_and_blocks_further_changes() -> None:
     def seen(generation: int) -> Rollout:
         whole = rollout()
         status = msgspec.structs.replace(whole.deployment.status, observed_generation=generation)
@@ -199,7 +197,7 @@ def test_an_order_that_no_controller_sees_is_known_by_its_generation_and_nothing
     assert objection_to(seen(3), restart, BINDING) == ""
 
 
-def test_what_somebody_else_has_in_hand_is_left_to_him_with_his_next_step() -> None:
+def test_a_workload_managed_by_another_tool_or_person_is_refused_with_the_next_step() -> None:
     flux = {"kustomize.toolkit.fluxcd.io/name": "shop"}
     run = InstanceId(1, 1, release_of(template("1.1")))
     back = RollBack(ServiceName("orders"), run, release_of(template("1.0")))
@@ -229,7 +227,7 @@ def test_a_gap_between_two_sets_of_pods_is_a_start() -> None:
     assert (look.alive, look.phase, look.on_purpose) == (False, OrchestratorPhase.STARTING, False)
 
 
-def test_what_the_cluster_has_given_up_is_no_start() -> None:
+def test_a_rollout_that_the_cluster_has_abandoned_is_not_starting() -> None:
     seen = rollout(replica_set(1, 0))
     gave_up = Condition("Progressing", "False", reason="ProgressDeadlineExceeded")
     status = msgspec.structs.replace(seen.deployment.status, conditions=(gave_up,))
@@ -310,7 +308,7 @@ def test_a_daemon_set_that_no_controller_has_seen_is_not_stopped_on_purpose() ->
     assert (look.alive, look.on_purpose, look.phase) == (False, False, OrchestratorPhase.STARTING)
 
 
-def test_a_replication_controller_is_its_own_release_and_left_to_people() -> None:
+def test_a_replication_controller_is_its_own_release_and_is_left_to_operators() -> None:
     metadata = {"name": "old", "uid": "uid-db"}
     spec = {"replicas": 2, "template": template("1.1"), "selector": {"app": "old"}}
     parts = [numbered("ReplicationController", it, 1, RUNS) for it in range(2)]
@@ -329,7 +327,7 @@ def test_a_replication_controller_is_its_own_release_and_left_to_people() -> Non
 # --- which pod's log is read ----------------------------------------------------------------------
 
 
-def test_the_pod_that_does_not_work_has_most_to_say() -> None:
+def test_the_failing_pods_log_is_read() -> None:
     well, ill = with_conditions(pod(1, RUNS), READY), pod(1, RUNS, 2, terminated=ENDED)
     well["metadata"] = well["metadata"] | {"name": "a-well"}
     ill["metadata"] = ill["metadata"] | {"name": "b-ill"}
@@ -361,7 +359,7 @@ def allowed_s(usual_s: int, **probe: object) -> int:
     return startup_timeout_ms(spec, seen.pods, 1_000 * usual_s) // 1_000
 
 
-def test_a_start_may_take_as_long_as_before_and_as_its_owner_wishes() -> None:
+def test_the_startup_timeout_follows_earlier_starts_and_the_configured_probes() -> None:
     assert allowed_s(0) == 10 + 120
     assert allowed_s(5) == 10 + 30
     assert allowed_s(60) == 10 + 120
@@ -371,7 +369,7 @@ def test_a_start_may_take_as_long_as_before_and_as_its_owner_wishes() -> None:
     assert allowed_s(5, livenessProbe={"initialDelaySeconds": 200}) == 10 + 200
 
 
-def test_only_while_somebody_is_served_a_start_may_take_as_long_as_the_workload_allows() -> None:
+def test_the_workloads_full_deadline_applies_only_while_another_pod_serves() -> None:
     waits = pod(1, {"waiting": {"reason": "ContainerCreating"}})
     serves = with_conditions(pod(1, RUNS), READY)
     spec = rollout(replica_set(1, 0)).deployment.spec
@@ -396,7 +394,7 @@ def test_a_pod_that_is_deleted_beside_one_that_ended_long_ago_is_no_crash(
     assert state_from_kubernetes(seen).replaced_by is by
 
 
-def test_what_has_no_annotations_gets_them_with_the_first_order() -> None:
+def test_the_first_patch_adds_annotations_if_there_are_none() -> None:
     seen = rollout(replica_set(1, 2))
     paths = [it["path"] for it in patch(seen.deployment, {}, {}, "order-1")]
     assert paths[-3:] == [
@@ -408,7 +406,7 @@ def test_what_has_no_annotations_gets_them_with_the_first_order() -> None:
 @pytest.mark.parametrize(
     ("deadline_s", "tries", "waits_s"), [(600, 3, 120), (600, 30, 300), (1_800, 3, 1_800)]
 )
-def test_a_slow_starter_is_waited_for_as_long_as_its_owner_allows(
+def test_a_slow_starter_is_waited_for_as_long_as_its_configuration_allows(
     deadline_s: int, tries: int, waits_s: int
 ) -> None:
     """This also applies if all earlier pods were unhealthy, so that the usual startup time is unknown."""

@@ -30,7 +30,7 @@ def _rollout(*, paused: bool = False, **labels: str) -> Rollout:
     return Rollout(Deployment(metadata, Spec(replicas=2, paused=paused)), (), ())
 
 
-def test_there_is_one_more_up_to_what_its_owner_lets_it_have() -> None:
+def test_one_replica_can_be_added_up_to_the_configured_maximum() -> None:
     assert replicas_parameter(2, most=4) == (
         RuntimeParameter(RuntimeParameterKind.REPLICAS, "2", ("3",)),
     )
@@ -49,14 +49,14 @@ def test_there_is_one_more_up_to_what_its_owner_lets_it_have() -> None:
         (_rollout(paused=True), _turn(3, 2), (), ""),
     ],
 )
-def test_what_somebody_else_sets_is_refused_with_the_next_step(
+def test_a_replica_count_managed_elsewhere_is_refused_with_the_next_step(
     rollout: Rollout, action: SetParameter, autoscalers: tuple[Autoscaler, ...] | None, why: str
 ) -> None:
     said = objection_to_scaling(rollout, action, ORDERS, autoscalers)
     assert (why in said) if why else not said
 
 
-def test_the_cluster_is_told_which_number_was_meant_to_stand() -> None:
+def test_the_scale_patch_checks_the_expected_replica_count() -> None:
     patch = scaling_patch(_rollout().deployment, "2", "3")
     assert {"op": "test", "path": "/spec/replicas", "value": 2} in patch
     assert msgspec.json.encode(patch[-1]) == b'{"op":"replace","path":"/spec/replicas","value":3}'

@@ -26,7 +26,7 @@ def listed(item: str, count: int) -> str:
     return f'{{"items": [{",".join([item] * count)}]}}'
 
 
-def test_as_many_objects_as_are_read_are_read_in_time() -> None:
+def test_the_maximum_number_of_objects_is_parsed_in_time() -> None:
     def build(share: float) -> str:
         return listed('{"kind":"Pod"}', int(MAX_OBJECTS * share) - 2)
 
@@ -46,7 +46,7 @@ def test_containers_are_read_in_time() -> None:
     assert_held_at_its_limit(parse_containers, build)
 
 
-def test_the_time_for_deployments_grows_with_their_number_alone() -> None:
+def test_parsing_time_for_deployments_is_linear_in_their_number() -> None:
     def build(share: float) -> str:
         made = (("Deployment", ""), ("ReplicaSet", "Deployment"), ("Pod", "ReplicaSet"))
         items = [
@@ -82,7 +82,7 @@ def test_an_answer_of_supervisord_is_read_in_time() -> None:
     [bytes(MAX_ANSWER_BYTES + 1), b'<!DOCTYPE x [<!ENTITY a "aaaa">]><x>&a;</x>'],
     ids=["too long", "entities"],
 )
-def test_no_other_answer_is_taken_for_supervisords(answer: bytes) -> None:
+def test_a_response_that_is_not_from_supervisord_is_rejected(answer: bytes) -> None:
     with pytest.raises(ValueError, match=r"over 2 MiB|words of its own"):
         parse_rpc_response(answer)
 

@@ -30,7 +30,7 @@ def ignore(_pid: int) -> None:
     """Discard the process ID."""
 
 
-async def test_a_command_has_a_clean_environment_and_nothing_to_read(tmp_path: Path) -> None:
+async def test_a_command_has_a_clean_environment_and_no_stdin(tmp_path: Path) -> None:
     ctl = script(tmp_path / "ctl", f'{{ env; pwd; cat; echo "$1"; }} >{tmp_path}/seen')
 
     assert await change((ctl, "$(id); a b"), 10, ignore) == 0
@@ -57,7 +57,7 @@ async def test_what_a_restart_leaves_running_lives_on_and_is_not_waited_for(tmp_
     os.killpg(os.getpgid(pid), signal.SIGKILL)
 
 
-async def test_a_command_that_hangs_is_ended_with_all_that_it_started(tmp_path: Path) -> None:
+async def test_a_command_that_hangs_is_killed_with_all_its_children(tmp_path: Path) -> None:
     ctl = script(tmp_path / "ctl", f"sleep 600 & echo $! >{tmp_path}/pid; wait")
     hangs = CommandBinding((ctl,), (ctl,), within_s=CommandTimeouts(status=0.5))
 
@@ -78,7 +78,7 @@ def _runs(pid: int) -> bool:
         return False
 
 
-async def test_of_an_endless_answer_only_the_beginning_is_kept(tmp_path: Path) -> None:
+async def test_endless_output_is_truncated(tmp_path: Path) -> None:
     ctl = script(tmp_path / "ctl", "echo pid $$; head -c 3000000 /dev/zero | tr '\\0' x")
 
     seen = await look(CommandBinding((ctl,), (ctl,)))
@@ -117,7 +117,7 @@ def test_what_others_could_have_changed_is_not_run(tmp_path: Path) -> None:
     assert f"chmod +x {ctl}" in objection_to((ctl,))
 
 
-async def test_it_is_checked_again_before_each_run(tmp_path: Path) -> None:
+async def test_command_permissions_are_rechecked_before_each_run(tmp_path: Path) -> None:
     ctl = script(tmp_path / "ctl", f"touch {tmp_path}/ran")
     Path(ctl).chmod(0o777)
 

@@ -19,11 +19,11 @@ def _folder(kind: type[OrchestratorBinding]) -> str:
     return kind.__module__.split(".")[-2]
 
 
-def test_each_orchestrator_has_a_binding_and_a_place_in_the_registry() -> None:
+def test_each_orchestrator_has_a_binding_and_a_registry_entry() -> None:
     assert {_folder(it) for it in BINDINGS} == set(ORCHESTRATORS)
 
 
-def test_no_folder_lacks_a_part() -> None:
+def test_no_orchestrator_directory_lacks_a_module() -> None:
     folders = [it.parent for it in Path(registry.__file__).parent.glob("*/__init__.py")]
     needed = [it / f"{part}.py" for it in folders if it.name != "command" for part in PARTS]
 
@@ -47,7 +47,7 @@ def _parts(kind: type[OrchestratorBinding]) -> dict[str, list[str]]:
 
 
 @pytest.mark.parametrize("kind", BINDINGS, ids=lambda it: it.__name__)
-def test_a_folder_has_all_parts_as_the_registry_describes_them(
+def test_each_orchestrators_functions_match_the_registrys_signatures(
     kind: type[OrchestratorBinding],
 ) -> None:
     protocols = {

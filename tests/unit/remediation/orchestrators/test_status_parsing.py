@@ -31,7 +31,7 @@ from engine.remediation.orchestrators.status_parsing import (
         ("", 0),
     ],
 )
-def test_a_process_is_found_in_what_is_printed(output: str, pid: int) -> None:
+def test_a_pid_is_found_in_the_output(output: str, pid: int) -> None:
     assert pid_in(output) == pid
 
 
@@ -48,11 +48,13 @@ def test_a_process_is_found_in_what_is_printed(output: str, pid: int) -> None:
         ("the release=1.4.2 runs", ""),
     ],
 )
-def test_a_release_is_a_line_of_its_own_and_can_be_no_option(output: str, release: str) -> None:
+def test_a_release_must_be_on_its_own_line_and_not_look_like_an_option(
+    output: str, release: str
+) -> None:
     assert release_in(output) == release
 
 
-def test_exit_codes_mean_what_init_scripts_mean_by_them() -> None:
+def test_exit_codes_follow_the_init_script_convention() -> None:
     assert state_from_command(0, "pid 7", {7: ("100", 5_000)}).started_ms == 5_000
     assert not state_from_command(3, "pid 7", {}).alive
     with pytest.raises(StateUnavailableError, match="ended with 4"):
@@ -72,7 +74,7 @@ def test_exit_codes_mean_what_init_scripts_mean_by_them() -> None:
         ("FATAL", 0, 0, "can't find command '/x'", False, "could not start"),
     ],
 )
-def test_supervisords_states_are_told(
+def test_supervisords_states_are_parsed(
     state: str, pid: int, exitstatus: int, spawnerr: str, alive: bool, ended: str
 ) -> None:
     info = {"statename": state, "pid": pid, "start": 5, "exitstatus": exitstatus}
@@ -91,7 +93,7 @@ def test_supervisords_states_are_told(
         ("FATAL", "Exited too quickly (process log may…)", OrchestratorPhase.NONE),
     ],
 )
-def test_supervisord_tells_who_is_done_and_whom_it_starts_again(
+def test_supervisord_reports_which_programs_finished_and_which_it_restarts(
     state: str, spawnerr: str, phase: OrchestratorPhase
 ) -> None:
     info = {"statename": state, "start": 5, "stop": 9, "spawnerr": spawnerr}
@@ -125,15 +127,13 @@ LOG = """2026-12-22 02:47:25,619 INFO spawned: 'api' with pid 10
         (99, None, ""),
     ],
 )
-def test_supervisords_log_tells_who_had_the_run_before_end(
+def test_supervisords_log_shows_who_ended_the_previous_process(
     pid: int, by: Who | None, how: str
 ) -> None:
     assert previous_exit(pid, "api", LOG) == (by, how)
 
 
-def test_what_never_ran_has_no_start_and_what_supervisord_does_not_know_is_not_called_dead() -> (
-    None
-):
+def test_a_never_started_program_has_no_start_time_and_an_unknown_one_is_not_down() -> None:
     assert state_from_supervisord({"statename": "STOPPED"}).exit == "never started"
     with pytest.raises(StateUnavailableError, match="UNKNOWN"):
         state_from_supervisord({"statename": "UNKNOWN"})

@@ -15,17 +15,17 @@ ENDED = PastInstance(pid=100, seen_ms=5_000)
 WORKER, CHILD = LocalProcess(101, 100, 1_000), LocalProcess(102, 100, 9_000)
 
 
-def test_what_was_there_while_it_lived_was_its_own_with_all_that_came_of_it() -> None:
+def test_processes_seen_during_its_lifetime_and_their_descendants_are_leftovers() -> None:
     assert find_leftovers([ENDED], [WORKER, CHILD, LocalProcess(7, 7, 0)]) == {100: [101, 102]}
 
 
-def test_a_run_that_lives_and_a_later_owner_of_its_number_are_left_alone() -> None:
+def test_a_running_instance_and_a_process_that_reuses_its_pid_are_left_alone() -> None:
     assert find_leftovers([ENDED], [LocalProcess(100, 100, 900), WORKER]) == {}
     assert find_leftovers([ENDED], [CHILD]) == {}
     assert find_leftovers([], [WORKER]) == {}
 
 
-def test_whoever_left_something_is_remembered_however_many_fail_for_it() -> None:
+def test_an_instance_with_leftovers_is_remembered_however_many_restarts_fail() -> None:
     runs = [ENDED]
     for pid in range(200, 260):
         runs.append(PastInstance(pid, 6_000))
@@ -37,7 +37,7 @@ def test_whoever_left_something_is_remembered_however_many_fail_for_it() -> None
     assert len(runs) <= 16
 
 
-def test_who_holds_a_port_is_told_with_the_command_that_ends_him() -> None:
+def test_the_holder_of_a_port_is_reported_with_the_command_that_kills_it() -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
         said = _describe_leftovers([os.getpid()])

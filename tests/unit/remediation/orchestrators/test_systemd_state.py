@@ -47,7 +47,7 @@ def look(shown: str) -> ObservedState:
     return state_from_systemd("web", unit, BOOTED_MS)
 
 
-def test_a_run_is_named_by_its_invocation() -> None:
+def test_a_process_instance_is_identified_by_its_invocation_id() -> None:
     assert look(RUNS) == ObservedState(
         alive=True,
         run="953c571d57694316af07f110a76da229",
@@ -78,7 +78,7 @@ def test_a_run_is_named_by_its_invocation() -> None:
         ({"ActiveState=failed": "ActiveState=activating"}, "code 7", False),
     ],
 )
-def test_an_end_is_told_with_its_reason(
+def test_an_exit_is_reported_with_its_reason(
     changes: dict[str, str], exit_: str, on_purpose: bool
 ) -> None:
     shown = FAILED
@@ -104,7 +104,7 @@ def test_an_end_is_told_with_its_reason(
         ),
     ],
 )
-def test_systemd_tells_who_is_done_and_whom_it_starts_again(
+def test_systemd_reports_which_units_finished_and_which_it_restarts(
     changes: dict[str, str], phase: OrchestratorPhase
 ) -> None:
     shown = FAILED
@@ -113,7 +113,7 @@ def test_systemd_tells_who_is_done_and_whom_it_starts_again(
     assert look(shown).phase is phase
 
 
-def test_the_journal_knows_whether_somebody_ordered_a_stop() -> None:
+def test_the_journal_shows_whether_a_stop_was_requested() -> None:
     ended, ordered = (
         f'{{"MESSAGE_ID":"{it}"}}\n' for it in (DEACTIVATED_MESSAGE_ID, STOPPING_MESSAGE_ID)
     )
@@ -123,7 +123,7 @@ def test_the_journal_knows_whether_somebody_ordered_a_stop() -> None:
 
 
 @pytest.mark.parametrize("state", ["not-found", "masked", "bad-setting"])
-def test_a_unit_that_cannot_run_is_named_with_the_command_that_tells_more(state: str) -> None:
+def test_a_unit_that_cannot_run_is_reported_with_the_command_for_details(state: str) -> None:
     with pytest.raises(StateUnavailableError, match=state) as caught:
         look(FAILED.replace("=loaded", f"={state}"))
     assert caught.value.mend == "systemctl status web"
@@ -140,5 +140,5 @@ def test_a_unit_that_cannot_run_is_named_with_the_command_that_tells_more(state:
         ('{"EXIT_CODE":["killed"]}\n', ""),
     ],
 )
-def test_the_journal_knows_how_a_run_ended(journal: str, how: str) -> None:
+def test_the_journal_shows_how_a_process_exited(journal: str, how: str) -> None:
     assert last_exit_in(journal) == how

@@ -27,5 +27,7 @@ def test_a_quantity_is_a_number(text: str, number: float) -> None:
         ("Corefile", "a: b: c", True),
     ],
 )
-def test_a_file_is_what_its_name_says(name: str, text: str, is_good: bool) -> None:
+def test_a_file_is_checked_against_the_syntax_that_its_name_implies(
+    name: str, text: str, is_good: bool
+) -> None:
     assert has_valid_syntax(name, text) is is_good

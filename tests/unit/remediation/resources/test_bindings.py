@@ -41,7 +41,7 @@ PRICING = Supervisord("/run/supervisor.sock", "pricing")
         (LambdaAlias("f", "live"), BACK, "Lambda points f:live at version 1.4.1"),
     ],
 )
-def test_an_action_is_told_exactly(binding: Binding, action: Action, said: str) -> None:
+def test_an_action_is_described_exactly(binding: Binding, action: Action, said: str) -> None:
     assert describe_action(binding, action) == said
 
 
@@ -51,7 +51,7 @@ def _generation(
     return instance_id_of(track_instance(known, look, binding, 9_000), binding)
 
 
-def test_a_run_is_another_one_as_soon_as_a_command_is_another_one() -> None:
+def test_the_instance_id_changes_when_the_command_changes() -> None:
     look = ObservedState(alive=True, run="pid 7 100", pid=7, started_ms=5_000, release="2")
     known = track_instance(None, look, CTL, 6_000)
     changed = CommandBinding(CTL.status, ("/opt/ctl", "wipe"), CTL.roll_back)
@@ -63,7 +63,7 @@ def test_a_run_is_another_one_as_soon_as_a_command_is_another_one() -> None:
     assert _generation(known, look, changed).pid != approved.pid
 
 
-def test_a_run_of_supervisord_keeps_its_pid_unless_another_program_is_meant() -> None:
+def test_a_supervisord_instance_keeps_its_pid_unless_the_binding_names_another_program() -> None:
     look = ObservedState(alive=True, run="7 5", pid=7, started_ms=5_000)
     known = track_instance(None, look, PRICING, 6_000)
     other = Supervisord("/run/other.sock", "pricing")
@@ -74,7 +74,7 @@ def test_a_run_of_supervisord_keeps_its_pid_unless_another_program_is_meant() ->
     assert _generation(track_instance(known, look, other, 9_000), look, other) == elsewhere
 
 
-def test_a_run_keeps_its_name_after_its_end_and_the_next_one_that_looks_alike_has_another() -> None:
+def test_an_instance_keeps_its_id_after_exit_and_an_identical_successor_gets_another() -> None:
     runs = ObservedState(alive=True, run="says running")
     first = track_instance(None, runs, CTL, 1_000)
     gone = track_instance(first, ObservedState(alive=False, exit="stopped"), CTL, 2_000)
@@ -85,7 +85,7 @@ def test_a_run_keeps_its_name_after_its_end_and_the_next_one_that_looks_alike_ha
     assert instance_id_of(second, CTL).started_ms == 3_000
 
 
-def test_runs_that_end_before_they_are_met_leave_a_plan_valid() -> None:
+def test_instances_that_exit_before_they_are_observed_leave_a_plan_valid() -> None:
     """supervisord keeps restarting a program that cannot stay up, and each attempt has its own start time."""
     tries = [ObservedState(alive=False, started_ms=at_ms) for at_ms in (5_000, 7_000, 9_000)]
     known = track_instance(None, tries[0], PRICING, 10_000)

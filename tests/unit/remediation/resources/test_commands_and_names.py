@@ -84,7 +84,7 @@ def test_a_command_is_shown_as_it_is_typed(binding: Binding, action: Action, typ
         ),
     ],
 )
-def test_what_a_tool_would_take_for_something_else_is_no_name(
+def test_a_name_that_a_tool_would_misinterpret_is_rejected(
     table: dict[str, object], why: str
 ) -> None:
     with pytest.raises(Malformed, match=r"resources\.orders") as caught:
@@ -98,7 +98,7 @@ def test_settings_are_read_as_they_are_documented() -> None:
     assert msgspec.convert(read_resources({"orders": table})["orders"], Binding) == CLUSTER
 
 
-def test_one_more_pod_is_shown_as_it_is_typed_and_only_where_its_owner_lets_it() -> None:
+def test_scaling_is_shown_as_a_command_and_only_where_it_is_allowed() -> None:
     more = SetParameter(NAME, RuntimeParameterKind.REPLICAS, "2", "3", lapses_s=20)
     growing = Kubernetes("prod", "shop", "orders", most_replicas=4)
     typed = "scale deployment/orders --current-replicas=2 --replicas=3"

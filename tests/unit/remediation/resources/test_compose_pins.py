@@ -39,7 +39,7 @@ def of_service(service: str, **labels: str) -> DockerContainer:
     )
 
 
-def test_its_owners_files_are_used_as_he_used_them() -> None:
+def test_the_users_compose_files_are_passed_as_they_were_originally() -> None:
     assert command(("docker", "compose"), LABELS, PINS) == (
         *("docker", "compose", "--project-name", "shop", "--project-directory", "/srv/shop"),
         *("--env-file", "/srv/shop/prod.env", "--file", "/srv/shop/a.yaml"),
@@ -47,7 +47,7 @@ def test_its_owners_files_are_used_as_he_used_them() -> None:
     )
 
 
-def test_what_was_rolled_back_stays_so_when_another_service_is() -> None:
+def test_an_earlier_rollback_is_kept_when_another_service_is_rolled_back() -> None:
     pins = pins_of([of_service("api", **{RELEASE: "1.0@abc"}), of_service("db")])
     assert pins == {"api": pin_to("sha256:abc", "1.0@abc")}
     assert msgspec.json.decode(encode_override_file(pins)) == {
@@ -61,7 +61,7 @@ def test_what_was_rolled_back_stays_so_when_another_service_is() -> None:
     }
 
 
-def test_only_what_would_be_made_anew_besides_stands_against_it() -> None:
+def test_only_other_services_that_would_be_recreated_block_a_rollback() -> None:
     said = b'{"services":{"api":{"depends_on":{"db":{}}},"db":{"depends_on":{"disk":{}}},"web":{}}}'
     needed = msgspec.json.decode(said, type=Project).needed_by("api")
     label = "com.docker.compose.config-hash"
@@ -80,5 +80,5 @@ def test_only_what_would_be_made_anew_besides_stands_against_it() -> None:
         (b'{"ports":[{"target":80},{"target":81,"published":"8000-8010"}]}', ""),
     ],
 )
-def test_what_two_containers_cannot_have_is_named(said: bytes, what: str) -> None:
+def test_a_setting_that_two_containers_cannot_share_is_named(said: bytes, what: str) -> None:
     assert msgspec.json.decode(said, type=ComposeServiceDefinition).is_alone == what

@@ -17,7 +17,7 @@ def runs(number: int, at_ms: int, *, alive: bool = True, release: str = "1") -> 
     return ObservedState(alive, f"run {number}", 100 + number, at_ms, release, how, restarts=number)
 
 
-def test_one_restart_is_another_run_and_more_are_a_loop_of_the_first() -> None:
+def test_one_restart_is_a_new_instance_and_further_restarts_are_a_loop_of_it() -> None:
     tries: CrashLoopState | None = None
     told = []
     for look, now_ms in [
@@ -48,7 +48,7 @@ def test_a_restart_by_hand_and_another_release_end_a_loop() -> None:
         assert track_crash_loop(tries, other, 3_500)[1] == other
 
 
-def test_a_loop_is_one_however_long_its_orchestrator_pauses() -> None:
+def test_a_crash_loop_persists_however_long_the_orchestrator_backs_off() -> None:
     """Kubernetes backs off for up to five minutes: 10 s, 20 s, 40 s, …"""
     tries, now_ms, seen = None, 0, runs(0, 0)
     for number, pause_s in enumerate((10, 20, 40, 80, 160, 300)):
@@ -60,7 +60,7 @@ def test_a_loop_is_one_however_long_its_orchestrator_pauses() -> None:
             assert number < 2 or (seen.alive, seen.run) == (False, "run 1")
 
 
-def test_a_try_that_lives_less_than_the_pause_before_it_is_not_steady() -> None:
+def test_a_process_that_runs_shorter_than_the_preceding_backoff_is_not_stable() -> None:
     """A leaking program exits a minute after each start, while Kubernetes backs off longer and longer."""
     tries, ended_ms, seen = None, 0, runs(0, 0)
     for number, pause_s in enumerate((0, 10, 20, 40, 80, 160, 300, 300)):
@@ -74,7 +74,7 @@ def test_a_try_that_lives_less_than_the_pause_before_it_is_not_steady() -> None:
     assert not seen.alive
 
 
-def test_who_ends_well_and_is_run_again_is_in_no_loop() -> None:
+def test_repeated_clean_exits_are_not_a_crash_loop() -> None:
     tries: CrashLoopState | None = None
     for number in range(5):
         look = replace(runs(number, 1_000 * number), last_exit="code 0")
@@ -82,7 +82,7 @@ def test_who_ends_well_and_is_run_again_is_in_no_loop() -> None:
         assert seen == look
 
 
-def test_what_supervisord_starts_again_is_counted_for_it() -> None:
+def test_restarts_by_supervisord_are_counted() -> None:
     before = with_restart_count(None, runs(0, 0))
     for number, by in enumerate((Who.ORCHESTRATOR, Who.ORCHESTRATOR, Who.PERSON)):
         look = replace(runs(0, 0), run=f"try {number}", replaced_by=by, last_exit="signal 9")
@@ -91,7 +91,7 @@ def test_what_supervisord_starts_again_is_counted_for_it() -> None:
         assert before.restarts == (number + 1 if by is Who.ORCHESTRATOR else 0)
 
 
-def test_a_loop_has_ended_when_its_orchestrator_starts_nothing_more() -> None:
+def test_a_loop_has_ended_when_the_orchestrator_stops_restarting() -> None:
     tries, _ = track_crash_loop(None, runs(0, 0), 1_000)
     tries, looping = track_crash_loop(tries, runs(4, 2_000), 2_500)
     ended = replace(runs(4, 2_000, alive=False), ended_ms=3_000)

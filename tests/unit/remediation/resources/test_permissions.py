@@ -21,7 +21,7 @@ from engine.remediation.resources.permissions import (
 )
 
 
-def test_each_orchestrator_has_its_own_and_nothing_is_asked_for_what_is_not_bound() -> None:
+def test_permissions_are_per_orchestrator_and_only_for_bound_services() -> None:
     resources: dict[str, Binding] = {
         "a": Systemd("a.service"),
         "b": Kubernetes("prod", "shop", "b"),
@@ -82,7 +82,7 @@ def test_the_documentation_names_all_that_may_be_read_or_changed() -> None:
     assert [it for rule in rules for it in rule["resources"] if f"`{it}`" not in page] == []
 
 
-def test_each_kind_of_workload_gets_what_it_needs_by_name() -> None:
+def test_each_kind_of_workload_gets_its_permissions_by_name() -> None:
     text = role_for(
         [Kubernetes("", "shop", "orders"), Kubernetes("", "shop", "db", kind="StatefulSet")]
     )
@@ -100,7 +100,7 @@ def test_each_kind_of_workload_gets_what_it_needs_by_name() -> None:
     }
 
 
-def test_one_account_looks_after_all_namespaces_by_one_file_that_can_be_applied() -> None:
+def test_one_service_account_covers_all_namespaces_with_one_applicable_file() -> None:
     resources: dict[str, Binding] = {
         "invoices": Kubernetes("prod", "billing", "invoices"),
         "store": Kubernetes("prod", "books", "store"),

@@ -70,7 +70,7 @@ def test_of_many_writers_at_once_one_wins_whole(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == [path]
 
 
-def test_a_folder_appears_when_all_that_belongs_in_it_is_there(tmp_path: Path) -> None:
+def test_a_directory_appears_only_when_it_is_complete(tmp_path: Path) -> None:
     path = tmp_path / "above" / "folder"
 
     with atomic_directory(path) as scratch:
@@ -81,7 +81,7 @@ def test_a_folder_appears_when_all_that_belongs_in_it_is_there(tmp_path: Path) -
     assert list(path.parent.iterdir()) == [path]
 
 
-def test_a_folder_that_was_not_finished_leaves_nothing(tmp_path: Path) -> None:
+def test_an_unfinished_directory_leaves_nothing(tmp_path: Path) -> None:
     path = tmp_path / "folder"
 
     def fail() -> None:
@@ -95,7 +95,7 @@ def test_a_folder_that_was_not_finished_leaves_nothing(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
-def test_a_key_is_used_where_modes_say_nothing(
+def test_a_key_is_accepted_on_systems_without_file_modes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     made = signing.Ed25519Signer.load_or_create(tmp_path / "own.key")

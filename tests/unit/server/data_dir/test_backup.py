@@ -49,7 +49,7 @@ def count(path: Path) -> int:
         database.close()
 
 
-def test_what_comes_back_is_what_there_was_but_for_views_that_are_left(
+def test_a_restore_returns_the_same_data_except_for_the_skipped_views(
     run: DataPaths, backup: Path, tmp_path: Path
 ) -> None:
     found = restore(backup, tmp_path / "new", LATER_MS, silent)
@@ -119,12 +119,12 @@ def test_a_ledger_that_is_written_meanwhile_stays_as_it_was(run: DataPaths, tmp_
         ("mine.toml", "no backup"),
     ],
 )
-def test_no_other_place_is_written_over(run: DataPaths, target: str, why: str) -> None:
+def test_a_backup_overwrites_no_other_file(run: DataPaths, target: str, why: str) -> None:
     with pytest.raises(Malformed, match=why):
         back_up(run, run.root.parent / target, MADE_MS, silent)
 
 
-def test_a_full_disk_is_told_before_anything_is_written(
+def test_a_full_disk_is_reported_before_anything_is_written(
     run: DataPaths, backup: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     class Usage(msgspec.Struct):
@@ -138,7 +138,7 @@ def test_a_full_disk_is_told_before_anything_is_written(
         restore(backup, tmp_path / "new", LATER_MS, silent)
 
 
-def test_a_run_is_restored_into_a_new_folder_only(
+def test_a_backup_is_restored_only_into_a_new_directory(
     run: DataPaths, backup: Path, tmp_path: Path
 ) -> None:
     (tmp_path / "empty").mkdir()
@@ -205,7 +205,7 @@ def link() -> tarfile.TarInfo:
 
 
 @pytest.mark.parametrize("name", ["../out", "/out", "a/../../out", "."])
-def test_no_file_is_written_outside_of_the_new_folder(tmp_path: Path, name: str) -> None:
+def test_no_file_is_written_outside_the_new_directory(tmp_path: Path, name: str) -> None:
     (tmp_path / "a.backup").write_bytes(archive(tarfile.TarInfo(name)))
 
     with pytest.raises(Malformed, match="belongs in no run's folder"):
@@ -226,14 +226,14 @@ def test_no_file_is_written_outside_of_the_new_folder(tmp_path: Path, name: str)
     ],
     ids=["empty", "text", "other", "link", "newer", "short"],
 )
-def test_what_is_no_backup_is_refused(tmp_path: Path, data: bytes, why: str) -> None:
+def test_a_file_that_is_not_a_backup_is_rejected(tmp_path: Path, data: bytes, why: str) -> None:
     (tmp_path / "a.backup").write_bytes(data)
 
     with pytest.raises(Malformed, match=why):
         restore(tmp_path / "a.backup", tmp_path / "new", LATER_MS, silent)
 
 
-def test_an_agent_whose_votes_or_ledger_are_damaged_keeps_nobody_from_a_restore(
+def test_damaged_votes_or_ledger_of_one_agent_do_not_prevent_a_restore(
     run: DataPaths, tmp_path: Path
 ) -> None:
     detection, diagnosis = run.agents / "detection-1", run.agents / "diagnosis-1"

@@ -86,7 +86,7 @@ def test_what_follows_the_last_file_is_not_read_for_ever(tmp_path: Path) -> None
         unpack(path, tmp_path / "run")
 
 
-def test_a_run_of_many_files_takes_as_long_as_they_are_many(tmp_path: Path) -> None:
+def test_restore_time_is_linear_in_the_number_of_files(tmp_path: Path) -> None:
     def build(share: float) -> Path:
         path, count = tmp_path / f"{share}.backup", int(1_000 * share)
         with (

@@ -48,7 +48,7 @@ async def test_what_was_decided_and_is_certified_later_is_not_done(machine: Mach
     assert machine.shop.effects == []
 
 
-async def test_what_the_journal_knows_is_told_again(machine: Machine) -> None:
+async def test_an_outcome_in_the_journal_is_reported_again(machine: Machine) -> None:
     """The log may be older than the journal and then lacks the report."""
     await machine.obey(ActionRequest(certify(machine.court, restart())))
     machine.council.said.clear()

@@ -49,7 +49,7 @@ def test_headline_says_what_is_gone_and_where_to_look() -> None:
         assert message.is_open_page
 
 
-def test_what_the_swarm_tells_people_itself_wakes_nobody_from_here() -> None:
+def test_an_outage_that_the_swarm_notifies_itself_pages_nobody_from_here() -> None:
     known = SITE.with_state(site=True, swarm=False, is_told=True, why="")
 
     assert message_of(SITE, known).stage is NotificationStage.MENDING
@@ -64,7 +64,7 @@ def test_outage_that_changes_and_ends_stays_one_message() -> None:
     assert over.facts[0].words == "The site answers from outside again, and its swarm is heard"
 
 
-def test_who_looks_after_the_swarm_is_called_again_once_the_site_is_gone_too() -> None:
+def test_an_acknowledged_swarm_outage_pages_again_when_the_site_fails_too() -> None:
     board = NotificationGrouper()
     for outage, is_called in ((SWARM, True), (SWARM, False), (BOTH, True)):
         message = board.step(situation_of(outage, "shop", "ab", NOW_MS), (), NOW_MS)[0]
@@ -84,7 +84,7 @@ def test_reason_is_short_and_has_no_address() -> None:
         assert short_failure_reason(f"{url}: {why}", url) == reason
 
 
-def test_services_that_tell_people_say_whether_the_watcher_is_cut_off() -> None:
+def test_notification_services_are_used_for_the_connectivity_check() -> None:
     tell = NotifyConfig(
         slack="#incidents",
         mail="ana@example.com",
@@ -109,7 +109,7 @@ def test_services_that_tell_people_say_whether_the_watcher_is_cut_off() -> None:
     assert asked(ways=hidden) == ("https://hooks.example.com:8443/",)
 
 
-def test_ways_are_read_from_a_settings_file(tmp_path: Path) -> None:
+def test_channels_are_read_from_a_settings_file(tmp_path: Path) -> None:
     file = tmp_path / "outside.toml"
     file.write_text('name = "shop"\n[handover]\ncommand = ["/bin/page"]\n')
     assert read_notify_settings(file) == NotifierProcessConfig(

@@ -8,7 +8,7 @@ import pytest
 from tests.unit.server.external_monitor.world import URL, At, World, always, but, never
 
 
-def test_nothing_is_told_while_all_is_well() -> None:
+def test_nothing_is_reported_while_all_is_healthy() -> None:
     world = World()
 
     world.play(3_600)
@@ -18,7 +18,7 @@ def test_nothing_is_told_while_all_is_well() -> None:
     assert world.asked_others == 0
 
 
-def test_site_that_only_customers_miss_is_told() -> None:
+def test_a_site_that_is_down_only_for_customers_is_reported() -> None:
     world = World()
 
     world.play(600, site=but(100, 400))
@@ -31,7 +31,7 @@ def test_site_that_only_customers_miss_is_told() -> None:
     assert last.ended_ms - last.since_ms == pytest.approx(300_000, abs=20_000)
 
 
-def test_site_whose_errors_the_swarm_tells_of_is_left_to_it() -> None:
+def test_a_site_failure_that_the_swarm_reports_is_left_to_the_swarm() -> None:
     world = World()
 
     world.play(600, site=but(100, 400), telling=lambda it: 112 <= it < 420, status=503)
@@ -39,7 +39,7 @@ def test_site_whose_errors_the_swarm_tells_of_is_left_to_it() -> None:
     assert world.outages == []
 
 
-def test_site_is_told_where_nobody_knows_whether_the_swarm_tells_people() -> None:
+def test_a_site_failure_is_reported_if_it_is_unknown_whether_the_swarm_notifies() -> None:
     world = World()
 
     world.play(300, site=but(100, 300), telling=lambda _: None)
@@ -48,7 +48,7 @@ def test_site_is_told_where_nobody_knows_whether_the_swarm_tells_people() -> Non
     assert world.outages[0][1].is_told is None
 
 
-def test_site_that_is_still_ill_when_the_swarm_falls_silent_about_it_is_told() -> None:
+def test_a_site_that_still_fails_after_the_swarm_stops_reporting_it_is_reported() -> None:
     world = World()
 
     world.play(600, site=but(100, 600), telling=lambda it: 112 <= it < 300)
@@ -69,7 +69,7 @@ def test_whole_site_that_is_gone_is_one_outage() -> None:
     assert world.asked_others <= 10
 
 
-def test_swarm_that_is_gone_is_told_after_a_minute_although_the_site_is_well() -> None:
+def test_a_lost_swarm_is_reported_after_a_minute_although_the_site_is_healthy() -> None:
     world = World()
 
     world.play(600, swarm=but(100, 400))
@@ -78,7 +78,7 @@ def test_swarm_that_is_gone_is_told_after_a_minute_although_the_site_is_well() -
     assert 155 <= world.outages[0][0] <= 180
 
 
-def test_site_that_follows_its_swarm_is_told_in_the_same_outage() -> None:
+def test_a_site_that_fails_after_its_swarm_is_part_of_the_same_outage() -> None:
     world = World()
 
     world.play(900, site=but(300, 500), swarm=but(100, 700))
@@ -88,7 +88,7 @@ def test_site_that_follows_its_swarm_is_told_in_the_same_outage() -> None:
 
 
 @pytest.mark.parametrize("seconds", [20, 40, 70, 300, 1_200])
-def test_watcher_that_is_cut_off_tells_nothing(seconds: int) -> None:
+def test_a_monitor_without_connectivity_reports_nothing(seconds: int) -> None:
     world = World()
 
     world.play(seconds + 400, network=but(100, 100 + seconds))
@@ -97,7 +97,7 @@ def test_watcher_that_is_cut_off_tells_nothing(seconds: int) -> None:
     assert all(it.green for it in world.said)
 
 
-def test_watcher_that_was_cut_off_tells_of_a_site_that_is_gone_all_the_same() -> None:
+def test_a_reconnected_monitor_reports_a_site_that_is_still_down() -> None:
     world = World()
 
     world.play(600, site=but(150, 600), swarm=but(150, 600), network=but(100, 300))
@@ -106,7 +106,7 @@ def test_watcher_that_was_cut_off_tells_of_a_site_that_is_gone_all_the_same() ->
     assert 325 <= world.outages[0][0] <= 370
 
 
-def test_deployment_that_takes_twenty_seconds_is_left_in_peace() -> None:
+def test_a_deployment_of_twenty_seconds_is_not_an_outage() -> None:
     world = World()
 
     world.play(600, site=but(100, 120), swarm=but(100, 140))
@@ -114,7 +114,7 @@ def test_deployment_that_takes_twenty_seconds_is_left_in_peace() -> None:
     assert world.outages == []
 
 
-def test_site_that_never_answered_is_not_missed() -> None:
+def test_a_site_that_never_responded_is_not_reported() -> None:
     world = World(knows_site=False)
 
     world.play(600, site=never)
@@ -123,7 +123,7 @@ def test_site_that_never_answered_is_not_missed() -> None:
     assert world.said == []
 
 
-def test_site_that_comes_and_goes_is_one_outage() -> None:
+def test_a_flapping_site_is_one_outage() -> None:
     world = World()
 
     world.play(900, site=lambda it: it < 100 or it > 600 or it % 40 >= 35)
@@ -131,7 +131,7 @@ def test_site_that_comes_and_goes_is_one_outage() -> None:
     assert world.told == [(True, False), (False, False)]
 
 
-def test_outage_goes_on_after_a_restart_until_the_site_was_seen_to_be_well() -> None:
+def test_an_outage_continues_after_a_restart_until_the_site_is_seen_healthy() -> None:
     world = World()
     world.play(300, site=but(100, 300))
 
@@ -147,7 +147,7 @@ def test_outage_goes_on_after_a_restart_until_the_site_was_seen_to_be_well() -> 
     assert world.outages[-1][1].number == 1
 
 
-def test_watcher_that_stood_still_has_seen_nothing_meanwhile() -> None:
+def test_a_suspended_monitor_assumes_nothing_about_the_gap() -> None:
     world = World()
     world.play(100)
 
@@ -157,7 +157,7 @@ def test_watcher_that_stood_still_has_seen_nothing_meanwhile() -> None:
     assert world.outages == []
 
 
-def test_log_hears_what_is_believed_of_the_site_and_again_each_hour() -> None:
+def test_the_site_status_is_logged_on_change_and_every_hour() -> None:
     world = World()
 
     world.play(8_000, site=but(100, 300))
@@ -179,7 +179,7 @@ def spells(random_: random.Random, last: int) -> At:
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_whatever_fails_only_what_is_true_is_told_and_all_of_it_ends(seed: int) -> None:
+def test_under_any_failures_only_real_outages_are_reported_and_all_end(seed: int) -> None:
     random_, world = random.Random(seed), World()
     site, swarm, network = (
         spells(random_, 3_000) if random_.random() < 0.8 else always for _ in range(3)

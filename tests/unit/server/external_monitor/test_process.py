@@ -126,7 +126,7 @@ async def scene(folder: Path) -> AsyncGenerator[Scene]:
             await found.site.stop()
 
 
-async def test_site_that_stops_and_then_hangs_is_one_message_until_it_was_seen_to_be_well(
+async def test_a_site_that_stops_and_then_hangs_is_one_message_until_it_is_healthy(
     tmp_path: Path,
 ) -> None:
     async with scene(tmp_path) as it, it.watcher():
@@ -151,7 +151,7 @@ async def test_site_that_stops_and_then_hangs_is_one_message_until_it_was_seen_t
         assert "secret-page" not in str((it.office.slack.messages, it.office.pagerduty.events))
 
 
-async def test_whole_site_that_is_gone_is_told_once_although_the_watcher_starts_anew(
+async def test_a_lost_site_is_reported_once_although_the_monitor_restarts(
     tmp_path: Path,
 ) -> None:
     async with scene(tmp_path) as it:
@@ -170,7 +170,7 @@ async def test_whole_site_that_is_gone_is_told_once_although_the_watcher_starts_
         assert len(it.office.pagerduty.alerts) == 1
 
 
-async def test_watcher_that_is_cut_off_tells_nobody_and_a_command_hears_of_what_is_true(
+async def test_a_disconnected_monitor_notifies_nobody_and_a_command_gets_real_outages(
     tmp_path: Path,
 ) -> None:
     async with scene(tmp_path) as it, TestServer(web.Application()) as elsewhere:
@@ -196,7 +196,7 @@ async def test_watcher_that_is_cut_off_tells_nobody_and_a_command_hears_of_what_
             assert (alarm["kind"], alarm["id"]) == ("handed-over", "outside-site-1")
 
 
-async def test_watcher_that_could_tell_nobody_does_not_begin(tmp_path: Path) -> None:
+async def test_a_monitor_without_a_channel_does_not_start(tmp_path: Path) -> None:
     nobody = MonitorTarget(
         "shop", "checkout", "http://127.0.0.1:9/", tmp_path, NotifierProcessConfig()
     )
@@ -204,7 +204,7 @@ async def test_watcher_that_could_tell_nobody_does_not_begin(tmp_path: Path) -> 
         await run_external_monitor(nobody, Swarm(SystemClock()), SystemClock())
 
 
-async def test_watcher_that_could_not_know_whether_it_is_cut_off_does_not_begin(
+async def test_a_monitor_without_a_connectivity_check_does_not_start(
     tmp_path: Path,
 ) -> None:
     ways = NotifierProcessConfig(NotifyConfig(command=("/bin/true",)))

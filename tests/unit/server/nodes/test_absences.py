@@ -21,19 +21,19 @@ def notices(deed_ms: int) -> list[str]:
     return [*absences.notices(301_000)]
 
 
-def test_what_a_place_did_is_told_though_its_clock_is_a_minute_behind() -> None:
+def test_the_action_of_a_node_is_reported_although_its_clock_is_a_minute_behind() -> None:
     (told,) = notices(220_000 - FRESH_MS)
 
     assert told.endswith("while cut off it used a permit: restart-service stock (done)")
 
 
-def test_what_it_did_long_before_is_no_news() -> None:
+def test_an_action_from_long_before_is_not_reported() -> None:
     (told,) = notices(100_000)
 
     assert told == "db1 is reachable again after 1 min 40 s"
 
 
-def test_people_are_told_what_is_not_watched_while_a_machine_is_silent() -> None:
+def test_services_on_a_silent_node_are_reported_as_unmonitored() -> None:
     absences, at = NodeAbsenceTracker(), {DB1: "db1", AuthorId("engine"): ""}
     assert [*absences.silent(FLEET, at, 0)] == []
     absences.hear(DB1, 1_000)

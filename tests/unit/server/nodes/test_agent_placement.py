@@ -22,7 +22,7 @@ def test_with_machines_enough_no_two_agents_share_one() -> None:
     assert "detection-1" not in moves
 
 
-def test_who_stands_well_does_not_move() -> None:
+def test_a_well_placed_agent_does_not_move() -> None:
     assert plan_agent_moves(AT_HOME | plan_agent_moves(AT_HOME, ["a", "b"]), ["a", "b"]) == {}
 
 

@@ -33,7 +33,7 @@ def wanted(
     return _wanted(paths, CHARTER, before)
 
 
-def test_who_is_connected_stays_while_the_engines_own_door_cannot_be_had(paths: DataPaths) -> None:
+def test_connected_nodes_stay_while_the_engine_listener_is_unavailable(paths: DataPaths) -> None:
     before = wanted(paths, OPEN, RemoteBusConfig())
     assert [*before.members] == ["db1"]
 

@@ -40,7 +40,7 @@ def test_a_machine_that_has_joined_gets_a_server_of_the_bus_all_the_same(
     assert papers.serves == "192.168.1.7:8800"
 
 
-def test_a_place_is_told_where_the_engine_is_now(
+def test_a_node_can_be_given_the_new_address_of_the_engine(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     papers = NodeCredentials(DataPaths(tmp_path).make())
@@ -57,7 +57,7 @@ def test_a_place_is_told_where_the_engine_is_now(
     assert papers.known == replace(known, url="wss://10.0.0.2:8700")
 
 
-async def test_who_opens_another_door_reads_what_to_do_at_each_place(
+async def test_changing_the_listen_address_prints_the_command_for_each_node(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     paths = DataPaths(tmp_path).make()
@@ -90,7 +90,7 @@ def test_a_server_of_the_bus_needs_two_ports(
     assert address in capsys.readouterr().err
 
 
-async def test_a_machine_that_is_a_place_already_is_told_how_to_go_on(
+async def test_a_machine_that_is_already_a_node_gets_the_next_steps(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     name, paths = AuthorId("db1"), DataPaths(tmp_path).make()
@@ -104,7 +104,7 @@ async def test_a_machine_that_is_a_place_already_is_told_how_to_go_on(
     assert "place remove db1" in said
 
 
-async def test_the_key_that_is_ordered_in_is_that_of_the_machine_which_was_shown(
+async def test_the_committed_key_is_that_of_the_machine_that_was_shown(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     standing = ClusterConfigStatus(0, 0, 0, 3, FLEET)

@@ -266,7 +266,7 @@ def test_a_node_is_named_after_its_host(host_name: str, name: str) -> None:
 
 
 @pytest.mark.parametrize("host_name", ["localhost.localdomain", "", "..."])
-def test_a_host_without_a_name_is_told_to_give_one(host_name: str) -> None:
+def test_a_host_without_a_name_is_asked_to_give_one(host_name: str) -> None:
     with pytest.raises(Malformed, match="--name"):
         node_name_of(host_name)
 

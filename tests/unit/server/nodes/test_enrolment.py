@@ -58,7 +58,7 @@ def refusal(paths: DataPaths, bus_key: str, server: RemoteBusServer | None = Non
     return answer.words if answer.refused else ""
 
 
-def test_a_place_comes_to_the_bus_by_its_key_and_has_a_server(
+def test_a_node_joins_the_bus_with_its_key_and_runs_a_server(
     paths: DataPaths, server: RemoteBusServer, tmp_path: Path
 ) -> None:
     key = BusKey(tmp_path / "one").public
@@ -80,7 +80,7 @@ def test_a_server_from_before_permissions_stays_but_does_not_move(
         assert server_at(paths, "db1") == server
 
 
-def test_no_place_takes_the_key_of_another(paths: DataPaths, tmp_path: Path) -> None:
+def test_no_node_can_use_the_key_of_another(paths: DataPaths, tmp_path: Path) -> None:
     key = BusKey(tmp_path / "one").public
     paths.bus_member("db2").write_text(key + "\n")
 
@@ -105,7 +105,7 @@ def test_a_server_that_others_could_not_read_is_refused(
     assert server_at(paths, "db1") is None
 
 
-def test_a_place_that_was_away_is_told_of_a_freeze(paths: DataPaths, tmp_path: Path) -> None:
+def test_a_returning_node_is_informed_of_a_freeze(paths: DataPaths, tmp_path: Path) -> None:
     court = Court()
     _, noted = court.sign(DETECTION, AutomationFrozen(CommandId("not his to say")))
     _, frozen = court.sign(OPERATOR, AutomationFrozen(CommandId("f")))
@@ -116,7 +116,7 @@ def test_a_place_that_was_away_is_told_of_a_freeze(paths: DataPaths, tmp_path: P
     assert msgspec.json.decode(answer.words, type=NodeResponse).word == frozen
 
 
-def test_only_servers_of_the_bus_learn_the_word_between_them(
+def test_only_bus_servers_get_the_cluster_password(
     paths: DataPaths, server: RemoteBusServer, tmp_path: Path
 ) -> None:
     key = BusKey(tmp_path / "one").public

@@ -58,14 +58,14 @@ def test_anything_else_is_refused_with_its_reason(
         read_request(signed_request(request(**but), KEY), key, CLUSTER, VERIFIER, NOW)
 
 
-def test_more_than_a_machine_has_is_refused_unread() -> None:
+def test_an_oversized_request_is_rejected_unread() -> None:
     bomb = replace(request(), found=zlib.compress(bytes(64 << 20), 9))
 
     with pytest.raises(Malformed, match="more than 262144 bytes"):
         bomb.what_runs()
 
 
-def test_what_runs_on_a_machine_is_read_in_time_that_grows_with_it() -> None:
+def test_the_service_list_of_a_machine_is_read_in_linear_time() -> None:
     def fleet(share: float) -> NodeRequest:
         names = (f"service-{n}" for n in range(int(MAX_SERVICES * share)))
         return request(NodeInventory(tuple(ServiceSpec(name, "http", "1") for name in names)))

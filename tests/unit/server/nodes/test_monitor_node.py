@@ -5,7 +5,7 @@ from tests.court import AGENTS, Court
 from tests.unit.remediation.actuator.hands import Wall
 
 
-def test_a_swarm_is_heard_while_its_engine_and_enough_agents_to_decide_are() -> None:
+def test_a_swarm_is_alive_while_its_engine_and_a_quorum_of_agents_are() -> None:
     line = _MonitorSwarmLink(None, Court().genesis, Wall())
     line._hear_trouble("trouble.engine", b"0")
 

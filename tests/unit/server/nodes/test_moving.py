@@ -48,7 +48,7 @@ def moved(monkeypatch: pytest.MonkeyPatch, paths: DataPaths) -> list[MemberMoved
 
 
 @pytest.mark.parametrize(("stands", "said"), [("db1", 1), ("", 0)])
-def test_who_is_replaced_comes_home(
+def test_a_replaced_agent_returns_to_the_engine_host(
     paths: DataPaths,
     moved: list[MemberMoved],
     stands: str,

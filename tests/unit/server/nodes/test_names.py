@@ -15,15 +15,13 @@ calls = ["search"]
 """
 
 
-def test_the_newcomer_gets_the_name_of_its_place() -> None:
+def test_a_conflicting_new_service_gets_its_node_name_as_a_suffix() -> None:
     assert unique_service_name("search", "db1", {"search": "web1"}) == "search-db1"
     assert unique_service_name("search", "db1", {"search": "db1"}) == "search"
     assert unique_service_name("search", "db1", {}) == "search"
 
 
-def test_it_is_called_so_by_its_callers_too_and_as_before_once_the_other_has_gone_or_come_here() -> (
-    None
-):
+def test_the_suffix_also_applies_to_callers_and_is_dropped_when_the_conflict_ends() -> None:
     apart = resolve_name_conflicts(TEXT, "db1", {"search": "web1", "front": "db1"})
 
     assert apart == TEXT.replace('"search"', '"search-db1"')

@@ -56,7 +56,7 @@ def test_freeze_on_a_cut_off_node_stops_it_and_names_the_others(
 
 
 @pytest.mark.usefixtures("node")
-def test_thaw_on_a_node_says_where_to_run_it() -> None:
+def test_unfreeze_on_a_node_says_where_to_run_it() -> None:
     with pytest.raises(CommandError, match="on the engine's host"):
         run_freeze("thaw")
 

@@ -232,7 +232,7 @@ async def test_a_freeze_without_authority_or_from_the_far_future_is_not_adopted(
     assert not hosts.frozen
 
 
-async def test_an_external_monitor_is_told_where_to_freeze(hosts: Hosts) -> None:
+async def test_an_external_monitor_explains_where_to_freeze(hosts: Hosts) -> None:
     with pytest.raises(CommandError, match="cannot freeze"):
         NodeFreeze(hosts.papers(MONITOR))
 

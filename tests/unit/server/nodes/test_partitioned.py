@@ -69,7 +69,9 @@ async def test_a_state_that_is_older_than_the_restart_uses_up_no_permission(tmp_
     assert len(shop.performed) == 1
 
 
-async def test_hands_that_die_over_it_have_used_their_permission(tmp_path: Path) -> None:
+async def test_an_executor_that_crashes_during_the_action_has_used_its_permit(
+    tmp_path: Path,
+) -> None:
     shop = Shop({ServiceName("stock"): FIRST})
     for _ in range(2):
         shop.kill_before = True
@@ -80,7 +82,7 @@ async def test_hands_that_die_over_it_have_used_their_permission(tmp_path: Path)
     assert not shop.performed
 
 
-async def test_hands_whose_orchestrator_cannot_be_reached_go_on(tmp_path: Path) -> None:
+async def test_an_executor_continues_when_its_orchestrator_is_unreachable(tmp_path: Path) -> None:
     shop = Shop({ServiceName("stock"): FIRST}, unreachable=1)
 
     await watched(tmp_path / "alone.json", shop, 14)
@@ -88,7 +90,7 @@ async def test_hands_whose_orchestrator_cannot_be_reached_go_on(tmp_path: Path) 
     assert len(shop.performed) == 1
 
 
-async def test_what_is_certified_while_hands_act_alone_finds_another_run() -> None:
+async def test_an_action_certified_during_a_local_restart_finds_another_process_instance() -> None:
     shop = Shop({ServiceName("stock"): FIRST})
     begun, go_on = asyncio.Event(), asyncio.Event()
     perform = shop.perform
@@ -115,7 +117,7 @@ async def test_what_is_certified_while_hands_act_alone_finds_another_run() -> No
     assert outcomes == [OutcomeKind.DONE, OutcomeKind.NOT_DONE]
 
 
-async def test_a_place_that_was_removed_is_not_cut_off(
+async def test_a_removed_node_does_not_count_as_partitioned(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     shop = Shop({ServiceName("stock"): FIRST})

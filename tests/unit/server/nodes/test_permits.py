@@ -35,7 +35,7 @@ def asked(fleet=FLEET, status=DEAD, gone=GONE, done=(), place="db1", now=NOW) ->
     return permitted_restarts(now, fleet, place, FleetStatus((status,)), gone, done)
 
 
-def test_a_dead_service_is_started_anew_where_the_fleet_permits_it() -> None:
+def test_a_dead_service_is_restarted_if_the_fleet_permits_it() -> None:
     assert asked() == [RestartService("stock", RUN)]
     assert asked(done=[DID]) == [RestartService("stock", RUN)]
 
@@ -60,7 +60,7 @@ def test_without_permission_or_need_nothing_is_done(but: dict[str, object]) -> N
     assert asked(**but) == []
 
 
-def test_who_hears_one_agent_of_five_is_cut_off() -> None:
+def test_a_node_that_reaches_one_of_five_agents_is_partitioned() -> None:
     heard = AgentContacts(("a", "b", "c"), 2, 0)
 
     assert not heard.is_cut_off(PARTITION_AFTER_MS)

@@ -18,7 +18,7 @@ from tests.unit.server.nodes.test_reports import FLEET, KEY, said
 @pytest.mark.parametrize(
     ("listener", "hears"), [(AGENTS[0], ["front"]), (AGENTS[1], []), (ENGINE, [])]
 )
-async def test_the_engines_word_on_its_own_services_counts_for_agents_elsewhere(
+async def test_the_engine_report_on_its_own_services_counts_for_remote_agents(
     listener: AuthorId, hears: list[str]
 ) -> None:
     posts = {ENGINE: EnrolledKey(EnrolledRole.WATCHER, KEY.public_key)}

@@ -14,7 +14,7 @@ from tests.unit.server.nodes.test_reports import charter as charter
 from tests.until import until
 
 
-async def test_more_than_one_report_holds_goes_in_several(charter) -> None:
+async def test_data_that_exceeds_one_report_is_split_into_several(charter) -> None:
     bus, heard = MemoryBus(), list[NodeTelemetryReport]()
     eyes = NodeTelemetryReporter(charter.cluster, "db1", KEY, Wall())
     await bus.subscribe("seen.*", lambda _, raw: heard.append(read_report(raw, charter, VERIFIER)))

@@ -66,7 +66,7 @@ def said(charter: EpochConfig, **but: object) -> NodeTelemetryReport:
     )
 
 
-def test_what_is_said_of_others_services_is_left_out(charter: EpochConfig) -> None:
+def test_data_about_services_of_other_nodes_is_dropped(charter: EpochConfig) -> None:
     report = read_report(signed_report(said(charter), KEY), charter, Ed25519Verifier())
 
     seen, records = unpack_report(report, charter, FLEET, 2_000)
@@ -77,7 +77,7 @@ def test_what_is_said_of_others_services_is_left_out(charter: EpochConfig) -> No
     assert [(it.service, it.t) for it in records] == [("stock", 7.0)]
 
 
-def test_what_is_left_of_a_service_that_was_moved_says_nothing_of_it() -> None:
+def test_leftovers_of_a_moved_service_are_ignored() -> None:
     names = ("front", "stock", "newcomer")
     both = StatusObservation(1, FleetStatus(tuple(ServiceStatus(it, False, None) for it in names)))
 
@@ -88,7 +88,7 @@ def test_what_is_left_of_a_service_that_was_moved_says_nothing_of_it() -> None:
     assert known("db1") == ["stock", "newcomer"]
 
 
-def test_no_place_has_a_service_elsewhere_repaired_by_its_word_alone(charter: EpochConfig) -> None:
+def test_the_report_of_one_node_cannot_trigger_a_fix_on_another(charter: EpochConfig) -> None:
     fleet = replace(FLEET, call=(CallSpec("stock", "front"),))
     window = create_window(fleet, awaits_all=False)
     for second in range(400):
@@ -103,7 +103,7 @@ def test_no_place_has_a_service_elsewhere_repaired_by_its_word_alone(charter: Ep
     assert is_relayed_only(window, ["front"], now_ms)
 
 
-def test_nothing_was_seen_later_than_it_was_said(charter: EpochConfig) -> None:
+def test_no_observation_is_dated_after_its_report(charter: EpochConfig) -> None:
     seen = encode_observations([HealthObservation(10**15, "stock", HealthCheckResult.SILENT)])
     report = said(charter, seen=seen, points=(MetricPoint(1e12, "stock", "cpu", 1.0),))
 
@@ -116,7 +116,7 @@ def test_nothing_was_seen_later_than_it_was_said(charter: EpochConfig) -> None:
     ("but", "why"),
     [({"author": "db2"}, "no place"), ({"cluster": bytes(32)}, "no place"), ({}, "verify")],
 )
-def test_whoever_holds_another_key_is_not_heard(
+def test_a_report_signed_with_another_key_is_rejected(
     charter: EpochConfig, but: dict[str, object], why: str
 ) -> None:
     signer = KEY if but else Ed25519Signer.from_seed(bytes([1]) * 32)
@@ -125,7 +125,7 @@ def test_whoever_holds_another_key_is_not_heard(
         read_report(signed_report(said(charter, **but), signer), charter, Ed25519Verifier())
 
 
-def test_a_report_is_heard_once_and_its_clock_may_be_wrong(charter: EpochConfig) -> None:
+def test_a_report_is_accepted_once_and_its_clock_may_be_wrong(charter: EpochConfig) -> None:
     clocks, report = NodeClockOffsets(), said(charter)
 
     assert clocks.is_new(report)

@@ -31,12 +31,12 @@ def _message(**alert: object) -> bytes:
     return msgspec.json.encode({"version": "4", "status": "firing", "alerts": [known | alert]})
 
 
-def test_a_firing_alert_begins_when_it_says() -> None:
+def test_a_firing_alert_is_dated_by_its_start_time() -> None:
     batch = alertmanager.read(_message())
     assert batch.records == (AlertRecord(1_767_225_600.0, "orders", "HighErrors", True, "abc"),)
 
 
-def test_a_resolved_alert_ends_when_it_says() -> None:
+def test_a_resolved_alert_is_dated_by_its_end_time() -> None:
     batch = alertmanager.read(_message(status="resolved", endsAt="2026-01-01T00:01:00Z"))
     assert batch.records == (AlertRecord(1_767_225_660.0, "orders", "HighErrors", False, "abc"),)
 
@@ -48,7 +48,7 @@ def test_an_alert_that_names_no_service_is_counted() -> None:
 
 
 @pytest.mark.parametrize("name", ["DatasourceNoData", "DatasourceError"])
-def test_a_rule_that_cannot_be_judged_is_trouble_of_its_source(name: str) -> None:
+def test_a_rule_evaluation_error_is_reported_as_a_problem_of_the_source(name: str) -> None:
     labels = {"alertname": name, "rulename": "Orders slow", "service": "payments"}
     batch = alertmanager.read(_message(labels=labels), FLEET)
     over = alertmanager.read(_message(labels=labels, status="resolved"), FLEET)
@@ -71,9 +71,7 @@ def test_a_rule_that_cannot_be_judged_is_trouble_of_its_source(name: str) -> Non
         ("", 1),
     ],
 )
-def test_an_alert_whose_own_rule_says_that_nothing_is_wrong_is_none(
-    severity: str, fires: int
-) -> None:
+def test_an_alert_that_its_own_rule_marks_as_harmless_is_ignored(severity: str, fires: int) -> None:
     labels = {
         "alertname": "InfoInhibitor",
         "service": "kubelet",
@@ -106,7 +104,7 @@ def test_an_alert_is_about_the_first_label_that_the_manifest_knows(
     assert alert.service == service
 
 
-def test_an_alert_about_no_service_of_the_manifest_is_told_with_both_sides_names() -> None:
+def test_an_alert_for_an_unknown_service_is_reported_with_its_names_and_the_known_ones() -> None:
     batch = alertmanager.read(_message(labels=SCRAPED | {"pod": "mail-0"}), FLEET)
     assert (batch.records, batch.rejected) == ((), 1)
     assert batch.why == (
@@ -115,14 +113,14 @@ def test_an_alert_about_no_service_of_the_manifest_is_told_with_both_sides_names
     )
 
 
-def test_no_secret_of_a_label_is_repeated() -> None:
+def test_secrets_in_labels_are_not_echoed() -> None:
     address = "http://mail:8025/?token=" + "s3cr3t" * 4
     batch = alertmanager.read(_message(labels={"alertname": "Down", "target": address}), FLEET)
     assert "mail" in batch.why
     assert "s3cr3t" not in batch.why
 
 
-def test_an_alert_of_grafana_is_read_as_alertmanagers() -> None:
+def test_a_grafana_alert_is_parsed_like_one_from_alertmanager() -> None:
     message = msgspec.json.decode(_message(startsAt="2026-01-01T02:00:00+02:00"))
     message |= {"version": "1", "orgId": 1, "title": "[FIRING:1]", "state": "alerting"}
     batch = alertmanager.read(msgspec.json.encode(message), FLEET)
@@ -131,7 +129,7 @@ def test_an_alert_of_grafana_is_read_as_alertmanagers() -> None:
     assert batch.records == (AlertRecord(1_767_225_600.0, "orders", "HighErrors", True, "abc"),)
 
 
-def test_alerts_without_fingerprints_are_told_apart_by_their_labels() -> None:
+def test_alerts_without_fingerprints_are_distinguished_by_their_labels() -> None:
     labels = [{"alertname": name, "service": "orders"} for name in ("Slow", "Down", "Slow")]
     found = [alertmanager.read(_message(labels=it, fingerprint="")).records[0] for it in labels]
     slow, down, again = (alert.fingerprint for alert in found if isinstance(alert, AlertRecord))
@@ -143,17 +141,17 @@ def test_a_resolved_alert_without_an_end_ended_where_it_began() -> None:
     assert alert == AlertRecord(1_767_225_600.0, "orders", "HighErrors", False, "abc")
 
 
-def test_nothing_that_was_written_for_people_gets_through() -> None:
+def test_free_text_annotations_are_dropped() -> None:
     assert "restart everything" not in str(alertmanager.read(_message()))
 
 
 @pytest.mark.parametrize("body", [b"", b"{}", b"[1]", b'{"version": "3", "alerts": []}', b"\xff"])
-def test_another_message_is_one_error(body: bytes) -> None:
+def test_a_message_that_is_not_an_alert_webhook_is_one_error(body: bytes) -> None:
     with pytest.raises(Malformed, match="Alertmanager"):
         alertmanager.read(body)
 
 
 @given(st.binary(max_size=100))
-def test_whatever_the_bytes_are_they_are_read_or_refused(body: bytes) -> None:
+def test_arbitrary_bytes_are_parsed_or_rejected(body: bytes) -> None:
     with pytest.raises(Malformed):
         alertmanager.read(body)

@@ -10,7 +10,7 @@ from tests.unit.core.aws.ecs import Ecs
 from tests.unit.core.aws.service import clients_of
 
 
-async def test_services_whose_page_is_refused_are_left_out_and_the_others_told() -> None:
+async def test_services_whose_api_page_is_rejected_are_left_out_and_the_others_reported() -> None:
     ecs, seen = Ecs(), list[Observation]()
     bindings = {name: EcsService("shop", name) for name in ("orders", "stock")}
     ended = ecs.start("orders")

@@ -74,7 +74,7 @@ def test_an_alarm_is_read_without_the_envelope_of_its_topic() -> None:
     assert alarm_in(bare, {}, "ServiceName") == alarm_in(_message(), {}, "ServiceName")
 
 
-def test_an_alarm_that_a_rule_of_eventbridge_sends_is_the_same_alarm() -> None:
+def test_an_alarm_sent_by_eventbridge_is_parsed_the_same() -> None:
     metric = {"dimensions": {"ServiceName": "orders"}, "name": "Errors", "namespace": "Shop"}
     event = {
         "detail-type": "CloudWatch Alarm State Change",
@@ -97,7 +97,7 @@ def test_an_alarm_is_over_when_it_is_ok_and_not_when_it_has_no_data() -> None:
     assert (is_without_data(over), is_without_data(unknown)) == (False, True)
 
 
-def test_nothing_that_was_written_for_people_gets_through() -> None:
+def test_free_text_descriptions_are_dropped() -> None:
     assert "restart" not in str(alarm_in(_message(), {}, "ServiceName"))
 
 
@@ -106,18 +106,18 @@ def test_nothing_that_was_written_for_people_gets_through() -> None:
     ["", "{}", "[1]", '{"Type":"n","Message":"no"}', _message(NewStateValue="?"), _message(StateChangeTime="x")],
     ids=["empty", "object", "list", "no alarm", "no state", "no time"],
 )  # fmt: skip
-def test_what_is_no_alarm_is_one_error(body: str) -> None:
+def test_a_message_that_is_not_an_alarm_is_one_error(body: str) -> None:
     with pytest.raises(Malformed, match="CloudWatch"):
         alarm_in(body, {}, "ServiceName")
 
 
 @given(st.text(max_size=200))
-def test_whatever_the_text_is_it_is_an_alarm_or_refused(body: str) -> None:
+def test_arbitrary_text_is_parsed_as_an_alarm_or_rejected(body: str) -> None:
     with pytest.raises(Malformed):
         alarm_in(body, {}, "ServiceName")
 
 
-def test_the_states_of_all_alarms_are_alerts_too() -> None:
+def test_polled_alarm_states_also_become_alerts() -> None:
     alarm = {
         "AlarmName": "orders-errors",
         "StateValue": "OK",
@@ -128,7 +128,7 @@ def test_the_states_of_all_alarms_are_alerts_too() -> None:
     assert found == AlertRecord(AT.timestamp(), "orders", "orders-errors", False, "orders-errors")
 
 
-def test_metric_data_is_told_apart_by_the_query_that_asked() -> None:
+def test_metric_data_is_matched_to_its_query() -> None:
     (query,) = queries([ERRORS], 60)
     assert query["MetricStat"]["Metric"]["Dimensions"] == [
         {"Name": "ServiceName", "Value": "orders"}
@@ -142,7 +142,7 @@ def test_metric_data_is_told_apart_by_the_query_that_asked() -> None:
     assert batch.rejected == 1
 
 
-def test_of_a_second_answer_only_late_and_corrected_values_are_news() -> None:
+def test_a_repeated_response_yields_only_late_and_corrected_values() -> None:
     told, later = MetricDeduplicator(), AT + timedelta(minutes=1)
     first = {"Id": "m0", "Timestamps": [AT], "Values": [3.0]}
     second = {"Id": "m0", "Timestamps": [AT, later], "Values": [3.0, 1.0]}

@@ -43,7 +43,7 @@ class Watch:
         return {"MetricDataResults": [{"Id": "m0", "Timestamps": times, "Values": values}]}
 
 
-async def test_values_that_are_there_minutes_later_are_told_once_each() -> None:
+async def test_values_that_appear_minutes_late_are_delivered_once_each() -> None:
     watch, intake = Watch(late_s=420), Intake()
     clients = clients_of(cloudwatch=watch)
     source = CloudWatch(
@@ -110,7 +110,7 @@ def bodies(intake: Intake) -> list[int]:
     return sorted(int(record.body) for record in intake.take() if isinstance(record, LogRecord))
 
 
-async def test_a_long_answer_is_read_on_where_it_stopped_also_after_a_refusal() -> None:
+async def test_pagination_resumes_where_it_stopped_even_after_a_rejected_request() -> None:
     logs, intake = Logs(events=75, page=3), Intake()
     source, client = reader(logs, intake)
 
@@ -126,7 +126,7 @@ async def test_a_long_answer_is_read_on_where_it_stopped_also_after_a_refusal() 
     assert bodies(intake) == list(range(75))
 
 
-async def test_each_of_very_many_lines_of_a_minute_is_told_once() -> None:
+async def test_very_many_lines_in_one_minute_are_delivered_once_each() -> None:
     logs, intake = Logs(events=12_000, page=10_000), Intake()
     source, client = reader(logs, intake)
 
@@ -156,7 +156,7 @@ class Alarms:
         return {f"{kind}s": alarms for kind, alarms in known.items() if kind in AlarmTypes}
 
 
-async def test_composite_alarms_count_and_one_without_data_tells_nothing() -> None:
+async def test_composite_alarms_count_and_an_alarm_without_data_is_ignored() -> None:
     watch, intake, clients = Watch(0), Intake(), clients_of(cloudwatch=Alarms())
     services = dict.fromkeys(("slow", "errors", "bad"), "orders")
     settings = CloudWatchConfig(alarm_services=services)
@@ -194,7 +194,7 @@ class Queue:
         return {}
 
 
-async def test_an_alarm_that_went_to_a_reader_that_ended_is_there_again_soon() -> None:
+async def test_an_alarm_received_by_a_reader_that_exited_is_redelivered_soon() -> None:
     watch, intake = Watch(0), Intake()
     queue = Queue(watch)
     clients = clients_of(sqs=queue)

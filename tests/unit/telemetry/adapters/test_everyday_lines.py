@@ -402,7 +402,7 @@ warning - Failed to allocate directory watch: Too many open files
 
 
 @pytest.mark.parametrize("row", LINES.strip("\n").split("\n"))
-def test_a_line_is_read_as_who_runs_its_program_reads_it(row: str) -> None:
+def test_a_line_gets_the_expected_severity_and_cause(row: str) -> None:
     severity, cause, line = row.split(" ", 2)
 
     record = read(line.encode(), LogFormat.PLAIN, "orders", 1_766_387_521.0)
@@ -434,7 +434,7 @@ START   : New Diagnostic Log file""",
 
 
 @pytest.mark.parametrize("program", HEADED)
-def test_a_level_on_a_line_of_its_own_is_that_of_the_next_ones(program: str) -> None:
+def test_a_level_on_its_own_line_applies_to_the_following_lines(program: str) -> None:
     reader = LogReader(LogFormat.PLAIN, "orders")
     records = [reader.read(line.encode(), 1.0) for line in HEADED[program].splitlines()]
 

@@ -19,7 +19,7 @@ from engine.telemetry.probe_schedule import RequestOutcome, RotationSlot
 from engine.telemetry.samples import HealthCheckResult
 
 
-async def test_each_who_wants_to_know_hears_of_the_one_request_for_a_page() -> None:
+async def test_one_request_to_a_url_serves_all_its_consumers() -> None:
     asked, told = list[str](), asyncio.Queue[tuple[str, HealthCheckResult, int]]()
 
     async def answer(request: web.Request) -> web.Response:
@@ -48,7 +48,7 @@ async def test_each_who_wants_to_know_hears_of_the_one_request_for_a_page() -> N
     assert asked == ["/"]
 
 
-def test_the_page_of_users_keeps_nobody_from_asking_who_is_ill() -> None:
+def test_the_user_facing_probe_does_not_displace_checks_of_unhealthy_services() -> None:
     def question(url: str, service: str, promise: str = "") -> UrlCheck:
         return UrlCheck(url, {service}, lambda *_: None, promise=promise)
 
@@ -60,7 +60,7 @@ def test_the_page_of_users_keeps_nobody_from_asking_who_is_ill() -> None:
     assert urls_under_investigation(at, {"front", "app", "kept"}) == ["/", "/app"]
 
 
-async def test_a_page_is_asked_as_the_host_that_it_answers() -> None:
+async def test_a_url_is_requested_with_its_configured_host_name() -> None:
     async def answer(request: web.Request) -> web.Response:
         return web.Response(status=200 if request.host == "shop.invalid" else 400)
 
@@ -89,7 +89,7 @@ GREETINGS = {
 
 
 @pytest.mark.parametrize("greeting", GREETINGS)
-async def test_a_port_that_greets_with_having_no_connection_left_is_not_well(
+async def test_a_port_that_greets_with_too_many_connections_is_unhealthy(
     greeting: bytes,
 ) -> None:
     async def greet(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:

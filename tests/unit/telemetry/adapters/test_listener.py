@@ -129,7 +129,7 @@ async def test_logs_of_the_real_sdk_arrive(opened: Open) -> None:
     assert (record.service, record.severity, record.body) == ("orders", "warning", "slow answer")
 
 
-async def test_a_full_intake_sends_the_sender_away_and_nothing_is_counted_twice(
+async def test_a_full_intake_rejects_the_request_and_nothing_is_counted_twice(
     opened: Open,
 ) -> None:
     opened.intake.offer(Batch(tuple(MetricPoint(1.0, "a", "m", 1.0) for _ in range(100))))
@@ -160,14 +160,14 @@ TURNED_AWAY: dict[str, tuple[str, bytes, dict[str, str], int]] = {
 @pytest.mark.parametrize(
     ("path", "body", "headers", "status"), TURNED_AWAY.values(), ids=TURNED_AWAY
 )
-async def test_what_does_not_belong_here_is_turned_away(
+async def test_invalid_requests_are_rejected(
     opened: Open, path: str, body: bytes, headers: dict[str, str], status: int
 ) -> None:
     assert (await opened.post(path, body, **headers))[0] == status
     assert (opened.doors.turned_away, len(opened.intake)) == (1, 0)
 
 
-async def test_a_refusal_comes_in_the_form_of_the_request(opened: Open) -> None:
+async def test_an_error_response_uses_the_encoding_of_the_request(opened: Open) -> None:
     typed = {"Content-Type": "application/x-protobuf", **opened.headers}
     async with aiohttp.ClientSession(opened.url) as session:
         for body, why in ((b"\xff" * 9, "OTLP traces"), (b"\n" * 500, "OTLP traces")):
@@ -178,12 +178,12 @@ async def test_a_refusal_comes_in_the_form_of_the_request(opened: Open) -> None:
 
 
 @pytest.mark.parametrize("why", ["", "no", "n" * 127, "n" * 128, "für" * 9_000])
-def test_a_refusal_is_a_status_of_any_length(why: str) -> None:
+def test_an_error_status_can_hold_a_message_of_any_length(why: str) -> None:
     assert status_pb2.Status.FromString(otlp.encode_error(why)).message == why
 
 
 @pytest.mark.usefixtures("hurried")
-async def test_who_sends_too_slowly_is_told_to_send_it_again(
+async def test_a_slow_sender_is_asked_to_retry(
     opened: Open, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(listener, "READ_S", 0.2)
@@ -200,7 +200,7 @@ async def test_who_sends_too_slowly_is_told_to_send_it_again(
 
 
 @pytest.mark.usefixtures("hurried")
-async def test_callers_who_never_finish_cost_the_others_nothing(
+async def test_clients_that_never_finish_do_not_affect_others(
     opened: Open, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(listener, "IDLE_S", 0.2)
@@ -230,13 +230,13 @@ async def test_one_connection_too_many_is_closed_and_counted(opened: Open) -> No
         writer.close()
 
 
-async def test_no_door_opens_to_a_network_without_tls() -> None:
+async def test_no_endpoint_opens_beyond_loopback_without_tls() -> None:
     with pytest.raises(Malformed, match="beyond loopback"):
         async with serve_ingest(Intake(), TOKEN, ListenConfig(host="0.0.0.0"), SystemClock()):
             pass
 
 
-async def test_a_sender_is_told_of_what_names_no_service_of_the_manifest() -> None:
+async def test_a_sender_is_notified_of_data_for_unknown_services() -> None:
     intake, names = Intake(), ServiceNames(["payments"])
     alert = b'{"status":"firing","startsAt":"2026-01-01T00:00:00Z","labels":{"alertname":"Slow","service":"orders"}}'
     row = b'{"timeUnixNano":"1700000000000000000","body":{"stringValue":"disk is full"}}'

@@ -252,7 +252,9 @@ LINES = [
 @pytest.mark.parametrize(
     ("form", "line", "severity"), LINES, ids=[line[:40] for _, line, _ in LINES]
 )
-def test_a_line_is_as_bad_as_its_program_says(form: LogFormat, line: str, severity: str) -> None:
+def test_a_line_gets_the_severity_that_its_program_gave_it(
+    form: LogFormat, line: str, severity: str
+) -> None:
     record = read(line.encode(), form, "orders", 0.0)
 
     assert record is not None

@@ -59,20 +59,20 @@ NOW = 1_700_000_000.0
         (LogFormat.PLAIN, b"no warning, no panic: all well", "info", "no warning, no panic: all well", NOW),
     ],
 )  # fmt: skip
-def test_a_line_says_when_how_bad_and_what(
+def test_a_line_is_parsed_into_time_severity_and_body(
     form: LogFormat, line: bytes, severity: str, body: str, at: float
 ) -> None:
     assert read(line, form, "orders", NOW) == LogRecord(at, "orders", severity, body)
 
 
-def test_a_line_cannot_speak_for_another_service() -> None:
+def test_a_line_cannot_impersonate_another_service() -> None:
     found = read(b'{"msg":"x","service":"payments"}', LogFormat.JSON, "orders", NOW)
     assert found is not None
     assert found.service == "orders"
 
 
 @pytest.mark.parametrize("line", [b"", b"{}", b"null", b"[]", b'{"msg":3}', b"{" * 9_000])
-def test_what_is_no_object_with_a_message_is_nothing(line: bytes) -> None:
+def test_a_line_that_is_not_an_object_with_a_message_is_ignored(line: bytes) -> None:
     assert read(line, LogFormat.JSON, "orders", NOW) is None
     assert read(line, LogFormat.JOURNALD, "orders", NOW) is None
 

@@ -68,7 +68,7 @@ def test_a_gauge_is_a_point_and_its_attributes_are_part_of_its_name() -> None:
     ("temporality", "monotonic", "kind"),
     [(2, True, MetricKind.COUNTER), (1, True, MetricKind.DELTA), (2, False, MetricKind.GAUGE)],
 )
-def test_a_sum_is_counted_as_its_temporality_says(
+def test_a_sum_is_counted_according_to_its_temporality(
     temporality: int, monotonic: bool, kind: MetricKind
 ) -> None:
     metric = Metric(name="requests")
@@ -79,7 +79,7 @@ def test_a_sum_is_counted_as_its_temporality_says(
     assert batch.records == (MetricPoint(AT, "orders", "requests", 3.0, kind),)
 
 
-def test_a_histogram_is_what_prometheus_makes_of_it() -> None:
+def test_a_histogram_becomes_prometheus_style_series() -> None:
     metric = Metric(name="latency")
     metric.histogram.aggregation_temporality = 2  # type: ignore[assignment]
     metric.histogram.data_points.add(
@@ -118,12 +118,12 @@ def test_a_span_is_the_same_in_both_forms_with_hexadecimal_ids_in_json() -> None
     assert by_protobuf.records == (wanted,)
 
 
-def test_json_from_the_future_is_read_as_far_as_it_is_known() -> None:
+def test_unknown_json_fields_are_ignored() -> None:
     body = b'{"resourceSpans": [], "resourceThoughts": [{"traceId": "00"}]}'
     assert otlp.read(OtlpSignal.TRACES, body, json=True) == Batch(())
 
 
-def test_what_cannot_be_used_is_counted_and_told_to_its_sender() -> None:
+def test_unusable_records_are_counted_and_reported_to_the_sender() -> None:
     request = _spans("orders", 2)
     request.resource_spans[0].scope_spans[0].spans[0].trace_id = b"short"
     batch = otlp.read(OtlpSignal.TRACES, request.SerializeToString(), json=False)
@@ -135,14 +135,14 @@ def test_what_cannot_be_used_is_counted_and_told_to_its_sender() -> None:
     assert "16 bytes" in told.partial_success.error_message
 
 
-def test_a_full_success_says_nothing_more() -> None:
+def test_a_full_success_has_no_partial_success_field() -> None:
     body = otlp.encode_response(OtlpSignal.METRICS, Batch(()), json=False)
     assert not ExportMetricsServiceResponse.FromString(body).HasField("partial_success")
     assert msgspec.json.decode(otlp.encode_response(OtlpSignal.LOGS, Batch(()), json=True)) == {}
 
 
 @pytest.mark.parametrize("service", ["", "unknown_service:python", "x" * 300])
-def test_a_resource_without_a_name_is_nobodys(service: str) -> None:
+def test_a_resource_without_a_service_name_is_rejected(service: str) -> None:
     batch = otlp.read(OtlpSignal.TRACES, _spans(service).SerializeToString(), json=False)
     assert (batch.records, batch.rejected) == ((), 1)
 
@@ -170,7 +170,7 @@ def test_an_id_that_is_not_hexadecimal_is_named() -> None:
 
 
 @given(body=st.binary(max_size=200), signal=st.sampled_from(OtlpSignal), json=st.booleans())
-def test_whatever_the_bytes_are_they_are_read_or_refused(
+def test_arbitrary_bytes_are_parsed_or_rejected(
     body: bytes, signal: OtlpSignal, json: bool
 ) -> None:
     try:
@@ -219,7 +219,7 @@ def test_a_histogram_without_a_value_is_a_gap_and_no_0() -> None:
     assert (batch.records, batch.rejected) == ((), 0)
 
 
-def test_replicas_are_told_apart_by_their_resources() -> None:
+def test_replicas_are_distinguished_by_their_resources() -> None:
     request = ExportMetricsServiceRequest()
     for replica in ("a", "b", "b"):
         resource = _resource("orders")
@@ -232,7 +232,7 @@ def test_replicas_are_told_apart_by_their_resources() -> None:
     assert one != two == same
 
 
-def test_a_log_record_says_its_level_and_words_in_any_of_their_places() -> None:
+def test_a_log_records_level_and_body_are_read_from_any_of_their_fields() -> None:
     request = ExportLogsServiceRequest()
     rows = request.resource_logs.add(resource=_resource("orders")).scope_logs.add().log_records
     by_text = rows.add(time_unix_nano=AT_NS, severity_text="ERROR")
@@ -314,7 +314,7 @@ def test_a_level_is_read_wherever_a_collector_leaves_it(
         ),
     ],
 )
-def test_a_log_record_keeps_what_its_exception_says(attributes: dict, said: str) -> None:
+def test_a_log_record_keeps_its_exception_message(attributes: dict, said: str) -> None:
     row = {"timeUnixNano": str(AT_NS), "severityNumber": 17, "body": _any("not saved")}
     (record,) = _logged(row, attributes)
     counter = TemplateCounter()
@@ -340,7 +340,7 @@ def _logged(row: dict, attributes: dict) -> tuple[LogRecord, ...]:
     return tuple(it for it in records if isinstance(it, LogRecord))
 
 
-def test_log_records_without_any_level_are_told_of_with_what_would_help() -> None:
+def test_log_records_without_a_level_are_reported_with_a_fix() -> None:
     request = ExportLogsServiceRequest()
     rows = request.resource_logs.add(resource=_resource("orders")).scope_logs.add().log_records
     for said in ("order 7 taken", "order 8 taken", "order 9 taken", "ERROR disk is full"):

@@ -81,7 +81,9 @@ def sent(
         ({"server.address": "::1", "server.port": 80}, "::1:80", ()),
     ],
 )
-def test_whom_a_caller_called(attributes: Attributes, peer: str, names: tuple[str, ...]) -> None:
+def test_a_client_span_identifies_its_callee(
+    attributes: Attributes, peer: str, names: tuple[str, ...]
+) -> None:
     span = sent(attributes)
 
     assert (span.kind, span.peer, span.peer_names) == (SpanKind.CLIENT, peer, names)
@@ -100,13 +102,15 @@ def test_whom_a_caller_called(attributes: Attributes, peer: str, names: tuple[st
         ({"status": "500"}, None),
     ],
 )
-def test_how_its_call_went(attributes: Attributes, failed: bool | None) -> None:
+def test_a_client_span_gives_the_outcome_of_its_call(
+    attributes: Attributes, failed: bool | None
+) -> None:
     span = sent(attributes, error=True)
 
     assert (span.failed, span.error) == (failed, True)
 
 
-def test_a_server_says_nothing_of_its_own_address() -> None:
+def test_a_server_spans_own_address_is_not_a_peer() -> None:
     span = sent({"server.address": "orders", "http.response.status_code": 200}, SdkKind.SERVER)
 
     assert (span.kind, span.peer, span.failed) == (SpanKind.SERVER, "", False)
@@ -126,7 +130,7 @@ def test_a_server_says_nothing_of_its_own_address() -> None:
         ("", True),
     ],
 )
-def test_who_gave_up_or_was_refused_a_row_tells_nothing_against_the_callee(
+def test_a_cancelled_call_or_a_rejected_row_does_not_count_against_the_callee(
     thrown: str, error: bool
 ) -> None:
     """Many libraries report the error only in the span status."""

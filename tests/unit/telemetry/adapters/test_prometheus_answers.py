@@ -32,7 +32,7 @@ def test_the_labels_of_a_container_are_not_too_long() -> None:
     assert len(read(answer({"metric": labels, "values": [[1, "7"]]}), QUERY).records) == 1
 
 
-def test_a_total_is_a_counter_unless_the_query_says_otherwise() -> None:
+def test_a_total_is_a_counter_unless_the_query_specifies_another_kind() -> None:
     kinds = [
         Query("http_requests_total", "x").values_are,
         Query("queue_length", "x").values_are,

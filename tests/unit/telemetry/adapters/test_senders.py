@@ -26,7 +26,9 @@ AT = "2026-12-20T12:00:00.123456789Z"
         {"host": "orders.example.com", "code": 500, "team": None},
     ],
 )
-def test_an_alert_of_an_exporter_is_about_whom_a_label_names(labels: dict[str, object]) -> None:
+def test_an_exporters_alert_is_attributed_to_the_service_in_its_label(
+    labels: dict[str, object],
+) -> None:
     alert = {"status": "firing", "startsAt": AT, "fingerprint": None}
     body = msgspec.json.encode({"alerts": [alert | {"labels": {"alertname": "Slow", **labels}}]})
 
@@ -36,13 +38,13 @@ def test_an_alert_of_an_exporter_is_about_whom_a_label_names(labels: dict[str, o
     assert (found.service, found.firing, bool(found.fingerprint)) == ("orders", True, True)
 
 
-def test_a_container_of_a_project_that_is_a_service_too_is_nobodys() -> None:
+def test_a_container_whose_project_name_is_also_a_service_matches_no_service() -> None:
     assert NAMES.match_place("shop-order-history-1") == "order-history"
     assert NAMES.match_place("payments-orders-1") is None
 
 
 @pytest.mark.parametrize("label", ["instance", "target", "url"])
-def test_an_alert_about_a_strangers_page_is_about_no_service(label: str) -> None:
+def test_an_alert_about_an_external_url_matches_no_service(label: str) -> None:
     labels = {"alertname": "ProbeFailed", "job": "blackbox", label: "https://orders.stripe.com/v1"}
     alert = {"status": "firing", "startsAt": AT, "labels": labels}
     batch = alertmanager.read(msgspec.json.encode({"alerts": [alert]}), NAMES)
@@ -50,7 +52,7 @@ def test_an_alert_about_a_strangers_page_is_about_no_service(label: str) -> None
     assert (batch.records, batch.rejected) == ((), 1)
 
 
-def test_one_alert_without_a_time_costs_no_other() -> None:
+def test_one_alert_without_a_timestamp_does_not_affect_the_others() -> None:
     labels = {"alertname": "Slow", "service": "orders"}
     alerts = [{"status": "firing", "labels": labels}]
     alerts.append({"status": "firing", "labels": labels, "startsAt": AT})
@@ -61,7 +63,7 @@ def test_one_alert_without_a_time_costs_no_other() -> None:
     assert "startsAt" in batch.why
 
 
-def test_a_line_that_a_collector_read_from_a_file_is_read_as_from_that_file() -> None:
+def test_a_file_line_forwarded_by_a_collector_is_parsed_like_the_original() -> None:
     request = ExportLogsServiceRequest()
     resource = request.resource_logs.add()
     resource.resource.attributes.add(key="k8s.container.name").value.string_value = "orders"

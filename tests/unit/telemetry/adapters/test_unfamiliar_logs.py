@@ -64,7 +64,7 @@ LINES = {
 
 
 @pytest.mark.parametrize("line", LINES)
-def test_the_level_of_a_logger_that_nobody_thought_of_is_found(line: str) -> None:
+def test_the_level_of_an_uncommon_logger_is_detected(line: str) -> None:
     record = read(line.encode(), LogFormat.PLAIN, "orders", 1.0)
 
     assert record is not None
@@ -94,14 +94,14 @@ script_filename = /srv/index.php
 
 
 @pytest.mark.parametrize("runtime", DUMPS)
-def test_a_dump_that_somebody_asked_for_is_no_error(runtime: str) -> None:
+def test_a_requested_dump_is_not_an_error(runtime: str) -> None:
     reader = LogReader(LogFormat.PLAIN, "orders")
     records = [reader.read(line.encode(), 1.0) for line in DUMPS[runtime].splitlines()]
 
     assert {it.severity for it in records if it is not None} == {"info"}
 
 
-def test_a_time_without_a_zone_is_that_of_the_line_that_was_just_written() -> None:
+def test_a_missing_time_zone_is_inferred_from_a_line_that_was_just_written() -> None:
     now_s = 1_766_232_002.0  # 12:00:02 UTC
     for written in ("2025-12-20 13:00:00", "2025-12-20 17:45:00 +0545", "2025-12-20 06:30:00"):
         record = read(f"{written} ERROR no".encode(), LogFormat.PLAIN, "orders", now_s)

@@ -1,0 +1,160 @@
+"""The executor on a real Compose project that its owner keeps using."""
+
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from engine.core.types import OutcomeKind, RuntimeParameterKind, ServiceName, SetParameter
+from engine.remediation.resources.bindings import Compose
+from tests.fleet.docker_machine import (
+    DockerMachine,
+    compose_tool,
+    docker_is_missing,
+    docker_machine,
+)
+from tests.fleet.hands_on import Hands, hands_on, key
+
+MISSING = docker_is_missing() or ("" if compose_tool() else "not installed: docker compose")
+pytestmark = [
+    pytest.mark.fleet,
+    pytest.mark.orchestrator,
+    pytest.mark.timeout(120),
+    pytest.mark.skipif(bool(MISSING), reason=MISSING),
+]
+PROJECT = """name: shop
+services:
+  api:
+    image: shop/web:${TAG:-1.0}
+    network_mode: none
+    depends_on: [db]
+    stop_grace_period: 0s
+    restart: unless-stopped
+    environment: {DB: "${DB:-db}"}
+  db:
+    image: shop/web:1.0
+    container_name: shop-db
+    network_mode: none
+    stop_grace_period: 0s
+  unused:
+    image: shop/none:1.0
+    profiles: [sometimes]
+"""
+
+
+class Owner:
+    """A person who deploys the project."""
+
+    def __init__(self, machine: DockerMachine, folder: Path) -> None:
+        self._machine = machine
+        self.folder = folder
+        (folder / "compose.yaml").write_text(PROJECT)
+
+    def up(self, **environment: str) -> str:
+        """Save ``environment``, deploy it and return the output of Compose."""
+        self.writes(**environment)
+        return self._machine.run(*compose_tool(), "up", "--detach", cwd=self.folder)
+
+    def writes(self, **environment: str) -> None:
+        lines = (f"{name}={value}\n" for name, value in environment.items())
+        (self.folder / ".env").write_text("".join(lines))
+
+
+@pytest.fixture(scope="module")
+def machine() -> Iterator[DockerMachine]:
+    with (
+        tempfile.TemporaryDirectory(prefix="docker-") as folder,
+        docker_machine(Path(folder)) as machine,
+    ):
+        for release in ("1.0", "1.1"):
+            machine.make_image(f"shop/web:{release}", release)
+        yield machine
+
+
+@pytest.fixture
+def owner(machine: DockerMachine, tmp_path: Path) -> Iterator[Owner]:
+    owner = Owner(machine, tmp_path)
+    owner.up()
+    yield owner
+    machine.run(*compose_tool(), "down", "--timeout=0", cwd=tmp_path)
+
+
+@pytest.fixture
+def hands(owner: Owner) -> Iterator[Hands]:
+    with hands_on(owner.folder, {"orders": Compose("shop", "api")}) as hands:
+        yield hands
+
+
+async def test_a_rollback_and_its_undo_do_not_disturb_the_owners_workflow(
+    hands: Hands, owner: Owner
+) -> None:
+    good = (await hands.run("orders")).release
+    owner.up(TAG="1.1")
+    await hands.restart("orders")
+    bad = (await hands.run("orders")).release
+
+    back = await hands.roll_back("orders", good)
+    assert (back.outcome, back.generation) == (OutcomeKind.DONE, await hands.run("orders"))
+    restarted = await hands.restart("orders")
+    assert restarted.generation
+    assert (
+        restarted.generation.release == good[:4] + good[4:] == (await hands.run("orders")).release
+    )
+
+    undone = await hands.undo("orders", bad)
+    assert undone.outcome is OutcomeKind.DONE
+    assert (await hands.run("orders")).release == bad != good
+    assert "Recreate" not in owner.up(TAG="1.1")
+
+
+async def test_a_change_that_the_owner_has_not_deployed_is_left_alone(
+    hands: Hands, owner: Owner
+) -> None:
+    good = (await hands.run("orders")).release
+    owner.up(TAG="1.1")
+    live = await hands.run("orders")
+    owner.writes(TAG="1.1", DB="elsewhere")
+
+    report = await hands.roll_back("orders", good)
+
+    assert (report.outcome, await hands.run("orders")) == (OutcomeKind.NOT_DONE, live)
+    assert report.reason.startswith("api: its Compose file or environment was changed")
+    assert report.reason.endswith("docker compose -p shop up -d api")
+
+
+async def test_a_release_with_the_same_image_is_not_a_rollback_target(
+    hands: Hands, owner: Owner, machine: DockerMachine
+) -> None:
+    good = (await hands.run("orders")).release
+    machine.run("docker", "tag", "shop/web:1.0", "shop/web:renamed")
+    owner.up(TAG="renamed")
+
+    report = await hands.roll_back("orders", good)
+
+    assert (report.outcome, "nothing would change" in report.reason) == (OutcomeKind.NOT_DONE, True)
+
+
+async def test_an_overloaded_service_is_scaled_up_by_one_container_and_back(owner: Owner) -> None:
+    bindings = {"api": Compose("shop", "api", 2), "db": Compose("shop", "db", 2)}
+    with hands_on(owner.folder, bindings) as hands:
+        run = await hands.run("api")
+        more = SetParameter(
+            ServiceName("api"), RuntimeParameterKind.REPLICAS, "1", "2", lapses_s=20
+        )
+
+        done = await hands.turner.perform(key(1), more)
+        dial = (await hands.status("api")).dial(RuntimeParameterKind.REPLICAS)
+        assert (done.outcome, dial and dial.now) == (OutcomeKind.DONE, "2"), done
+        assert await hands.run("api") == run
+
+        fewer = SetParameter(ServiceName("api"), RuntimeParameterKind.REPLICAS, "2", "1")
+        assert (await hands.turner.perform(key(1, undo=True), fewer)).outcome is OutcomeKind.DONE
+        assert await hands.run("api") == run
+        assert "Recreate" not in owner.up()
+
+        alone = SetParameter(
+            ServiceName("db"), RuntimeParameterKind.REPLICAS, "1", "2", lapses_s=20
+        )
+        refused = await hands.turner.perform(key(2), alone)
+        assert refused.reason.startswith("a second container cannot have the name shop-db")

@@ -1,0 +1,176 @@
+"""The executor on a real Docker daemon, including lost state and automatic restarts."""
+
+import asyncio
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from engine.core.lifecycle import ProcessLifecycleState
+from engine.core.types import OutcomeKind, RestartService, ServiceName
+from engine.remediation.orchestrators.observed_state import StateUnavailableError
+from engine.remediation.resources.bindings import Docker
+from engine.remediation.resources.sources import read_service_state
+from tests.fleet.docker_machine import DockerMachine, docker_is_missing, docker_machine
+from tests.fleet.hands_on import Hands, hands_on, key
+from tests.until import until
+
+MISSING = docker_is_missing()
+pytestmark = [
+    pytest.mark.fleet,
+    pytest.mark.timeout(90),
+    pytest.mark.skipif(bool(MISSING), reason=MISSING),
+]
+IMAGE = "shop/web:1.0"
+NAMES = ("web", "stopped", "broken", "sidecar")
+
+
+@pytest.fixture(scope="module")
+def machine() -> Iterator[DockerMachine]:
+    with (
+        tempfile.TemporaryDirectory(prefix="docker-") as folder,
+        docker_machine(Path(folder)) as machine,
+    ):
+        machine.make_image(IMAGE, "1.0")
+        yield machine
+
+
+@pytest.fixture
+def hands(machine: DockerMachine, tmp_path: Path) -> Iterator[Hands]:
+    start(machine, "web")
+    with hands_on(tmp_path, {name: Docker(name) for name in NAMES}) as hands:
+        yield hands
+    machine.run("sh", "-c", "docker rm --force $(docker ps --all --quiet)")
+
+
+def start(
+    machine: DockerMachine, name: str, *command: str, network: str = "none", patience: str = "0"
+) -> None:
+    """Run a container as a user would."""
+    options = (
+        f"--name={name}",
+        "--restart=always",
+        f"--network={network}",
+        f"--stop-timeout={patience}",
+    )
+    machine.run("docker", "run", "--detach", *options, IMAGE, *command)
+
+
+async def test_each_command_restarts_its_process_instance_once_and_no_other(
+    hands: Hands,
+) -> None:
+    first = await hands.run("web")
+
+    done = await hands.restart("web")
+    again = await hands.executor.perform(key(1), RestartService(ServiceName("web"), first))
+    stale = await hands.restart("web", first)
+
+    assert done.outcome is OutcomeKind.DONE
+    assert again == done
+    assert (stale.outcome, stale.reason) == (OutcomeKind.NOT_DONE, "another run is live")
+    assert await hands.run("web") == done.generation != first
+    assert first.release.startswith("1.0@")
+
+
+@pytest.mark.orchestrator
+async def test_a_restart_that_outlives_its_actuator_is_awaited_and_not_done_again(
+    hands: Hands, machine: DockerMachine, tmp_path: Path
+) -> None:
+    machine.run("docker", "rm", "--force", "web")
+    start(machine, "web", patience="2")  # As PID 1 the process ignores SIGTERM.
+    first = await hands.run("web")
+    action = RestartService(ServiceName("web"), first)
+    doing = asyncio.create_task(hands.executor.perform(key(1), action))
+    await until(lambda: (mark := hands.memory.mark(key(1))) and mark.pid)
+    doing.cancel()
+    await asyncio.gather(doing, return_exceptions=True)
+
+    with hands_on(tmp_path, {"web": Docker("web")}) as successor:
+        report = await successor.executor.perform(key(1), action)
+
+    assert (report.outcome, report.generation) == (OutcomeKind.DONE, await hands.run("web"))
+    asked = ("docker", "events", "--since=1h", "--until=0s", "--filter=event=restart")
+    assert len(machine.run(*asked, f"--filter=container={_id_of(machine)}").splitlines()) == 1
+
+
+def _id_of(machine: DockerMachine) -> str:
+    return machine.run("docker", "inspect", "--format={{.Id}}", "web")
+
+
+async def test_the_last_exit_is_known_after_docker_has_restarted_the_container(
+    hands: Hands, machine: DockerMachine
+) -> None:
+    start(
+        machine,
+        "broken",
+        "sh",
+        "-c",
+        "test -e /again || { echo >/again; sleep 0.3; exit 7; }; sleep 99",
+    )
+    while (status := await hands.status("broken")).restarts < 1 or not status.alive:
+        pass
+
+    assert (status.restarts, status.last_exit) == (1, "code 7")
+
+
+@pytest.mark.orchestrator
+async def test_a_crash_loop_is_one_dead_process_instance_that_a_restart_does_not_fix(
+    hands: Hands, machine: DockerMachine
+) -> None:
+    start(machine, "broken", "sh", "-c", "sleep 0.1; exit 7")
+    while (status := await hands.status("broken")).restarts < 3:
+        pass
+
+    report = await hands.restart("broken")
+
+    assert (status.alive, status.exit[:6]) == (False, "code 7")
+    why = "its orchestrator is starting it again by itself"
+    assert (report.outcome, report.reason) == (OutcomeKind.NOT_DONE, why)
+
+
+async def test_a_stopped_container_is_not_a_fault_and_changes_are_reported_at_once(
+    hands: Hands, machine: DockerMachine
+) -> None:
+    start(machine, "stopped")
+    reading = asyncio.create_task(hands.reader.run())
+    try:
+        await until(lambda: [it.name for it in hands.reader.status.services] == ["web", "stopped"])
+        machine.run("docker", "stop", "stopped")
+        await until(
+            lambda: (
+                _states(hands) == [ProcessLifecycleState.STARTING, ProcessLifecycleState.STOPPED]
+            ),
+            9.0,
+        )
+    finally:
+        reading.cancel()
+    with pytest.raises(StateUnavailableError, match="no container 'sidecar'; it has stopped, web"):
+        await read_service_state(Docker("sidecar"))
+
+
+def _states(hands: Hands) -> list[ProcessLifecycleState]:
+    return [it.life.state for it in hands.reader.status.services if it.life is not None]
+
+
+async def test_a_container_whose_network_is_shared_needs_a_manual_restart(
+    hands: Hands, machine: DockerMachine
+) -> None:
+    start(machine, "sidecar", network="container:web")
+    first = await hands.run("web")
+
+    report = await hands.restart("web")
+
+    assert (report.outcome, report.generation) == (OutcomeKind.NOT_DONE, first)
+    assert report.reason.endswith("restart them together: docker restart web sidecar")
+
+
+async def test_a_daemon_that_does_not_answer_is_named_with_the_command_that_starts_it(
+    machine: DockerMachine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("DOCKER_HOST", f"unix://{machine.folder}/nobody.sock")
+    with pytest.raises(
+        StateUnavailableError, match="Cannot connect to the Docker daemon"
+    ) as caught:
+        await read_service_state(Docker("web"))
+    assert caught.value.mend == "sudo systemctl start docker"

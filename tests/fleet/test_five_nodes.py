@@ -1,0 +1,172 @@
+"""Five nodes, each with an agent and a service, keep fixing services when any one is lost.
+
+The bus runs on three of them.
+"""
+
+import contextlib
+import os
+import re
+import signal
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from engine.core.process.parent_watch import die_with_parent_hook
+from tests.fleet.commands import by_hand, command, environment
+from tests.fleet.own_fleet import CONTROL
+from tests.fleet.test_nodes import SERVES, SUPERVISORD
+
+pytestmark = [
+    pytest.mark.fleet,
+    pytest.mark.orchestrator,
+    pytest.mark.timeout(900),
+    pytest.mark.skipif(os.geteuid() != 0, reason="network namespaces take root"),
+]
+HUB = f"ich{os.getpid()}"
+
+
+def ip(*words: str) -> None:
+    subprocess.run(["ip", *words], check=True, capture_output=True, text=True)
+
+
+class Host:
+    """One machine: a network namespace, a home, and a service under supervisord."""
+
+    def __init__(self, number: int, folder: Path) -> None:
+        self.number, self.folder, self.net = number, folder, f"{HUB}n{number}"
+        self.address, self.app = f"10.77.0.{number}", "ledger"
+        folder.mkdir()
+        ip("netns", "add", self.net)
+        ip("-n", HUB, "link", "add", f"p{number}", "type", "veth", "peer", "e0", "netns", self.net)
+        ip("-n", HUB, "link", "set", f"p{number}", "master", "br0", "up")
+        ip("-n", self.net, "addr", "add", f"{self.address}/24", "dev", "e0")
+        for device in ("e0", "lo"):
+            ip("-n", self.net, "link", "set", device, "up")
+        (folder / "serves.py").write_text(SERVES)
+        (folder / "s.conf").write_text(SUPERVISORD.format(folder, sys.executable, 8000))
+        self._processes: list[subprocess.Popen[bytes]] = []
+        self.start(
+            "s", sys.executable, "-m", "supervisor.supervisord", "-n", "-c", f"{folder}/s.conf"
+        )
+        by_hand((folder / "s.sock").exists, 20, "supervisord's socket")
+
+    def start(self, name: str, *words: str) -> None:
+        own = {"HOME": str(self.folder), "XDG_CONFIG_HOME": str(self.folder / "config")}
+        with (self.folder / f"{name}.said").open("ab") as said:
+            self._processes.append(
+                subprocess.Popen(
+                    ["ip", "netns", "exec", self.net, *words],
+                    cwd=self.folder,
+                    env=environment(self.folder / "state") | own,
+                    stdin=subprocess.PIPE,
+                    stdout=said,
+                    stderr=said,
+                    preexec_fn=die_with_parent_hook(os.getpid()),
+                )
+            )
+
+    def does(self, *words: str, codes: tuple[int, ...] = (0,)) -> str:
+        before = len(self.said("does")) if (self.folder / "does.said").exists() else 0
+        self.start("does", *command(*words))
+        process = self._processes.pop()
+        code = process.wait(300)
+        assert process.stdin is not None
+        process.stdin.close()
+        assert code in codes, self.said("does")
+        return self.said("does")[before:]
+
+    def doctor(self) -> str:
+        """Return the output of ``doctor``, which fails because no notifications are configured."""
+        return self.does("doctor", codes=(0, 1))
+
+    def said(self, name: str) -> str:
+        return (self.folder / f"{name}.said").read_text(errors="replace")
+
+    def wait_for(self, name: str, words: str, within_s: float = 60) -> None:
+        by_hand(lambda: words in self.said(name), within_s, f"{words!r} in {self.said(name)}")
+
+    def link(self, state: str) -> None:
+        ip("-n", HUB, "link", "set", f"p{self.number}", state)
+
+    def pid(self) -> int:
+        asked = subprocess.run(
+            [*CONTROL, "-s", f"unix://{self.folder}/s.sock", "pid", "ledger"],
+            capture_output=True, text=True, check=False,
+        )  # fmt: skip
+        return int(asked.stdout) if asked.stdout.strip().isdigit() else 0
+
+    def is_mended_after_a_kill(self, within_s: float, log: str = "join") -> None:
+        before = self.pid()
+        assert before > 1
+        os.kill(before, signal.SIGKILL)
+        by_hand(lambda: self.pid() not in (0, before), within_s, self.said(log)[-3000:])
+
+    def stop(self) -> None:
+        for process in reversed(self._processes):
+            assert process.stdin is not None
+            with contextlib.suppress(BrokenPipeError):
+                process.stdin.close()
+            process.terminate()
+            process.wait(30)
+        ip("netns", "del", self.net)
+
+
+@pytest.fixture
+def hosts(tmp_path: Path) -> Iterator[list[Host]]:
+    ip("netns", "add", HUB)
+    ip("-n", HUB, "link", "add", "br0", "type", "bridge")
+    ip("-n", HUB, "link", "set", "br0", "up")
+    hosts: list[Host] = []
+    try:
+        for number in range(1, 6):
+            hosts.append(Host(number, tmp_path / f"h{number}"))  # noqa: PERF401 -- each is stopped
+        yield hosts
+    finally:
+        for host in reversed(hosts):
+            host.stop()
+        ip("netns", "del", HUB)
+
+
+def looks(host: Host) -> tuple[str, ...]:
+    return ("--yes", "--only", "supervisord", "--supervisord", f"{host.folder}/s.sock")
+
+
+def test_a_service_on_a_third_node_is_fixed_whichever_node_is_lost(hosts: list[Host]) -> None:
+    first, *others = hosts
+    first.does("connect", "fleet.toml", "--no-start", "--may", "auto", *looks(first))
+    settings = first.folder / "fleet.toml"
+    # An untried fix would need approval.
+    settings.write_text(re.sub("(?m)^earns_trust.*\n", "", settings.read_text()))
+    first.start("engine", *command("engine", "--config", "fleet.toml"))
+    first.wait_for("engine", "run folder")
+    first.start("story", *command("console", "--plain"))
+    first.wait_for("story", "swarm         ready")
+    for host in others:
+        name = f"m{host.number}"
+        allowed = ("--may", "auto", "--bus")
+        first.start(name, *command("place", "add", name, "--listen", "10.77.0.1:8700", *allowed))
+        first.wait_for(name, "waiting for")
+        (word,) = re.findall(r"join (\S+)", first.said(name))
+        bus = ("--bus", f"{host.address}:8800") if host.number < 4 else ()
+        host.start("join", *command("join", word, *looks(host), *bus))
+        first.wait_for(name, "monitored from now on")
+    assert "decisions go on without" not in first.doctor()
+    first.does("place", "spread")
+    # An agent that has just moved takes a moment to become healthy.
+    by_hand(lambda: "decisions go on without any one machine" in first.doctor(), 60, "")
+
+    # One agent remains on that node. The others get its services' state from the engine.
+    first.is_mended_after_a_kill(90, "story")
+
+    _, _, third, fourth, fifth = hosts
+    fourth.link("down")
+    fifth.is_mended_after_a_kill(60)
+    fourth.link("up")
+    first.wait_for("story", "closed")
+    by_hand(lambda: "5 of 5 agents are well" in first.doctor().rpartition("quorum")[2], 90, "")
+
+    first.link("down")
+    third.is_mended_after_a_kill(90)

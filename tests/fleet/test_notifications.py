@@ -1,0 +1,151 @@
+"""With real processes, a failure leads to a page and a Slack reply that is recorded in the log."""
+
+import asyncio
+import os
+import signal
+import subprocess
+from collections.abc import AsyncGenerator
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+
+from engine.consensus.ledger.sqlite import open_ledger
+from engine.core.paths import DataPaths
+from engine.core.process.instance_lock import lock_holder_pid
+from engine.core.process.supervisor import read_states
+from engine.notify.self_monitoring import NO_ENGINE
+from tests.fleet.commands import command, environment
+from tests.receivers.office import Office, open_office
+from tests.until import until
+
+# Not marked `world`: its only service is a file, and its swarm is mostly idle.
+pytestmark = [pytest.mark.fleet, pytest.mark.slow]
+
+HABIT_S = 15
+"""Healthy time before the failure."""
+SETTINGS = """
+name = "tickets"
+[[service]]
+name = "orders"
+kind = "http"
+release = "1"
+[resources.orders]
+type = "command"
+status = ["{program}"]
+restart = ["{program}", "restart"]
+"""
+STATUS = """#!/bin/sh
+# Nothing restarts it: it runs while its file is there.
+[ -e {folder}/orders.pid ] && echo "pid 4711"
+"""
+
+
+class Service:
+    """A service that runs until it is stopped and can only be started manually."""
+
+    def __init__(self, folder: Path) -> None:
+        self._file = folder / "orders.pid"
+        self.program = folder / "orders.sh"
+        self.program.write_text(STATUS.format(folder=folder))
+        self.program.chmod(0o700)
+        self.start()
+
+    def start(self) -> None:
+        self._file.touch()
+
+    def stop(self) -> None:
+        self._file.unlink()
+
+
+@asynccontextmanager
+async def an_engine(folder: Path, service: Service, office: Office) -> AsyncGenerator[DataPaths]:
+    settings, paths = folder / "tickets.toml", DataPaths(folder / "run")
+    told = office.settings('slack = "#incidents"', 'page = "pagerduty"')
+    settings.write_text(SETTINGS.format(program=service.program) + told)
+    words = command("engine", "--config", str(settings), "--run-dir", str(paths.root))
+    with (folder / "engine.said").open("wb") as said:
+        engine = await asyncio.create_subprocess_exec(
+            *words, stdin=subprocess.PIPE, stdout=said, stderr=said, env=environment(folder)
+        )
+        try:
+            yield paths
+        finally:
+            if engine.returncode is None:
+                engine.terminate()
+            await engine.wait()
+
+
+async def ask(folder: Path, *words: str) -> tuple[int, str]:
+    process = await asyncio.create_subprocess_exec(
+        *command(*words), stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=environment(folder)
+    )
+    said, _ = await process.communicate()
+    return process.returncode or 0, said.decode()
+
+
+def in_the_log(paths: DataPaths, text: bytes) -> bool:
+    store = open_ledger(paths.engine_ledger)
+    try:
+        return any(text in part for entry in store.read_all() for part in entry.batch)
+    finally:
+        store.close()
+
+
+async def test_a_failure_is_paged_acknowledged_and_resolved(tmp_path: Path) -> None:
+    run, service = str(tmp_path / "run"), Service(tmp_path)
+    async with (
+        open_office(tmp_path) as office,
+        an_engine(tmp_path, service, office) as paths,
+    ):
+        await until(lambda: "teller" in read_states(paths.processes), 60)
+        await until(lambda: office.slack.sockets, 60)
+        await until(lambda: paths.stream_address.exists(), 60)
+        await asyncio.sleep(HABIT_S)
+        code, said = await ask(tmp_path, "tell", "--appoint", "--run-dir", run)
+        assert code == 0, said
+        code, said = await ask(tmp_path, "teller", "--run-dir", run)
+        assert (code, "another teller is alive" in said) == (1, True), said
+
+        service.stop()
+        await until(lambda: office.pagerduty.alerts, 90)
+        assert len(office.slack.roots) == 1
+        assert "orders" in office.pagerduty.events[0]["payload"]["summary"]
+        await until(lambda: in_the_log(paths, b"called"), 30)
+
+        # After the notifier restarts, nobody is paged twice and replies are received again.
+        os.kill(read_states(paths.processes)["teller"].pid, signal.SIGKILL)
+        await until(lambda: len(office.slack.sockets) > 1, 60)
+        (message,) = office.slack.roots
+        name = message["metadata"]["event_payload"]["name"]
+        await office.slack.click("e1", "acknowledge", name, "ana")
+        await until(lambda: "ana looks after it" in office.slack.roots[0]["text"], 30)
+        await until(lambda: in_the_log(paths, b"ana"), 30)
+
+        service.start()
+        await until(lambda: "over" in office.slack.roots[0]["text"], 90)
+        await until(lambda: office.pagerduty.alerts[0]["status"] == "resolved", 60)
+        assert (len(office.pagerduty.alerts), len(office.slack.roots)) == (1, 1)
+
+
+async def test_a_killed_engine_is_reported_and_the_next_one_takes_over(
+    tmp_path: Path,
+) -> None:
+    service = Service(tmp_path)
+    async with open_office(tmp_path) as office:
+        async with an_engine(tmp_path, service, office) as paths:
+            await until(lambda: office.slack.sockets, 60)
+            await until(lambda: paths.stream_address.exists(), 60)
+            await asyncio.sleep(HABIT_S)
+            before = read_states(paths.processes)["teller"].pid
+            os.kill(lock_holder_pid(paths.engine), signal.SIGKILL)
+            await until(lambda: office.pagerduty.alerts, 60)
+            assert NO_ENGINE in office.pagerduty.events[0]["payload"]["summary"]
+
+        async with an_engine(tmp_path, service, office) as paths:
+            await until(lambda: office.pagerduty.alerts[0]["status"] == "resolved", 90)
+            after = read_states(paths.processes)["teller"].pid
+            assert after not in (0, before)
+            assert not Path(f"/proc/{before}").exists()
+        assert not Path(f"/proc/{after}").exists()
+        assert len(office.pagerduty.alerts) == 1

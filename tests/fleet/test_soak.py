@@ -1,0 +1,132 @@
+"""The soak test (``main.py day``) on an ordinary fleet that ``main.py connect`` discovered.
+
+``make test-full`` runs one harmless scenario and one fault for each detection method, all on one
+fleet. ``make bench-night`` runs the whole soak test.
+"""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from tests.fleet.commands import by_hand, command, environment
+from tests.fleet.post_office import PostOffice
+from tests.fleet.post_office.faults import FAULTS, JOB, suffer
+
+pytestmark = [
+    pytest.mark.fleet,
+    pytest.mark.world,
+    pytest.mark.slow,
+    pytest.mark.timeout(400),
+    pytest.mark.skipif(shutil.which("node") is None, reason="one service needs Node.js"),
+]
+
+AFTER_S = 5
+"""Quiet time. A later false alarm fails the next scenario, which expects a different service."""
+UNTIL_IT_IS_ENDED = """
+works = "! test -e under-way"
+[[scene]]
+name = "long"
+begin = "touch under-way"
+end = "rm under-way"
+blame = "counter"
+mends = "people"
+lasts_s = 90
+"""
+
+
+@pytest.fixture(scope="module")
+def office(tmp_path_factory: pytest.TempPathFactory) -> Iterator[PostOffice]:
+    office = PostOffice(tmp_path_factory.mktemp("office"))
+    written = (office.folder / "day.toml").read_text()
+    (office.folder / "short.toml").write_text(f"after_s = {AFTER_S}\n{written}")
+    try:
+        office.start("--may", "auto")
+        yield office
+    finally:
+        office.stop()
+
+
+@contextmanager
+def day(
+    office: PostOffice, file: str, *words: str
+) -> Iterator[tuple[subprocess.Popen[bytes], Callable[[], str]]]:
+    """Run the command with supervisorctl on ``PATH``. Yield the process and an output reader."""
+    path = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
+    output = office.folder / "day.said"
+    with output.open("wb") as said:
+        process = subprocess.Popen(
+            command("day", file, "--yes", "--run-dir", str(office.run_folder), *words),
+            cwd=office.folder,
+            env=environment(office.folder / "state") | {"PATH": path},
+            stdin=subprocess.DEVNULL,
+            stdout=said,
+            stderr=said,
+            start_new_session=True,
+        )
+    try:
+        yield process, output.read_text
+    finally:
+        process.terminate()  # The command undoes the current fault.
+        process.wait(60)
+
+
+def test_a_soak_test_distinguishes_normal_activity_from_a_fault(office: PostOffice) -> None:
+    with day(office, "short.toml", "--only", "rotate-logs", "kill-scale", "--json", "day.json") as (
+        it,
+        said,
+    ):
+        by_hand(lambda: it.poll() is not None, 240, said())
+
+    found = json.loads((office.folder / "day.json").read_text())["scenes"]
+    rotated, kill = sorted(found, key=lambda it: not it["quiet"])
+    assert (rotated["answer"], rotated["done"]) == ("left in peace", []), said()
+    assert (kill["answer"], kill["blamed"]) == ("mended", ["scale"]), said()
+    assert kill["done"] == ["restarted scale"], said()
+    assert "1 fault, 1 quiet scene: 0 alarms in vain, 0 needless actions, 0 missed" in said()
+    assert it.returncode == 0
+
+
+def test_ctrl_c_ends_the_fault_under_way(office: PostOffice) -> None:
+    """Runs before faults whose incidents stay open for a minute, as a soak test needs a calm start."""
+    (office.folder / "long.toml").write_text(UNTIL_IT_IS_ENDED)
+    under_way = office.folder / "under-way"
+    with day(office, "long.toml", "--only", "long") as (it, said):
+        by_hand(under_way.exists, 60, said())
+        it.send_signal(signal.SIGINT)
+        it.wait(60)
+
+    assert not under_way.exists(), said()
+    assert it.returncode == 128 + signal.SIGINT, said()
+    assert "1 not played" in said()
+
+
+def test_a_hanging_service_is_restarted(office: PostOffice) -> None:
+    suffer(office, FAULTS["hang"])
+
+
+def test_failures_from_a_full_disk_are_escalated(office: PostOffice) -> None:
+    suffer(office, FAULTS["disk"])
+
+
+def test_a_failed_job_is_escalated(office: PostOffice) -> None:
+    suffer(office, JOB)
+    office.verify()
+
+
+@pytest.mark.night
+@pytest.mark.timeout(3_600)
+def test_the_whole_soak_test_passes(office: PostOffice, capfd: pytest.CaptureFixture[str]) -> None:
+    with day(office, "day.toml", "--json", "day.json") as (it, said):
+        it.wait()
+
+    with capfd.disabled():
+        sys.stdout.write(said())
+    assert it.returncode == 0

@@ -1,0 +1,90 @@
+"""Failures beyond the open-incident limit join one incident, which stays open until all end."""
+
+from engine.agents.planner import AgentPlanner, Now
+from engine.agents.scope import joined_subjects
+from engine.consensus.cluster.fleet_manifest import (
+    FleetStatus,
+    Manifest,
+    ServiceSpec,
+    ServiceStatus,
+)
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.core.types import (
+    AgentId,
+    Anomaly,
+    IncidentOpened,
+    InstanceId,
+    ServiceName,
+    SignalId,
+    SignalKind,
+)
+from engine.telemetry.samples import AlertObservation, StatusObservation
+from engine.telemetry.sliding_window import SlidingWindow
+from tests.court import AGENTS, DETECTION, MANIFEST, PREDICTION, VERIFIER, Court, signer_of
+from tests.unit.agents.test_planner import Memory
+
+BEGAN_MS = 1_800_000_000_000
+MANY = [ServiceName(f"s{place:02}") for place in range(18)]
+FLEET = Manifest("many", MANIFEST.objective, tuple(ServiceSpec(name, "http", "1") for name in MANY))
+
+
+class Crowd:
+    """Sixteen incidents opened by alerts, and agents that observe all of these alerts."""
+
+    def __init__(self) -> None:
+        self.court, self.now_ms = Court(), BEGAN_MS
+        self.court.council = IncidentStateMachine(
+            self.court.genesis, self.court.rules, FLEET, VERIFIER
+        )
+        self.windows = {agent: SlidingWindow(FLEET, awaits_all=False) for agent in AGENTS}
+        self.minds = {
+            agent: AgentPlanner(agent, signer_of(agent), self.court.council, window, Memory())
+            for agent, window in self.windows.items()
+        }
+        self.claims: list[tuple[AgentId, str]] = []
+        self.live(12)
+        for name in MANY[:16]:
+            self.alert(name, firing=True)
+            alert = Anomaly(SignalId(name, SignalKind.ALERT), 0, 1_000, 1, 970)
+            key = self.court.council.next_key(name)
+            self.court.all_say((DETECTION, PREDICTION), IncidentOpened(key, (alert,)))
+            self.court.council.incidents[key].status = IncidentStatus.HANDED_OVER
+
+    def alert(self, name: ServiceName, *, firing: bool) -> None:
+        for window in self.windows.values():
+            window.add(AlertObservation(self.now_ms, name, f"alert {name}", firing))
+
+    def live(self, seconds: int) -> None:
+        for _ in range(seconds):
+            self.now_ms += 1_000
+            run = InstanceId(7, BEGAN_MS - 3_600_000, "1")
+            status = FleetStatus(tuple(ServiceStatus(name, True, run) for name in MANY))
+            for agent, mind in self.minds.items():
+                self.windows[agent].add(StatusObservation(self.now_ms, status))
+                for operation in mind.step(Now(self.now_ms, self.now_ms)):
+                    if isinstance(operation, IncidentOpened):
+                        self.claims.append((agent, operation.incident))
+                    self.court.say(agent, operation)
+
+
+def test_an_extra_failure_is_reported_once_and_keeps_the_incident_it_joined_open() -> None:
+    crowd = Crowd()
+    council = crowd.court.council
+    newest = council.open_incidents[-1]
+    late = MANY[16:]
+    for name in late:
+        crowd.alert(name, firing=True)
+    crowd.live(12)
+
+    assert sorted(joined_subjects(newest, council)) == late
+    assert len(crowd.claims) == len(set(crowd.claims))
+    assert len(council.open_incidents) == 16
+
+    crowd.alert(ServiceName(newest.subject), firing=False)
+    crowd.live(12)
+    assert newest in council.open_incidents
+    for name in late:
+        crowd.alert(name, firing=False)
+    crowd.live(12)
+
+    assert newest not in council.open_incidents

@@ -1,0 +1,48 @@
+"""Agents receive no orchestrator status for a few seconds during an incident."""
+
+from engine.agents.planner import AgentPlanner, Now
+from engine.consensus.cluster.fleet_manifest import (
+    FleetStatus,
+    Manifest,
+    ServiceSpec,
+    ServiceStatus,
+)
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.core.types import InstanceId, ServiceName
+from engine.telemetry.samples import AlertObservation, StatusObservation
+from engine.telemetry.sliding_window import SlidingWindow
+from tests.court import AGENTS, MANIFEST, VERIFIER, Court, signer_of
+from tests.unit.agents.test_planner import Memory
+
+BEGAN_MS = 1_800_000_000_000
+ORDERS = ServiceName("orders")
+FLEET = Manifest("tiny", MANIFEST.objective, (ServiceSpec(ORDERS, "http", "1"),))
+
+
+def test_a_plan_is_proposed_once_the_orchestrator_responds_again() -> None:
+    court = Court()
+    court.council = IncidentStateMachine(court.genesis, court.rules, FLEET, VERIFIER)
+    windows = {agent: SlidingWindow(FLEET, awaits_all=False) for agent in AGENTS}
+    minds = {
+        agent: AgentPlanner(agent, signer_of(agent), court.council, window, Memory())
+        for agent, window in windows.items()
+    }
+    up = ServiceStatus(ORDERS, True, InstanceId(7, BEGAN_MS - 3_600_000, "1"))
+    heard_again_s, gave_plans = 40 + 30, set[int]()
+
+    for second in range(85):
+        now_ms = BEGAN_MS + 1_000 * second
+        for agent, window in windows.items():
+            if second < 40 or second >= heard_again_s:
+                window.add(StatusObservation(now_ms, FleetStatus((up,))))
+            if second == 40:
+                window.add(AlertObservation(now_ms, ORDERS, "errors", firing=True))
+            for operation in minds[agent].step(Now(now_ms, now_ms)):
+                court.say(agent, operation)
+        [*incidents] = court.council.incidents.values()
+        gave_plans |= {it.number for one in incidents for it in one.attempts if it.proposals}
+
+    [incident] = court.council.incidents.values()
+    assert gave_plans, incident.status
+    assert incident.attempts[0].proposals == {}
+    assert incident.status is not IncidentStatus.HANDED_OVER

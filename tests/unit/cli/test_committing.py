@@ -1,0 +1,85 @@
+"""Committing a command to the log and waiting until it takes effect."""
+
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from engine.cli import CommandError, policy, submit
+from engine.cli.operator_client import OperatorClient
+from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
+from engine.cli.trust import _trust
+from engine.consensus.cluster.fleet_manifest import EVERY_REPAIR
+from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.core.types import CommandId, OperatorRole, Policy, PolicyChanged
+from engine.remediation.actuator.freeze_socket import serve_freeze_socket
+from engine.stream.commands import Operator
+from tests.court import COMMUNICATION, OPERATOR
+from tests.unit.cli.test_policy_command import WANTED, Run
+
+
+def _configured(command: CommandId) -> PolicyChanged:
+    return PolicyChanged(command, WANTED.encoded)
+
+
+async def _order(run: Run, within_s: float) -> ClusterConfigStatus:
+    async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
+        asking = OperatorClient(run.paths)
+        own, council = asking.operator, run.court.council
+        asking.operator = Operator(
+            own.name, own.signer, own.cluster, lambda: council.constitutions[-1].epoch
+        )
+        ordered = await submit_and_wait(asking, _configured, 5)
+        return await wait_for_next_epoch(asking, ordered, run.told.append, within_s)
+
+
+async def test_a_command_takes_effect_even_if_its_epoch_ended_before_the_first_poll(
+    tmp_path: Path,
+) -> None:
+    standing = await _order(Run(tmp_path, Run.begin), within_s=0)
+
+    assert standing.epoch == 1
+
+
+async def test_a_command_in_an_ongoing_epoch_reports_where_it_will_take_effect(
+    tmp_path: Path,
+) -> None:
+    with pytest.raises(CommandError, match="it is ordered and counts after entry"):
+        await _order(Run(tmp_path), within_s=0)
+
+
+async def test_a_command_that_arrives_as_an_epoch_ends_is_resubmitted_in_the_next(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(submit, "RESUBMIT_AFTER_S", 0.1)
+    run = Run(tmp_path, Run.begin)
+    run.another_says(run.court.replaced(COMMUNICATION))
+    run.number = 40  # Too close to the end of the epoch.
+
+    standing = await _order(run, within_s=0)
+
+    assert standing.epoch == 2
+    assert run.court.council.rules == WANTED
+
+
+async def test_a_command_that_needs_another_role_is_rejected_before_any_submission_or_output(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    async def responding(asking: OperatorClient, command: str = "") -> ClusterConfigStatus:
+        return replace(
+            await fetch_config_status(asking, command), people={OPERATOR: OperatorRole.RESPOND}
+        )
+
+    run = Run(tmp_path)
+    for module in (submit, policy):
+        monkeypatch.setattr(module, "fetch_config_status", responding)
+    async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
+        with pytest.raises(CommandError, match="takes the duty to govern, and yours is to respond"):
+            await _trust(
+                OperatorClient(run.paths), "payments", EVERY_REPAIR, Policy.AUTO, anyway=True
+            )
+        with pytest.raises(CommandError, match="takes the duty to govern"):
+            await policy._apply_policy(run.paths, WANTED, 5)
+
+    assert capsys.readouterr().out == ""
+    assert run.court.council.changes.boundary is None

@@ -1,0 +1,24 @@
+"""How the UI shows a service on another node."""
+
+from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
+from engine.incidents.views.coverage import with_coverage
+from engine.incidents.views.fleet import service_rows
+from engine.stream.state import Health
+from engine.telemetry.samples import StatusObservation
+from engine.telemetry.sliding_window import SlidingWindow
+from tests.unit.server.nodes.test_reports import FLEET
+
+
+def rows(now_ms):
+    window = SlidingWindow(FLEET, awaits_all=False)
+    status = ServiceStatus("stock", True, None)
+    window.add(StatusObservation(1_000, FleetStatus((status,))))
+    return with_coverage(service_rows(window, now_ms), window, {}, now_ms)
+
+
+def test_no_status_is_shown_for_a_service_once_its_node_is_silent() -> None:
+    heard, silent = rows(2_000)["stock"], rows(20_000)["stock"]
+
+    assert (heard.health, heard.place, heard.mended_by) == (Health.OK, "db1", "hands at db1")
+    assert heard.seen_by
+    assert (silent.health, silent.note, silent.seen_by) == (Health.UNKNOWN, "db1 is not heard", "")

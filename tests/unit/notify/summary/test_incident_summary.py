@@ -1,0 +1,542 @@
+"""An incident summary is accurate about who did what, whether it helped, and the confidence."""
+
+from pathlib import Path
+
+import pytest
+
+from engine.agents.sources import sources_of
+from engine.core.paths import STATE_HISTORY_FILE_NAME
+from engine.core.types import (
+    Anomaly,
+    ChangeInitiator,
+    FaultKind,
+    Hypothesis,
+    HypothesisEvidence,
+    IncidentAcknowledged,
+    IncidentClosedManually,
+    IncidentCorroborated,
+    IncidentDiagnosed,
+    IncidentOpened,
+    IncidentRecovered,
+    IncidentStep,
+    IncidentTakenOver,
+    InstanceId,
+    ManualResolution,
+    OutcomeKind,
+    RollBack,
+    ServiceChangeKind,
+    ServiceChangeObserved,
+    SignalId,
+    SignalKind,
+    StepFailureExplained,
+    SymptomSourcesCited,
+    SymptomSourcesCleared,
+)
+from engine.incidents.ask.briefing import build_llm_request
+from engine.incidents.ask.builtin_answer import AnswerFacts
+from engine.incidents.ask.question import ParsedQuestion
+from engine.incidents.postmortem.history import IncidentHistory
+from engine.incidents.state_history import StateHistory
+from engine.incidents.views.situation import closed_incident_summaries, troubles
+from engine.llm.request import LlmTask
+from engine.notify.engine_status import EngineStatusReport
+from engine.notify.grouping import NotificationGrouper
+from engine.notify.summary.builder import SummaryContext, build_summary
+from engine.notify.summary.formatting import (
+    capitalize_first,
+    describe_actions,
+    describe_alerts,
+    describe_response,
+    format_user_share,
+    headline,
+)
+from engine.notify.summary.impact import ImpactMeter, ImpactTracker
+from engine.notify.summary.model import ExternalAlert, IncidentSummary, ResponderNote, UserImpact
+from engine.notify.summary.phrases import CAUSE_PHRASES, describe_action
+from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, SloRow
+from engine.telemetry.known_causes import CAUSES, cause_in
+from engine.telemetry.samples import AlertObservation, LogObservation
+from engine.telemetry.sliding_window import SlidingWindow
+from engine.telemetry.templates import mask_variables
+from tests.court import (
+    ACTUATOR,
+    AGENTS,
+    CHECKOUT,
+    DETECTION,
+    DIAGNOSIS,
+    MANIFEST,
+    OPERATOR,
+    PAYMENTS,
+    PREDICTION,
+    Court,
+    restart,
+)
+from tests.unit.incidents.postmortem.clerk import write_down
+
+BEGAN_MS = 1_790_000_000_000
+REFUSED = 'FATAL: password authentication failed for user "<*>"'
+
+
+def diagnosed(kind: FaultKind, permille: int, template: str = "") -> IncidentDiagnosed:
+    failing = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.ERRORS, "orders"), 6_000)
+    said = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 4_000, template)
+    line = (failing, said) if template else ()
+    return IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, kind, permille, line),))
+
+
+def told(court: Court, **seen: object) -> IncidentSummary:
+    times = {"since_ms": BEGAN_MS, "ended_ms": BEGAN_MS + 60_000}
+    return build_summary(court.incident, court.council, SummaryContext(**{**times, **seen}))  # type: ignore[arg-type]
+
+
+def altered(
+    court: Court, by: ChangeInitiator, service: str = "postgres", after_ms: int = 30_000
+) -> None:
+    what = ServiceChangeObserved(service, ServiceChangeKind.RESTARTED, by, BEGAN_MS + after_ms)
+    court.all_say(AGENTS[:2], what)
+
+
+def kept(court: Court, feelings: ImpactTracker, folder: Path) -> IncidentHistory:
+    """Return the incident history from the log and the engine's stored impact data."""
+    ledger = write_down(court, folder)
+    sightings = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
+    sightings.keep_beside(feelings.beside)
+    sightings.close()
+    return IncidentHistory(ledger, folder / "cache")
+
+
+# --- the first line -------------------------------------------------------------------------------
+
+
+def test_the_first_line_says_who_is_affected_how_much_and_why() -> None:
+    court = Court()
+    court.open()
+    court.say(DIAGNOSIS, diagnosed(FaultKind.REFUSED, 950, REFUSED))
+
+    account = told(court, felt=UserImpact("checkout", 400))
+
+    assert headline(account) == (
+        "Checkout fails for 4 in 10: payments cannot log in to its database"
+    )
+
+
+def test_a_guess_is_no_headline() -> None:
+    court = Court()
+    court.open()
+    court.say(DIAGNOSIS, diagnosed(FaultKind.HANG, 20))
+
+    account = told(court)
+
+    assert headline(account) == "90 % of requests from orders to payments fail"
+    assert [it.permille for it in account.suspects] == [20]
+
+
+def test_a_previous_cause_needs_less_confidence() -> None:
+    court = Court()
+    court.open()
+    court.say(DIAGNOSIS, diagnosed(FaultKind.CRASH, 600))
+    assert told(court).cause is None
+    court.run_to_acted(restart())
+    court.recover()
+    key = court.council.next_key("checkout")
+    anomaly = (Anomaly(SignalId(PAYMENTS, SignalKind.ERRORS), 900, 10, 200, 990),)
+    court.say(DETECTION, IncidentOpened(key, anomaly))
+    court.say(PREDICTION, IncidentCorroborated(key, anomaly))
+    again = IncidentDiagnosed(key, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 600),))
+    court.say(DIAGNOSIS, again)
+
+    assert (
+        headline(build_summary(court.council.incidents[key], court.council)) == "Payments crashed"
+    )
+
+
+def test_an_alert_keeps_its_own_name_everywhere(tmp_path: Path) -> None:
+    court, window = Court(), SlidingWindow(MANIFEST, awaits_all=False)
+    alert = AlertObservation(BEGAN_MS, "payments", "b5a5", firing=True, name="HighErrorRate")
+    window.add(alert)
+    seen = (Anomaly(SignalId(PAYMENTS, SignalKind.ALERT), 0, 1_000, 1, 970),)
+    court.say(DETECTION, IncidentOpened(CHECKOUT, seen))
+    court.say(PREDICTION, IncidentCorroborated(CHECKOUT, seen))
+    court.all_say(AGENTS[:2], SymptomSourcesCited(CHECKOUT, sources_of(window, seen)))
+    court.say(DIAGNOSIS, diagnosed(FaultKind.HANG, 300))
+
+    feelings = ImpactTracker()
+    ((trouble,), _alarms) = troubles(court.council, window, {}, feelings=feelings)
+    assert trouble.title == "The alert “HighErrorRate” about payments fires"
+
+    court.all_say(AGENTS[:2], SymptomSourcesCleared(CHECKOUT, sources_of(window, seen)))
+    court.recover()
+    (end,) = closed_incident_summaries(court.council, None, feelings)
+    assert end.title == "The alert “HighErrorRate” about payments fired"
+
+    past = kept(court, feelings, tmp_path)
+    assert [it.title for it in past.all()] == ["the alert “HighErrorRate” about payments fired"]
+    told_later = past.postmortem(CHECKOUT)
+    assert told_later.summary.startswith("The alert “HighErrorRate”")
+    assert [it.who for it in told_later.timeline if "what showed it" in it.text] == [AGENTS[:2]] * 2
+
+
+def test_external_names_are_shown_in_full() -> None:
+    name = "High latency [p95|p99] {a}"
+    back = RollBack(PAYMENTS, InstanceId(1, 2, "v[1|2]{}"), "v[0|1]")
+
+    assert (
+        describe_alerts([ExternalAlert(name, PAYMENTS)], over=False)
+        == f"the alert “{name}” about payments fires"
+    )
+    assert describe_action(back) == "rolled payments back from v[1|2]{} to v[0|1]"
+
+
+@pytest.mark.parametrize("cause", CAUSES)
+def test_every_log_cause_has_a_phrase_that_names_its_service_once(cause: str) -> None:
+    assert CAUSE_PHRASES[cause].count("{}") == 1
+
+
+@pytest.mark.parametrize(
+    ("permille", "words"),
+    [(1000, "nearly everybody"), (430, "4 in 10"), (97, "1 in 10"), (31, "3 in 100")],
+)
+def test_a_share_is_formatted_in_everyday_words(permille: int, words: str) -> None:
+    assert format_user_share(permille) == words
+
+
+@pytest.mark.parametrize(
+    ("raw", "cause", "title", "do"),
+    [
+        (
+            "OSError: [Errno 28] No space left on device: '/dev/shm/torch_1'",
+            "shared-memory-full",
+            "The shared memory of payments is used up",
+            "Give its container more of it (shm_size), or have it use less",
+        ),
+        (
+            "tls: certificate is expired or not yet valid",
+            "certificate-out-of-time",
+            "A certificate that payments needs is not valid by its dates",
+            "Compare its dates with the machine's clock",
+        ),
+    ],
+)
+def test_the_first_line_and_its_remedy_come_from_one_reading(
+    raw: str, cause: str, title: str, do: str, tmp_path: Path
+) -> None:
+    court, window = Court(), SlidingWindow(MANIFEST, awaits_all=False)
+    template = mask_variables(raw)
+    assert cause_in(raw) == cause
+    window.add(LogObservation(BEGAN_MS, PAYMENTS, "error", template, 5, cause_in(raw)))
+    court.open()
+    court.say(DIAGNOSIS, diagnosed(FaultKind.USED_UP, 950, template))
+    for _ in range(court.rules.limits.attempts):
+        court.elapse(IncidentStep.PLAN)
+
+    feelings = ImpactTracker()
+    ((trouble,), _alarms) = troubles(court.council, window, {}, feelings=feelings)
+    assert (trouble.title, trouble.do) == (title, do)
+
+    court.recover()
+    (end,) = closed_incident_summaries(court.council, None, feelings)
+    over = title.replace(" is ", " was ")
+    assert end.title == over
+
+    past = kept(court, feelings, tmp_path)
+    told_later = past.postmortem(CHECKOUT)
+    assert [capitalize_first(it.title) for it in past.all()] == [over]
+    assert told_later.summary.startswith(f"{over}. ")
+    assert told_later.tasks[0].text.startswith(f"Payments: {do[0].lower()}{do[1:]}.")
+    assert told_later.cause.suspect is not None
+    assert told_later.cause.suspect.told == cause
+    assert any(over[1:] in it.text for it in told_later.timeline if "suspected" in it.text)
+    known = AnswerFacts(ParsedQuestion(), BEGAN_MS, told=told_later, before=tuple(past.all()))
+    pieces = [it.text for it in build_llm_request(known, LlmTask.EXPLAIN, (PAYMENTS,)).pieces]
+    assert sum(over[1:] in it for it in pieces) == 2
+
+
+# --- what was done --------------------------------------------------------------------------------
+
+
+def test_a_repair_that_helped_is_the_swarms() -> None:
+    court = Court()
+    court.run_to_acted(restart())
+    court.recover()
+
+    assert (
+        describe_response(told(court))
+        == "The swarm restarted payments by itself, so nobody had to act."
+    )
+
+
+def test_an_unsuccessful_fix_is_never_reported_as_a_success() -> None:
+    court = Court()
+    court.run_to_acted(restart())
+    court.elapse(IncidentStep.RECOVER)
+    court.all_say(AGENTS[:3], IncidentRecovered(CHECKOUT, court.attempt.number))
+    assert court.status() == "recovered"
+
+    said = describe_response(told(court))
+
+    assert said.startswith("The swarm restarted payments, which did not help")
+    assert "It ended after 1 min by itself or by people" in said
+
+
+def test_what_somebody_restarted_is_not_credited_to_the_swarm() -> None:
+    court = Court()
+    court.run_to_acted(restart())
+    altered(court, ChangeInitiator.PERSON)
+    court.recover()
+
+    account = told(court)
+
+    assert describe_actions(account) == "restarted payments and somebody restarted postgres"
+    assert "whether that helped is not known, as others did something, too" in describe_response(
+        account
+    )
+    assert "nobody had to act" not in describe_response(account)
+
+
+def test_a_fix_that_could_not_run_is_reported_as_attempted() -> None:
+    court = Court()
+    court.open()
+    court.decide(restart())
+    court.certify()
+    court.say(ACTUATOR, StepFailureExplained(court.certificate_name, 0, "it did not start"))
+    court.act(OutcomeKind.UNKNOWN)
+    court.recover()
+
+    account = told(court)
+
+    assert describe_actions(account) == "tried to restart payments"
+    assert describe_response(account).startswith(
+        "The swarm tried to restart payments, which did not help: it did not start."
+    )
+
+
+@pytest.mark.parametrize("was_mended", [False, True])
+def test_a_known_cause_stays_known_after_a_manual_fix(was_mended: bool) -> None:
+    court = Court()
+    court.open()
+    court.say(DIAGNOSIS, diagnosed(FaultKind.CRASH, 970))
+    court.decide(restart())
+    court.certify()
+    court.act(OutcomeKind.DONE if was_mended else OutcomeKind.NOT_DONE)
+    if was_mended:
+        court.elapse(IncidentStep.RECOVER)
+    assert court.attempt.number == 2
+    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 2, ()))
+    court.recover()
+
+    cause = told(court).cause
+
+    # If the fix ran and changed nothing, the cause was something else.
+    assert (cause is None) == was_mended
+
+
+def test_what_people_did_is_not_denied() -> None:
+    court = Court()
+    court.open()
+    court.recover()
+    assert "the swarm did nothing about it" in describe_response(told(court))
+
+    said = describe_response(told(court, said=(ResponderNote("alice: I renewed it by hand"),)))
+
+    assert said == "People wrote: “alice: I renewed it by hand”. It was over after 1 min."
+
+
+def test_a_manual_takeover_is_reported_and_the_fix_is_not_called_automatic() -> None:
+    court = Court()
+    court.run_to_acted(restart())
+    court.say(OPERATOR, IncidentTakenOver(court.command(), CHECKOUT, court.incident.version))
+    court.recover()
+
+    said = describe_response(told(court, taken_over_by="alice"))
+
+    assert "whether that helped is not known, as alice had taken it over" in said
+    assert "Alice looked after it. It was over after 1 min." in said
+
+
+def test_the_person_who_acknowledged_may_have_resolved_it() -> None:
+    court = Court()
+    court.open()
+    court.say(OPERATOR, IncidentAcknowledged(court.command(), CHECKOUT, 1, "ana", "slack"))
+    court.recover()
+
+    assert describe_response(told(court)) == "Ana looked after it. It was over after 1 min."
+
+
+def test_what_was_altered_before_is_a_change_and_no_repair() -> None:
+    court = Court()
+    court.open()
+    altered(court, ChangeInitiator.DEPLOYMENT, after_ms=-60_000)
+    altered(court, ChangeInitiator.PERSON, "redis")
+
+    account = told(court)
+
+    assert [it.text for it in account.changes] == ["a deployment restarted postgres"]
+    assert describe_actions(account) == ""
+
+
+def test_a_manual_close_is_reported_with_its_reason() -> None:
+    court = Court()
+    court.open()
+    how = IncidentClosedManually(
+        court.command(), CHECKOUT, court.incident.version, ManualResolution.FALSE_ALARM
+    )
+    court.say(OPERATOR, how)
+
+    assert describe_response(told(court)) == "People ended it as false-alarm after 1 min."
+    assert [it.how for it in closed_incident_summaries(court.council)] == [
+        "People ended it as false-alarm."
+    ]
+
+
+def test_the_number_of_failed_requests_is_reported_at_the_end() -> None:
+    court, felt = Court(), UserImpact("checkout", 280, 341, 1_218)
+    court.run_to_acted(restart())
+    assert "requests" not in describe_response(told(court, felt=felt))
+    court.recover()
+
+    assert describe_response(told(court, felt=felt)).endswith(
+        "About 340 of 1,200 requests of users failed."
+    )
+
+
+# --- user impact ----------------------------------------------------------------------------------
+
+
+def picture(at_s: int, errors: float, good: int | None = None) -> ScreenState:
+    link = LinkRow("customers", "gateway", 20.0, errors, 0.0)
+    inner = LinkRow("gateway", "orders", 20.0, 1.0, 0.0)
+    row = ServiceRow("gateway", Health.OK, "1", 1, 20.0, errors, 0.0)
+    return ScreenState(
+        at_ms=1_000 * at_s,
+        services={"gateway": row},
+        links={"a": link, "b": inner},
+        slo=None if good is None else SloRow("checkout", False, 0, 0.5, (good,)),
+    )
+
+
+def test_requests_of_users_are_counted_once() -> None:
+    feeling = ImpactMeter()
+    for second in range(11):
+        feeling.see(picture(second + 1, 0.25))
+
+    assert feeling.felt("checkout") == UserImpact("checkout", 250, 50, 200)
+
+
+def test_a_clock_that_is_put_back_does_not_end_the_counting() -> None:
+    feeling = ImpactMeter()
+    for second in (9_001, 1, 2, 3):
+        feeling.see(picture(second, 0.25))
+
+    assert feeling.felt("checkout") == UserImpact("checkout", 250, 10, 40)
+
+
+def test_the_probe_takes_precedence_over_request_counts() -> None:
+    feelings = ImpactTracker()
+    for second in range(11):
+        feelings.see(picture(second + 1, 0.25, good=400), ["a"] if second else [])
+
+    assert feelings.of("a", "checkout") == UserImpact("checkout", 600, failed=50)
+    assert feelings.of("b", "checkout") == UserImpact("checkout")
+
+
+def test_recovery_does_not_reduce_the_reported_impact() -> None:
+    feelings, now = ImpactTracker(), []
+    for second in range(60):
+        is_bad = second < 4
+        feelings.see(picture(second + 1, 0.25 * is_bad, 200 if is_bad else 1_000), ["a"])
+        now.append(feelings.of("a", "checkout"))
+
+    assert {it.permille for it in now[3:]} == {800}
+    assert [now[at].well_since_ms for at in (10, 59)] == [0, 4_000]
+    assert feelings.end("a", "checkout", is_shared=False).permille == 800
+
+
+def test_the_current_failure_rate_is_reported_and_not_an_old_one() -> None:
+    feelings = ImpactTracker()
+    for second in range(600):
+        feelings.see(picture(second + 1, 0.0, 200 if second < 300 else 900), ["a"])
+
+    assert feelings.of("a", "checkout").permille == 100
+    assert 400 < feelings.end("a", "checkout", is_shared=False).permille < 500
+
+
+def test_an_engine_that_began_in_the_middle_does_not_count_half_of_it() -> None:
+    feelings = ImpactTracker()
+    for second in range(11):
+        feelings.see(picture(second + 1, 0.25), ["a"])
+
+    assert feelings.end("a", "checkout", is_shared=False) == UserImpact("checkout", 250)
+
+
+def test_all_messages_report_the_same_impact(tmp_path: Path) -> None:
+    court, feelings = Court(), ImpactTracker()
+    court.open()
+    feelings.see(picture(0, 0.0), [])
+    for second in range(30):
+        is_bad = second < 4
+        feelings.see(picture(second + 1, 0.25 * is_bad, 200 if is_bad else 1_000), [CHECKOUT])
+    ((trouble,), _alarms) = troubles(court.council, None, {}, feelings=feelings)
+    assert trouble.title.startswith("Checkout works again, still open: ")
+    court.recover()
+
+    (end,) = closed_incident_summaries(court.council, None, feelings)
+    account = kept(court, feelings, tmp_path).postmortem(CHECKOUT).account
+
+    assert end.title.startswith("Checkout failed for 8 in 10: ")
+    assert end.how.endswith("About 15 requests of users failed.")
+    assert account is not None
+    assert format_user_share(account.felt.permille) == "8 in 10"
+    assert describe_response(account).endswith("About 15 requests of users failed.")
+
+
+def test_a_title_with_a_share_has_no_other_number_below_it() -> None:
+    court, feelings = Court(), ImpactTracker()
+    court.open()
+    for second in range(11):
+        feelings.see(picture(second + 1, 0.25, good=400), [CHECKOUT])
+
+    ((trouble,), _alarms) = troubles(court.council, None, {}, feelings=feelings)
+
+    broken = next(it.words for it in trouble.facts if it.label == "Broken")
+    assert broken == "requests from orders to payments fail"
+
+
+def test_remaining_tasks_are_reported_at_the_end() -> None:
+    court, window, feelings = Court(), SlidingWindow(MANIFEST, awaits_all=False), ImpactTracker()
+    window.add(LogObservation(BEGAN_MS, "payments", "error", REFUSED, 5, "credential-refused"))
+    court.open()
+    court.say(DIAGNOSIS, diagnosed(FaultKind.REFUSED, 950, REFUSED))
+    for _ in range(court.rules.limits.attempts):
+        court.elapse(IncidentStep.PLAN)
+    found, _ = troubles(court.council, window, {}, feelings=feelings)
+    board = NotificationGrouper()
+    board.step(EngineStatusReport(1_000, "shop", "00", 0, troubles=found), (), 1_000)
+    court.recover()
+
+    over = closed_incident_summaries(court.council, None, feelings)
+    (message,) = board.step(EngineStatusReport(2_000, "shop", "00", 0, ended=over), (), 2_000)
+
+    assert message.headline().endswith(
+        "It is over. If nobody has fixed the cause: renew the password or key, and give it to the service."
+    )
+
+
+def test_an_escalated_incident_is_not_reported_as_resolving_by_itself() -> None:
+    court = Court()
+    court.open()
+    court.recover()
+
+    said = describe_response(told(court, was_handed_over=True))
+
+    assert said == "The swarm had handed it to people. It was over after 1 min."
+
+
+def test_current_user_impact_comes_from_the_best_available_source() -> None:
+    def failing(state: ScreenState) -> int | None:
+        feelings = ImpactTracker()
+        feelings.see(state, ())
+        return feelings.failing
+
+    assert failing(ScreenState(at_ms=1)) is None
+    assert failing(picture(1, 0.25)) == 250
+    assert failing(picture(1, 0.25, good=400)) == 500  # Measured over the last ten seconds.

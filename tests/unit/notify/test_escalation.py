@@ -1,0 +1,513 @@
+"""Each problem that the swarm cannot fix is escalated once, through the configured channel."""
+
+import argparse
+import http.server
+import json
+import sys
+import threading
+import time
+from collections.abc import AsyncIterator, Iterator
+from pathlib import Path
+
+import aiohttp
+import msgspec
+import pytest
+
+from engine.cli import CommandError
+from engine.cli import notify as tell_command
+from engine.cli.doctor_notify import examine_handover
+from engine.cli.notify import open_notification_lines
+from engine.consensus.cluster.policy import (
+    EscalationConfig,
+    Rules,
+    read_rules,
+    write_rules,
+)
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.codec import Malformed
+from engine.core.paths import DataPaths
+from engine.core.types import (
+    FactsRecorded,
+    FaultKind,
+    Hypothesis,
+    IncidentDiagnosed,
+    IncidentStep,
+    ServiceName,
+)
+from engine.notify import journal
+from engine.notify.engine_status import NotificationStage, OpenProblem
+from engine.notify.journal import DeliveryJournal
+from engine.notify.process import Notifier
+from engine.notify.settings import NotifierProcessConfig, NotifyConfig
+from engine.server.paging import (
+    DeadManAlarm,
+    EscalationAlarm,
+    HandOver,
+    escalation_alarms,
+)
+from tests.court import CHECKOUT, DIAGNOSIS, PAYMENTS, Court, make_genesis
+from tests.unit.notify.rehearsal import BEGAN_MS, SIGNER, VirtualClock, situation
+from tests.until import until
+
+ALARM = EscalationAlarm("shop/checkout#1", "handed-over", "nothing left", "shop/checkout#1", 4)
+OTHER = EscalationAlarm("shop/checkout#2", "handed-over", "nothing left", "shop/checkout#2", 1)
+GENESIS = make_genesis()
+
+
+def writer(path: Path, code: int = 0) -> EscalationConfig:
+    """Return a configuration whose command appends its input to ``path``."""
+    program = (
+        "import sys; open(sys.argv[1], 'a').write(sys.stdin.read()); sys.exit(int(sys.argv[2]))"
+    )
+    return EscalationConfig((sys.executable, "-c", program, str(path), str(code)))
+
+
+def received(path: Path) -> list[dict[str, object]]:
+    return [json.loads(line) for line in path.read_text().splitlines()] if path.exists() else []
+
+
+# --- alarms ---------------------------------------------------------------------------------------
+
+
+def given_up() -> Court:
+    court = Court()
+    court.open()
+    hypothesis = Hypothesis(PAYMENTS, FaultKind.CRASH, 870)
+    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, court.attempt.number, (hypothesis,)))
+    for _ in range(12):
+        if court.status() is IncidentStatus.HANDED_OVER:
+            break
+        court.elapse(IncidentStep.PLAN)
+    return court
+
+
+def test_an_escalated_incident_is_an_alarm_with_its_suspected_cause() -> None:
+    (alarm,) = escalation_alarms(given_up().council)
+
+    assert (alarm.id, alarm.kind, alarm.incident) == (CHECKOUT, "handed-over", CHECKOUT)
+    assert (alarm.service, alarm.fault) == (ServiceName("payments"), FaultKind.CRASH)
+    assert alarm.probability_permille == 870
+
+
+def test_an_incident_that_the_swarm_is_handling_is_no_alarm() -> None:
+    court = Court()
+    court.open()
+
+    assert escalation_alarms(court.council) == []
+
+
+def test_the_dead_mans_switch_fires_once_and_again_only_after_recovery() -> None:
+    dead = DeadManAlarm(15_000)
+    assert dead.step(0, well=False, why="starting") is None
+    assert dead.step(60_000, well=False, why="starting") is None
+    assert dead.step(61_000, well=True, why="") is None
+    assert dead.step(75_999, well=False, why="lost") is None
+
+    first = dead.step(76_000, well=False, why="lost")
+
+    assert first is not None
+    assert (first.kind, first.why) == ("dead-man", "lost")
+    assert dead.step(300_000, well=False, why="lost") is None
+    assert dead.step(301_000, well=True, why="") is None
+    second = dead.step(316_000, well=False, why="lost")
+    assert second is not None
+    assert second.id != first.id
+
+
+# --- notification ---------------------------------------------------------------------------------
+
+
+class Telling:
+    """A sequence of notifier processes in virtual time, with ``[handover]`` in the policy."""
+
+    def __init__(self, folder: Path, session: aiohttp.ClientSession) -> None:
+        self.paths, self.clock, self._session = DataPaths(folder), VirtualClock(), session
+        self.paths.make_private(self.paths.teller, self.paths.engine)
+        self.journal = DeliveryJournal(self.paths.teller_journal)
+
+    def start(self, ways: EscalationConfig, tell: NotifyConfig | None = None) -> None:
+        self.journal.close()
+        self.journal = DeliveryJournal(self.paths.teller_journal)
+        orders = NotifierProcessConfig(tell, ways)
+        self.teller = Notifier(self.paths, orders, SIGNER, self.journal, self._session, self.clock)
+
+    async def play(self, seconds: int, *alarms: EscalationAlarm, **changes: object) -> None:
+        """Report the same state for ``seconds``. Each channel runs twice per second."""
+        troubles = [OpenProblem(it.id, it.id, it.why, NotificationStage.PEOPLE) for it in alarms]
+        for _ in range(seconds):
+            self.teller.hear(situation(self.clock, *troubles, alarms=alarms, **changes))
+            self.teller.think()
+            for sender in [*self.teller.senders.values()] * 2:
+                await sender.send_next()
+            self.clock.now_ms += 1_000
+
+
+@pytest.fixture
+async def telling(tmp_path: Path) -> AsyncIterator[Telling]:
+    async with aiohttp.ClientSession() as session:
+        found = Telling(tmp_path, session)
+        yield found
+        found.journal.close()
+
+
+def ids(path: Path) -> list[str]:
+    return [json.loads(line)["alarm"]["id"] for line in path.read_text().splitlines()]
+
+
+FORM = (
+    '{"alarm":{"id":"shop/checkout#1","kind":"handed-over","why":"nothing left",'
+    '"incident":"shop/checkout#1","attempts":4,"service":"","fault":null,"probability_permille":0,'
+    '"remedy":"","line":""},"fleet":"shop","cluster":"abababababab","at_ms":1790000000000}'
+)
+
+
+async def test_a_command_gets_typed_fields_and_no_shell(tmp_path: Path, telling: Telling) -> None:
+    told = tmp_path / "told; touch $(shell)"
+    telling.start(writer(told))
+
+    await telling.play(1, ALARM)
+
+    assert told.read_text() == f"{FORM}\n"
+    assert telling.teller.notices == ("shop/checkout#1: people were told",)
+    assert next(open_notification_lines(telling.paths)).endswith(": handover command")
+
+
+async def test_each_alarm_is_sent_once_and_its_end_is_not(tmp_path: Path, telling: Telling) -> None:
+    told = tmp_path / "told"
+    telling.start(writer(told))
+    await telling.play(2, ALARM)
+    await telling.play(2, msgspec.structs.replace(ALARM, attempts=5))
+    await telling.play(40)
+
+    telling.start(writer(told))
+    await telling.play(2, ALARM, OTHER)
+    telling.start(writer(told))
+    await telling.play(700, ALARM, OTHER)
+
+    assert ids(told) == [ALARM.id, OTHER.id]
+
+
+async def test_an_alarm_that_an_earlier_release_recorded_as_sent_is_not_resent(
+    tmp_path: Path, telling: Telling
+) -> None:
+    told = tmp_path / "told"
+    (telling.paths.engine / "handover.jsonl").write_text(
+        '{"id":"shop/checkout#1","outcome":"the webhook answered 503","at_ms":1}\n'
+        '{"id":"shop/checkout#1","outcome":"","at_ms":2}\n'
+        '{"id":"shop/checkout#2","outcome":"the webhook answered 503","at_ms":3}\n{"id":"sho'
+    )
+    for _ in range(2):
+        telling.start(writer(told))
+        await telling.play(2, ALARM, OTHER)
+
+    assert ids(told) == [OTHER.id]
+
+
+async def test_the_swarms_own_alarms_are_also_sent(tmp_path: Path, telling: Telling) -> None:
+    told = tmp_path / "told"
+    telling.start(writer(told))
+
+    await telling.play(3, disk="the disk is full")
+
+    assert ids(told) == [f"disk-{BEGAN_MS}"]
+
+
+async def test_escalation_runs_alongside_the_configured_channels_and_is_not_logged_as_a_page(
+    tmp_path: Path, telling: Telling
+) -> None:
+    told, paged = tmp_path / "told", tmp_path / "paged"
+    tell = NotifyConfig(command=writer(paged).command, public_url="https://example.org/ic")
+    telling.start(writer(told), tell)
+
+    await telling.play(2, ALARM, speaker=SIGNER.public_key.hex(), format=FactsRecorded.SINCE)
+
+    assert told.read_text() == f"{FORM}\n"
+    assert [it["type"] for it in received(paged)] == ["incident.opened"]
+    assert b"handover" not in telling.journal.state
+
+
+async def test_a_failure_is_tried_again_and_shown(tmp_path: Path, telling: Telling) -> None:
+    told = tmp_path / "told"
+    telling.start(writer(told, code=3))
+
+    await telling.play(4, ALARM)
+
+    assert len(received(told)) == 3
+    (notice,) = telling.teller.notices
+    assert notice.startswith("shop/checkout#1: NOT handed over: ")
+    assert "ended with 3" in notice
+    assert telling.teller.senders["handover command"].is_page_stuck
+
+
+async def test_a_repeatedly_failing_target_is_retried_once_a_minute(
+    tmp_path: Path, telling: Telling
+) -> None:
+    told = tmp_path / "told"
+    telling.start(writer(told, code=3))
+    await telling.play(70, ALARM)
+    before = len(received(told))
+
+    await telling.play(120, ALARM)
+
+    assert len(received(told)) - before == 2
+
+
+async def test_an_undelivered_alarm_is_retried_after_a_restart(
+    tmp_path: Path, telling: Telling
+) -> None:
+    told = tmp_path / "told"
+    telling.start(EscalationConfig(("/no/such/program",)))
+    await telling.play(1, ALARM)
+    assert "No such file" in telling.teller.notices[0]
+
+    telling.start(writer(told))
+    await telling.play(1, ALARM)
+
+    assert len(received(told)) == 1
+
+
+async def test_a_command_that_hangs_is_ended_with_all_that_it_started(
+    tmp_path: Path, telling: Telling
+) -> None:
+    ways = EscalationConfig(
+        ("sh", "-c", f"echo $$ > {tmp_path}/pid; sleep 61 & wait"), within_ms=500
+    )
+    telling.start(ways)
+    began_s = time.monotonic()
+
+    await telling.play(1, ALARM)
+
+    assert time.monotonic() - began_s < 5
+    assert "took over 0.5 s" in telling.teller.notices[0]
+    group = int((tmp_path / "pid").read_text())
+    await until(lambda: not _members(group))
+
+
+def _members(group: int) -> list[int]:
+    found = []
+    for folder in Path("/proc").iterdir():
+        try:
+            fields = (folder / "stat").read_text().rsplit(")", 1)[1].split()
+        except (OSError, IndexError):
+            continue
+        if fields[0] != "Z" and int(fields[2]) == group:
+            found.append(int(folder.name))
+    return found
+
+
+class Hook(http.server.BaseHTTPRequestHandler):
+    answers: tuple[int, ...] = (204,)
+    got: tuple[bytes, ...] = ()
+    asked = ("", "")
+    takes_s = 0.0
+
+    def do_POST(self) -> None:
+        cls = type(self)
+        cls.got += (self.rfile.read(int(self.headers["Content-Length"])),)
+        cls.asked = (self.path, self.headers["Content-Type"])
+        if cls.takes_s:
+            time.sleep(cls.takes_s)
+            return
+        code = cls.answers[min(len(cls.got), len(cls.answers)) - 1]
+        self.send_response(code)
+        if code == 302:
+            self.send_header("Location", self.path)
+        self.send_header("Content-Length", "0")
+        self.end_headers()
+
+    def log_message(self, format: str, *args: object) -> None:  # noqa: A002 -- its base's word
+        """Suppress logging, to keep the test output clean."""
+
+
+@pytest.fixture
+def hook() -> Iterator[type[Hook]]:
+    class OneTest(Hook):
+        url = ""
+
+    server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), OneTest)
+    OneTest.url = f"http://127.0.0.1:{server.server_address[1]}/hook"
+    thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+    thread.start()
+    yield OneTest
+    server.shutdown()
+    thread.join()
+    server.server_close()
+
+
+async def test_a_webhook_gets_the_same_object_at_the_address_as_it_is_written(
+    telling: Telling, hook: type[Hook]
+) -> None:
+    telling.start(EscalationConfig(webhook=vars(hook)["url"] + "?sp=%2Frun&sig=a%3Ab"))
+
+    await telling.play(2, ALARM)
+
+    assert hook.got == (FORM.encode(),)
+    assert hook.asked == ("/hook?sp=%2Frun&sig=a%3Ab", "application/json")
+
+
+async def test_a_webhook_that_fails_or_points_elsewhere_is_tried_again(
+    telling: Telling, hook: type[Hook]
+) -> None:
+    hook.answers = (500, 302, 200)
+    telling.start(EscalationConfig(webhook=vars(hook)["url"]))
+
+    await telling.play(2, ALARM)
+    assert "302" in telling.teller.notices[0]
+    await telling.play(20, ALARM)
+
+    assert len(hook.got) == 3
+    assert telling.teller.notices == ("shop/checkout#1: people were told",)
+
+
+async def test_a_webhook_has_the_time_that_the_policy_gives_it(
+    telling: Telling, hook: type[Hook]
+) -> None:
+    hook.takes_s = 1.0
+    telling.start(EscalationConfig(webhook=vars(hook)["url"], within_ms=200))
+
+    await telling.play(1, ALARM)
+
+    assert "no answer within 0.2 s" in telling.teller.notices[0]
+
+
+async def test_a_failed_alarm_is_delivered_once_the_receiver_accepts_it(
+    tmp_path: Path, telling: Telling, hook: type[Hook]
+) -> None:
+    hook.answers = (503, 204)
+    told = tmp_path / "told"
+    telling.start(EscalationConfig(writer(told).command, vars(hook)["url"]))
+    await telling.play(1, ALARM)
+    assert "503" in telling.teller.notices[0]
+    assert len(hook.got) == 1, "it waits before it tries again"
+
+    await telling.play(120, ALARM)
+
+    assert len(hook.got) == 2
+    assert len(received(told)) == 1, "who took it is not told again"
+    assert telling.teller.notices == ("shop/checkout#1: people were told",)
+
+
+async def test_alarms_that_are_refused_hold_up_no_other(telling: Telling, hook: type[Hook]) -> None:
+    hook.answers = (400,)
+    alarms = [msgspec.structs.replace(ALARM, id=f"{number}") for number in range(20)]
+    telling.start(EscalationConfig(webhook=vars(hook)["url"]))
+
+    await telling.play(10, *alarms)
+
+    assert {json.loads(it)["alarm"]["id"] for it in hook.got} == {it.id for it in alarms}
+
+
+async def test_the_journal_drops_resolved_alarms_and_keeps_active_ones(
+    telling: Telling, hook: type[Hook], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(journal, "MAX_SLOTS", 3)
+    hook.answers = (204,) * 10 + (503,)
+    telling.start(EscalationConfig(webhook=vars(hook)["url"]))
+
+    for number in range(20):
+        await telling.play(1, ALARM, msgspec.structs.replace(OTHER, id=f"{number}"))
+
+    assert sum(json.loads(it)["alarm"]["id"] == ALARM.id for it in hook.got) == 1
+    assert len(vars(telling.journal)["_letters"]) <= 3
+
+
+async def test_an_unwritable_journal_does_not_block_notifications(
+    tmp_path: Path, telling: Telling
+) -> None:
+    told = tmp_path / "told"
+    telling.start(writer(told))
+    vars(telling.journal)["_db"].execute("PRAGMA query_only = ON")
+
+    await telling.play(2, ALARM, OTHER)
+
+    assert ids(told) == [ALARM.id, OTHER.id]
+
+
+@pytest.mark.parametrize("given", ["policy.toml", "settings.toml", ""])
+def test_a_test_sends_one_marked_alarm(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], given: str
+) -> None:
+    told = tmp_path / "told"
+    write_rules(Rules(handover=writer(told)), DataPaths(tmp_path).policy)
+    if given == "settings.toml":
+        (tmp_path / given).write_text('policy = "policy.toml"\n')
+    parser = argparse.ArgumentParser()
+    tell_command.add_arguments(parser)
+    where = ["--config", str(tmp_path / given)] if given else ["--run-dir", str(tmp_path)]
+
+    with pytest.raises(CommandError, match="tell --test handover"):
+        tell_command.run(parser.parse_args(["--test", *where]))
+    assert not told.exists()
+    assert tell_command.run(parser.parse_args(["--test", "handover", *where])) == 0
+
+    assert capsys.readouterr().out == "handover command sent\n"
+    assert json.loads(told.read_text())["alarm"]["why"].startswith("TEST, ignore this")
+
+
+def test_doctor_reports_the_escalation_target_if_one_is_configured() -> None:
+    (found,) = examine_handover(EscalationConfig(("page",)))
+
+    assert found.detail.endswith("main.py tell --test handover")
+    assert not list(examine_handover(EscalationConfig()))
+
+
+# --- released API ---------------------------------------------------------------------------------
+
+
+async def test_the_released_class_sends_each_alarm_once(tmp_path: Path) -> None:
+    told, record = tmp_path / "told", tmp_path / "record"
+    record.write_text('{"id":"old","outcome":"","at_ms":1}\n')
+    hand = HandOver(writer(told), record, GENESIS)
+    await hand.tell([ALARM], 1)
+    await hand.tell([ALARM], 2)
+    old = msgspec.structs.replace(ALARM, id="old")
+
+    await HandOver(writer(told), record, GENESIS).tell([old, ALARM, OTHER], 3)
+
+    assert [message["at_ms"] for message in received(told)] == [1, 3]
+    assert received(told)[0]["cluster"] == GENESIS.cluster.hex()[:12]
+    assert (hand.notices, hand.is_stuck) == (("shop/checkout#1: people were told",), False)
+
+
+async def test_the_released_class_reports_failed_deliveries(tmp_path: Path) -> None:
+    failing = HandOver(EscalationConfig(("/no/such/program",)), tmp_path / "one", GENESIS)
+    nobody = HandOver(EscalationConfig(), tmp_path / "other", GENESIS)
+
+    for hand in (failing, nobody):
+        await hand.tell([ALARM], 7)
+
+    assert failing.is_stuck
+    assert "NOT handed over" in failing.notices[0]
+    assert "nobody is named in [handover]" in nobody.notices[0]
+
+
+# --- channels in the policy -----------------------------------------------------------------------
+
+
+def test_channels_survive_a_round_trip_through_the_policy_file(tmp_path: Path) -> None:
+    ways = EscalationConfig(
+        ("page", "--who", 'on "call"', "ü\\"), "https://example.org/hook", 5_000
+    )
+    write_rules(Rules(handover=ways), tmp_path / "policy.toml")
+
+    assert read_rules(tmp_path / "policy.toml").handover == ways
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        'webhook = "http://example.org/hook"',
+        'webhook = "file:///etc/passwd"',
+        'webhook = "https://"',
+        'command = [""]',
+        'command = "page me"',
+        "within_ms = 0",
+        "within_ms = 600000",
+    ],
+)
+def test_an_unusable_configuration_is_rejected_when_it_is_read(tmp_path: Path, text: str) -> None:
+    path = tmp_path / "policy.toml"
+    path.write_text(f"[handover]\n{text}\n")
+
+    with pytest.raises(Malformed, match=r"policy\.toml: .*handover"):
+        read_rules(path)

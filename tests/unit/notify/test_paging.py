@@ -1,0 +1,313 @@
+"""Who is paged and when, acknowledgements, and what the log records."""
+
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from engine.cli.notify import open_notification_lines
+from engine.core.codec import decode
+from engine.core.types import (
+    AuthorId,
+    ExternalNoteAdded,
+    FactsRecorded,
+    IncidentAcknowledged,
+    RecordedFact,
+    Signed,
+    Submission,
+)
+from engine.notify.engine_status import NotificationStage
+from engine.notify.responses import NotificationResponse, PendingNotifierOperation, operation_of
+from engine.notify.self_monitoring import NO_ENGINE
+from tests.court import CHECKOUT, OPERATOR, Court
+from tests.unit.notify.rehearsal import SIGNER, Killed, Rehearsal, rehearsal, situation, trouble
+
+PAGED = '[{{ by = "mail", to = "{}", wait_s = 60 }}, {{ by = "mail", to = "{}", wait_s = 60 }}]'
+LIST = "page = " + PAGED.format("ana@example.com", "ben@example.com")
+TWO = ('page = ["pagerduty", "mail"]', 'mail = "ana@example.com"')
+
+
+def mailed(it: Rehearsal) -> list[str]:
+    return [str(mail["To"]) for mail in it.office.mail.mails]
+
+
+def answer(it: Rehearsal, text: str = "") -> None:
+    """Respond to the current notification as a user."""
+    (message,) = it.journal.standing()
+    it.teller.take(NotificationResponse(f"e{it.clock.now_ms}", message, "ana", "slack", text))
+
+
+async def test_the_command_shows_who_was_notified_and_who_responded(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, LIST) as it:
+        await it.play(10, trouble())
+        (line,) = open_notification_lines(it.paths)
+        assert line.endswith(": mail 1")
+        answer(it)
+        await it.play(2, trouble())
+
+        (line,) = open_notification_lines(it.paths)
+
+    assert line.endswith("; ana answered")
+
+
+async def test_the_next_person_is_paged_when_nobody_responds(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, LIST) as it:
+        await it.play(50, trouble())
+        assert mailed(it) == ["ana@example.com"]
+        await it.play(30, trouble())
+        assert mailed(it) == ["ana@example.com", "ben@example.com"]
+        await it.play(60, trouble())
+
+        # The escalation restarts from the first person.
+        assert mailed(it) == ["ana@example.com", "ben@example.com", "ana@example.com"]
+
+
+async def test_setting_the_clock_back_delays_no_page(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, LIST) as it:
+        await it.play(10, trouble())
+        it.clock.behind_ms = 3_600_000
+        await it.play(70, trouble())
+        assert mailed(it) == ["ana@example.com", "ben@example.com"]
+
+    (tmp_path / "other").mkdir()
+    async with rehearsal(tmp_path / "other", LIST) as it:
+        await it.play(10, trouble(stage=NotificationStage.MENDING))
+        it.clock.behind_ms = 3_600_000
+        # An incident that the swarm does not fix in time is escalated.
+        await it.play(310, trouble(stage=NotificationStage.MENDING))
+        assert mailed(it) == ["ana@example.com"]
+        await it.play(5)
+        it.clock.behind_ms *= 2
+        await it.play(40)
+        assert "It is over." in it.office.mail.mails[-1].get_content()
+
+
+async def test_an_acknowledgement_stops_paging_until_it_expires(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, LIST, "acknowledged_s = 120") as it:
+        await it.play(10, trouble())
+        answer(it)
+        await it.play(100, trouble())
+        assert mailed(it) == ["ana@example.com"]
+        await it.play(60, trouble())
+
+        assert mailed(it) == ["ana@example.com"] * 2
+
+
+async def test_a_late_answer_reopens_nothing(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, LIST) as it:
+        await it.play(10, trouble())
+        await it.play(10)
+        answer(it)
+        await it.play(120)
+
+        first, last = it.office.mail.mails
+        assert str(last["Subject"]) == f"Re: {first['Subject']}"
+        assert last.get_content().startswith("[shop] payments crash. It is over.")
+
+
+async def test_a_channel_that_rejects_a_page_is_skipped_and_shown_in_the_ui(
+    tmp_path: Path,
+) -> None:
+    async with rehearsal(tmp_path, *TWO) as it:
+        it.office.pagerduty.faults.is_down = True
+        await it.play(25, trouble())
+        assert mailed(it) == []
+        await it.play(20, trouble())
+
+        assert mailed(it) == ["ana@example.com"]
+        assert any("pagerduty took no page" in notice for notice in it.said[-1].notices)
+        it.office.pagerduty.faults.is_down = False
+        await it.play(200, trouble())
+        # A late page would be for an incident that another person is handling.
+        assert it.office.pagerduty.alerts == []
+
+
+async def test_paging_continues_after_the_list_is_shortened(tmp_path: Path) -> None:
+    mail = 'mail = "ana@example.com"'
+    async with rehearsal(
+        tmp_path, 'page = ["pagerduty", "webhook", "mail"]', "webhook = true", mail
+    ) as it:
+        it.office.pagerduty.faults.is_down = it.office.webhook.faults.is_down = True
+        await it.play(80, trouble())
+        assert mailed(it) == ["ana@example.com"]
+
+        it.restart('page = "mail"', mail)
+        await it.play(590, trouble())
+        assert mailed(it) == ["ana@example.com"]
+        await it.play(20, trouble())
+        assert mailed(it) == ["ana@example.com"] * 2
+
+
+async def test_where_pagerduty_escalates_we_do_not(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, *TWO) as it:
+        await it.play(900, trouble())
+
+        assert len(it.office.pagerduty.alerts) == 1
+        assert mailed(it) == []
+
+
+# --- user responses -------------------------------------------------------------------------------
+
+
+def operations(it: Rehearsal) -> list[object]:
+    signed = [decode(one, Signed) for word in it.said for one in word.submissions]
+    return [decode(one.payload, Submission).operations[0] for one in signed]
+
+
+async def test_an_answer_becomes_an_operation_in_the_person_s_name(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, LIST) as it:
+        speaker = SIGNER.public_key.hex()
+        await it.play(5, trouble(), speaker=speaker)
+        answer(it)
+        await it.play(1, trouble(), speaker=speaker)
+        answer(it, "a new disk is\ncoming")
+        await it.play(1, trouble(), speaker=speaker)
+
+        acknowledged, remarked = operations(it)
+        assert isinstance(acknowledged, IncidentAcknowledged)
+        assert (acknowledged.incident, acknowledged.person) == ("shop/payments#1", "ana")
+        assert isinstance(remarked, ExternalNoteAdded)
+        assert (remarked.text, remarked.way) == ("a new disk is coming", "slack")
+
+
+async def test_pages_are_recorded_in_the_log_if_its_format_allows_it(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, LIST) as it:
+        given = {"speaker": SIGNER.public_key.hex()}
+        await it.play(5, trouble(), **given)
+        assert operations(it) == []
+        await it.play(400, trouble(), format=3, **given)
+
+        calls = [one for one in operations(it) if isinstance(one, FactsRecorded)]
+        assert {one.incident for one in calls} == {"shop/payments#1"}
+        assert {one.facts for one in calls} == {
+            (RecordedFact("way", it),) for it in ("mail 1", "mail 2")
+        }
+
+
+async def test_a_page_is_recorded_even_if_the_notifier_dies_at_the_receipt(
+    tmp_path: Path,
+) -> None:
+    async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
+        receive = it.journal.receive
+
+        def receive_and_die(*given):
+            receive(*given)
+            raise Killed
+
+        it.journal.receive = receive_and_die
+        await it.play(3, trouble(), format=3, speaker=SIGNER.public_key.hex())
+
+        assert [one.facts for one in operations(it)] == [(RecordedFact("way", "pagerduty"),)]
+
+
+@pytest.mark.parametrize("has_heard_the_engine", [False, True])
+async def test_a_response_during_notifier_startup_counts(
+    tmp_path: Path, has_heard_the_engine: bool
+) -> None:
+    async with rehearsal(tmp_path, 'slack = "#incidents"') as it:
+        await it.play(3, trouble())
+        name = it.office.slack.roots[0]["metadata"]["event_payload"]["name"]
+        it.restart('slack = "#incidents"')
+        if has_heard_the_engine:
+            it.teller.hear(situation(it.clock, trouble()))
+
+        it.teller.take(NotificationResponse("e1", name, "ana", "slack"))
+        await it.play(2, trouble())
+
+        assert "ana looks after it" in it.office.slack.roots[0]["text"]
+
+
+def test_the_log_accepts_entries_only_from_an_authorised_notifier() -> None:
+    court, teller = Court(), AuthorId("teller")
+    court.open()
+    call = operation_of(PendingNotifierOperation("1", CHECKOUT, "", "pagerduty", called_ms=1))
+    assert court.say(teller, call)[0].kind == "ignored"
+    court.say(OPERATOR, court.appointed(teller, None))
+    court.begin_epoch()
+
+    (happening,) = court.say(teller, call)
+
+    assert (happening.kind, happening.incident, happening.operation) == ("told", CHECKOUT, call)
+
+
+async def test_an_uncommitted_entry_is_resent_and_counts_once(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, LIST) as it:
+        given = {"speaker": SIGNER.public_key.hex()}
+        await it.play(5, trouble(), **given)
+        answer(it)
+        it.dies_at = "before its intent"
+        await it.play(40, trouble(), **given)
+        said = operations(it)
+        assert len(said) > 1
+        assert len({getattr(one, "command", None) for one in said}) == 1
+
+        newest = (
+            decode(decode(it.said[-1].submissions[0], Signed).payload, Submission)
+            if (it.said[-1].submissions)
+            else None
+        )
+        counters = tuple(
+            decode(decode(one, Signed).payload, Submission).counter
+            for word in it.said
+            for one in word.submissions
+        )
+        assert newest is None or newest.counter in counters
+        it.said.clear()
+        await it.play(60, trouble(), ordered=counters, **given)
+        assert operations(it) == []
+
+
+async def test_an_unauthorised_notifier_writes_nothing_to_the_log(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, LIST) as it:
+        await it.play(5, trouble())
+        answer(it)
+        await it.play(90, trouble())
+
+        assert operations(it) == []
+        # The acknowledgement still counts, so nobody else is paged.
+        assert mailed(it) == ["ana@example.com"]
+
+
+# --- the swarm's own alarms -------------------------------------------------------------------------
+
+
+async def test_a_swarm_that_cannot_act_says_so_itself(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
+        await it.play(5)
+        await it.play(10, ready=False)
+        assert it.office.pagerduty.alerts == []
+        await it.play(10, ready=False)
+        assert len(it.office.pagerduty.alerts) == 1
+        it.dies_at = "before its intent"
+        await it.play(5, ready=False)
+        assert it.office.pagerduty.alerts[0]["status"] == "triggered"
+        await it.play(60)
+
+        assert [alert["status"] for alert in it.office.pagerduty.alerts] == ["resolved"]
+
+
+async def test_an_engine_that_says_nothing_is_an_alarm(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
+        await it.play(5, trouble())
+        for _ in range(20):
+            it.teller.think()
+            it.clock.now_ms += 1_000
+        await it.teller.senders["pagerduty"].send_next()
+
+        summaries = [event["payload"]["summary"] for event in it.office.pagerduty.events]
+        assert NO_ENGINE in summaries[-1]
+        # Incidents that were open when the engine went silent stay open.
+        assert [alert["status"] for alert in it.office.pagerduty.alerts] == ["triggered"] * 2
+
+
+async def test_quiet_hours_hold_back_only_automatically_fixed_incidents(tmp_path: Path) -> None:
+    async with rehearsal(tmp_path, 'mail = "ana@example.com"', 'zone = "UTC"') as it:
+        tell = vars(it.teller)["_dispatcher"]
+        vars(tell)["_tell"] = replace(vars(tell)["_tell"], quiet="00:00-23:59")
+        await it.play(5, trouble())
+        await it.play(120)
+        assert len(it.office.mail.mails) == 1
+        vars(tell)["_tell"] = replace(vars(tell)["_tell"], quiet="")
+        await it.play(2)
+
+        assert len(it.office.mail.mails) == 2

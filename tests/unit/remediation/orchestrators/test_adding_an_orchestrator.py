@@ -1,0 +1,91 @@
+"""A new orchestrator needs only one directory. The example ``herd/`` is added to a copy of the program."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[4]
+TOOL = """#!/bin/sh
+cat {folder}/listed
+"""
+
+
+class Copy:
+    """A copy of the program with that directory, and a stub ``herd`` that prints preset output."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder, self.herd = folder, folder / "engine/remediation/orchestrators/herd"
+        # The copy includes the compiled bytecode.
+        shutil.copytree(ROOT / "engine", folder / "engine")
+        shutil.copy(ROOT / "main.py", folder)
+        shutil.copytree(Path(__file__).with_name("herd"), self.herd)
+        # The only herd service has no connections to sample.
+        with (folder / "engine/config/discovery/scan.py").open("a") as file:
+            file.write("WATCHED_S = 0.0\n")
+        (folder / "herd").write_text(TOOL.format(folder=folder))
+        (folder / "herd").chmod(0o700)
+
+    def lists(self, pid: int, before: str = "") -> None:
+        service = {"name": "stock", "state": "running", "pid": pid, "started_ms": 1}
+        listed = {"home": str(self.folder), "services": [service]}
+        (self.folder / "listed").write_text(before + json.dumps(listed))
+
+    def says(self, *words: str) -> str:
+        places = {"PATH": f"{self.folder}:{os.environ['PATH']}", "XDG_STATE_HOME": str(self.folder)}
+        done = subprocess.run(
+            [sys.executable, "main.py", *words],
+            cwd=self.folder,
+            env=os.environ | places,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+        )
+        return done.stdout + done.stderr
+
+    def connects(self) -> str:
+        return self.says("connect", "herd.toml", "--only", "herd", "--yes", "--no-start")
+
+
+@pytest.fixture
+def service():
+    nowhere = subprocess.DEVNULL
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=nowhere, stderr=nowhere) as it:
+        yield it.pid
+
+
+def test_its_services_are_discovered_and_read_and_malformed_output_crashes_nothing(
+    tmp_path: Path, service: int
+) -> None:
+    copy = Copy(tmp_path)
+    copy.lists(service)
+
+    found = copy.connects()
+
+    assert "restart" in found
+    assert "writes no file" not in found
+    assert 'type = "herd"' in (tmp_path / "herd.toml").read_text()
+
+    copy.lists(service, before="warning: a newer herd is out\n")
+    assert "herd: what it prints cannot be read" in copy.says("doctor", "--config", "herd.toml")
+    assert "what it prints cannot be read" in copy.connects()
+
+
+def test_a_settings_table_that_its_binding_rejects_is_named(tmp_path: Path, service: int) -> None:
+    copy = Copy(tmp_path)
+    copy.lists(service)
+    find = copy.herd / "find.py"
+    find.write_text(find.read_text().replace('"service": it', '"service_": it'))
+
+    assert "did you mean 'service'?" in " ".join(copy.connects().split())
+
+
+def test_an_incomplete_orchestrator_directory_is_ignored(tmp_path: Path) -> None:
+    copy = Copy(tmp_path)
+    (copy.herd / "binding.py").unlink()
+
+    assert "invalid choice: 'herd'" in copy.connects()

@@ -1,0 +1,32 @@
+"""Agent messages outside the log reach the UI, each only under its sender's name."""
+
+import pytest
+
+from engine.core.codec import encode
+from engine.core.types import AgentProbeReport, ServiceName
+from engine.incidents.views import Projection
+from engine.server.engine import Engine
+from engine.stream.state import Health
+from engine.telemetry.samples import LinkObservation
+from engine.telemetry.sliding_window import USERS, SlidingWindow
+from tests.court import AGENTS, MANIFEST, Court
+
+NOW_MS = 1_800_000_000_000
+
+
+@pytest.mark.parametrize(
+    ("speakers", "health"), [(AGENTS[:2], Health.BROKEN), (AGENTS[:1] * 2, Health.OK)]
+)
+def test_probe_results_are_accepted_only_from_the_agent_itself(
+    speakers: tuple[str, ...], health: Health
+) -> None:
+    window = SlidingWindow(MANIFEST, awaits_all=False)
+    window.add(LinkObservation(NOW_MS, USERS, "gateway", requests=1, errors=0))
+    engine = object.__new__(Engine)
+    engine._projection = Projection(Court().council, window)
+
+    for speaker, agent in zip(speakers, AGENTS, strict=False):
+        said = AgentProbeReport(agent, ServiceName("gateway"), NOW_MS + 9_000, NOW_MS + 8_000, 20)
+        engine._vitals(f"status.{speaker}", encode(said))
+
+    assert engine._projection.state(NOW_MS + 10_000).links["users>gateway"].health is health

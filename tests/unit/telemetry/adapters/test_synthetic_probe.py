@@ -1,0 +1,91 @@
+"""Each agent probes the site as a user would, and the results count as external calls."""
+
+import aiohttp
+from aiohttp import web
+from aiohttp.test_utils import TestServer
+
+from engine.core.clock import SystemClock
+from engine.telemetry.adapters.prometheus_api import PrometheusConfig
+from engine.telemetry.adapters.synthetic_probe import (
+    REQUESTS_PER_QUERY,
+    ProbeSource,
+    SyntheticProbe,
+)
+from engine.telemetry.healthy_once import HealthyOnceUrls
+from engine.telemetry.samples import LinkObservation, Observation
+from engine.telemetry.sliding_window import USERS
+from engine.telemetry.source_register import SourceRegister
+
+NOW_MS = 1 << 60
+
+
+async def told_by(
+    asked_for: str, answers: list[tuple[int, str]], *, begins: int = 0
+) -> tuple[list[LinkObservation], str]:
+    """Return the observations for a URL or query with these responses, and its final reason for silence.
+
+    After the given number of responses, a new process takes over with the state that the previous one saved.
+    """
+    left, seen = iter(answers), list[Observation]()
+
+    async def answer(_request: web.Request) -> web.Response:
+        status, text = next(left)
+        return web.Response(status=status, text=text)
+
+    app, register = web.Application(), SourceRegister()
+    app.router.add_route("*", "/{tail:.*}", answer)
+    async with TestServer(app) as server, aiohttp.ClientSession() as session:
+        url = str(server.make_url("/"))
+        asked = (
+            ProbeSource(query="q", server=PrometheusConfig(url, ()))
+            if asked_for == "query"
+            else ProbeSource(url)
+        )
+        promised = ("front", 1_000)
+        before = HealthyOnceUrls()
+        for place in range(len(answers)):
+            if place in (0, begins):
+                seen.clear()
+                promise = SyntheticProbe(
+                    *(asked, promised, seen.append, SystemClock(), 0, register, before)
+                )
+            await promise.ask(session)
+    (state,) = register.states(NOW_MS)
+    return [it for it in seen if isinstance(it, LinkObservation)], state.why
+
+
+async def test_a_probe_counts_from_its_first_successful_response() -> None:
+    seen, _ = await told_by("page", [(404, ""), (200, "hello"), (503, ""), (302, "")])
+
+    assert {(it.caller, it.callee) for it in seen} == {(USERS, "front")}
+    assert [(it.requests, it.errors) for it in seen] == [(1, 0), (2, 1), (3, 1)]
+
+
+async def test_a_probe_that_never_passed_is_reported_and_opens_no_incident() -> None:
+    seen, why = await told_by("page", [(404, "")])
+
+    assert seen == []
+    assert "never kept since we ask" in why
+    assert "status 404" in why
+
+
+async def test_a_process_started_during_an_outage_knows_that_the_probe_passed_before() -> None:
+    seen, why = await told_by("page", [(200, "hello"), (503, ""), (503, "")], begins=1)
+
+    assert [(it.requests, it.errors) for it in seen] == [(0, 0), (1, 1), (2, 2)]
+    assert "never" not in why
+
+
+async def test_a_query_gives_the_share_of_requests_that_fail() -> None:
+    rows = ['{"value":[1,"0.25"]}', '{"value":[1,"NaN"]}', '{"value":[1,"7"]}', ""]
+    answers = [(200, f'{{"status":"success","data":{{"result":[{row}]}}}}') for row in rows]
+    answers.append((400, '{"status":"error","error":"parse error: unexpected <eof>"}'))
+
+    seen, why = await told_by("query", answers)
+
+    told = [(it.requests, it.errors) for it in seen]
+    assert told == [
+        (REQUESTS_PER_QUERY, REQUESTS_PER_QUERY // 4),
+        (2 * REQUESTS_PER_QUERY, REQUESTS_PER_QUERY // 4),
+    ]
+    assert why == "q: parse error: unexpected <eof>"
