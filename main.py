@@ -752,7 +752,7 @@ class CommandParser(OneLineParser):
         for name, parser in self.subcommands().items():
             parser.set_name(f"{prog} {name}", renamed)
 
-    def parse_known_args(
+    def parse_known_args(  # pyright: ignore[reportIncompatibleMethodOverride] -- the base has overloads
         self,
         args: Iterable[str] | None = None,
         namespace: Any = None,  # noqa: ANN401 -- as in argparse
@@ -859,7 +859,7 @@ def _group_parser(group: str) -> OneLineParser:
 class ProgramParser(OneLineParser):
     """The top-level parser. It parses the global options and passes the rest to the command's parser."""
 
-    def parse_known_args(
+    def parse_known_args(  # pyright: ignore[reportIncompatibleMethodOverride] -- the base has overloads
         self,
         args: Iterable[str] | None = None,
         namespace: Any = None,  # noqa: ANN401 -- as in argparse
