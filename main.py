@@ -15,6 +15,15 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn, Protocol, cast
 
+if (
+    __name__ == "__main__"
+    and "engine.process" in sys.modules
+    and "engine._compat" not in sys.modules
+):
+    # The fork server of an older release started this process, and its modules do not fit this file.
+    # A new interpreter keeps the PID, the standard streams and the signal at the parent's exit.
+    os.execv(sys.executable, [sys.executable, *sys.argv])  # noqa: S606 -- this same program
+
 from engine._compat.command_aliases import (
     current_flag,
     released_command,

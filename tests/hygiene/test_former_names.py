@@ -139,3 +139,18 @@ def test_a_program_runs_under_its_former_name() -> None:
 
     assert run.returncode == 0, run.stderr
     assert "--run-dir" in run.stdout
+
+
+def test_a_fork_server_of_the_previous_release_can_start_this_release() -> None:
+    forked = (
+        "import runpy, sys, types\n"
+        "sys.modules.update({it: types.ModuleType(it) for it in ('engine', 'engine.process')})\n"
+        "sys.argv = sys.argv[1:]\n"
+        "runpy.run_path(sys.argv[0], run_name='__main__')"
+    )
+    argv = [sys.executable, "-c", forked, str(ROOT / "main.py"), "--version"]
+
+    run = subprocess.run(argv, capture_output=True, text=True)
+
+    assert run.returncode == 0, run.stderr
+    assert run.stdout.startswith("incident-commander ")
