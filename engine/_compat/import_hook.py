@@ -39,6 +39,8 @@ def _as_asked_for(former: str) -> str:
 
 MOVED |= {_as_asked_for(it): name for it, name in MOVED.items() if _as_asked_for(it) != name}
 OURS = frozenset({"engine", "controlroom", "chaos", "infra", "lab"})
+_DECLARED = "__declared_all__"
+"""Holds a module's own ``__all__``, so that the lookup can add the released names on demand."""
 
 
 def offering(module: str) -> Callable[[str], object]:
@@ -52,18 +54,41 @@ def offering(module: str) -> Callable[[str], object]:
     return getattr_
 
 
+def _renamed_in(module: ModuleType, released: str) -> tuple[str, str] | None:
+    """Return the defining module and the current name of what ``module`` had as ``released``."""
+    rows = () if released.startswith("_") else renamed_names().get(released, ())
+    names = vars(module)
+    for home, current in rows:
+        if current in names and names[current] is getattr(sys.modules.get(home), current, None):
+            return home, current
+    return None
+
+
+def _star_names(module: ModuleType) -> list[str]:
+    """Return the names for ``from module import *``, each also in its released spelling."""
+    names = vars(module)
+    public = names.get(_DECLARED, [it for it in names if not it.startswith("_")])
+    renamed = ((it, _renamed_in(module, it)) for it in renamed_names() if it not in names)
+    return [*public, *(it for it, found in renamed if found and found[1] in public)]
+
+
 def _alias_lookup(
     module: ModuleType, fallback: Callable[[str], object] | None
 ) -> Callable[[str], object]:
     """Return a module ``__getattr__`` that finds what ``module`` defines or imports by its released name."""
 
     def lookup(name: str) -> object:
-        rows = () if name.startswith("_") else renamed_names().get(name, ())
-        names = vars(module)
-        for home, current in rows:
-            if current in names and names[current] is getattr(sys.modules.get(home), current, None):
-                warnings.warn(f"{name} is now {home}.{current}", DeprecationWarning, stacklevel=2)
-                return names[current]
+        if name == "__all__":
+            return _star_names(module)
+        if found := _renamed_in(module, name):
+            home, current = found
+            warnings.warn(f"{name} is now {home}.{current}", DeprecationWarning, stacklevel=2)
+            return vars(module)[current]
+        # A submodule is an attribute of its package as soon as any code has imported it.
+        moved = MOVED.get(f"{module.__name__}.{name}", "")
+        if moved in sys.modules:
+            warnings.warn(f"{name} is now {moved}", DeprecationWarning, stacklevel=2)
+            return sys.modules[moved]
         if fallback is not None:
             return fallback(name)
         raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}", name=name)
@@ -76,7 +101,10 @@ class _AliasLoader(SourceFileLoader):
 
     def exec_module(self, module: ModuleType) -> None:
         super().exec_module(module)
-        vars(module)["__getattr__"] = _alias_lookup(module, vars(module).get("__getattr__"))
+        names = vars(module)
+        if "__all__" in names:
+            names[_DECLARED] = names.pop("__all__")
+        names["__getattr__"] = _alias_lookup(module, names.get("__getattr__"))
 
 
 def _spec_with_aliases(fullname: str, path: Sequence[str] | None) -> ModuleSpec | None:
@@ -145,3 +173,7 @@ def install() -> None:
     """Have former names found from now on; once is enough."""
     if not any(isinstance(finder, FormerNames) for finder in sys.meta_path):
         sys.meta_path.insert(0, FormerNames())
+    # A top-level package that installs the hook is already being loaded without it.
+    for package in (sys.modules[it] for it in OURS if it in sys.modules):
+        if vars(package).get("install") is install:
+            vars(package).setdefault("__getattr__", _alias_lookup(package, None))

@@ -154,3 +154,41 @@ def test_a_fork_server_of_the_previous_release_can_start_this_release() -> None:
 
     assert run.returncode == 0, run.stderr
     assert run.stdout.startswith("incident-commander ")
+
+
+@pytest.mark.parametrize(
+    ("module", "released", "current"),
+    [
+        ("engine.time_spans", "seconds_of", "parse_duration_s"),
+        ("engine.aws.bindings", "Run", "AwsInstance"),
+    ],
+)
+def test_a_star_import_gives_the_released_names(module: str, released: str, current: str) -> None:
+    names: dict[str, object] = {}
+
+    with pytest.warns(DeprecationWarning, match="is now"):
+        exec(f"from {module} import *", names)
+
+    assert names[released] is names[current]
+
+
+def test_a_star_import_gives_only_what_the_module_declares() -> None:
+    assert sorted(_imported("engine.time_spans").__all__) == [
+        "UNITS_S",
+        "parse_duration_s",
+        "seconds_of",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("imported", "attribute"),
+    [("engine.vocabulary", "engine.vocabulary.seen"), ("engine.ingest", "engine.codec")],
+)
+def test_an_imported_submodule_is_an_attribute_under_its_released_name(
+    imported: str, attribute: str
+) -> None:
+    program = f"import {imported}; print({attribute}.__name__)"
+
+    run = subprocess.run([sys.executable, "-c", program], cwd=ROOT, capture_output=True, text=True)
+
+    assert run.stdout.strip() == present_name(attribute), run.stderr
