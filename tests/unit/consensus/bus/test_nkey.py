@@ -44,7 +44,7 @@ def _crc16(data: bytes) -> int:
 
 
 def test_a_published_key_is_read_back_and_a_wrong_character_is_detected(tmp_path: Path) -> None:
-    key, path = BusKey(tmp_path / "bus.key"), tmp_path / "engine.consensus.bus"
+    key, path = BusKey(tmp_path / "bus.key"), tmp_path / "engine.bus"
     publish_bus_key(path, key)
 
     assert read_bus_key(path) == key.public
@@ -57,7 +57,7 @@ def test_a_published_key_is_read_back_and_a_wrong_character_is_detected(tmp_path
 
 @pytest.mark.parametrize("text", ["", "hello", '"], evil: ["', "U" * 57, "\udcff"])
 def test_an_invalid_key_is_rejected(tmp_path: Path, text: str) -> None:
-    path = tmp_path / "engine.consensus.bus"
+    path = tmp_path / "engine.bus"
     path.write_text(text, errors="surrogateescape")
 
     with pytest.raises(Malformed, match=r"engine\.bus"):
