@@ -48,7 +48,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--app",
         default="",
         metavar="NAME",
-        help="run this application in fleets that offer it, such as redmine (default: light)",
+        help="choose the application of the compose fleet: redmine, or a small stand-in named light (default: light)",
     )
     add(
         "--jobs", type=int, default=2, metavar="N", help="run this many fleets at once (default: 2)"
