@@ -1,8 +1,8 @@
 """The command line of Incident Commander.
 
 Every command is a module with ``add_arguments(parser)`` and ``run(args) -> int``. Only the chosen
-command's module is imported, so that ``--help`` stays fast and loads no UI library. Released
-spellings are listed in ``engine/_compat/command_aliases.txt``.
+command's module is imported, so that ``--help`` stays fast and loads no UI library. Old names of
+commands and flags are listed in ``engine/_compat/command_aliases.txt``.
 """
 
 import argparse
@@ -52,7 +52,7 @@ PIPE_CLOSED = 141
 
 
 class Command(NamedTuple):
-    """One row of the command table."""
+    """One CLI command: its name, help summary, implementing module and usage examples."""
 
     name: str
     summary: str
@@ -65,7 +65,7 @@ class Command(NamedTuple):
 
     @property
     def released(self) -> tuple[str, ...]:
-        """The command's released words. The first one is ``args.command``."""
+        """The command's name in earlier releases, as a tuple of words. The first is ``args.command``."""
         return released_command(self.name)
 
 
@@ -656,7 +656,10 @@ class CommandModule(Protocol):
 
 
 def read_recording(ledger: Path, progress: Callable[[str], None]) -> object:
-    """Read a ledger as a recording. It is injected into the UI, which may not import ledger code."""
+    """Load a ledger file for replay in a UI.
+
+    This function is passed to the UI, which may not import ledger code itself.
+    """
     return importlib.import_module("engine.incidents.replay").read_recording(ledger, progress)
 
 
@@ -687,7 +690,11 @@ def answer_question(
 
 
 def name_sender(place: Path, service: str, name: str) -> str:
-    """Map the telemetry ``name`` to ``service`` for the console, or ignore it if ``service`` is empty."""
+    """Make ``name``, an unknown service name seen in telemetry, an alias of ``service``.
+
+    If ``service`` is empty, ignore the name instead. The console calls this with the data directory
+    ``place``, and shows the returned message.
+    """
     try:
         return str(
             importlib.import_module("engine.cli.fleet").resolve_unknown_name(place, service, name)
@@ -702,7 +709,7 @@ def ensure_extras(extras: Sequence[str], packages: Sequence[str], *, install: bo
 
 
 def measure_deploy(told: Callable[[str], None]) -> object:
-    """Measure a full deployment on the AWS emulator. It is injected into the benchmark command."""
+    """Benchmark a full deployment on the AWS emulator. This function is passed to ``lab bench``."""
     ensure_extras(("aws", "deploy"), ("boto3", "aws_cdk", "ministack"), install=True)
     from lab.bench.aws import BenchmarkStepError
     from lab.bench.aws.figures import figures
@@ -738,12 +745,15 @@ def examples_text(lines: tuple[str, ...]) -> str:
 
 
 def chosen_command(arguments: list[str]) -> str | None:
-    """Return the command name in ``arguments``. This relies on no global option taking a value."""
+    """Return the first argument that is not an option, which is the command name, or None.
+
+    This works because no global option takes a value.
+    """
     return next((word for word in arguments if not word.startswith("-")), None)
 
 
 class CommandParser(OneLineParser):
-    """The parser of one command. It also accepts the released spellings of its flags."""
+    """The argument parser of one command. It also accepts the old names of renamed flags."""
 
     renamed: Mapping[str, str] = {}
     """The current spelling of each released flag."""
@@ -756,7 +766,10 @@ class CommandParser(OneLineParser):
         return {}
 
     def set_name(self, prog: str, renamed: Mapping[str, str]) -> None:
-        """Set the name in help and errors, and the renamed flags, also for all subcommands."""
+        """Set the program name shown in help and errors, here and in all subcommand parsers.
+
+        ``renamed`` maps the old names of flags to their new names.
+        """
         self.prog, self.renamed = prog, renamed
         for name, parser in self.subcommands().items():
             parser.set_name(f"{prog} {name}", renamed)
@@ -766,7 +779,7 @@ class CommandParser(OneLineParser):
         args: Iterable[str] | None = None,
         namespace: Any = None,  # noqa: ANN401 -- as in argparse
     ) -> tuple[Any, list[str]]:
-        """Replace released flags with current ones, then parse."""
+        """Replace old flag names with their new names, then parse the arguments."""
         words = list(sys.argv[1:] if args is None else args)
         for at, word in enumerate(words):
             if word == "--" or word in self.subcommands():
@@ -776,13 +789,13 @@ class CommandParser(OneLineParser):
 
 
 def commands_of(group: str) -> dict[str, Command]:
-    """Return the commands of ``group``, by their second word."""
+    """Return the commands in a group such as ``node``, keyed by subcommand name such as ``add``."""
     prefix = f"{group} "
     return {it.name.removeprefix(prefix): it for it in COMMANDS if it.name.startswith(prefix)}
 
 
 def find_command(words: Sequence[str]) -> Command | None:
-    """Return the command that ``words`` start with, in its current or its released spelling."""
+    """Return the command that the arguments ``words`` start with, by its new or old name, or None."""
     for command in COMMANDS:
         if command.name in (" ".join(words[:1]), " ".join(words[:2])):
             return command
@@ -848,7 +861,10 @@ def _command_list(heading: str, summaries: Mapping[str, str], width: int) -> str
 
 
 def _group_parser(group: str) -> OneLineParser:
-    """Build the parser that prints the help of ``group``, or the error about its second word."""
+    """Build the parser for a command group such as ``node``.
+
+    It only prints the group's help, or an error about a missing or unknown subcommand.
+    """
     commands = commands_of(group)
     summaries = {name: it.summary for name, it in commands.items()}
     listing = _command_list("commands", summaries, max(map(len, commands)))
@@ -899,7 +915,7 @@ class ProgramParser(OneLineParser):
 
 
 def _split_at_command(arguments: list[str]) -> tuple[list[str], list[str]]:
-    """Return the global options, and the words from the command's name on."""
+    """Split the arguments into the global options and the rest, which starts with the command name."""
     chosen = chosen_command(arguments)
     at = len(arguments) if chosen is None else arguments.index(chosen)
     return arguments[:at], arguments[at:]
@@ -932,26 +948,29 @@ def make_parser(chosen: str | None) -> argparse.ArgumentParser:
 
 
 def first_words() -> set[str]:
-    """Return the first word of every command, in its current and its released spelling."""
+    """Return the first word of every command name, including the names used in earlier releases."""
     return {word for it in COMMANDS for word in (it.name.split()[0], it.released[0])}
 
 
 def make_deployer() -> "Deployer":
-    """Create the deployer that is injected into the engine."""
+    """Create the object with which the engine runs AWS deployments that operators request."""
     from infra.deploy.deployer import LocalDeployer
 
     return LocalDeployer()
 
 
 def make_drills(paths: "DataPaths") -> "DrillController":
-    """Create the drill runner that is injected into the engine, which starts drills for operators."""
+    """Create the object with which the engine starts fault-injection drills that operators request."""
     from chaos.drill.engine_drills import DrillLauncher
 
     return DrillLauncher(paths)
 
 
 def complain(chosen: str | None, message: str) -> None:
-    """Print an error as one line on stderr, without control characters, since it may quote untrusted text."""
+    """Print an error as one line on stderr, prefixed with the name of the command ``chosen``.
+
+    Control characters are removed, since the message may quote untrusted text.
+    """
     name = f"{NAME} {chosen}" if chosen else NAME
     letters = (it if it.isprintable() else " " for it in mask_url_passwords(message))
     print(f"{name}: {' '.join(''.join(letters).split())}", file=sys.stderr)

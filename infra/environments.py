@@ -188,7 +188,10 @@ class Environment:
 
     @property
     def scribe_is_guarded(self) -> bool:
-        """Whether to create a guardrail for the LLM worker: one is requested and none is configured."""
+        """Whether to create a Bedrock guardrail for the LLM calls.
+
+        This is true if the account settings ask for one and the LLM settings do not name an existing one.
+        """
         scribe = self.scribe
         return bool(self.owner.guardrail and scribe and scribe.bedrock and not scribe.guardrail)
 
@@ -217,7 +220,7 @@ class Environment:
 
     @property
     def traitors(self) -> int:
-        """Number of Byzantine agents tolerated (f), as the bootstrap records it in the genesis."""
+        """The number of faulty or malicious agents that this environment's swarm tolerates (f in PBFT)."""
         return (self.agents - 1) // 3
 
 
@@ -269,7 +272,7 @@ def load_environment(name: str, owners: dict[str, AccountSettings] | None = None
 
 
 def _resolve_account_settings(name: str, owners: dict[str, AccountSettings]) -> AccountSettings:
-    """Return the account settings for ``name``, with the defaults resolved.
+    """Return the AWS account settings for the environment ``name``, with the defaults resolved.
 
     Resources that exist once per account are assigned to the account's first environment.
     """

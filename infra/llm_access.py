@@ -36,9 +36,10 @@ class BedrockModelAccess(NamedTuple):
 
 
 def required_model_access(models: Iterable[str], place: AccountRegion) -> BedrockModelAccess:
-    """Return the ARNs needed to call ``models`` from ``place``.
+    """Return the ARNs that an IAM policy must allow to call ``models`` on Bedrock.
 
-    Each model is given as a model ID, an inference profile ID or an ARN.
+    ``place`` is the caller's account and region. Each model is given as a model ID, an inference
+    profile ID or an ARN.
     """
     called, behind, profiles = list[str](), list[str](), list[str]()
     for model in dict.fromkeys(models):

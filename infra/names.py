@@ -83,7 +83,7 @@ class ResourceNames:
 
     @property
     def event_stream(self) -> str:
-        """The Kinesis stream of all operations that consensus has ordered."""
+        """The name of the Kinesis stream that carries every operation the agents have agreed on."""
         return self.of("events")
 
     @property
@@ -141,7 +141,7 @@ class ResourceNames:
         return f"{part}.{self.internal_domain}"
 
     def service(self, part: str | AgentId) -> str:
-        """Return the name of a swarm component's ECS service, task family and role."""
+        """Return the one name shared by a swarm component's ECS service, task family and IAM role."""
         return self.of(part)
 
     def log_group(self, part: str) -> str:

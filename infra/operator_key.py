@@ -12,7 +12,10 @@ __all__ = ["local_operator_entry"]
 
 
 def local_operator_entry(place: Environment, engines: SavedEngines) -> tuple[str, str]:
-    """Return the user's operator name and public key for ``place``. Create the key on first use."""
+    """Return the user's operator name and public key for the environment ``place``.
+
+    The key is created on first use.
+    """
     name = ResourceNames(place).prefix
     engines.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     signer = Ed25519Signer.load_or_create(engines.key_file(name))

@@ -39,10 +39,10 @@ class Placement:
 
 
 def place_agents(agents: int, traitors: int, zones: tuple[str, ...]) -> Placement:
-    """Assign ``agents`` to ``zones`` round-robin, so that they are spread as evenly as possible.
+    """Assign the agents to availability zones round-robin, as evenly as possible.
 
-    The five roles also rotate, so agents with the same role are in different zones unless the
-    number of zones divides five.
+    ``agents`` is the number of agents, and ``traitors`` is how many faulty ones must be tolerated.
+    Agents with the same role end up in different zones, unless there is one zone or five.
 
     Raises:
         ValueError: The swarm size is invalid or has no safe and live quorum, or the zones are

@@ -108,7 +108,7 @@ def is_aws_endpoint(endpoint: str) -> bool:
 
 
 def describe_target(environment: Environment) -> str:
-    """Return a one-line description of the target, which is shown before each operation."""
+    """Describe an environment's name, AWS account and region in one line, shown before each operation."""
     where = "emulator on loopback" if environment.emulated else "AWS"
     return f"{environment.name}: {where}, account {environment.account}, {environment.region}"
 

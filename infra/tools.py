@@ -16,7 +16,7 @@ def _package(name: str) -> Path:
 
 
 def node_binary() -> Path:
-    """Return the path of the ``node_binary`` binary.
+    """Return the path of the bundled Node.js executable.
 
     Raises:
         ModuleNotFoundError: Its wheel is not installed (extra ``deploy``).

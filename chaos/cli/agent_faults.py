@@ -1,4 +1,4 @@
-"""The ``--against-swarm`` option: the available agent faults and the swarm size they need."""
+"""The ``--agent-fault`` option: the faults it can inject into agents, and how many agents they need."""
 
 from chaos.drill import environment
 from chaos.drill.agent_disruption import DISRUPTIONS
@@ -11,14 +11,21 @@ AGENT_FAULTS = (KILL_PRIMARY, KILL_SHARE, *DISRUPTIONS, *(f"byzantine:{kind}" fo
 
 
 def swarm_size_for(agents: int | None, harm: str | None) -> int:
-    """Return ``agents`` if given, otherwise a swarm size that tolerates the agent fault."""
+    """Return the number of agents to run.
+
+    This is ``agents`` if given, and otherwise a default that is large enough to survive the agent
+    fault named ``harm``.
+    """
     return agents or (
         KILL_SHARE_SWARM_SIZE if harm == KILL_SHARE else environment.DEFAULT_SWARM_SIZE
     )
 
 
 def byzantine_agent_of(harm: str | None, size: int) -> ByzantineAgentSpec | None:
-    """Return the agent that ``--against-swarm byzantine:KIND`` makes Byzantine, if any."""
+    """Return which of ``size`` agents should misbehave, and how.
+
+    ``harm`` is the value of ``--agent-fault``. Return None unless it is ``byzantine:KIND``.
+    """
     word, _, kind = (harm or "").partition(":")
     if word != "byzantine":
         return None

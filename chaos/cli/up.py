@@ -212,9 +212,9 @@ async def _up(args: argparse.Namespace, *, plain: bool) -> int:
 
 
 def _automation_rules(why: str, *, dry_run: bool) -> Rules:
-    """Return the automation rules, and print them if they differ from the default.
+    """Return the rules for which fixes need approval, and print them if they are not the default.
 
-    A non-empty ``why`` is the reason why actions run without approval.
+    A non-empty ``why`` turns approvals off, and is printed as the reason.
     """
     if dry_run:
         _print_line("dry run: the swarm changes nothing, and says what it would do")
@@ -228,7 +228,10 @@ def _automation_rules(why: str, *, dry_run: bool) -> Rules:
 async def _wait_for_shutdown(
     running: DrillEnvironment, screen: asyncio.subprocess.Process, stop: asyncio.Event
 ) -> str:
-    """Wait until the demo should stop. Return the cause: ``signal``, ``screen`` or ``fleet``."""
+    """Wait until the demo should stop, and return the cause.
+
+    The cause is ``signal``, ``screen`` (the user closed the UI) or ``fleet`` (the demo shop exited).
+    """
     signalled = asyncio.create_task(stop.wait(), name="signal")
     fleet = asyncio.create_task(running.fleet_ended(), name="fleet")
     left = asyncio.create_task(screen.wait(), name="screen")

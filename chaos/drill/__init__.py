@@ -1,4 +1,4 @@
-"""Drills: inject a real fault, let a responder fix it, and measure the result."""
+"""Drills: inject a real fault, let the agents or a simple script fix it, and measure the result."""
 
 from engine._compat.import_hook import offering
 

@@ -1,6 +1,6 @@
 """Marker file that lets UI clients show that a drill is in progress.
 
-The marker does not name the fault, so responders get no more information than people do.
+The marker does not name the fault, so it cannot help the agents to diagnose it.
 """
 
 import os

@@ -54,7 +54,11 @@ def partitioned_bus_config(configuration: str, groups: Iterable[Collection[str]]
 def partition_groups(
     kind: str, agents: Sequence[str], primary: str, seed: int
 ) -> tuple[list[str], ...]:
-    """Return the two sides of a partition: the primary and the rest, or two sides without a quorum."""
+    """Split the agents into the two sides of a network partition, the primary's side first.
+
+    For the ``kind`` ``cut-off-primary``, the primary is alone. Otherwise the agents are split
+    roughly in half, so that neither side has a quorum.
+    """
     others = [agent for agent in agents if agent != primary]
     count = 0 if kind == CUT_OFF_PRIMARY else len(agents) // 2 - 1
     with_primary = [primary, *random.Random(seed).sample(others, max(0, count))]
@@ -62,10 +66,10 @@ def partition_groups(
 
 
 class AgentDisruptor:
-    """Applies one disruption to agents and tracks their recovery."""
+    """Partitions the agents' network or starves one of CPU or memory, then tracks their recovery."""
 
     def __init__(self, paths: DataPaths, screen: EngineStateFollower) -> None:
-        """Read the swarm's state from ``screen``, which the caller keeps up to date."""
+        """Store ``screen``, the source of the agents' status, which the caller keeps up to date."""
         self._paths = paths
         self._screen = screen
         self._groups: tuple[list[str], ...] = ()
@@ -74,7 +78,7 @@ class AgentDisruptor:
         """ID of the process that is starved of CPU or memory."""
 
     def strike(self, kind: str, seed: int) -> AgentFaultResult:
-        """Select the agents to disrupt. ``follow`` applies the disruption.
+        """Select the agents to disrupt, without disrupting them yet. The ``follow`` method does that.
 
         Raises:
             TargetAgentUnavailable: The swarm's state is unavailable, or the primary is down.
@@ -95,7 +99,10 @@ class AgentDisruptor:
         )
 
     async def follow(self, harmed: AgentFaultResult) -> None:
-        """Apply the disruption for ``DISRUPTION_S``, lift it, and record when all agents have recovered."""
+        """Disrupt the selected agents for ``DISRUPTION_S`` seconds, then wait for them to recover.
+
+        The recovery times are stored in the result object ``harmed``.
+        """
         if self._kind == STARVE_PRIMARY:
             await _throttle_cpu(self._victim)
         elif self._kind == NO_MEMORY_PRIMARY:
@@ -117,7 +124,7 @@ class AgentDisruptor:
             await asyncio.sleep(POLL_S)
 
     async def _part(self) -> None:
-        """Restart the bus with a partitioning configuration, and later with the original one."""
+        """Partition the agents' network for ``DISRUPTION_S`` seconds by reconfiguring the message bus."""
         path = self._paths.bus / "nats.conf"
         whole = path.read_text()
         try:

@@ -53,7 +53,7 @@ class TargetAgentUnavailable(RuntimeError):
 
 
 def choose_victims(kind: str, agents: Sequence[str], primary: str, seed: int) -> tuple[str, ...]:
-    """Return the agents that ``kind`` kills: the primary first, then others chosen by ``seed``."""
+    """Return the agents to kill for the fault ``kind``: the primary, then any others drawn at random."""
     others = [agent for agent in agents if agent != primary]
     count = len(agents) * SHARE_PERCENT // 100 if kind == KILL_SHARE else 1
     drawn = random.Random(seed).sample(others, max(0, count - 1))
@@ -64,12 +64,12 @@ class AgentKiller:
     """Kills a set of agents once and tracks their recovery."""
 
     def __init__(self, paths: DataPaths, screen: EngineStateFollower) -> None:
-        """Read the swarm's state from ``screen``, which the caller keeps up to date."""
+        """Store ``screen``, the source of the agents' status, which the caller keeps up to date."""
         self._paths = paths
         self._screen = screen
 
     def strike(self, kind: str, seed: int) -> AgentFaultResult:
-        """Kill all selected agents at the same time.
+        """Select the agents for the fault ``kind`` and kill them all at the same time.
 
         Raises:
             TargetAgentUnavailable: One of them is already down.
@@ -88,9 +88,9 @@ class AgentKiller:
         return AgentFaultResult(restarts, at_ns, swarm.view)
 
     async def follow(self, harmed: AgentFaultResult) -> None:
-        """Record the times of the view change and of full recovery.
+        """Wait until the killed agents have recovered, or until a timeout.
 
-        Return on recovery or timeout.
+        Store in the result object ``harmed`` how long it took to elect a new primary and to recover.
         """
         loop = asyncio.get_running_loop()
         while (passed_s := loop.time() - harmed.at_ns / 1e9) < RECOVERY_TIMEOUT_S:
@@ -108,7 +108,11 @@ class AgentKiller:
 
 
 def has_recovered(row: AgentRow, restarts: int, view: int) -> bool:
-    """Check whether an agent is healthy, has more than ``restarts`` restarts and reached ``view``."""
+    """Check whether an agent is healthy again after a fault.
+
+    The agent must also have restarted more than ``restarts`` times and have reached the consensus
+    view number ``view``.
+    """
     return row.restarts > restarts and row.health is Health.OK and row.view >= view
 
 

@@ -36,7 +36,7 @@ class DrillArchive:
     """The archive directory of one drill run."""
 
     def __init__(self, paths: DataPaths, watch: LedgerTail) -> None:
-        """Prepare to archive the instance at ``paths``, whose ledger ``watch`` follows."""
+        """Prepare to archive a drill's data directory ``paths``. ``watch`` is the reader of its ledger."""
         self._paths = paths
         self._watch = watch
         self._folder = results_dir() / paths.root.name
@@ -44,9 +44,9 @@ class DrillArchive:
         self.ledger = self._folder / "ledger.sqlite"
 
     def keep_files(self) -> None:
-        """Copy the files needed to verify the ledger.
+        """Copy the files needed to verify the ledger into the archive.
 
-        Delete the oldest runs beyond ``MAX_ARCHIVED_RUNS``.
+        Also delete the oldest archived drill runs if there are more than ``MAX_ARCHIVED_RUNS``.
         """
         self._folder.mkdir(parents=True, exist_ok=True)
         for old in oldest_over_limit(self._folder.parent, MAX_ARCHIVED_RUNS):
@@ -55,10 +55,10 @@ class DrillArchive:
             shutil.copyfile(path, self._folder / path.name)
 
     def keep_evidence(self, convicted: Collection[AgentId]) -> bool:
-        """Write each piece of Byzantine evidence in the ledger to its own file.
+        """Write each proof of an agent's misbehaviour from the ledger to its own file.
 
         Returns:
-            Whether there is evidence against every agent in ``convicted``, and all of it verifies.
+            Whether every quarantined agent (``convicted``) has a proof, and all proofs are valid.
         """
         held = []
         for culprit, proof in self._watch.proofs.items():
@@ -68,9 +68,9 @@ class DrillArchive:
         return all(held) and len(held) == len(convicted)
 
     async def keep_ledger(self) -> bool:
-        """Copy the engine's ledger once a quorum has signed its head.
+        """Copy the engine's ledger into the archive once a quorum has signed its latest entry.
 
-        Return whether the copy verifies.
+        Return whether the copy passes verification.
         """
         with suppress(FileNotFoundError):
             # Needed to verify single certificates from later epochs. The ledger verifies without
@@ -93,7 +93,10 @@ class DrillArchive:
 
 
 def oldest_over_limit(folder: Path, most: int) -> list[Path]:
-    """Return the entries of the directory ``folder`` beyond the newest ``most``, oldest first."""
+    """Return the entries of the directory ``folder`` to delete so that only the newest ``most`` remain.
+
+    The oldest entry comes first.
+    """
     found = []
     for path in folder.iterdir():
         with suppress(FileNotFoundError):

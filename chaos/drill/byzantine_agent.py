@@ -163,7 +163,7 @@ class ByzantineBehavior:
     # --- equivocation -----------------------------------------------------------------------------
 
     def _split(self, subject: str, payload: bytes) -> Sequence[OutgoingBusMessage]:
-        """Send the honest message to half of the peers and a conflicting one to the rest."""
+        """Return messages that give half of the peers the honest content and the rest a conflicting one."""
         lie = self._lie(decode_packet(payload[_FRAME_PREFIX_BYTES:]))
         if lie is None or subject != f"pbft.{self._me}":
             return (OutgoingBusMessage(subject, payload),)
@@ -203,7 +203,7 @@ class ByzantineBehavior:
         return encode(Signed(payload, self._signer.sign(Domain.SUBMISSION, payload)))
 
     def _other_assessments(self, payload: bytes) -> Sequence[OutgoingBusMessage]:
-        """Return a signed submission with the opposite verdict for each assessment in ``payload``."""
+        """Return a signed message that reverses each of this agent's votes on a plan in ``payload``."""
         said = submission_in(payload)
         lies = tuple(
             msgspec.structs.replace(it, verdict=_opposite(it.verdict))
@@ -215,9 +215,9 @@ class ByzantineBehavior:
         return (OutgoingBusMessage(f"submit.{self._me}", self._submission(lies, said.counter)),)
 
     def _accusations(self, payload: bytes) -> Sequence[OutgoingBusMessage]:
-        """Return a false accusation of the next peer.
+        """Return a message that falsely accuses another agent of voting twice, a different one per call.
 
-        Its evidence lacks only that peer's signature.
+        The forged evidence is valid except for the accused agent's signature.
         """
         if self._framed >= len(self._peers):
             return ()

@@ -27,7 +27,7 @@ STOPPED = "stopped before its end; the fault is out"
 
 
 class DrillProcessRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The first line of stdin: the experiment and seed to run."""
+    """A request to run a drill: the experiment and its random seed. It is read from stdin."""
 
     experiment: str
     seed: int

@@ -42,7 +42,10 @@ log = structlog.get_logger()
 
 
 class DrillLauncher:
-    """Implementation of ``engine.stream.drill_commands.DrillController`` for the instance at ``paths``."""
+    """Starts the drills that UI clients request and reports their status.
+
+    Implements ``engine.stream.drill_commands.DrillController``.
+    """
 
     def __init__(self, paths: DataPaths) -> None:
         self._paths = paths

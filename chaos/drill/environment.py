@@ -128,11 +128,14 @@ class DrillEnvironment:
         os.kill(pid, signal.SIGUSR1)
 
     async def end_traitor(self) -> None:
-        """Stop the Byzantine agent's process after an agent with a new key has replaced it."""
+        """Stop the misbehaving (Byzantine) agent's process. Call this after the agent has been replaced."""
         await self.supervisor.retire("traitor")
 
     async def fleet_ended(self) -> int:
-        """Wait until the orchestrator exits, which is unexpected, and return its exit code."""
+        """Wait until the demo shop's supervisor process exits, and return its exit code.
+
+        That process is not expected to exit by itself.
+        """
         assert self.fleet is not None
         return await self.fleet.wait()
 

@@ -81,7 +81,7 @@ class ExperimentFile(msgspec.Struct, frozen=True):
     extension: ExperimentExtension
 
     def fault_with(self, drawn: Mapping[str, Value]) -> Fault | None:
-        """Return the fault with the ``drawn`` parameters filled in.
+        """Return the experiment's fault, with its placeholders replaced by the values in ``drawn``.
 
         Raises:
             Malformed: The result is not a valid fault.

@@ -1,4 +1,4 @@
-"""The experiment catalogue, and the fault and expected response that a seed selects.
+"""The catalogue of chaos experiments, and the planning of one run from a random seed.
 
 Each experiment is a file in ``assets/experiments``. See ``chaos.drill.experiment_files``.
 """
@@ -116,7 +116,9 @@ def find_experiment(name: str) -> ExperimentFile:
 
 
 def plan_experiment(name: str, seed: int) -> ExperimentPlan:
-    """Return the plan that ``seed`` selects for ``name``, an experiment name or a YAML file path.
+    """Plan one run of an experiment, using ``seed`` to choose its fault parameters and start time.
+
+    ``name`` is an experiment name or the path of a YAML file.
 
     Raises:
         UnknownExperiment: The name is unknown. The message lists the valid names.
@@ -146,7 +148,10 @@ def plan_experiment(name: str, seed: int) -> ExperimentPlan:
 
 
 def build_expectation(truth: ExperimentGroundTruth, drawn: Mapping[str, Value]) -> Expectation:
-    """Return the expectation for ``truth``, with the ``drawn`` parameters filled in."""
+    """Return the diagnosis and fix that a drill expects.
+
+    ``truth`` is their template from the experiment file, and ``drawn`` has the values for its placeholders.
+    """
     repair, *instead = (str(fill_placeholders(it, drawn)) for it in truth.repairs or ("",))
     service = ServiceName(str(fill_placeholders(truth.service, drawn)))
     return Expectation(service, truth.kind, repair, tuple(instead))

@@ -1,4 +1,4 @@
-"""Client for the fault runner: starts the process, reads its events and sends it queries."""
+"""Client for the fault runner, the child process that injects and reverts a drill's fault."""
 
 import asyncio
 from collections.abc import Callable
@@ -23,7 +23,7 @@ class FaultRunnerFailed(RuntimeError):
 
 
 class FaultRunnerClient:
-    """Connection to the fault runner process of one drill."""
+    """Connection to the fault runner, the child process that injects and reverts a drill's fault."""
 
     def __init__(self, process: asyncio.subprocess.Process, onset_ms: int) -> None:
         """Wrap the runner ``process``, which injects its fault after ``onset_ms``."""

@@ -83,7 +83,7 @@ class FaultRunner:
     """Runs the life cycle of one fault, from the request to the revert."""
 
     def __init__(self, door: FaultSocketClient, order: InjectionRequest) -> None:
-        """Prepare to execute ``order`` through the fault socket client ``door``."""
+        """Store the injection request ``order`` and the client ``door`` that sends faults to the demo shop."""
         self._faults = door
         self._order = order
         self._id = secrets.token_hex(8)
@@ -91,10 +91,10 @@ class FaultRunner:
         self.asked: asyncio.Queue[RunnerCommand] = asyncio.Queue(maxsize=64)
 
     async def run(self) -> None:
-        """Inject the fault after its delay, answer commands, and revert it when the drill ends.
+        """Inject the fault after its delay, answer commands, and revert the fault when the drill ends.
 
         Raises:
-            OSError: The orchestrator is unreachable or rejects the request.
+            OSError: The demo shop is unreachable or rejects the request.
         """
         _emit(RunnerEventKind.READY)
         over = await self._until_onset()
@@ -150,7 +150,7 @@ def start_watchdog(run_dir: Path) -> "subprocess.Popen[bytes]":
 
 
 async def _read_commands(runner: FaultRunner) -> None:
-    """Forward commands from stdin to the runner. End of input counts as the ``over`` command."""
+    """Forward commands from stdin to the fault runner. When stdin closes, end the drill."""
     reader = asyncio.StreamReader(limit=MAX_BYTES)
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
@@ -163,10 +163,12 @@ async def _read_commands(runner: FaultRunner) -> None:
 
 
 async def run_with_watchdog(run_dir: Path, order: InjectionRequest) -> None:
-    """Run one drill under a watchdog.
+    """Inject and revert the fault requested in ``order``.
+
+    A watchdog process reverts the fault if this process dies first.
 
     Raises:
-        OSError: The watchdog or the orchestrator failed.
+        OSError: The watchdog or the demo shop failed.
     """
     watchdog = start_watchdog(run_dir)
     runner = FaultRunner(FaultSocketClient(DataPaths(run_dir)), order)

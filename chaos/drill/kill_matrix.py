@@ -1,9 +1,9 @@
-"""The kill matrix: kills each process in each phase of an incident and checks the invariants.
+"""The kill matrix: a crash test that kills each process in each phase of an incident.
 
-In every cell, the payments service is killed and the swarm fixes it, while one process of the
-swarm, fleet or drill receives SIGKILL. In all cells, everything must recover, no action may run
-twice and no acknowledged order may be lost. If the fault runner dies, its fault must be reverted
-within 2 s.
+Each test case ("cell") is one pair of process and phase. The payments service is killed and the
+swarm fixes it, while one process of the swarm, fleet or drill receives SIGKILL. In all cells,
+everything must recover, no action may run twice and no acknowledged order may be lost. If the
+process that injected the fault dies, its fault must be reverted within 2 s.
 """
 
 import asyncio
@@ -69,21 +69,21 @@ RULES: Rules = msgspec.structs.replace(
 
 
 class CellFailed(RuntimeError):
-    """An invariant was violated in a cell of the kill matrix. The message says which one."""
+    """A test case of the kill matrix violated an invariant. The message names the invariant."""
 
 
 def kill_targets(manifest: Path) -> list[str]:
-    """Return the names of all processes that the matrix kills in turn."""
+    """Return the names of all processes that the kill matrix (a crash test) kills in turn."""
     agents = [str(agent) for agent, _ in agent_roster(5)]
     services = [str(service.name) for service in read_manifest(manifest).service]
     return ["engine", "actuator", "nats", *agents, *services, RUNNER]
 
 
 class KillMatrixRunner:
-    """Runs the cells of the kill matrix one at a time in a running environment."""
+    """Runs crash tests one at a time. Each kills one process in one phase of an incident."""
 
     def __init__(self, running: DrillEnvironment) -> None:
-        """Attach to the environment ``running``."""
+        """Prepare to run crash tests on ``running``, a demo fleet and swarm that are already started."""
         self._world = running
         self._paths = running.paths
         self._faults = FaultSocketClient(running.paths)
@@ -99,7 +99,10 @@ class KillMatrixRunner:
             await self._following
 
     async def play(self, cell: KillMatrixCell) -> CellRecord:
-        """Run one cell and return its result, including any failure."""
+        """Run one crash test (kill one process in one incident phase) and return its result.
+
+        A failure is reported in the result and not raised.
+        """
         intents = len(self._intents())
         try:
             await self.calm()
@@ -189,9 +192,9 @@ class KillMatrixRunner:
         return True
 
     async def _fault_gone(self, since_s: float) -> float:
-        """Wait until the watchdog has restored payments after the runner died.
+        """Wait until the payments service is healthy again after the fault runner process was killed.
 
-        Return the seconds taken.
+        The runner's watchdog reverts the fault. Return the seconds elapsed since ``since_s``.
         """
         port = read_wiring(wiring_path(self._paths.fleet)).services["payments"]
         while time.monotonic() - since_s <= WATCHDOG_TIMEOUT_S:
@@ -256,7 +259,7 @@ class KillMatrixRunner:
     # --- invariants -------------------------------------------------------------------------------
 
     def _intents(self) -> list[str]:
-        """Return the keys of all actions that the orchestrator has started, in order."""
+        """Return the idempotency keys of all remediation actions that the demo shop has started, in order."""
         try:
             lines = (self._paths.fleet / "repairs.jsonl").read_bytes().splitlines()
         except OSError:
@@ -301,11 +304,11 @@ class KillMatrixRunner:
         return None
 
     async def settled(self) -> str:
-        """Stop the traffic and wait for pending orders to settle.
+        """Stop the customer traffic and wait until the outcome of every shop order is known.
 
         Returns:
-            A description of unsettled orders or of a mismatch between acknowledged and stored
-            orders, or ``""``.
+            ``""`` on success. Otherwise a description of the orders that are still pending, or of a
+            mismatch between acknowledged and stored orders.
         """
         await self._faults.say(SetTraffic(on=False))
         integrity: OrderIntegrity | None = None
@@ -326,7 +329,7 @@ class KillMatrixRunner:
 
 
 def cell_line(record: CellRecord) -> str:
-    """Format the result of one cell as one line."""
+    """Format the result of one kill matrix test case as one line."""
     glyph, word = ("✓", "held") if not record.failure else ("✖", "FAILED")
     parts = [f"{glyph} {word:6} {record.number} {record.moment:9} × {record.victim}"]
     parts.append("killed" if record.killed else "was down already")
@@ -342,7 +345,10 @@ def cell_line(record: CellRecord) -> str:
 
 
 async def run_cells(cells: list[KillMatrixCell], tell: Callable[[str], None]) -> list[CellRecord]:
-    """Run ``cells`` in one environment, and start a new environment after a cell fails."""
+    """Run the crash test cases ``cells``, and pass a result line for each to ``tell``.
+
+    The cases share one demo fleet and swarm, which are replaced after a case fails.
+    """
     records: list[CellRecord] = []
     waiting = list(cells)
     while waiting:
@@ -366,6 +372,6 @@ async def run_cells(cells: list[KillMatrixCell], tell: Callable[[str], None]) ->
 
 
 def cells_for(seed: int, *, sampled: bool) -> list[KillMatrixCell]:
-    """Return all cells of the matrix or, with ``sampled``, a sample selected by ``seed``."""
+    """Return the kill matrix's test cases: all of them, or a random sample if ``sampled`` is set."""
     victims = kill_targets(environment.manifest_path("shop"))
     return sample_cells(victims, seed) if sampled else all_cells(victims)

@@ -1,4 +1,4 @@
-"""The incident phases and the cells of the kill matrix. No I/O."""
+"""Test cases of the kill matrix, which kills each process in each phase of an incident. No I/O."""
 
 import random
 from collections.abc import Sequence
@@ -48,12 +48,12 @@ class KillMatrixCell(msgspec.Struct, frozen=True):
 
 
 def all_cells(victims: Sequence[str]) -> list[KillMatrixCell]:
-    """Return a cell for every combination of victim and phase."""
+    """Return a test case for every combination of a process to kill and an incident phase."""
     return [KillMatrixCell(victim, moment) for victim in victims for moment in KillPhase]
 
 
 def sample_cells(victims: Sequence[str], seed: int) -> list[KillMatrixCell]:
-    """Return random cells that cover every victim once and every phase at least once."""
+    """Return random test cases that kill every process once and cover every incident phase."""
     chance = random.Random(f"kill-matrix:{seed}")
     order = chance.sample(victims, len(victims))
     moments: list[KillPhase] = []
@@ -63,7 +63,7 @@ def sample_cells(victims: Sequence[str], seed: int) -> list[KillMatrixCell]:
 
 
 class CellRecord(msgspec.Struct, frozen=True):
-    """The result of one cell of the kill matrix."""
+    """The result of one crash test, in which one process was killed in one phase of an incident."""
 
     victim: str
     moment: str
@@ -82,5 +82,5 @@ class CellRecord(msgspec.Struct, frozen=True):
 
 
 def count_repeated(intents: Sequence[str]) -> int:
-    """Return how many of the orchestrator's recorded intents repeat an earlier action key."""
+    """Count the actions that were started again, given the keys of all started actions in ``intents``."""
     return len(intents) - len(set(intents))

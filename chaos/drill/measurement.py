@@ -18,7 +18,7 @@ MAX_GAP_NS = 1_500_000_000
 
 
 class ActionTaken(msgspec.Struct, frozen=True):
-    """One action that a responder executed."""
+    """One remediation action that the agents or a repair script executed during a drill."""
 
     action: str
     service: str
@@ -141,7 +141,10 @@ def impact_ns(seconds: Sequence[SloProbeSecond], injected_ns: int) -> int | None
 
 
 def recovery_ns(seconds: Sequence[SloProbeSecond], impact: int) -> int | None:
-    """Return the start of the first ten consecutive healthy seconds after the impact, or None."""
+    """Return when the shop recovered after the failure at time ``impact``, or None if it did not.
+
+    Recovery is the start of the first ten consecutive seconds in which the SLO probe was healthy.
+    """
     run: list[SloProbeSecond] = []
     for second in seconds:
         if second.monotonic_ns + SECOND_NS <= impact:

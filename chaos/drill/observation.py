@@ -1,4 +1,4 @@
-"""Observes the responders during a drill through the engine's ledger copy and state stream.
+"""Observes the agents during a drill through the engine's ledger copy and state stream.
 
 Access is read-only and external, like that of an auditor or a UI client. No agent is contacted.
 """
@@ -29,7 +29,7 @@ POLL_S = 0.02
 
 
 class LedgerTail:
-    """Follows the engine's ledger copy and applies new entries, keeping their receive times."""
+    """Reads new entries from the engine's ledger and turns them into timestamped incident events."""
 
     def __init__(self, paths: DataPaths) -> None:
         """Follow the instance at ``paths``, whose files need not exist yet."""
@@ -40,7 +40,7 @@ class LedgerTail:
 
     @property
     def council(self) -> IncidentStateMachine | None:
-        """The state machine with all entries so far applied.
+        """The incident state machine, with all ledger entries read so far applied.
 
         None until the cluster is bootstrapped.
         """
@@ -106,7 +106,10 @@ class EngineStateFollower:
     """Holds the latest state that the engine streams to UI clients."""
 
     def __init__(self, paths: DataPaths) -> None:
-        """Prepare to follow the instance at ``paths``. ``run`` connects to it."""
+        """Prepare to read the state stream of the engine whose data directory is ``paths``.
+
+        Nothing connects until ``run`` is called.
+        """
         self.state = ScreenState()
         self._link = StreamLink(
             lambda: local_instances.target_of(paths), self._take, SystemClock(), random.Random()

@@ -1,7 +1,7 @@
-"""Formats drill results: one line per run, and a table by experiment and responder. No I/O.
+"""Formats drill results: one line per run, and a table by experiment and repair strategy. No I/O.
 
-Runs that did not recover are included at the time cap and marked ``>``, so that a responder cannot
-improve its figures by failing.
+A run that did not recover counts as taking the full time limit and is marked ``>``, so that a
+strategy cannot improve its figures by failing.
 """
 
 from collections.abc import Iterable, Sequence
@@ -25,7 +25,7 @@ HEADINGS = (
 
 
 def run_line(record: RunRecord) -> str:
-    """Format the result of one run as one line."""
+    """Format the result of one drill run as one line."""
     glyph, word = ("✓", "passed") if not record.failure else ("✖", "FAILED")
     swarm = f", against swarm {record.against_swarm}" if record.against_swarm else ""
     parts = [f"{glyph} {word}  {record.experiment} ({record.policy}{swarm}, seed {record.seed})"]
@@ -56,7 +56,10 @@ def _seconds(value: float | None) -> str:
 
 
 def summary_table(records: Sequence[RunRecord], cap_s: float) -> str:
-    """Return a Markdown table with a row per combination of experiment, responder and agent fault."""
+    """Return drill results as a Markdown table.
+
+    There is one row for each combination of experiment, repair strategy and fault injected into the agents.
+    """
     groups: dict[tuple[str, str], list[RunRecord]] = {}
     for record in records:
         harm = f", {record.against_swarm}" if record.against_swarm else ""
@@ -97,7 +100,10 @@ def _share(answers: Iterable[bool]) -> str:
 
 
 def _median_and_range(values: Sequence[float | None], cap_s: float | None) -> str:
-    """Format the median and range. If ``cap_s`` is given, missing values count as the cap."""
+    """Format the median and range of durations.
+
+    A None value counts as the time limit ``cap_s`` if one is given, and is otherwise ignored.
+    """
     missing = sum(value is None for value in values)
     known = [value for value in values if value is not None]
     if cap_s is not None:

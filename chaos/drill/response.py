@@ -1,4 +1,4 @@
-"""Reconstructs the responders' actions in a run from the ledger and its receive times. No I/O."""
+"""Builds the timeline of how a drill's fault was detected, diagnosed and fixed. No I/O."""
 
 from collections.abc import Iterable, Sequence
 from typing import Protocol
@@ -52,14 +52,17 @@ class Expectation(msgspec.Struct, frozen=True):
 
 
 class ReceivedStateEvent(msgspec.Struct, frozen=True):
-    """A state machine event and the time at which the engine received its batch."""
+    """An incident event and the time at which the engine received the ledger entry that caused it."""
 
     received_ns: int
     happening: StateEvent
 
 
 class ResponseTimeline(msgspec.Struct, frozen=True):
-    """Timeline of a response. Times are CLOCK_MONOTONIC ns, or None if the event did not occur."""
+    """When a drill's fault was detected, diagnosed and acted on, and with which actions.
+
+    Times are CLOCK_MONOTONIC ns, or None if the event did not occur.
+    """
 
     warned_ns: int | None
     """When an agent first forecast that a resource would run out."""
@@ -121,7 +124,10 @@ def scripted_timeline(
     injected_ns: int,
     also: Sequence[Expectation] = (),
 ) -> ResponseTimeline:
-    """Return the timeline for one of the fleet's scripted responders, which report only actions."""
+    """Return the timeline of a drill in which a simple script, not the agents, handled the fault.
+
+    Scripts report only their actions, so the timeline has no detection or diagnosis times.
+    """
     after = [step for step in steps if step.at_ns >= injected_ns]
     actions = tuple(
         ActionTaken(it.action, it.service, OutcomeKind.DONE, seconds_since(it.at_ns, injected_ns))
@@ -164,9 +170,9 @@ def _first(log: Iterable[ReceivedStateEvent], kind: str) -> int | None:
 
 
 def _diagnosed_truth(happening: StateEvent, truths: Sequence[Expectation]) -> Expectation | None:
-    """Return the entry of ``truths`` that a diagnosis event ranks first.
+    """Return the injected failure in ``truths`` that the event ``happening`` names as the top cause.
 
-    Return None for a wrong diagnosis or any other kind of event.
+    Return None if the event is a wrong diagnosis or not a diagnosis.
     """
     match happening:
         case StateEvent(kind="diagnosed", operation=IncidentDiagnosed(hypotheses=(best, *_))):
@@ -194,7 +200,10 @@ def _last_diagnosis_right(
 
 
 def _all_diagnosed(log: Sequence[ReceivedStateEvent], truths: Sequence[Expectation]) -> bool | None:
-    """Check whether every cause was diagnosed at some point. None if there was no diagnosis."""
+    """Check whether every injected failure in ``truths`` was correctly diagnosed at some point.
+
+    Return None if there was no diagnosis.
+    """
     if _first(log, "diagnosed") is None:
         return None
     found = [_diagnosed_truth(stamped.happening, truths) for stamped in log]

@@ -1,8 +1,8 @@
-"""Runs one experiment: injects a real fault, observes the responder and measures the result.
+"""Runs one experiment: injects a real fault, watches it being fixed and measures the result.
 
-The ground truth stays in this process's memory until the run ends. A fault runner process injects
-and reverts the fault, using a credential that no responder has. The fault is not reverted before
-the incident ends.
+The correct diagnosis stays in this process's memory until the run ends. A separate process injects
+and reverts the fault, using a credential that the agents and repair scripts do not have. The fault
+is not reverted before the incident ends.
 """
 
 import asyncio
@@ -73,7 +73,7 @@ POLL_S = 0.1
 
 
 class DrillFailed(RuntimeError):
-    """The drill itself could not be carried out. This is not a failure of the responders."""
+    """The drill itself could not be carried out. This does not mean that remediation failed."""
 
 
 class DrillObservations(msgspec.Struct):
@@ -113,9 +113,10 @@ class Drill:
         against_swarm: str | None = None,
         cap_s: float = RECOVERY_CAP_S,
     ) -> None:
-        """Prepare the drill; ``run`` executes it.
+        """Prepare the drill without starting it.
 
-        The plan's agent fault is not read here: the code that creates the environment must handle it.
+        An agent fault named in ``plan`` is ignored here. The caller must set it up and pass it as
+        ``against_swarm``.
         """
         self._world = world
         self._paths = world.paths
@@ -133,12 +134,12 @@ class Drill:
 
     @property
     def rehearsal(self) -> FaultRunnerClient | None:
-        """The fault runner client, or None until the runner has started."""
+        """The client of the process that injects the fault, or None until that process has started."""
         return self._rehearsal
 
     @property
     def watch(self) -> LedgerTail:
-        """This drill's view of the ledger."""
+        """The reader that follows the ledger during this drill."""
         return self._watch
 
     @property
@@ -189,7 +190,7 @@ class Drill:
         return self._record(found)
 
     async def ready(self) -> None:
-        """Wait until the fleet meets its SLO and the responder is ready.
+        """Wait until the fleet meets its SLO and the repair strategy under test is ready.
 
         Raises:
             DrillFailed: The wait timed out.
@@ -243,7 +244,10 @@ class Drill:
         found.took_effect = effect.took_effect
 
     def _harm_swarm(self) -> None:
-        """Inject the agent fault at the same time as the fleet fault, when the agents are needed."""
+        """Inject the drill's fault against the agents, if it has one.
+
+        This runs when the fleet's fault is injected, so that the agents fail just when they are needed.
+        """
         if self._against_swarm is None:
             return
         try:
@@ -289,9 +293,10 @@ class Drill:
             await asyncio.sleep(POLL_S)
 
     async def _was_a_blip(self) -> bool:
-        """Check whether the probe recovered without any action while a slow fault is still active.
+        """Check whether the probe failures that just ended were unrelated to the injected fault.
 
-        Such a fault does not heal by itself, so the failures had another cause, such as a busy machine.
+        This is assumed if a slowly developing fault is still active and no action was taken. Such a
+        fault does not heal by itself, so the failures had another cause, such as a busy machine.
         """
         if not self._plan.foreseeable or not await self._present():
             return False
@@ -300,14 +305,14 @@ class Drill:
         return not scripted and self._story(self._found.injected_ns).acted_ns is None
 
     async def _was_spared(self, seconds: Sequence[SloProbeSecond]) -> bool:
-        """Check whether the fault was handled before any customer impact, with none since."""
+        """Check whether the fault was fixed before it affected any customer."""
         if self._plan.expectation is None or self._green_since_acting(seconds) is None:
             return False
         # A fault that has no warning period must also be gone to count as handled.
         return self._plan.foreseeable or not await self._present()
 
     def _green_since_acting(self, seconds: Sequence[SloProbeSecond]) -> int | None:
-        """Return the start of the first ten consecutive healthy seconds after the first action."""
+        """Return when the SLO probe began ten consecutive healthy seconds after the first fix, or None."""
         acted_ns = self._story(self._found.injected_ns).acted_ns
         return None if acted_ns is None else recovery_ns(seconds, acted_ns)
 
@@ -324,7 +329,7 @@ class Drill:
     # --- after the fault --------------------------------------------------------------------------
 
     async def _settle(self, found: DrillObservations) -> None:
-        """Stop the traffic, let pending orders settle, and compare acknowledged and stored orders."""
+        """Stop the traffic, wait for pending shop orders, and check that no acknowledged order was lost."""
         with suppress(OSError):
             found.interventions = (await self._faults.say(SetResponder("off"))).interventions
             await self._faults.say(SetTraffic(on=False))
@@ -385,7 +390,7 @@ class Drill:
     # --- the record -----------------------------------------------------------------------------
 
     def not_carried_out(self, why: str) -> RunRecord:
-        """Return the record of a run that raised ``DrillFailed``: failed, with its partial results."""
+        """Return the record of an aborted drill, with its partial results and the failure reason ``why``."""
         return msgspec.structs.replace(self._record(self._found), failure=why, carried_out=False)
 
     def _record(self, found: DrillObservations) -> RunRecord:

@@ -42,7 +42,10 @@ def _swarm_failure(record: RunRecord) -> str:
 
 
 def quarantine_failure(record: RunRecord, traitor: ByzantineAgentSpec | None) -> str:
-    """Describe any wrong or missing quarantine, or return ``""`` if there is none. No I/O."""
+    """Describe any agent that was wrongly quarantined or wrongly left in the swarm. No I/O.
+
+    ``traitor`` is the agent that the drill made misbehave, if any. Return ``""`` if all is correct.
+    """
     if record.policy != "swarm":
         return ""
     right = {traitor.agent} if traitor is not None and traitor.kind in PROVABLE_KINDS else set()
@@ -55,11 +58,11 @@ def quarantine_failure(record: RunRecord, traitor: ByzantineAgentSpec | None) ->
 
 
 def swarm_recovery_failure(budget: int | None, whole: int, harmed: AgentFaultResult | None) -> str:
-    """Describe how the swarm is still degraded at the end of a run, or return ``""``.
+    """Describe how the swarm is still degraded at the end of a drill, or return ``""`` if it is not.
 
     Args:
-        budget: The remaining fault budget, or None if the drill did not affect it.
-        whole: The initial fault budget.
+        budget: How many more agent failures the swarm can tolerate, or None if the drill did not affect that.
+        whole: How many it could tolerate at the start.
         harmed: The agents that the drill killed.
     """
     if budget is not None and budget < whole:

@@ -23,9 +23,9 @@ RETRY_INTERVAL_S = 0.1
 
 
 def watch_runner(door: FaultSocketClient) -> bool:
-    """Wait for stdin to close and revert the faults if needed.
+    """Wait for the fault runner process to close stdin, and revert all faults if it did not finish.
 
-    Return whether none is left active.
+    ``door`` is the client for the demo shop's fault socket. Return False if reverting failed.
     """
     last = b""
     while data := os.read(sys.stdin.fileno(), 4_096):

@@ -13,7 +13,7 @@ A healthy link takes a few milliseconds, or tens on a busy machine.
 
 
 class LinkFaultInjector:
-    """Adds a toxic to a link.
+    """Adds a network fault (a Toxiproxy-style "toxic") to the link between two services.
 
     The fault has taken effect when one of a few test requests gets no response or a much slower
     one. It is present while the link's proxy lists the toxic.
@@ -24,11 +24,11 @@ class LinkFaultInjector:
         self._toxic = fault.toxic.checked()
 
     def mark(self, ground: FaultTarget) -> InjectionState:
-        """Record the toxic's name at the proxy."""
+        """Record the name of the network fault, so that it can be removed from the link's proxy later."""
         return InjectionState(None, former=self._toxic.name)
 
     async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
-        """Add the toxic, and compare the link's response times before and after."""
+        """Add the network fault to the link, and compare response times before and after."""
         link = (self._fault.caller, self._fault.service)
         usual_s = await ground.cross(*link)
         began_ns = ground.monotonic_ns()
@@ -40,12 +40,12 @@ class LinkFaultInjector:
         return mark
 
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
-        """Report whether responses got worse and whether the proxy still has the toxic."""
+        """Report whether responses got worse and whether the network fault is still on the link."""
         took_effect = mark.took_effect_ns > 0
         measured = "late or no answers over the link" if took_effect else "the link is as before"
         on = await ground.toxics(self._fault.caller, self._fault.service)
         return FaultEffect(took_effect, mark.took_effect_ns, mark.former in on, measured)
 
     async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
-        """Remove the toxic from the link."""
+        """Remove the network fault from the link."""
         await ground.take_off(self._fault.caller, self._fault.service, mark.former)

@@ -6,7 +6,7 @@ from chaos.faults.toxics import Toxic
 
 
 class ExternalFaultTarget(Protocol):
-    """The part of ``Ground`` that acts on services from the outside."""
+    """Interface for the faults that act on a service from outside: processes, network, logs, traffic."""
 
     # --- processes ------------------------------------------------------------------------------
 
@@ -23,21 +23,19 @@ class ExternalFaultTarget(Protocol):
         ...
 
     def halt_run(self, service: str, number: int, *, on: bool) -> None:
-        """Suspend or resume one of the service's additional instances.
+        """Suspend replica ``number`` of the service, or resume it if ``on`` is false.
 
-        Do nothing if it is missing.
+        Replicas are numbered from 1, and this applies only from the second on. Do nothing if the
+        replica does not exist.
         """
         ...
 
     def halted_run(self, service: str, number: int) -> bool:
-        """Check whether instance ``number`` is suspended but still receives requests."""
+        """Check whether replica ``number`` of the service is suspended but still receives requests."""
         ...
 
     def starve(self, service: str, percent: int) -> None:
-        """Limit any process of the service to ``percent`` of its CPU time.
-
-        100 removes the limit.
-        """
+        """Limit the service to ``percent`` of its CPU time, even across restarts. 100 removes the limit."""
         ...
 
     def starved(self, service: str) -> bool:
@@ -79,11 +77,11 @@ class ExternalFaultTarget(Protocol):
         ...
 
     async def take_off(self, caller: str, service: str, name: str) -> None:
-        """Remove the toxic ``name`` from a link. Do nothing if it is not there."""
+        """Remove the network fault ``name`` from the link between two services, if it is there."""
         ...
 
     async def toxics(self, caller: str, service: str) -> frozenset[str]:
-        """Return the names of the toxics on the route that ``caller`` currently uses to ``service``."""
+        """Return the names of the network faults on the current route from ``caller`` to ``service``."""
         ...
 
     async def cross(self, caller: str, service: str) -> float | None:
@@ -97,7 +95,7 @@ class ExternalFaultTarget(Protocol):
     # --- names, logs, traffic ---------------------------------------------------------------------
 
     def name(self, service: str, *, known: bool) -> None:
-        """Set whether the service's name resolves."""
+        """Make the service's host name resolve if ``known`` is true, and fail to resolve otherwise."""
         ...
 
     def resolves(self, service: str) -> bool:
@@ -109,7 +107,10 @@ class ExternalFaultTarget(Protocol):
         ...
 
     async def crowd(self, rate: int, *, to_buy: bool = False) -> None:
-        """Add ``rate`` customers per second, who all buy if ``to_buy`` is set. 0 stops them."""
+        """Generate extra traffic of ``rate`` simulated customers per second. A rate of 0 stops it.
+
+        With ``to_buy``, every extra customer places an order.
+        """
         ...
 
     def crowding(self) -> int:

@@ -217,7 +217,7 @@ class InjectionState(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class FaultEffect(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The result of a fault's own check of its effect."""
+    """The measured effect of an injected fault: whether it took effect and whether it is still active."""
 
     took_effect: bool
     took_effect_ns: int
@@ -259,7 +259,7 @@ class FaultTarget(InternalFaultTarget, ExternalFaultTarget, Protocol):
         ...
 
     async def failing(self, service: str) -> tuple[int, int]:
-        """Send requests directly to the service, bypassing proxies. Return (failed, total)."""
+        """Send test requests directly to the service, and return how many failed and how many were sent."""
         ...
 
     def open_files(self, service: str) -> int | None:
@@ -279,9 +279,9 @@ class FaultInjector(Protocol):
     """Interface for injecting, measuring and reverting one kind of fault."""
 
     def mark(self, ground: FaultTarget) -> InjectionState:
-        """Capture the state before the injection.
+        """Return the state needed to revert the fault, captured before the injection.
 
-        It is saved to disk before anything is changed.
+        The caller saves it to disk before anything is changed.
         """
         ...
 

@@ -30,5 +30,5 @@ class FullCacheInjector:
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
     async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
-        """Delete the filler entries."""
+        """Delete the entries that were written to fill the cache."""
         await ground.empty_filling()

@@ -12,9 +12,9 @@ class FullDiskInjector:
         self._service = fault.service
 
     def mark(self, ground: FaultTarget) -> InjectionState:
-        """Record the database's current process instance.
+        """Record which database process is running before the disk is filled.
 
-        The fault also affects later instances.
+        The disk stays full even if that process is restarted.
         """
         return InjectionState(ground.generation(self._service))
 

@@ -25,7 +25,7 @@ class InstanceHangInjector:
         self._fault = fault
 
     def mark(self, ground: FaultTarget) -> InjectionState:
-        """Record the process instance that stays healthy."""
+        """Record the service's first replica, which the fault leaves running."""
         return InjectionState(ground.generation(self._fault.service))
 
     async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:

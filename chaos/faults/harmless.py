@@ -59,7 +59,7 @@ class LogNoiseInjector:
         self._fault = fault
 
     def mark(self, ground: FaultTarget) -> InjectionState:
-        """Record the process instance to which the log lines are attributed."""
+        """Record which process of the service is running before the log lines are written."""
         return InjectionState(ground.generation(self._fault.service))
 
     async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:

@@ -4,7 +4,7 @@ from typing import Protocol
 
 
 class InternalFaultTarget(Protocol):
-    """The part of ``Ground`` that covers configuration, database sessions and the cache."""
+    """Interface for the faults that act inside a service: configuration, database sessions and cache."""
 
     def configuration(self, service: str) -> str:
         """Return the name of the service's live configuration."""
@@ -63,7 +63,10 @@ class InternalFaultTarget(Protocol):
         ...
 
     async def burden(self, service: str, provider_ms: int) -> None:
-        """Make the service's external provider handle requests serially, in ``provider_ms`` each."""
+        """Slow down the simulated third-party API that the service calls.
+
+        The API then handles one request at a time and takes ``provider_ms`` for each.
+        """
         ...
 
     async def insist(self, caller: str, retries: int) -> None:

@@ -6,7 +6,7 @@ from chaos.faults.fault import BreakNameResolution, FaultEffect, FaultTarget, In
 
 
 class NameResolutionInjector:
-    """Removes a service's name. The fault is present while lookups of the name fail."""
+    """Stops a service's host name from resolving. The fault is present while lookups fail."""
 
     def __init__(self, fault: BreakNameResolution) -> None:
         self._service = fault.service
@@ -16,7 +16,7 @@ class NameResolutionInjector:
         return InjectionState(ground.generation(self._service))
 
     async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
-        """Remove the name and check that a lookup fails."""
+        """Remove the service's host name and check that a lookup fails."""
         began_ns = ground.monotonic_ns()
         ground.name(self._service, known=False)
         return mark if ground.resolves(self._service) else replace(mark, took_effect_ns=began_ns)
@@ -29,5 +29,5 @@ class NameResolutionInjector:
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
     async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
-        """Restore the name."""
+        """Make the service's host name resolve again."""
         ground.name(self._service, known=True)

@@ -24,7 +24,7 @@ class FaultSequenceInjector:
     def __init__(
         self, fault: FaultSequence, code_of: Callable[[SingleFault], FaultInjector]
     ) -> None:
-        """Create an injector for each part of ``fault`` with ``code_of``."""
+        """Create an injector for each fault in the sequence, using the factory function ``code_of``."""
         self._parts = [(code_of(part.fault), part.after_s) for part in fault.parts]
 
     def mark(self, ground: FaultTarget) -> InjectionState:

@@ -23,7 +23,10 @@ class CpuStarvationInjector:
         self._fault = fault
 
     def mark(self, ground: FaultTarget) -> InjectionState:
-        """Record the current process instance. The limit also applies to later instances."""
+        """Record which process of the service is running before its CPU is throttled.
+
+        The CPU limit stays in place even if that process is restarted.
+        """
         return InjectionState(ground.generation(self._fault.service))
 
     async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:

@@ -41,7 +41,10 @@ class RetryStormInjector:
         return InjectionState(ground.generation(self._fault.service))
 
     async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
-        """Limit the provider's capacity, enable retries, let the load settle and trigger the storm."""
+        """Start a retry storm: enable the caller's retries, then briefly slow down a third-party API.
+
+        The API's capacity is limited first, so that it cannot catch up with the retries.
+        """
         await ground.burden(self._fault.service, PROVIDER_MS)
         await ground.insist(self._fault.caller, RETRIES)
         await ground.wait(SETTLE_S)
@@ -57,7 +60,7 @@ class RetryStormInjector:
         )
 
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
-        """Report whether requests failed after the trigger ended and whether they still do."""
+        """Report whether requests kept failing after the brief slowdown ended, and whether they still do."""
         took_effect = mark.took_effect_ns > 0
         measured = (
             "requests fail long after what set it off" if took_effect else "it came round by itself"
@@ -66,6 +69,6 @@ class RetryStormInjector:
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
     async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
-        """Disable the retries and remove the provider's delay."""
+        """Disable the caller's retries and remove the delay from the simulated third-party API."""
         await ground.insist(self._fault.caller, 0)
         await ground.burden(self._fault.service, 0)

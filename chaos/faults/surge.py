@@ -44,6 +44,6 @@ class TrafficSurgeInjector:
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 
     async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:
-        """Stop the extra traffic and remove the provider's delay."""
+        """Stop the extra traffic and remove the delay from the simulated third-party API."""
         await ground.crowd(0)
         await ground.burden(self._fault.service, 0)

@@ -94,7 +94,7 @@ Toxics = Mapping[ToxicDirection, dict[str, Toxic]]
 
 
 def no_toxics() -> Toxics:
-    """Return the empty set of toxics of a healthy link."""
+    """Return an empty collection of network faults ("toxics") for each direction of a link."""
     return {stream: {} for stream in ToxicDirection}
 
 
@@ -107,10 +107,10 @@ class ScheduledDelivery(msgspec.Struct, frozen=True):
 
 
 class ToxicPipeline:
-    """Applies toxics to one direction of one connection."""
+    """Applies network faults ("toxics") to the data in one direction of one connection."""
 
     def __init__(self, chance: random.Random) -> None:
-        """Use ``chance`` to decide which toxics affect this connection and to draw their jitter."""
+        """Store the random generator ``chance``, which decides which faults apply and draws their jitter."""
         self._chance = chance
         self._concerned: dict[str, bool] = {}
         self._passed = 0
@@ -120,7 +120,10 @@ class ToxicPipeline:
         """Whether bytes were dropped, which makes the rest of the stream unusable."""
 
     def concerning(self, toxics: Mapping[str, Toxic]) -> list[Toxic]:
-        """Return the toxics that affect this connection."""
+        """Return the network faults in ``toxics`` that affect this connection.
+
+        Each fault is selected once, at random, with its ``toxicity`` as the probability.
+        """
         for name in set(self._concerned) - set(toxics):
             del self._concerned[name]
         for name, toxic in toxics.items():
@@ -129,7 +132,10 @@ class ToxicPipeline:
         return [toxic for name, toxic in toxics.items() if self._concerned[name]]
 
     def began(self, toxics: Mapping[str, Toxic], now_s: float) -> list[ScheduledDelivery]:
-        """Schedule the timed closes and resets. Call it for a new connection or for new toxics."""
+        """Return when the timeout and reset faults in ``toxics`` will end this connection.
+
+        Call this when the connection opens and when its faults change.
+        """
         return [
             ScheduledDelivery(
                 now_s + toxic.attributes["timeout"] / 1_000, end=_END_AFTER[toxic.type]
@@ -142,9 +148,9 @@ class ToxicPipeline:
     def take(
         self, data: bytes, toxics: Mapping[str, Toxic], now_s: float
     ) -> list[ScheduledDelivery]:
-        """Return the delivery schedule for ``data`` received at ``now_s``.
+        """Apply the network faults to ``data``, received at ``now_s``, and return when to deliver each part.
 
-        It is empty for dropped data.
+        The result is empty if the data is dropped.
         """
         pieces = [ScheduledDelivery(now_s, data)]
         for toxic in self.concerning(toxics):
@@ -158,7 +164,7 @@ class ToxicPipeline:
         return due
 
     def closing_s(self, toxics: Mapping[str, Toxic]) -> float:
-        """Return how long to keep the connection open after it has ended."""
+        """Return the seconds by which ``slow_close`` faults delay closing this connection."""
         found = [it for it in self.concerning(toxics) if it.type == "slow_close"]
         return sum(toxic.attributes["delay"] for toxic in found) / 1_000
 

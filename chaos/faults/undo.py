@@ -35,12 +35,15 @@ _decoder = msgspec.json.Decoder(UndoEntry)
 
 
 def ledger_path(paths: DataPaths) -> Path:
-    """Return the path of an instance's undo ledger."""
+    """Return the path of the undo ledger, the file that records injected faults so they can be reverted."""
     return paths.secrets / "undo.jsonl"
 
 
 def latest_entries(data: bytes) -> dict[str, UndoEntry]:
-    """Return the latest entry of each fault, in the order in which the faults started. No I/O."""
+    """Parse the undo ledger's content and return each fault's latest entry, by fault ID. No I/O.
+
+    The faults are in the order in which they started.
+    """
     entries: dict[str, UndoEntry] = {}
     for line in data.split(b"\n"):
         try:
@@ -52,7 +55,7 @@ def latest_entries(data: bytes) -> dict[str, UndoEntry]:
 
 
 class UndoLedger:
-    """The undo ledger file, open for appending."""
+    """An append-only file that records injected faults, so that they can be reverted after a crash."""
 
     def __init__(self, path: Path) -> None:
         """Open the ledger at ``path``, creating it if necessary."""

@@ -1,4 +1,4 @@
-"""Admission control for a shop service: load shedding and waiting for the external provider."""
+"""Admission control for a shop service: load shedding, and queueing for a simulated third-party API."""
 
 import random
 from pathlib import Path
@@ -15,9 +15,10 @@ class AdmissionControl:
     """Decides which requests one service instance accepts."""
 
     def __init__(self, service: str, fleet: Path, chance: random.Random, number: int = 1) -> None:
-        """Start by admitting all requests. ``chance`` later selects the requests to shed.
+        """Start by admitting all requests.
 
-        ``number`` identifies the service instance. The provider keeps a separate queue for each instance.
+        ``chance`` is the random generator that later selects the requests to shed. ``number`` is
+        the replica's number; each replica has its own queue at the simulated third-party API.
         """
         self._service = service if number == 1 else f"{service} {number}"
         self._provider = provider_socket(fleet)
@@ -29,10 +30,10 @@ class AdmissionControl:
         self._tuning = tuning
 
     async def enter(self) -> None:
-        """Admit a request, after waiting for the external provider if the service has one.
+        """Admit a request, after waiting for the simulated third-party API if the service uses one.
 
         Raises:
-            RequestShed: The request was shed, or the provider's queue is full.
+            RequestShed: The request was shed, or the API's queue is full.
         """
         admitted = self._tuning.admitted
         if admitted < ADMIT_ALL and self._chance.randrange(ADMIT_ALL) >= admitted:

@@ -1,6 +1,6 @@
-"""Submits the SLO probe's announcements to the swarm, signed with the probe's own key.
+"""Sends the SLO probe's results to the agents, signed with the probe's own key.
 
-The probe also runs without a swarm. Announcements that cannot be submitted yet wait in a bounded queue.
+The probe also runs without agents. Results that cannot be sent yet wait in a bounded queue.
 """
 
 import asyncio
@@ -36,7 +36,7 @@ class ProbeSubmitter(Protocol):
     """Interface through which the probe submits operations to the ledger."""
 
     async def submit(self, operations: Sequence[Operation]) -> int:
-        """Submit ``operations`` for ordering as one submission."""
+        """Submit ``operations`` to the agents as one batch, to be added to the ledger."""
         ...
 
     async def close(self) -> None:
@@ -48,12 +48,12 @@ class BusProbeSubmitter:
     """Submits the probe's operations over a dedicated bus connection."""
 
     def __init__(self, bus: "Bus", submitter: "Submitter") -> None:
-        """Submit through ``submitter``, which uses ``bus``."""
+        """Store ``submitter``, which sends the operations, and the message bus connection that it uses."""
         self._bus = bus
         self._submitter = submitter
 
     async def submit(self, operations: Sequence[Operation]) -> int:
-        """Submit ``operations`` for ordering as one submission, retrying indefinitely."""
+        """Submit ``operations`` as one batch to be added to the ledger, retrying indefinitely."""
         return await self._submitter.submit(operations)
 
     async def close(self) -> None:
@@ -97,13 +97,13 @@ async def connect_submitter(paths: DataPaths) -> ProbeSubmitter | None:
 
 
 class ProbeAnnouncer:
-    """Submits announcements in order.
+    """Sends the SLO probe's results to the agents in order.
 
-    Those that queue up during a submission are sent as a batch.
+    Results that queue up during one submission are sent together in the next.
     """
 
     def __init__(self, paths: DataPaths, opener: SubmitterFactory = connect_submitter) -> None:
-        """Announce to the swarm of the instance at ``paths`` once that swarm exists."""
+        """Prepare to send SLO probe results to the agents. ``opener`` connects once the agents exist."""
         self.dropped = 0
         self._paths = paths
         self._opener = opener
@@ -112,7 +112,7 @@ class ProbeAnnouncer:
         self._wake = asyncio.Event()
 
     def announce(self, probed: SloProbeReported) -> None:
-        """Queue ``probed`` for submission as soon as possible."""
+        """Queue the SLO probe result ``probed`` to be sent to the agents as soon as possible."""
         if len(self._waiting) >= MAX_WAITING:
             self._waiting.popleft()
             self.dropped += 1
@@ -120,7 +120,7 @@ class ProbeAnnouncer:
         self._wake.set()
 
     async def run(self) -> None:
-        """Submit queued announcements until cancelled."""
+        """Send queued SLO probe results to the agents until cancelled."""
         while True:
             await self._wake.wait()
             if not await self._say(tuple(self._waiting)[:MAX_ITEMS]):

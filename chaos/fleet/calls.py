@@ -53,9 +53,9 @@ class ShopServiceClient:
     def __init__(
         self, caller: str, wiring: Wiring, timeout_s: float, names: ShopHostsFile | None = None
     ) -> None:
-        """Make calls as ``caller``, resolving names with ``names``.
+        """Create an HTTP client for the service ``caller``, with a timeout of ``timeout_s`` per call.
 
-        Calls time out after ``timeout_s``.
+        Host names are looked up in the hosts file ``names``, if given.
         """
         self._names = names
         self._caller = caller

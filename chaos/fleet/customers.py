@@ -1,4 +1,4 @@
-"""A simulated customer: sends requests, records the responses and retries unsettled orders."""
+"""A simulated customer: sends requests, records responses and retries orders with no known outcome."""
 
 import asyncio
 import os
@@ -34,8 +34,9 @@ MAX_UNSETTLED_ORDERS = 10_000
 
 
 def next_batch_size(at_once: int, failed: int, took_s: float) -> int:
-    """Return the size of the next retry batch, given the last batch's size, failures and duration.
+    """Return how many orders to retry at once in the next batch.
 
+    The last batch had ``at_once`` orders, of which ``failed`` failed, and took ``took_s`` seconds.
     The size is one while the shop fails, grows while it responds quickly and shrinks when it is
     slow. Retries must neither prolong an outage nor cause a new one.
     """
@@ -52,7 +53,7 @@ _decoder = msgspec.json.Decoder(_GatewayResponse)
 
 
 class Customer:
-    """A simulated customer that logs each order's outcome before treating it as settled."""
+    """A simulated shop customer that browses, places orders and logs each order's outcome."""
 
     def __init__(self, wiring: Wiring, notes: Path, seed: int) -> None:
         """Send requests to the gateway and log orders to the file ``notes``."""
@@ -72,7 +73,10 @@ class Customer:
         return len(self._unsure)
 
     async def visit(self, visit: CustomerVisit) -> bool:
-        """Make one visit and return whether it succeeded. An unsettled order is retried later."""
+        """Browse an item or place an order, and return whether the request succeeded.
+
+        An order whose outcome is unknown is retried later.
+        """
         if visit.order is None:
             return await self._ask("GET", f"/browse/{visit.item}", None) == (200, "")
         self._note(visit.order, "asked")
@@ -84,7 +88,10 @@ class Customer:
         return good
 
     async def settle(self, presence: "TrafficSwitch | None" = None) -> None:
-        """Retry unsettled orders with the same key until cancelled, faster once traffic has stopped."""
+        """Retry the orders whose outcome is unknown, until cancelled.
+
+        A retry reuses the order's ID. Retries are faster once regular traffic has stopped.
+        """
         loop = asyncio.get_running_loop()
         at_once, pause_s = 1, SETTLE_EVERY_S
         while True:
@@ -150,7 +157,7 @@ class Customer:
 
 
 class TrafficSwitch:
-    """Tracks whether to send traffic, as commanded by lines on stdin, and whether stdin has closed."""
+    """On/off switch for customer traffic, controlled by lines on stdin. It also detects when stdin closes."""
 
     def __init__(self) -> None:
         """Start with traffic switched off."""

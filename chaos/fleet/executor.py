@@ -23,7 +23,7 @@ class ShopActionExecutor:
     """Executes one action at a time on a shop service, after checking the action's precondition."""
 
     def __init__(self, floor: ShopServiceManager) -> None:
-        """Act on the services that ``floor`` manages."""
+        """Store the service manager ``floor``, on whose services the actions run."""
         self._floor = floor
         self._lapsing: set[asyncio.Task[None]] = set()
 
@@ -88,7 +88,7 @@ class ShopActionExecutor:
         return unknown
 
     def report(self, action: Repair, outcome: OutcomeKind, reason: str) -> ExecutorReport:
-        """Return a report on ``action`` that includes the service's current process instance."""
+        """Build the result report for ``action``, with the ID of the service's current process."""
         slot = self._floor.slot(action.service)
         return ExecutorReport(outcome, slot.generation if slot else None, reason)
 
@@ -133,9 +133,9 @@ class ShopActionExecutor:
                     return await self._floor.tunings.turn(slot.spec.name, knob, value)
 
     async def _lapse(self, slot: ShopServiceSlot, action: SetParameter) -> None:
-        """Revert a temporary adjustment when it expires, unless the value has changed since.
+        """Revert a temporary parameter change when it expires, unless the value was changed again since.
 
-        Additional replicas are removed one at a time.
+        If the change added replicas, they are removed one at a time.
         """
         await asyncio.sleep(action.lapses_s)
         steps = [action.new, action.old]
@@ -171,7 +171,7 @@ class ShopActionExecutor:
         return self.report(action, OutcomeKind.DONE, "")
 
     def close(self) -> None:
-        """Cancel the pending reverts of temporary adjustments when the fleet stops."""
+        """Cancel the timers that would revert temporary parameter changes. Called when the shop stops."""
         for task in self._lapsing:
             task.cancel()
 

@@ -44,7 +44,7 @@ def _escaped(value: str) -> str:
 
 
 def format_sample(name: str, labels: Mapping[str, str], value: float) -> str:
-    """Format one sample line from a name, labels and a value."""
+    """Format one line of a Prometheus metrics page from a metric name, labels and a value."""
     if not labels:
         return f"{name} {value}"
     inside = ",".join(f'{label}="{_escaped(text)}"' for label, text in labels.items())

@@ -40,7 +40,7 @@ class ShopExternalFaultTarget:
     """Fault operations on the demo shop's processes, links, names, logs and traffic."""
 
     def __init__(self, floor: ShopServiceManager, customers: ShopTrafficController) -> None:
-        """Act on the services that ``floor`` manages, and control traffic through ``customers``."""
+        """Store the service manager ``floor`` and the traffic controller ``customers`` that faults act on."""
         self._outside = floor
         self._customers = customers
         self._names = ShopHostsFile(hosts_path(customers.paths.fleet))
@@ -74,24 +74,22 @@ class ShopExternalFaultTarget:
             return await self._outside.instances.scale(service, str(runs)) is True
 
     def halt_run(self, service: str, number: int, *, on: bool) -> None:
-        """Suspend or resume one of the service's additional instances.
+        """Suspend replica ``number`` of the service, or resume it if ``on`` is false.
 
-        Do nothing if it is missing.
+        Replicas are numbered from 1, and this applies only from the second on. Do nothing if the
+        replica does not exist.
         """
         for run in self._outside.instances.more(service)[number - 2 : number - 1]:
             run.signal(signal.SIGSTOP if on else signal.SIGCONT)
 
     def halted_run(self, service: str, number: int) -> bool:
-        """Check whether instance ``number`` is suspended but still receives requests."""
+        """Check whether replica ``number`` of the service is suspended but still receives requests."""
         runs = self._outside.instances.more(service)[number - 2 : number - 1]
         is_asked = self._outside.instances.is_asked(service, number)
         return is_asked and any(process_state(run.pid) == "T" for run in runs)
 
     def starve(self, service: str, percent: int) -> None:
-        """Limit any process of the service to ``percent`` of its CPU time.
-
-        100 removes the limit.
-        """
+        """Limit the service to ``percent`` of its CPU time, even across restarts. 100 removes the limit."""
         former = self._starving.pop(service, None)
         if former is not None:
             former.cancel()
@@ -145,13 +143,13 @@ class ShopExternalFaultTarget:
         await self._control("POST", f"{self._taken(caller, service)}/toxics", toxic)
 
     async def take_off(self, caller: str, service: str, name: str) -> None:
-        """Remove the toxic ``name`` from both routes of a link. Do nothing if it is not there."""
+        """Remove the network fault ``name`` from a link's primary and standby routes, if it is there."""
         for way in (PRIMARY_ROUTE, STANDBY_ROUTE):
             path = f"{_proxy_path(caller, service, way)}/toxics/{quote(name, safe='')}"
             await self._control("DELETE", path)
 
     async def toxics(self, caller: str, service: str) -> frozenset[str]:
-        """Return the names of the toxics on the route that ``caller`` currently uses to ``service``."""
+        """Return the names of the network faults on the current route from ``caller`` to ``service``."""
         found = await self._control("GET", f"{self._taken(caller, service)}/toxics")
         return frozenset(it.name for it in msgspec.json.decode(found, type=tuple[Toxic, ...]))
 
@@ -207,7 +205,7 @@ class ShopExternalFaultTarget:
     # --- names, logs, traffic ---------------------------------------------------------------------
 
     def name(self, service: str, *, known: bool) -> None:
-        """Set whether the service's name resolves."""
+        """Make the service's host name resolve if ``known`` is true, and fail to resolve otherwise."""
         others = [name for name in self._outside.slots if name != service and self.resolves(name)]
         self._names.write([*others, service] if known else others)
 
@@ -225,7 +223,10 @@ class ShopExternalFaultTarget:
         log.close()
 
     async def crowd(self, rate: int, *, to_buy: bool = False) -> None:
-        """Add ``rate`` customers per second, who all buy if ``to_buy`` is set. 0 stops them."""
+        """Generate extra traffic of ``rate`` simulated customers per second. A rate of 0 stops it.
+
+        With ``to_buy``, every extra customer places an order.
+        """
         await self._customers.crowd(rate, 1_000 if to_buy else CHECKOUT_PERMILLE)
 
     def crowding(self) -> int:
@@ -242,7 +243,10 @@ def process_state(pid: int) -> str:
 
 
 async def _throttle_cpu(slot: ShopServiceSlot, share: float) -> None:
-    """Stop and resume the process in ``slot`` so that it runs ``share`` of the time, until cancelled."""
+    """Throttle a service's process with SIGSTOP and SIGCONT until cancelled.
+
+    ``share`` is the fraction of the time in which the process may run.
+    """
     run = slot.run
     try:
         while True:

@@ -1,4 +1,4 @@
-"""Messages and client for the orchestrator's fault socket, which drills use.
+"""Messages and client for the Unix socket through which drills inject faults into the demo shop.
 
 Each connection carries one JSON request line and one reply line. The socket's token differs from
 the actuator's, and neither token is valid on the other socket.
@@ -55,13 +55,13 @@ class UndoAllFaults(msgspec.Struct, frozen=True, tag="undo-all", forbid_unknown_
 
 
 class SetResponder(msgspec.Struct, frozen=True, tag="respond", forbid_unknown_fields=True):
-    """Request to enable one of the fleet's baseline responders, or none."""
+    """Request to choose which simple repair script, if any, handles faults in place of the agents."""
 
     responder: FleetResponder
 
 
 class SetTraffic(msgspec.Struct, frozen=True, tag="traffic", forbid_unknown_fields=True):
-    """Request to start or stop customer traffic. Pending orders are still settled."""
+    """Request to start or stop customer traffic. Orders with an unknown outcome are still retried."""
 
     on: bool
 
@@ -83,14 +83,14 @@ DrillVerb = (
 
 
 class DrillRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One request line on the fault socket."""
+    """A request from a drill to the demo shop: an authentication token and the command to run."""
 
     token: str
     verb: DrillVerb
 
 
 class Intervention(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One action that a baseline responder executed."""
+    """One action taken by a simple repair script, which drills use as a comparison for the agents."""
 
     action: str
     """The action's wire name, the same as for the swarm's actions."""
@@ -100,7 +100,7 @@ class Intervention(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class DrillReply(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One reply line on the fault socket. The request type determines which field is set."""
+    """The demo shop's reply to a drill's request. The request type determines which field is set."""
 
     refused: str = ""
     status: FleetStatus | None = None
@@ -111,7 +111,10 @@ class DrillReply(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class FaultSocketClient:
-    """Client for a fleet's fault socket. It sends one request at a time."""
+    """Client for the Unix socket through which drills inject faults into the demo shop.
+
+    It sends one request at a time.
+    """
 
     def __init__(self, paths: DataPaths) -> None:
         """Use the fault socket and token of the instance at ``paths``."""
@@ -122,18 +125,20 @@ class FaultSocketClient:
         return msgspec.json.encode(DrillRequest(self._token_file.read_text().strip(), verb))
 
     async def say(self, verb: DrillVerb) -> DrillReply:
-        """Send a request and return the orchestrator's reply.
+        """Send a request to the demo shop's supervisor process and return its reply.
 
         Raises:
-            OSError: The orchestrator is unreachable or rejects the request.
+            OSError: The supervisor is unreachable or rejects the request.
         """
         return self._answer(await exchange_line(self._socket, self._request(verb)))
 
     def say_now(self, verb: DrillVerb, within_s: float = REPLY_TIMEOUT_S) -> DrillReply:
-        """Send a request synchronously and return the reply. The watchdog has no event loop.
+        """Send a request to the demo shop's supervisor process and block until it replies.
+
+        This is for callers without an event loop, such as the watchdog.
 
         Raises:
-            OSError: The orchestrator is unreachable or rejects the request.
+            OSError: The supervisor is unreachable or rejects the request.
         """
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
             connection.settimeout(within_s)

@@ -58,9 +58,9 @@ class ShopFaultTarget(ShopInternalFaultTarget, ShopExternalFaultTarget):
         clock: Clock,
         customers: ShopTrafficController | None = None,
     ) -> None:
-        """Act on the services of ``floor``.
+        """Store the service manager ``floor``, whose services the faults act on.
 
-        Without ``customers``, create a traffic generator for it.
+        ``customers`` controls the shop's traffic. If it is None, a new controller is created.
         """
         ShopInternalFaultTarget.__init__(self, floor)
         ShopExternalFaultTarget.__init__(self, floor, customers or floor.customers())
@@ -100,7 +100,7 @@ class ShopFaultTarget(ShopInternalFaultTarget, ShopExternalFaultTarget):
         return await self._floor.deploy(self._slot(service), release, instead_of) is True
 
     async def failing(self, service: str) -> tuple[int, int]:
-        """Send requests directly to the service, bypassing proxies. Return (failed, total)."""
+        """Send test requests directly to the service, and return how many failed and how many were sent."""
         port, target = self._slot(service).port, READ_ONLY_PATHS[service]
 
         async def fails() -> bool:
@@ -135,7 +135,7 @@ class FaultManager:
     """Manages the faults on one fleet, and records each in the undo ledger before injecting it."""
 
     def __init__(self, ground: ShopFaultTarget, ledger: UndoLedger) -> None:
-        """Inject faults into ``ground`` and record them in ``ledger``."""
+        """Store the fault target ``ground`` and the undo ``ledger`` in which injected faults are recorded."""
         self._ground = ground
         self._ledger = ledger
         self._lock = asyncio.Lock()

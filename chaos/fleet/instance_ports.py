@@ -1,6 +1,6 @@
-"""The ports of the service instances in rotation.
+"""A file that lists the ports of the service replicas that currently receive requests.
 
-The fleet writes them and the proxies read them.
+The demo shop writes the file, and its proxies read it to balance the load.
 """
 
 from collections.abc import Mapping, Sequence

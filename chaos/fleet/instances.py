@@ -39,9 +39,9 @@ class ShopReplicas:
     def __init__(
         self, fleet: Path, wiring: Wiring, start: Callable[[str, int], Awaitable[ForkedShopProcess]]
     ) -> None:
-        """Begin with one instance per service.
+        """Start with no extra replicas.
 
-        ``start`` starts the instance with a given number.
+        ``start`` is the function that launches a replica, given the service name and the replica number.
         """
         self._path = instances_path(fleet)
         self._wiring = wiring
@@ -62,10 +62,10 @@ class ShopReplicas:
         return 1 + len(self._more[service])
 
     def dials(self, service: str) -> tuple[RuntimeParameter, ...]:
-        """Return the runtime parameters for scaling up and for moving instances in or out of rotation.
+        """Return the settings that remediation may change: the replica count and which replicas get traffic.
 
-        Only an unresponsive instance may be taken out. Scaling offers the maximum count first,
-        because unneeded instances are later removed one at a time.
+        Only an unresponsive replica may be taken out of rotation. The highest replica count is
+        offered first, because unneeded replicas are later removed one at a time.
         """
         now, most = self.count(service), 1 + len(self._wiring.more.get(service, ()))
         larger = tuple(str(it) for it in range(most, now, -1))
@@ -82,18 +82,18 @@ class ShopReplicas:
         return tuple(found)
 
     def ill(self, service: str) -> list[int]:
-        """Return the numbers of the instances that are in rotation but unresponsive."""
+        """Return the replica numbers of the service's unresponsive replicas that still receive traffic."""
         return [it for it in self._asked(service) if self._is_ill(service, it)]
 
     def _is_ill(self, service: str, number: int) -> bool:
         return self._failed[service, number] >= FAILURE_THRESHOLD
 
     def _asked(self, service: str) -> list[int]:
-        """Return the numbers of the instances in rotation."""
+        """Return the replica numbers of the service's replicas that receive traffic."""
         return [it for it in range(1, self.count(service) + 1) if it not in self._out[service]]
 
     def is_asked(self, service: str, number: int) -> bool:
-        """Check whether instance ``number`` is in rotation."""
+        """Check whether the service's replica ``number`` is in the load balancing rotation."""
         return number in self._asked(service)
 
     def port(self, service: str, number: int) -> int:
@@ -103,9 +103,9 @@ class ShopReplicas:
     # --- actions ----------------------------------------------------------------------------------
 
     async def scale(self, service: str, runs: str) -> bool | None:
-        """Scale a service to ``runs`` instances.
+        """Scale a service to ``runs`` replicas.
 
-        Return success, or None if the count is invalid.
+        Return whether that succeeded, or None if ``runs`` is not a valid count.
         """
         most = 1 + len(self._wiring.more.get(service, ()))
         if not runs.isdecimal() or not 1 <= int(runs) <= most:
@@ -128,7 +128,10 @@ class ShopReplicas:
         return True
 
     def take(self, service: str, number: str, place: str) -> bool | None:
-        """Move an instance into or out of rotation. Return None if that is not possible."""
+        """Put replica ``number`` into the load balancing rotation, or take it out.
+
+        ``place`` is ``in`` or ``out``. Return True, or None if the change is not possible.
+        """
         if not number.isdecimal() or not 1 <= int(number) <= self.count(service):
             return None
         out = self._out[service] - {int(number)}
@@ -141,7 +144,7 @@ class ShopReplicas:
         return True
 
     async def renew(self, service: str) -> None:
-        """Restart the additional instances one after another, following a restart of the first."""
+        """Restart all replicas of the service except the first, which the caller has already restarted."""
         runs = self.count(service)
         if runs > 1:
             await self.scale(service, "1")

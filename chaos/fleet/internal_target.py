@@ -40,7 +40,7 @@ class ShopInternalFaultTarget:
     """Fault operations on the demo shop's configuration, database sessions and cache."""
 
     def __init__(self, floor: ShopServiceManager) -> None:
-        """Act on the services that ``floor`` manages."""
+        """Store the service manager ``floor``, whose services the faults act on."""
         self._inside = floor
         self._sessions: dict[str, Any] = {}  # asyncpg has no types
         self._outsiders: list[Any] = []
@@ -56,7 +56,10 @@ class ShopInternalFaultTarget:
         return await self._inside.tunings.configure(service, name) is True
 
     async def burden(self, service: str, provider_ms: int) -> None:
-        """Make the service's external provider handle requests serially, in ``provider_ms`` each."""
+        """Slow down the simulated third-party API that the service calls.
+
+        The API then handles one request at a time and takes ``provider_ms`` for each.
+        """
         await self._inside.provider.take(service, provider_ms)
         has_provider = provider_ms > 0
         if self._inside.tunings.of(service).has_provider != has_provider:

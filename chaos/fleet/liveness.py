@@ -1,4 +1,4 @@
-"""The ``restart`` responder: a plain liveness supervisor, used as a baseline in drills.
+"""The ``restart`` repair strategy: a plain liveness supervisor that drills compare the agents with.
 
 It checks each service every half second and restarts one that has exited or failed three health
 checks in a row. It does nothing else, and is off unless a drill enables it.
@@ -20,9 +20,9 @@ class LivenessSupervisor:
     def __init__(
         self, floor: ShopServiceManager, note: Callable[[RestartService], None] | None = None
     ) -> None:
-        """Supervise ``floor`` and call ``note`` for each restart.
+        """Prepare to supervise the services of the service manager ``floor``, initially disabled.
 
-        The supervisor starts disabled.
+        ``note`` is a callback that receives each restart.
         """
         self.on = False
         self.restarts = 0

@@ -19,7 +19,7 @@ MAX_IN_FLIGHT = 400
 
 
 class LoadSecond(msgspec.Struct):
-    """One line of the load generator's log."""
+    """The load generator's request counts and latencies for one second, as one line of its log."""
 
     monotonic_ns: int
     good: int = 0

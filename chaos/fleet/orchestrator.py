@@ -1,4 +1,4 @@
-"""The demo shop's orchestrator: starts and stops its processes in order and serves its sockets."""
+"""The demo shop's supervisor process: starts and stops its processes and serves its control sockets."""
 
 import asyncio
 import functools

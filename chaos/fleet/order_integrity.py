@@ -17,7 +17,10 @@ class OrderLogEntry(msgspec.Struct, frozen=True):
 
 
 class OrderIntegrity(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The counts from one integrity check, taken from a single database snapshot."""
+    """Counts of the shop's orders, reservations and charges, used to detect lost or inconsistent data.
+
+    They come from a single database snapshot.
+    """
 
     orders_acknowledged: int
     orders_lost: int
@@ -34,7 +37,10 @@ class OrderIntegrity(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def sound(self) -> bool:
-        """Whether the invariants hold that apply at all times, including under load and faults."""
+        """Whether no acknowledged order is lost and the stock reservations are consistent.
+
+        This must hold at all times, including under load and faults.
+        """
         return (
             self.orders_lost == 0
             and self.unreserved == 0
@@ -49,14 +55,15 @@ class OrderIntegrity(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def quiet(self) -> bool:
-        """Whether all orders have settled."""
+        """Whether the outcome of every order is known to both the customer and the shop."""
         return self.under_way == 0
 
     @property
     def equal(self) -> bool:
-        """Whether acknowledged, confirmed, reserved, stock-taken and charged counts are all equal.
+        """Whether the shop's records agree: one reservation, stock item and charge per acknowledged order.
 
-        This must hold once all orders have settled.
+        The counts of acknowledged and confirmed orders must match too. This must hold once no order
+        is pending.
         """
         counts = {self.orders_acknowledged, self.orders_confirmed, self.reserved}
         return self.sound and len(counts | {self.stock_taken, self.charged}) == 1
@@ -66,7 +73,7 @@ _decoder = msgspec.json.Decoder(OrderLogEntry)
 
 
 def parse_order_log(lines: Iterable[bytes]) -> tuple[set[str], set[str]]:
-    """Return the IDs of the acknowledged orders and of the unsettled orders. No I/O."""
+    """Return the IDs of the acknowledged orders and of the orders with no known outcome. No I/O."""
     acknowledged: set[str] = set()
     wondering: set[str] = set()
     for line in lines:

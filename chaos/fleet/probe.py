@@ -32,7 +32,7 @@ GRACE_NS = 50_000_000
 
 
 class ShopSloProbe:
-    """Sends five requests per second and evaluates each second once all are complete or late."""
+    """Sends five test requests per second to the shop, and checks each second's results against the SLO."""
 
     def __init__(self, customer: Customer, objective: Objective, log: Path) -> None:
         """Send requests through ``customer``, evaluate them against ``objective`` and log to ``log``."""
@@ -77,7 +77,7 @@ class ShopSloProbe:
         asked.ended_ns = time.monotonic_ns()
 
     def _judged(self, now_ns: int) -> list[SloProbeSecond]:
-        """Evaluate and return the seconds whose requests are all complete or late."""
+        """Return the SLO result of each one-second interval whose requests have all finished or timed out."""
         latency_ms = self._objective.latency_ms
         seconds = []
         while self._open:

@@ -41,7 +41,7 @@ class LaunchSpec(msgspec.Struct, frozen=True):
 
 
 class ShopProcess:
-    """One process instance, from start to exit. ``start_program`` and ``fork_module`` create it."""
+    """One running or exited process of the demo shop. ``start_program`` and ``fork_module`` create it."""
 
     def __init__(
         self,

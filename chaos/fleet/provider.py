@@ -14,10 +14,10 @@ DONE = b"done\n"
 
 
 class SimulatedExternalProvider:
-    """The simulated external provider, which listens on a Unix socket."""
+    """A simulated third-party API, such as a bank, that shop services call over a Unix socket."""
 
     def __init__(self, socket: Path) -> None:
-        """Prepare the provider. It starts listening on the first call of ``take``."""
+        """Store the socket path. Listening starts when the first processing time is set with ``take``."""
         self._socket = socket
         self._takes_s: dict[str, float] = {}
         self._waiting: defaultdict[str, int] = defaultdict(int)
@@ -55,12 +55,15 @@ class SimulatedExternalProvider:
 
 
 def provider_socket(fleet: Path) -> Path:
-    """Return the path of the provider's socket in the fleet's scratch directory."""
+    """Return the path of the simulated third-party API's socket in the fleet's scratch directory."""
     return fleet / "provider.sock"
 
 
 async def ask_provider(socket: Path, service: str) -> bool:
-    """Call the provider and wait for its reply. Return False if its queue is full or it is down."""
+    """Call the simulated third-party API and wait for its reply.
+
+    Return False if the API's queue is full or the API is down.
+    """
     try:
         reader, writer = await asyncio.open_unix_connection(str(socket))
         try:

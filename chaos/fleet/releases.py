@@ -1,6 +1,7 @@
-"""The releases of the shop's services, each a hook that runs before every request handler.
+"""The simulated releases of the shop's services, some of which have deliberate bugs.
 
-The name of the live release is public. Its defect is not published and must be found from the symptoms.
+A release is a hook that runs before every request handler. The agents can see the name of the live
+release, but must find its bug from the symptoms.
 """
 
 import os
@@ -172,5 +173,5 @@ RELEASES: Mapping[str, Mapping[str, ReleaseHook]] = MappingProxyType(
 
 
 def release_hook(service: str, release: str) -> ReleaseHook | None:
-    """Return the hook of a service's release, or None if there is no such release."""
+    """Return the function that simulates a release's behaviour on each request, or None if unknown."""
     return RELEASES.get(service, {}).get(release)

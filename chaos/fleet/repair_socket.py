@@ -1,7 +1,8 @@
-"""Server side of the repair socket: executes actions with a precondition, once per key.
+"""Server for the Unix socket through which the actuator runs remediation actions on the demo shop.
 
-The intent is written to disk before an action and the outcome after it. After a crash, a key with
-an intent but no outcome counts as unknown and is not retried.
+An action runs only if its precondition holds, and at most once per idempotency key. The intent is
+written to disk before an action and the outcome after it. After a crash, an action with an intent
+but no outcome counts as unknown and is not retried.
 """
 
 import asyncio
@@ -30,7 +31,7 @@ _decoder = msgspec.json.Decoder(RepairJournalEntry)
 
 
 class RepairJournal:
-    """A JSON Lines file that records which action each key was used for."""
+    """A JSON Lines journal of remediation actions and their outcomes, by idempotency key."""
 
     def __init__(self, path: Path) -> None:
         """Open or create the journal at ``path``. An incomplete last line is ignored."""
@@ -50,7 +51,7 @@ class RepairJournal:
             self._append(b"\n")
 
     def find(self, key: ActionKey) -> RepairJournalEntry | None:
-        """Return the latest entry for ``key``, if any."""
+        """Return the latest journal entry for the action with the idempotency key ``key``, if any."""
         return self._lines.get(key)
 
     def write(self, line: RepairJournalEntry) -> None:
@@ -72,13 +73,13 @@ class ShopRepairService:
     """Executes actions on the shop's services and reports their outcomes."""
 
     def __init__(self, floor: ShopServiceManager, journal: RepairJournal) -> None:
-        """Act on the services of ``floor`` and record action keys in ``journal``."""
+        """Store the service manager ``floor`` that actions run on, and the ``journal`` that records them."""
         self._hands = ShopActionExecutor(floor)
         self._journal = journal
         self._under_way: dict[ActionKey, asyncio.Task[ExecutorReport]] = {}
 
     async def perform(self, key: ActionKey, action: Repair) -> ExecutorReport:
-        """Execute ``action`` at most once for ``key``. See ``engine.core.interfaces.Executor``."""
+        """Execute ``action`` at most once per idempotency key. See ``engine.core.interfaces.Executor``."""
         former = self._journal.find(key)
         if former is not None and former.action != action:
             return self._hands.report(action, OutcomeKind.NOT_DONE, "key belongs to another action")
@@ -93,9 +94,9 @@ class ShopRepairService:
         return await asyncio.shield(task)
 
     async def observe(self, key: ActionKey, action: Repair) -> ExecutorReport:
-        """Return the outcome for ``key``, waiting if it is in progress.
+        """Return the outcome of the action with the idempotency key ``key``, without starting it.
 
-        See ``engine.core.interfaces.Executor``.
+        Wait if the action is in progress. See ``engine.core.interfaces.Executor``.
         """
         former = self._journal.find(key)
         if former is None:

@@ -1,4 +1,4 @@
-"""The baseline responders with which drills compare the swarm.
+"""The simple repair strategies with which drills compare the agents.
 
 All of them are off unless a drill enables one.
 """
@@ -22,12 +22,15 @@ MAX_RECORDED_ACTIONS = 256
 
 
 class BaselineResponders:
-    """The liveness supervisor, scripted runbook and rulebook responders of one fleet."""
+    """The three simple repair strategies that drills compare the agents with.
+
+    They are a liveness supervisor, a scripted runbook and a fixed list of rules.
+    """
 
     def __init__(
         self, floor: ShopServiceManager, paths: DataPaths, manifest: Manifest, clock: Clock
     ) -> None:
-        """Create the responders for ``floor``, all disabled."""
+        """Create the repair strategies for the services of the service manager ``floor``, all disabled."""
         self._clock = clock
         self._done: deque[Intervention] = deque(maxlen=MAX_RECORDED_ACTIONS)
         self._liveness = LivenessSupervisor(floor, self._note)
@@ -35,9 +38,9 @@ class BaselineResponders:
         self._rulebook = RulebookResponder(floor, paths, manifest, clock, self._note)
 
     def let(self, responder: FleetResponder) -> None:
-        """Enable ``responder`` and disable the others.
+        """Enable the repair strategy named ``responder`` and disable the others.
 
-        The runbook includes the liveness supervisor.
+        The ``runbook`` strategy also enables the liveness supervisor.
         """
         self._liveness.on = responder in ("restart", "runbook")
         self._runbook.follow(responder == "runbook")
@@ -45,7 +48,7 @@ class BaselineResponders:
 
     @property
     def interventions(self) -> tuple[Intervention, ...]:
-        """The recorded actions of all responders, in order."""
+        """The recent actions of all repair strategies, oldest first."""
         return tuple(self._done)
 
     def _note(self, action: Repair) -> None:
@@ -53,5 +56,5 @@ class BaselineResponders:
         self._done.append(Intervention(tag_of(action), action.service, now_ns))
 
     async def watch(self) -> None:
-        """Run the responders' monitoring loops until cancelled."""
+        """Run the monitoring loops of all repair strategies until cancelled."""
         await asyncio.gather(self._liveness.watch(), self._runbook.watch(), self._rulebook.watch())

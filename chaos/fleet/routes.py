@@ -20,7 +20,7 @@ class ShopRouteSelector:
     """
 
     def __init__(self, tunings: ShopSettingsManager, calls: Sequence[CallSpec]) -> None:
-        """Start with all ``calls`` on their primary route."""
+        """Start with every service-to-service link in ``calls`` on its primary route."""
         self._tunings = tunings
         self._callers: defaultdict[str, list[str]] = defaultdict(list)
         for call in calls:
@@ -28,7 +28,10 @@ class ShopRouteSelector:
                 self._callers[call.callee].append(call.caller)
 
     def dials(self, service: str) -> tuple[RuntimeParameter, ...]:
-        """Return a runtime parameter per caller of ``service``, with its current and alternative route."""
+        """Return the route settings that remediation may change, one for each caller of ``service``.
+
+        Each has the caller's current route (primary or standby) and the alternative.
+        """
         return tuple(
             RuntimeParameter(
                 RuntimeParameterKind.ROUTE,
@@ -45,9 +48,9 @@ class ShopRouteSelector:
         return STANDBY_ROUTE if service in self._tunings.of(caller).standby else PRIMARY_ROUTE
 
     async def turn(self, service: str, caller: str, way: str) -> bool | None:
-        """Switch ``caller`` to the route ``way``.
+        """Make ``caller`` reach ``service`` through the primary or the standby route, as ``way`` names.
 
-        Return whether it switched, or None if it cannot.
+        Return whether the caller applied the change, or None if the route or the caller is unknown.
         """
         if way not in (PRIMARY_ROUTE, STANDBY_ROUTE) or caller not in self._callers[service]:
             return None

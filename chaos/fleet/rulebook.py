@@ -1,8 +1,8 @@
-"""The ``rulebook`` responder: a well-written runbook with all of the swarm's actions. No I/O.
+"""The ``rulebook`` repair strategy: fixed rules that can use all of the agents' actions. No I/O.
 
-It reads each service's status from the orchestrator and the failure counts of the calls between
-services. It applies the first matching rule that it has not tried yet, then waits to see whether
-that helped.
+Drills compare the agents with it. It reads each service's status and the failure counts of the
+calls between services. It applies the first matching rule that it has not tried yet, then waits to
+see whether that helped.
 """
 
 from collections.abc import Iterator, Sequence
@@ -42,7 +42,7 @@ HEALTHY_REQUESTS_PER_ERROR = 10
 
 
 class Rulebook:
-    """Selects the next rulebook action for an incident and tracks the steps already tried."""
+    """Selects the next fix for an incident from a fixed list of rules, and tracks the fixes already tried."""
 
     def __init__(self, manifest: Manifest) -> None:
         """Start with no steps tried."""
@@ -51,7 +51,10 @@ class Rulebook:
         self._waits_until_ms = 0
 
     def step(self, window: SlidingWindow, now_ms: int) -> Repair | None:
-        """Return the next action, or None if no rule applies or the last step may still take effect."""
+        """Return the next untried fix for the recent telemetry in ``window``.
+
+        Return None if no rule applies, or if the previous fix still needs time to take effect.
+        """
         if now_ms < self._waits_until_ms or window.is_stale(now_ms):
             return None
         for action in applicable_actions(window, self._manifest, now_ms):
@@ -65,7 +68,7 @@ class Rulebook:
 
 
 def applicable_actions(window: SlidingWindow, manifest: Manifest, now_ms: int) -> Iterator[Repair]:
-    """Yield the actions of all rules that currently apply, in priority order."""
+    """Yield the fixes of all rules that match the recent telemetry in ``window``, in priority order."""
     known = [window.status(spec.name) for spec in manifest.service]
     services = [it for it in known if it is not None and it.generation is not None]
     if any(find_cause_line(window, it.name, now_ms) for it in services):
@@ -82,7 +85,7 @@ def applicable_actions(window: SlidingWindow, manifest: Manifest, now_ms: int) -
 def _process_actions(
     services: Sequence[ServiceStatus], window: SlidingWindow, now_ms: int
 ) -> Iterator[Repair]:
-    """Yield a restart, then a rollback, for each service that is down or failed three checks."""
+    """Yield a restart, then a rollback, for each service that is down or failed three health checks."""
     for status in services:
         answers = window.answers(status.name, now_ms - STEP_WAIT_MS, now_ms)[-FAILURE_THRESHOLD:]
         is_silent = len(answers) == FAILURE_THRESHOLD and HealthCheckResult.WELL not in answers
@@ -92,7 +95,11 @@ def _process_actions(
 
 
 def _store_actions(services: Sequence[ServiceStatus]) -> Iterator[Repair]:
-    """Yield actions that end the worst blocking session and that enlarge, then flush, a full cache."""
+    """Yield fixes for the database and the cache.
+
+    For the database, end the session that blocks the most others. For a full cache, enlarge it,
+    then flush it.
+    """
     for status in services:
         waited_for = [it for it in status.blockers if it.waiting]
         for blocker in sorted(waited_for, key=lambda it: -it.waiting)[:1]:
@@ -121,7 +128,10 @@ def _revert_actions(services: Sequence[ServiceStatus], now_ms: int) -> Iterator[
 def _call_failure_actions(
     services: Sequence[ServiceStatus], window: SlidingWindow, manifest: Manifest, now_ms: int
 ) -> Iterator[Repair]:
-    """Yield load shedding, rerouting and restarts for services with failing calls, deepest first."""
+    """Yield load shedding, rerouting and restarts for services whose callers see failures.
+
+    Services deepest in the call graph come first.
+    """
     for status in sorted(services, key=lambda it: -len(manifest.callers_of(it.name))):
         failing = degraded_callers(window, status.name, now_ms)
         into = [it for (_, callee), it in window.links.items() if callee == status.name]

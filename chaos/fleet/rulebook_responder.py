@@ -1,6 +1,6 @@
-"""Runs the rulebook on the live shop, with an agent's telemetry and the actuator's actions.
+"""Runs the rule-based repair strategy on the live demo shop, as a comparison for the agents.
 
-No diagnosis or vote is involved.
+It has the same telemetry and actions as the agents, but does no diagnosis and takes no vote.
 """
 
 import asyncio
@@ -19,7 +19,7 @@ EVERY_S = 1.0
 
 
 class RulebookResponder:
-    """Applies the rulebook's actions while it is enabled."""
+    """Fixes the demo shop by following a fixed list of rules, while a drill has enabled it."""
 
     def __init__(
         self,
@@ -29,16 +29,16 @@ class RulebookResponder:
         clock: Clock,
         note: Callable[[Repair], None],
     ) -> None:
-        """Act on ``floor`` and call ``note`` for each executed action.
+        """Prepare to fix the services of the service manager ``floor``, initially disabled.
 
-        The responder starts disabled.
+        ``note`` is a callback that receives each executed action.
         """
         self._hands = ShopActionExecutor(floor)
         self._paths, self._manifest, self._clock, self._note = paths, manifest, clock, note
         self._on = asyncio.Event()
 
     def follow(self, on: bool) -> None:
-        """Enable or disable the responder. Once enabled, it starts from the first rule."""
+        """Enable or disable rule-based repair. When enabled, it starts again from the first rule."""
         if on:
             self._on.set()
         else:

@@ -1,9 +1,9 @@
-"""The ``runbook`` responder: a fixed script, used as a stronger baseline in drills.
+"""The ``runbook`` repair strategy: a fixed script that drills compare the agents with.
 
-The liveness supervisor restarts dead services. If the SLO probe still pages, the newest release is
-rolled back. If the failure continues, the stateless services are restarted one by one, starting
-with the deepest callee. After each step the script waits ten seconds to see whether it helped. It
-does no diagnosis and asks for no approval.
+A liveness supervisor restarts dead services. If the SLO probe still fails enough to page someone,
+the newest release is rolled back. If the failure continues, the stateless services are restarted
+one by one, starting with the deepest in the call graph. After each step the script waits ten
+seconds to see whether it helped. It does no diagnosis and asks for no approval.
 """
 
 import asyncio
@@ -37,7 +37,7 @@ class ScriptedRunbook:
     """Selects the next runbook step from the probe's results and the fleet's status. No I/O."""
 
     def __init__(self, services: Sequence[ServiceName]) -> None:
-        """Use ``services`` as the restart order for when no rollback is left to try."""
+        """Store ``services``, the order in which services are restarted once no rollback is left to try."""
         self._services = services
         self._restarts = 0
         self._rolled_back: set[ServiceName] = set()
@@ -46,7 +46,10 @@ class ScriptedRunbook:
     def step(
         self, seconds: Sequence[SloProbeSecond], status: FleetStatus, now_ms: int
     ) -> RollBack | RestartService | None:
-        """Return the next action for the probe's results and the fleet's status, or None if not paged."""
+        """Return the next rollback or restart, or None if the SLO probe's failures would not page anyone.
+
+        ``seconds`` holds the probe's per-second results.
+        """
         fresh = [second for second in seconds if second.monotonic_ns > self._since_ns][
             -WINDOW_SECONDS:
         ]
@@ -97,9 +100,10 @@ class RunbookResponder:
         clock: Clock,
         note: Callable[[RestartService | RollBack], None] | None = None,
     ) -> None:
-        """Read the probe log at ``paths``, act on ``floor`` and call ``note`` for each step.
+        """Prepare to run the runbook on the services of the service manager ``floor``, initially disabled.
 
-        The responder starts disabled.
+        The runbook reacts to the SLO probe's log in ``paths``. ``note`` is a callback that receives
+        each executed action.
         """
         self._floor = floor
         self._probe_log = paths.probe_log
@@ -111,7 +115,7 @@ class RunbookResponder:
         """Number of steps executed."""
 
     def follow(self, on: bool) -> None:
-        """Enable or disable the responder. Once enabled, it starts from the first step."""
+        """Enable or disable the scripted runbook. When enabled, it starts again from the first step."""
         self._runbook = ScriptedRunbook(self._services) if on else None
 
     async def watch(self) -> None:

@@ -39,7 +39,10 @@ def generate_visits(
 
 
 def probe_visit(number: int) -> CustomerVisit:
-    """Return the SLO probe's visit ``number``. There are five per second, and one only browses."""
+    """Return the SLO probe's request with the sequence number ``number``.
+
+    There are five requests per second: four place an order and one only browses.
+    """
     item = 1 + number % ITEM_COUNT
     order = None if number % 5 == 2 else ShopOrder(f"probe-{number}", item, f"probe-{number % 10}")
     return CustomerVisit(number / 5, order, item)

@@ -105,9 +105,10 @@ def request_middleware(
     step: ReleaseHook,
     gate: AdmissionControl | None = None,
 ) -> Middleware:
-    """Return middleware that applies admission control and the release hook to customer requests.
+    """Return the middleware that wraps each customer request to a shop service.
 
-    It also counts and traces each request, and logs failures.
+    It applies load shedding (``gate``), runs the release's simulated behaviour (``step``), counts
+    and traces the request, and logs failures.
     """
 
     @web.middleware

@@ -181,9 +181,9 @@ class ShopServiceManager:
             return await self._start(slot, slot.release, STARTUP_TIMEOUT_S)
 
     async def restart(self, slot: ShopServiceSlot, named: InstanceId | None = None) -> bool | None:
-        """Stop the current process instance and start a new one of the same release.
+        """Stop the service's process and start a new one of the same release. Return whether it is ready.
 
-        Do nothing and return None if ``named`` is no longer the current process instance.
+        If ``named`` is given and is no longer the service's current process, do nothing and return None.
         """
         async with slot.lock:
             if named is not None and named != slot.generation:
@@ -203,10 +203,11 @@ class ShopServiceManager:
     async def deploy(
         self, slot: ShopServiceSlot, release: str, named: InstanceId | None = None
     ) -> bool | None:
-        """Deploy a release. The old process instance keeps serving until the new one is ready.
+        """Deploy a release. The old process keeps serving until the new one is ready.
 
-        Do nothing and return None if ``named`` is no longer the current process instance. Return
-        False if the new instance did not start, in which case the old one keeps running.
+        Return False if the new process did not start, in which case the old one keeps running. If
+        ``named`` is given and is no longer the service's current process, do nothing and return
+        None.
         """
         async with slot.lock:
             if named is not None and named != slot.generation:

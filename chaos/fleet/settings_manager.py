@@ -99,7 +99,10 @@ class ShopSettingsManager:
         return tuple(found)
 
     def _earlier(self, service: str) -> tuple[str, ...]:
-        """Return the configurations that were live before the current one first was, newest first."""
+        """Return the names of the configurations that the service can be rolled back to, newest first.
+
+        These are the ones that it used before its current configuration was first loaded.
+        """
         ran = list(self._ran[service])
         return tuple(dict.fromkeys(reversed(ran[: ran.index(ran[-1])])))
 
@@ -135,9 +138,9 @@ class ShopSettingsManager:
     async def change(
         self, service: str, how: Callable[[ShopRuntimeSettings], ShopRuntimeSettings]
     ) -> bool:
-        """Change a service's runtime settings with ``how``.
+        """Update a service's runtime settings and make the service reload them.
 
-        Return whether the service applied them.
+        ``how`` is a function from the old settings to the new ones. Return whether the service applied them.
         """
         before = self.of(service)
         tuning = _with(how(before), revision=before.revision + 1)

@@ -30,7 +30,7 @@ class ShopSettingsReloader:
     async def apply(
         self, caller: ShopServiceClient, gate: AdmissionControl, stage: ShopServiceHost
     ) -> None:
-        """Apply the current settings to ``caller``, ``gate`` and ``stage``."""
+        """Apply the current settings to the service's HTTP client, admission control and business logic."""
         settings = self.tuning.of(self._name)
         caller.tune(settings.call_timeout_ms, self.tuning.retries, self.tuning.standby)
         gate.tune(self.tuning)

@@ -1,4 +1,4 @@
-"""Evaluates the shop's SLO for each second and decides when to announce the status. No I/O."""
+"""Checks the shop's SLO for each second and decides when to report it to the agents. No I/O."""
 
 from collections.abc import Sequence
 
@@ -63,10 +63,10 @@ def read_probe_log(text: bytes) -> list[SloProbeSecond]:
 def evaluate_second(
     began_ns: int, unix_ms: int, asked: Sequence[SloProbeRequest], latency_ms: int
 ) -> SloProbeSecond:
-    """Evaluate the requests that were scheduled to start in one second.
+    """Check whether the probe requests of one second met the SLO, and return that second's result.
 
-    The second is green if all requests succeeded within ``latency_ms``. A second without requests
-    is red, because nothing shows that the shop was healthy.
+    The second is healthy ("green") if all requests succeeded within ``latency_ms``. A second
+    without requests is unhealthy, because nothing shows that the shop was working.
     """
     allowed_ns = latency_ms * 1_000_000
     bad_ns: list[int] = []
@@ -82,10 +82,10 @@ def evaluate_second(
 
 
 class SloAnnouncementSchedule:
-    """Decides when to announce the SLO status to the swarm."""
+    """Decides when to report the SLO status to the agents: on a change, then at growing intervals."""
 
     def __init__(self, subject: str, counter: int) -> None:
-        """Announce the status of ``subject``, numbering announcements after ``counter``."""
+        """Prepare to report on the SLO named ``subject``. Reports are numbered from ``counter`` + 1."""
         self._subject = subject
         self._counter = counter
         self._green: bool | None = None
@@ -93,7 +93,7 @@ class SloAnnouncementSchedule:
         self._next_s = 0
 
     def step(self, second: SloProbeSecond) -> SloProbeReported | None:
-        """Process the next second's result and return the announcement that is due, if any."""
+        """Process the SLO probe's result for one second, and return a status report if one is due."""
         if second.green is not self._green:
             self._green = second.green
             self._since_ns = second.monotonic_ns

@@ -98,7 +98,10 @@ class ShopStoreAdmin:
             await asyncio.gather(self.look_for_blockers(), self.look_at_cache())
 
     async def look_for_blockers(self) -> None:
-        """Refresh ``blockers`` from PostgreSQL. It is empty while PostgreSQL does not respond."""
+        """Query PostgreSQL for the sessions that block others, and store them in ``blockers``.
+
+        The result is empty while PostgreSQL does not respond.
+        """
         found = await self._ask(BLOCKERS, MAX_BLOCKERS)
         self.blockers = tuple(
             BlockingSession(
@@ -195,7 +198,10 @@ class ShopStoreAdmin:
 
 
 def _statements(session: str, started_ms: int) -> tuple[str, str, tuple[int | str, int]]:
-    """Return the lookup query, the termination query and their arguments for a session or client."""
+    """Return the SQL to find and to terminate a database session, and the arguments for both.
+
+    ``session`` is a process ID, or a user name to select all sessions of that user.
+    """
     if session.isdecimal():
         return SESSION_EXISTS, END_SESSION, (int(session), started_ms)
     return CLIENT_EXISTS, END_CLIENT, (session, started_ms)

@@ -1,4 +1,4 @@
-"""The orchestrator's control of customer traffic: the load generator and the SLO probe."""
+"""Starts and stops the demo shop's simulated customer traffic: the load generator and SLO probe."""
 
 import time
 from pathlib import Path
@@ -49,7 +49,7 @@ class ShopTrafficController:
         return all(answers)
 
     def come(self, on: bool) -> None:
-        """Start or stop the traffic. Pending orders are settled either way."""
+        """Start or stop the customer traffic. Orders with an unknown outcome are retried either way."""
         for run in self._runs:
             run.tell("come" if on else "stay")
 

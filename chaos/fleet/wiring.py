@@ -44,7 +44,10 @@ class Wiring(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The ports of the additional instances, for services that can be scaled."""
 
     def link(self, caller: str, callee: str, standby: Collection[str] = ()) -> int:
-        """Return the proxy port from ``caller`` to ``callee``, the standby one if in ``standby``."""
+        """Return the proxy port through which ``caller`` reaches ``callee``.
+
+        This is the standby route's port if ``callee`` is listed in ``standby``.
+        """
         ways = self.standby if callee in standby else self.links
         return ways[link_name(caller, callee)]
 
@@ -113,12 +116,12 @@ def build_wiring(manifest: Manifest, ports: ReservedPorts) -> Wiring:
 
 
 def wiring_path(fleet: Path) -> Path:
-    """Return the path of the wiring file in the fleet's scratch directory."""
+    """Return the path of the file that holds the demo shop's ports and passwords."""
     return fleet / "wiring.json"
 
 
 def read_wiring(path: Path) -> Wiring:
-    """Read the wiring file of a running fleet.
+    """Read the ports and passwords of a running demo shop from ``path``.
 
     Raises:
         Malformed: The file is missing or invalid.

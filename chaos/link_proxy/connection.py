@@ -75,7 +75,11 @@ class CallerConnection(asyncio.Protocol):
     def __init__(
         self, link: ProxiedLink, open_now: "set[CallerConnection]", toxics: Toxics | None = None
     ) -> None:
-        """Create a connection on ``link``, tracked in ``open_now``. ``toxics`` may change later."""
+        """Create a proxied connection on ``link``.
+
+        ``open_now`` is the proxy's set of open connections, which this one joins. ``toxics`` holds
+        the link's network faults, which may change later.
+        """
         self._toxics: Toxics = toxics if toxics is not None else no_toxics()
         self._link = link
         self._open = open_now
@@ -168,7 +172,7 @@ class CallerConnection(asyncio.Protocol):
             self._connect()
 
     def pass_back(self, data: bytes) -> None:
-        """Send response data to the caller through the link's toxics."""
+        """Send response data to the caller, applying any network faults on the link."""
         self._send(ToxicDirection.DOWNSTREAM, data, self._hand_back)
 
     def _hand_back(self, data: bytes) -> None:
@@ -185,9 +189,9 @@ class CallerConnection(asyncio.Protocol):
         self._caller.write(data)
 
     def left(self, transport: asyncio.Transport | None) -> None:
-        """Handle the callee closing ``transport``.
+        """Handle the callee closing its connection ``transport``.
 
-        Close the caller's side too unless it is reusable.
+        The caller's connection is closed too, unless it is an idle HTTP connection that can be reused.
         """
         if transport is not self._callee:
             return
@@ -246,13 +250,13 @@ class CallerConnection(asyncio.Protocol):
 
     @property
     def _ends(self) -> tuple[tuple[asyncio.Transport | None, ToxicDirection], ...]:
-        """Both transports, each with the direction of the data written to it."""
+        """The transports to the caller and to the callee, each with the direction of the data written to it."""
         return (self._caller, ToxicDirection.DOWNSTREAM), (self._callee, ToxicDirection.UPSTREAM)
 
     def afflict(self) -> None:
-        """Schedule the toxics' timed closes and resets.
+        """Schedule the closes and resets that the link's network faults will cause on this connection.
 
-        Called on connect and when the toxics change.
+        Called on connect and whenever the faults change.
         """
         now_s = asyncio.get_running_loop().time()
         for stream, way in self._ways.items():
@@ -264,7 +268,7 @@ class CallerConnection(asyncio.Protocol):
                 asyncio.get_running_loop().call_at(due.at_s, self._end, due, stream)
 
     def _send(self, stream: ToxicDirection, data: bytes, arrive: Callable[[bytes], None]) -> None:
-        """Pass ``data`` to ``arrive``, immediately or as delayed and altered by the link's toxics."""
+        """Deliver ``data`` to the callback ``arrive``, after applying any network faults on the link."""
         toxics = self._toxics[stream]
         if not toxics and not self._on_way[stream]:
             arrive(data)
@@ -295,7 +299,7 @@ class CallerConnection(asyncio.Protocol):
             (self.pause_writing if wait else self.resume_writing)()
 
     def _end(self, due: ScheduledDelivery, stream: ToxicDirection) -> None:
-        """End the connection for a toxic, unless the toxic has been removed in the meantime."""
+        """Close or reset the connection as a network fault scheduled, unless the fault was removed since."""
         if self._over or not self._ways[stream].concerning(self._toxics[stream]):
             return
         if due.end is ConnectionEnd.RESET:

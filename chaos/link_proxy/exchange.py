@@ -75,7 +75,7 @@ class HttpExchangeTracker:
                 self._methods.append(event.method)
 
     def answered(self, data: bytes, now_ns: int) -> list[LinkRequestResult]:
-        """Process data from the callee and return the results of the requests that it completes.
+        """Process response data from the callee, and return the results of the requests now fully answered.
 
         Raises:
             InvalidHttp: The data is not HTTP/1.1, or is a response without a request.

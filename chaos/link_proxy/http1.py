@@ -47,7 +47,10 @@ class HttpFramingParser:
     """Parses the message boundaries in one direction of one connection."""
 
     def __init__(self, asked: Sequence[str] | None = None) -> None:
-        """Parse requests, or responses if ``asked`` gives the pending request methods, oldest first."""
+        """Create a parser for requests or, if ``asked`` is given, for responses.
+
+        ``asked`` holds the HTTP methods of the requests that await a response, oldest first.
+        """
         self._answers_to = asked
         self._at = _ParserState.HEAD
         self._buffer = bytearray()

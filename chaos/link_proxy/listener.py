@@ -1,4 +1,4 @@
-"""One controllable proxy: its listening port, whether it is enabled, and its toxics."""
+"""One controllable proxy: its listening port, whether it is enabled, and its network faults."""
 
 import asyncio
 import functools
@@ -22,12 +22,12 @@ class ToxiproxyProxyInfo(msgspec.Struct, frozen=True):
 
 
 class ProxyListener:
-    """The listening socket, connections and toxics of one proxy."""
+    """The listening socket, open connections and network faults ("toxics") of one proxy."""
 
     def __init__(self, name: str, link: ProxiedLink, port: int) -> None:
         """Prepare a proxy for ``link`` on ``port``, or on any free port if that is 0.
 
-        A link can have two proxies, one per route, each with its own toxics.
+        A link can have a primary and a standby proxy, each with its own network faults.
         """
         self.name = name
         self.link = link
@@ -49,7 +49,7 @@ class ProxyListener:
 
     @property
     def toxics(self) -> dict[str, Toxic]:
-        """The proxy's toxics in both directions, by name."""
+        """The network faults on this proxy in both directions, by name."""
         return {name: toxic for side in self._toxics.values() for name, toxic in side.items()}
 
     async def open(self) -> None:
@@ -78,10 +78,10 @@ class ProxyListener:
             connection.abort()
 
     def put_on(self, toxic: Toxic) -> None:
-        """Add ``toxic``, replacing any toxic with the same name.
+        """Add the network fault ``toxic`` to this proxy, replacing any with the same name.
 
         Raises:
-            InvalidToxic: The proxy already has the maximum number of toxics.
+            InvalidToxic: The proxy already has the maximum number of faults.
         """
         if toxic.name not in self.toxics and len(self.toxics) >= MAX_TOXICS:
             raise InvalidToxic(f"a proxy has {MAX_TOXICS} toxics at most")
@@ -90,12 +90,12 @@ class ProxyListener:
         self._tell()
 
     def take_off(self, name: str) -> None:
-        """Remove the toxic ``name``."""
+        """Remove the network fault called ``name`` from this proxy."""
         self._without(name)
         self._tell()
 
     def heal(self) -> None:
-        """Remove all toxics."""
+        """Remove all network faults from this proxy."""
         for stream in ToxicDirection:
             self._toxics[stream].clear()
         self._tell()

@@ -44,9 +44,9 @@ def close_timed_out(connections: Iterable[CallerConnection], now_ns: int) -> Non
 
 
 def links_of(wiring: Wiring, ports: InstancePorts | None = None) -> list[ProxiedLink]:
-    """Return a link for each call in the manifest.
+    """Return a proxy link for each caller and callee pair in the fleet's manifest.
 
-    Without ``ports``, each link goes only to the callee's first instance.
+    ``ports`` supplies the ports of the callees' replicas. Without it, a link goes only to the first replica.
     """
     return [
         ProxiedLink(

@@ -34,7 +34,7 @@ class ToxiproxyProxyRequest(msgspec.Struct, frozen=True):
 
 
 class ToxicUpdate(msgspec.Struct, frozen=True):
-    """Request body that updates a toxic."""
+    """Request body that updates a network fault (a "toxic" in Toxiproxy's terms)."""
 
     attributes: dict[str, int] = {}
     toxicity: float | None = None

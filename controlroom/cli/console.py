@@ -107,7 +107,10 @@ def _terminal_error() -> str:
 
 
 def _console_target(args: argparse.Namespace, place: StreamSource) -> "ConsoleTarget":
-    """Bundle the engine ``place`` with its callbacks for history, questions and service aliases."""
+    """Bundle the engine or recording ``place`` with the callbacks that the console needs.
+
+    The callbacks open past incidents, answer the user's questions and set service aliases.
+    """
     from controlroom.console.app import ConsoleTarget
 
     return ConsoleTarget(

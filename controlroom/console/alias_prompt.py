@@ -1,4 +1,4 @@
-"""The prompt that asks the user which service an unknown name in the telemetry belongs to."""
+"""The prompt that asks the user to map an unknown service name in telemetry to a service."""
 
 from collections import deque
 from collections.abc import Callable
@@ -29,7 +29,7 @@ KEYS = "123456789abcdefghijklmnopqrstuvw"
 
 
 class AliasPrompt:
-    """Handler for the user's answers to prompts about unknown names in the telemetry."""
+    """Handler for the user's answers when telemetry arrives under an unknown service name."""
 
     def __init__(
         self,
@@ -38,7 +38,11 @@ class AliasPrompt:
         name_sender: AliasSetter | None,
         monotonic_ns: Callable[[], int],
     ) -> None:
-        """Create the handler. If ``name_sender`` is None, prompts cannot be answered in this console."""
+        """Create the handler for prompts about unknown service names.
+
+        ``name_sender`` is the callback that saves a name as a service's alias. If it is None,
+        prompts cannot be answered in this console.
+        """
         self._app = app
         self._store = store
         self._name_sender = name_sender
@@ -54,7 +58,10 @@ class AliasPrompt:
         store.answers_names = name_sender is not None
 
     def look(self) -> None:
-        """Show the results of earlier answers, and track how long the current prompt has been visible."""
+        """Show whether the user's earlier alias changes succeeded, and check for a new prompt.
+
+        The time at which a new prompt is drawn is recorded, so that earlier key presses do not answer it.
+        """
         self._tell()
         row = self._store.question
         asked = (row.name, row.service) if row is not None else None
@@ -68,11 +75,14 @@ class AliasPrompt:
 
     @property
     def is_asked(self) -> bool:
-        """Whether there is a prompt that this console can answer."""
+        """Whether a prompt about an unknown service name is open and this console can answer it."""
         return self._asked is not None and self._name_sender is not None
 
     def agree(self) -> None:
-        """Accept the suggested service, or open the service list if there is no suggestion."""
+        """Make the unknown name an alias of the suggested service.
+
+        If there is no suggestion, open the list of services for the user to pick one.
+        """
         row = self._settled()
         if row is not None and row.service:
             self._answer(row, row.service)
@@ -80,7 +90,7 @@ class AliasPrompt:
             self._choose(row)
 
     def disown(self) -> None:
-        """Mark the name as not belonging to this fleet, so that the prompt does not come back."""
+        """Mark the unknown service name as not part of this fleet, so that its prompt does not return."""
         row = self._settled()
         if row is not None:
             self._answer(row, "")
@@ -135,7 +145,7 @@ class AliasPrompt:
         Thread(target=work, name="naming", daemon=True).start()
 
     def _tell(self) -> None:
-        """Show the results of earlier answers. If an answer failed, its prompt is shown again."""
+        """Show whether each alias change succeeded. If one failed, its prompt is shown again."""
         while self._came_of_it:
             name, words, is_done = self._came_of_it.popleft()
             if not is_done:

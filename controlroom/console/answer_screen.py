@@ -48,7 +48,7 @@ class QuestionInput(ClosesOnce[str | None], ModalScreen[str | None]):
 
 
 class AnswerScreen(ClosesOnce[None], ModalScreen[None]):
-    """Dialog that shows the latest version of an answer and lets the user copy it."""
+    """Dialog that shows the answer to the user's question as it arrives, and lets the user copy it."""
 
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("escape,enter,q", "dismiss", "Close"),
@@ -110,7 +110,10 @@ class AnswerScreen(ClosesOnce[None], ModalScreen[None]):
 
 
 class _AnswerStream:
-    """Iterable of answer versions that keeps the generator's return value in ``judge``."""
+    """Iterable over the successive versions of the answer to a user's question.
+
+    After the last version, ``judge`` holds the callback, if any, that records whether the answer helped.
+    """
 
     def __init__(self, answers: Iterator[str]) -> None:
         self._answers = answers

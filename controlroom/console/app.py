@@ -1,4 +1,4 @@
-"""The console app: a timer redraws the state from the store, and keys send signed commands."""
+"""The terminal console app: a timer redraws the engine's state, and keys send signed commands."""
 
 import time
 from collections.abc import Callable, Iterable, Mapping
@@ -65,7 +65,10 @@ class ExitChoice(StrEnum):
 
 
 class ConsoleTarget(NamedTuple):
-    """The engine to display, with its callbacks. ``ConsoleApp`` describes the fields."""
+    """The engine that the console displays, with callbacks for history, questions and aliases.
+
+    ``ConsoleApp`` describes the fields.
+    """
 
     place: StreamSource
     past: HistoryOpener | None = None
@@ -122,7 +125,10 @@ class ConsoleApp(App[ExitChoice]):
         self._attend_to(ConsoleTarget(place, past, answer, name_sender))
 
     def look_at(self, sight: ConsoleTarget) -> None:
-        """Switch to another engine with an empty store. Does not start the connection."""
+        """Switch the console to the engine in ``sight`` and discard the previous engine's state.
+
+        This does not start the connection to the new engine.
+        """
         self.place = sight.place
         self.store = ScreenStore(replayed=isinstance(sight.place, RecordingSource))
         self._attend_to(sight)
@@ -179,7 +185,7 @@ class ConsoleApp(App[ExitChoice]):
             self.set_timer(1.0, self._start_link)
 
     def _frame(self) -> None:
-        """Show new replies and redraw whatever changed since the last frame."""
+        """Show the engine's new replies to commands, and redraw what changed since the last frame."""
         for reply in self.store.replies():
             self._hand.tell(reply)
         for said in self.store.news():
@@ -280,7 +286,7 @@ class ConsoleApp(App[ExitChoice]):
         )
 
     def action_undo(self) -> None:
-        """Request the undo of the displayed plan."""
+        """Ask the swarm to undo the displayed remediation plan."""
         self._hand.about_plan("Undo this plan?", "undo", lambda by, shown, now: by.undo(shown, now))
 
     def action_take_over(self) -> None:
@@ -322,15 +328,15 @@ class ConsoleApp(App[ExitChoice]):
         self._hand.note()
 
     def action_is_that(self) -> None:
-        """Confirm the suggested service for an unknown name in the telemetry."""
+        """Confirm that an unknown service name in the telemetry is an alias of the suggested service."""
         self._naming.agree()
 
     def action_is_none(self) -> None:
-        """Mark an unknown name in the telemetry as not belonging to this fleet."""
+        """Mark an unknown service name in the telemetry as not belonging to this fleet."""
         self._naming.disown()
 
     def action_is_another(self) -> None:
-        """Let the user pick the service that an unknown name in the telemetry belongs to."""
+        """Let the user pick the service for which an unknown name in the telemetry is an alias."""
         self._naming.choose()
 
     # --- navigation -------------------------------------------------------------------------------
@@ -343,16 +349,16 @@ class ConsoleApp(App[ExitChoice]):
             self.store.pause()
 
     def action_step(self, by: int) -> None:
-        """Step to an earlier or later state."""
+        """Pause the display and move ``by`` state updates forward, or backward if negative."""
         self.store.step(by)
 
     def action_deploy(self) -> None:
-        """Switch to the Deploy mode."""
+        """Open the screen for deployments."""
         if not isinstance(self.screen, DeployScreen):
             self.push_screen(DeployScreen(self.store, self._hand, self._zone))
 
     def action_history(self) -> None:
-        """Switch to the History mode."""
+        """Open the screen for browsing past incidents."""
         if self._past is not None:
             self.push_screen(HistoryScreen(self._past, self._zone))
 

@@ -39,7 +39,7 @@ class ConsoleCommandSender:
         self._hand = OperatorCommandSigner(place, unix_ms)
 
     def about_plan(self, title: str, what: str, order: PlanCommandBuilder) -> None:
-        """Ask for confirmation of a command on the displayed plan, then send the command.
+        """Ask the user to confirm a command about the displayed plan, such as an approval, then send it.
 
         The dialog is invalidated if the incident or the plan changes in the meantime.
         """
@@ -90,7 +90,10 @@ class ConsoleCommandSender:
         self._app.push_screen(question, answered)
 
     def acknowledge(self) -> None:
-        """Acknowledge the displayed incident without a confirmation. The acknowledgement expires."""
+        """Acknowledge the displayed incident without asking the user to confirm.
+
+        The acknowledgement is valid only for a limited time.
+        """
         row = self._store.shown.incident
         if row is not None:
             incident = IncidentKey(row.key)
@@ -110,7 +113,10 @@ class ConsoleCommandSender:
         self._app.push_screen(NoteInput(), written)
 
     def drill(self, now_ms: int) -> None:
-        """Let the user pick a drill and confirm it. The dialogs are invalidated if another drill starts."""
+        """Let the user pick a drill, confirm it and start it.
+
+        The dialogs are invalidated if another drill starts in the meantime.
+        """
         found = drills.available_drills(self._store.live)
         choices = [DialogChoice(str(n), offer.name, offer.name) for n, offer in enumerate(found, 1)]
         by_name = {offer.name: offer for offer in found}

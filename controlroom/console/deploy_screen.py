@@ -1,4 +1,4 @@
-"""The Deploy mode: environments, the latest run with its hazards, health checks and rollback."""
+"""The console's deployment screen: environments, latest deployment, plan risks and health checks."""
 
 from datetime import tzinfo
 from typing import TYPE_CHECKING, ClassVar
@@ -73,7 +73,11 @@ class DeployScreen(ClosesOnce[None]):
         self._panels = {name: Panel(id=name, choosing=True) for name in PANELS}
 
     def compose(self) -> ComposeResult:
-        """Lay out the environments at the top, then run and checks, then hazards and history."""
+        """Lay out the panels in three rows.
+
+        The environments are at the top, the latest deployment and its health checks in the middle,
+        and the plan's risks and earlier deployments at the bottom.
+        """
         panels = self._panels
         yield self._top
         with Vertical(id="deploy"):
@@ -99,7 +103,7 @@ class DeployScreen(ClosesOnce[None]):
         self.set_class(self.size.height < COMPACT_BELOW_HEIGHT, "short")
 
     def paint(self, store: "ScreenStore", _now_ns: int) -> None:
-        """Draw the state in ``store``. Returns early if nothing has changed."""
+        """Draw the deployment status held in ``store``. Returns early if nothing has changed."""
         state, chosen = store.shown, self.chosen
         if self._painted is not None and self._painted == (state, chosen):
             return

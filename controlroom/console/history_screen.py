@@ -1,4 +1,4 @@
-"""The History mode: search past incidents, read their timelines and replay them."""
+"""The console's history screen: search past incidents, read their timelines and replay them."""
 
 from collections.abc import Callable, Sequence
 from contextlib import closing
@@ -84,7 +84,7 @@ class HistoryScreen(ClosesOnce[None]):
         self._read()
 
     def paint(self, store: "ScreenStore", now_ns: int) -> None:
-        """Draw the list and the selected incident's timeline. Cheap if nothing has changed."""
+        """Draw the past incidents and the selected one's timeline. Cheap if nothing has changed."""
         chosen, width = self.chosen, self.size.width
         self._top.show([list_top(len(self._found), len(self._all), self._said, store, width)])
         wanted = (chosen, min(MAX_TEXT_WIDTH, width - _INSET))
@@ -184,7 +184,7 @@ class HistoryScreen(ClosesOnce[None]):
         self._list.focus()
 
     def on_panel_opened(self, message: Panel.Opened) -> None:
-        """Replay the selected incident. Opening a line of the timeline panel does nothing."""
+        """Replay the incident that the user opened in the list. Ignore lines opened in other panels."""
         message.stop()
         if message.panel is self._list:
             self.action_replay()

@@ -1,4 +1,4 @@
-"""The Incident screen, which draws the state from the store into panels and redraws only changes."""
+"""The console's main screen, which shows the current incident in panels."""
 
 from datetime import tzinfo
 
@@ -66,7 +66,7 @@ class IncidentScreen(Screen[None]):
         self._footer.show_command_palette = self.size.width >= WIDE_FOOTER
 
     def paint(self, store: ScreenStore, now_ns: int) -> None:
-        """Draw the state in ``store``. Cheap if nothing has changed."""
+        """Draw the engine's state, which ``store`` holds. Cheap if nothing has changed."""
         width, height = self.size
         self._top.show([top_line(store, now_ns, width, self._zone)])
         banners = self.banners(store, now_ns, width)

@@ -28,10 +28,10 @@ class DialogChoice(NamedTuple):
 
 
 class ChoiceDialog(ClosesOnce[str], ModalScreen[str]):
-    """Dialog in which each option has its own key. Enter and Escape select the safe option.
+    """Dialog in which each option has its own key. Enter and Escape select the safe default.
 
-    If the state that the dialog refers to changes, the dialog is marked as void and any key selects
-    the safe option.
+    If the question becomes outdated, for example because the plan changed, the dialog says so and
+    any key selects the safe default.
     """
 
     def __init__(
@@ -43,7 +43,16 @@ class ChoiceDialog(ClosesOnce[str], ModalScreen[str]):
         void: InvalidationCheck | None = None,
         keys: str = "",
     ) -> None:
-        """Create the dialog. ``keys`` replaces the key hints if ``about`` already lists the options."""
+        """Create the dialog.
+
+        Args:
+            title: The question.
+            about: Lines of explanation below the title.
+            choices: The options, each with its key.
+            safe: The result for Enter and Escape.
+            void: Returns why the question is outdated, or an empty string if it is not.
+            keys: Text that replaces the generated key hints, for when ``about`` lists the options.
+        """
         super().__init__()
         self._title = title
         self._keys = keys
@@ -66,7 +75,7 @@ class ChoiceDialog(ClosesOnce[str], ModalScreen[str]):
             )
 
     def check(self, live: ScreenState) -> None:
-        """Mark the dialog as void if it no longer applies to the live state."""
+        """Invalidate the dialog if its question no longer applies to the engine's current state."""
         reason = self._is_void(live) if self._is_void is not None else ""
         if reason and not self.void_reason:
             self.void_reason = reason

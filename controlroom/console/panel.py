@@ -23,7 +23,10 @@ from controlroom.console.literal import literal
 
 
 class Panel(Widget, can_focus=True):
-    """A titled, scrollable list of lines. With ``follow``, it tails the list until the user scrolls."""
+    """A scrollable list of lines with a title.
+
+    If ``follow`` is True, the panel keeps the newest line in view until the user scrolls up.
+    """
 
     COMPONENT_CLASSES: ClassVar[set[str]] = {
         "panel--chosen",
@@ -160,7 +163,7 @@ class Panel(Widget, can_focus=True):
         return style
 
     def notify_style_update(self) -> None:
-        """Clear the cached strips and styles after a theme change."""
+        """Clear the cached rendered lines and styles after a theme change."""
         super().notify_style_update()
         self._strips.clear()
         self._styles.clear()

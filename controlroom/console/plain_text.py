@@ -34,7 +34,7 @@ MAX_INCIDENTS = 32
 
 
 def describe_changes(old: ScreenState, new: ScreenState, zone: tzinfo | None = None) -> list[str]:
-    """Return one line for each change between two states, in timeline order."""
+    """Return one line of text for each change between two snapshots of the engine's state."""
     facts = [
         *_about_fleet(old, new),
         *_about_swarm(old, new),
@@ -164,7 +164,10 @@ def _ended(incident: IncidentRow) -> str:
 
 
 class EventLineFormatter:
-    """Formatter that turns connection events into lines. Repeated connection errors are printed once."""
+    """Formatter that turns the engine's state updates and connection changes into lines of text.
+
+    A connection error that repeats is printed only once.
+    """
 
     def __init__(self, zone: tzinfo | None = None) -> None:
         self._state = ScreenState()

@@ -40,7 +40,10 @@ class PastScreen(ClosesOnce[None], IncidentScreen):
         self._now_ns = 0
 
     def paint(self, store: "ScreenStore", now_ns: int) -> None:
-        """Draw the state at the playback position. ``store`` holds the live state."""
+        """Draw the past incident at the playback position.
+
+        ``store`` holds the live state, which is used only for the banner about a current incident.
+        """
         self._live, self._now_ns = store, now_ns
         self.playback.tick(now_ns)
         super().paint(self.playback.store, now_ns)

@@ -28,7 +28,10 @@ def awaits_approval(incident: IncidentRow) -> bool:
 
 
 def can_refuse(state: ScreenState) -> bool:
-    """Check whether the displayed incident has a plan that is not certified yet."""
+    """Check whether the operator can still reject the displayed incident's plan.
+
+    That is possible until a quorum of agents has signed the plan or the incident is closed.
+    """
     incident = state.incident
     return (
         incident is not None
@@ -39,7 +42,10 @@ def can_refuse(state: ScreenState) -> bool:
 
 
 def can_undo(state: ScreenState) -> bool:
-    """Check whether the displayed incident has a certified plan, which may have been executed."""
+    """Check whether the operator can request an undo of the displayed incident's plan.
+
+    That is possible once a quorum of agents has signed the plan, because it may have been executed.
+    """
     incident = state.incident
     return incident is not None and bool(incident.certificate) and bool(incident.plan_digest)
 
@@ -56,9 +62,9 @@ def is_frozen(state: ScreenState) -> bool:
 
 
 def stale_reason(shown: DisplayedPlan, live: ScreenState) -> str:
-    """Return why a command based on ``shown`` is outdated, or an empty string if it is not.
+    """Return why an operator's command is outdated, or an empty string if it is not.
 
-    A command names the incident, the version and the plan that were displayed. If the live state
+    ``shown`` names the incident, its version and the plan that the operator saw. If the live state
     has changed since, the operator would be acting on something they have not seen. Further votes
     on the same plan do not count as a change.
     """
@@ -73,9 +79,10 @@ def stale_reason(shown: DisplayedPlan, live: ScreenState) -> str:
 
 
 def at_current_version(shown: DisplayedPlan, live: ScreenState) -> DisplayedPlan:
-    """Return ``shown`` updated to the live version, unless it is outdated.
+    """Return the plan reference ``shown``, updated to the incident's current version number.
 
-    Until a plan is decided, each agent's vote increments the incident's version.
+    Each agent's vote increments the version, although the plan stays the same. If more than the
+    votes has changed, ``shown`` is returned unchanged.
     """
     incident = live.incident
     return (

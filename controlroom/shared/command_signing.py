@@ -31,7 +31,7 @@ class _PendingCommand(NamedTuple):
 
 
 class OperatorCommandSigner:
-    """Signer of commands with the operator's key for one engine."""
+    """Signs the commands for one engine with the operator's key, and describes the replies."""
 
     def __init__(self, place: StreamSource, unix_ms: Callable[[], int]) -> None:
         """Create a signer for the engine ``place``. ``unix_ms`` provides the commands' timestamps."""
@@ -45,7 +45,10 @@ class OperatorCommandSigner:
         self._unanswered: dict[str, _PendingCommand] = {}
 
     def sign(self, what: str, order: CommandBuilder, epoch: int) -> SignedCommand:
-        """Return the signed command, and keep its description ``what`` until the reply arrives.
+        """Build and sign a command by calling ``order``, and return the command.
+
+        ``what`` is a short description, kept for the message about the engine's reply. The
+        operator's key is reloaded when ``epoch``, the ID of the engine's current start, changes.
 
         Raises:
             NotFound: No operator key is available.

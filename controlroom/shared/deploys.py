@@ -25,7 +25,7 @@ ENVIRONMENT_ORDER = ("local", "dev", "staging", "prod")
 
 
 def environment_row(state: ScreenState, environment: str) -> DeployRow | None:
-    """Return the row of one environment, or None if the engine does not know the environment."""
+    """Return the deployment status of ``environment``, or None if the engine does not know it."""
     return state.deploys.get(environment)
 
 
@@ -43,7 +43,10 @@ def environment_rows(state: ScreenState) -> list[DeployRow]:
 
 
 def effective_verb(row: DeployRow | None, verb: DeployVerb) -> DeployVerb:
-    """Return ``APPROVE`` instead of ``APPLY`` if a plan awaits approval, otherwise ``verb``."""
+    """Return the deployment command to send when the user chooses ``verb``.
+
+    ``APPLY`` becomes ``APPROVE`` if a deployment plan awaits approval. Other commands are unchanged.
+    """
     waits = row is not None and bool(row.plan)
     return DeployVerb.APPROVE if verb is DeployVerb.APPLY and waits else verb
 
@@ -84,7 +87,10 @@ def needs_typed_name(row: DeployRow, verb: DeployVerb) -> bool:
 
 
 def needs_confirmation(verb: DeployVerb) -> bool:
-    """Check whether the command needs a yes/no confirmation, if no name has to be typed."""
+    """Check whether a deployment command needs a yes/no confirmation.
+
+    This applies only to commands for which the user need not type the environment's name.
+    """
     return verb in (DeployVerb.APPROVE, DeployVerb.ROLLBACK, DeployVerb.DESTROY)
 
 
@@ -102,7 +108,10 @@ def describe_deploy(row: DeployRow, verb: DeployVerb) -> list[str]:
 
 
 def deploy_stale_reason(shown: DeployRow, verb: DeployVerb, live: ScreenState) -> str:
-    """Return why a command based on the row ``shown`` is outdated, or an empty string if it is not."""
+    """Return why a deployment command is outdated, or an empty string if it is not.
+
+    ``shown`` is the environment's status as the user saw it when choosing the command.
+    """
     row = environment_row(live, shown.environment)
     if reason := deploy_blocker(row, verb):
         return reason

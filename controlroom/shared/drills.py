@@ -54,7 +54,10 @@ def drill_blocker(state: ScreenState) -> str:
 
 
 def seed_of(now_ms: int) -> int:
-    """Derive a drill's seed from ``now_ms``. The seed is displayed so that the drill can be repeated."""
+    """Derive a drill's random seed from the current time.
+
+    The seed is displayed, so that the user can repeat the drill.
+    """
     return now_ms // 1000 % SEEDS
 
 
@@ -70,7 +73,7 @@ def describe_drill(offer: DrillChoice, seed: int, state: ScreenState) -> list[st
 
 
 def finished_drill(old: ScreenState, new: ScreenState) -> DrillResultMessage | None:
-    """Return the result of the drill that finished between two states, or None if none did."""
+    """Return the result of a drill that finished between the snapshots ``old`` and ``new``, or None."""
     if new.drill is None or not new.drill.last:
         return None
     before = old.drill.last if old.drill is not None else ""

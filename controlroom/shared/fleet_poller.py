@@ -44,7 +44,7 @@ class _FleetState:
         self._row: FleetRow | None = None
 
     def take(self, event: LinkEvent, now_ms: int) -> None:
-        """Apply one event from the fleet's connection."""
+        """Update the fleet's state or connection status from an event of its engine connection."""
         match event:
             case StateReceived(snapshot):
                 self.state, self.heard_ms, self.why = snapshot.state, now_ms, ""

@@ -160,7 +160,7 @@ def _user_impact(state: ScreenState) -> tuple[bool, int]:
 
 
 def _unprotected_reason(state: ScreenState, health: Sequence[Health]) -> str:
-    """Return why an incident would not be detected or fixed now. Minor notices do not count."""
+    """Return why the swarm could not detect or fix an incident now, or an empty string if it could."""
     swarm = state.swarm
     if swarm is not None and swarm.frozen:
         return "frozen: all automation is stopped"

@@ -33,7 +33,9 @@ UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
 
 
 def read_keymap(path: Path, known: Collection[str], table: str = "keys") -> dict[str, str]:
-    """Read one table of a keymap file and return the keys by action. Commas separate several keys.
+    """Read the TOML table ``table`` of a keymap file and return the keys bound to each action.
+
+    Several keys for one action are separated by commas. ``known`` holds the valid action names.
 
     Raises:
         BadKeymap: The file is unreadable, is not valid TOML or names an unknown action.

@@ -13,10 +13,18 @@ __all__ = ["KnownFleets"]
 
 
 class KnownFleets:
-    """Callable that lists the known fleets. Repeated calls read only what is new."""
+    """Callable that lists the fleets of local instances and saved remote engines.
+
+    It caches each engine's details between calls.
+    """
 
     def __init__(self, registry: Path | None = None, engines: SavedEngines | None = None) -> None:
-        """Set the ``registry`` of local instances and the saved remote ``engines`` (default: the user's)."""
+        """Set where to look for engines. Both arguments default to the user's own files.
+
+        Args:
+            registry: The registry of the instances on this machine.
+            engines: The saved remote engines.
+        """
         self._registry = registry
         self._engines = engines or SavedEngines()
         self._afar: dict[str, tuple[FleetEndpoint, Digest]] = {}
@@ -24,7 +32,10 @@ class KnownFleets:
         """Cluster ID of each local instance, or None if its operator key is unreadable."""
 
     def __call__(self) -> list[FleetEndpoint]:
-        """Return all fleets, newest first. An engine that is both local and remote is listed as local."""
+        """Return all known fleets, newest first.
+
+        A local instance that is also saved as a remote engine is listed once, as local.
+        """
         here = [
             FleetEndpoint(
                 run.root, Path(run.root).name, EngineLocator(Path(run.root), apart=run.paths.apart)

@@ -14,7 +14,10 @@ class Playback:
     """The recorded frames of one past incident, and the current playback position."""
 
     def __init__(self, recording: StreamRecording, incident: str = "") -> None:
-        """Start paused at the first frame that shows ``incident``, or else at the first event."""
+        """Start paused at the first frame that shows the incident with the key ``incident``.
+
+        If no frame shows it, start at the first timeline event.
+        """
         frames = recording.frames
         assert frames, "a recording has at least one moment"
         self.store = ScreenStore(replayed=True, history=len(frames))

@@ -55,7 +55,7 @@ class RecordingSource:
     def __init__(
         self, recording: StreamRecording, monotonic_ns: Callable[[], int], *, at_once: bool = False
     ) -> None:
-        """Play ``recording`` in real time by ``monotonic_ns``, or without pauses if ``at_once``."""
+        """Prepare to play ``recording`` at its original speed, or without pauses if ``at_once`` is True."""
         self._recording = recording
         self._monotonic_ns = monotonic_ns
         self._longest_s = 0.0 if at_once else MAX_GAP_S

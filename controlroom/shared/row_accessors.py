@@ -1,6 +1,6 @@
-"""Accessors that read machine-readable facts from stream rows. No I/O.
+"""Accessors for values in the rows of state that the engine streams to UI clients. No I/O.
 
-Display texts may be reworded, so each fact has its own column. Older engines and their state
+Display texts may be reworded, so each value has its own column. Older engines and their state
 histories lack those columns. Only this module parses display text, and only as a fallback when the
 column is missing.
 """
@@ -85,25 +85,28 @@ def accepts(entry: TimelineEntry) -> bool:
 
 
 def closed_as_resolved(entry: TimelineEntry) -> bool:
-    """Check whether ``entry`` closes an incident because the services are healthy again."""
+    """Check whether a timeline entry closes an incident because the services are healthy again."""
     # Older engines lack the column, but the text is the status.
     return entry.kind == "closed" and (entry.outcome or entry.text) in _RESOLVED_STATUSES
 
 
 def culprit_of(entry: TimelineEntry) -> str:
-    """Return the name of the agent that ``entry`` reports as quarantined."""
+    """Return the name of the agent that a timeline entry reports as quarantined for misbehaving."""
     # Older engines lack the column, but the text starts with the name and a colon.
     return ", ".join(entry.about) or entry.text.partition(":")[0]
 
 
 def concerns(entry: TimelineEntry, name: str) -> bool:
-    """Check whether ``entry`` is about the service or agent ``name``, or is a note that mentions it."""
+    """Check whether a timeline entry is about the service or agent ``name``.
+
+    An operator's note counts if its text mentions the name.
+    """
     # An entry without subjects is an operator's note or comes from an older engine.
     return name in entry.about if entry.about else name in entry.text
 
 
 class BatchOperation(NamedTuple):
-    """The author and the type tag of one operation in a ledger batch."""
+    """The author and the type of one operation recorded in the ledger."""
 
     author: str
     tag: str
@@ -138,6 +141,6 @@ def has_drifted(row: DeployRow) -> bool:
 
 
 def split_health(entry: str) -> tuple[Health, str]:
-    """Split an item of a ``DeployRow`` list into its leading health status and the remaining text."""
+    """Split a deployment status line into its first word, a health status, and the remaining text."""
     word, _, words = entry.partition(" ")
     return (Health(word), words) if word in set(Health) else (Health.UNKNOWN, entry)

@@ -45,7 +45,7 @@ class LinkStatus(StrEnum):
 
 
 class ReceivedState(msgspec.Struct, frozen=True, gc=False):
-    """A state and the time at which it was received."""
+    """A snapshot of the engine's state and the time at which the UI client received it."""
 
     number: int
     """Sequence number that starts at 1 and has no gaps, even across reconnects."""
@@ -54,7 +54,10 @@ class ReceivedState(msgspec.Struct, frozen=True, gc=False):
 
 
 class ScreenStore:
-    """The live state, one minute of history and the user's current position and selection."""
+    """A UI client's copy of the engine's state, with the last minute of updates for stepping back.
+
+    It also holds where the user has paused and what the user has selected.
+    """
 
     def __init__(self, *, replayed: bool = False, history: int = HISTORY_LENGTH) -> None:
         """Create an empty store.
@@ -91,7 +94,7 @@ class ScreenStore:
     # --- incoming events --------------------------------------------------------------------------
 
     def take(self, event: LinkEvent) -> None:
-        """Apply one event from the connection."""
+        """Update the store from an event of the engine connection, such as a new state or a reply."""
         match event:
             case Connected():
                 self._connected, self._waiting = True, None
@@ -125,11 +128,17 @@ class ScreenStore:
 
     @property
     def live(self) -> ScreenState:
-        """The newest state, focused on the selected incident. Commands are validated against it."""
+        """The engine's newest state, with the user's selected incident as the displayed one.
+
+        Operator commands are validated against this state, even while the display is paused.
+        """
         return self._as_chosen(self._moments[-1].state) if self._moments else _NOTHING
 
     def _as_chosen(self, state: ScreenState) -> ScreenState:
-        """Return ``state`` focused on the selected incident, cached to avoid needless redraws."""
+        """Return ``state`` with the user's selected incident as the displayed one.
+
+        The result is cached to avoid needless redraws.
+        """
         for known, chosen, view in self._views:
             if known is state and chosen == self._chosen:
                 return view
@@ -145,7 +154,10 @@ class ScreenStore:
             self.look_at(keys[(keys.index(shown.key) + 1) % len(keys)])
 
     def look_at(self, key: str) -> None:
-        """Select the open incident ``key``, until a newer incident starts to affect users."""
+        """Display the open incident ``key``.
+
+        The selection is overridden if an incident that opens later affects users.
+        """
         self._chosen = (key, self._moments[-1].state.at_ms if self._moments else 0)
 
     @property
@@ -155,7 +167,7 @@ class ScreenStore:
 
     @property
     def question(self) -> QuestionRow | None:
-        """The next unanswered prompt about an unknown name in the telemetry, if any."""
+        """The next unanswered prompt about an unknown service name in the telemetry, if any."""
         if self._replayed:
             return None
         waiting = self.live.questions.values()
@@ -234,8 +246,8 @@ class ScreenStore:
 def _with_incident(state: ScreenState, key: str, chosen_ms: int) -> ScreenState:
     """Return ``state`` with the open incident ``key`` as its displayed incident.
 
-    If the engine's displayed incident affects users and opened after ``chosen_ms``, it takes
-    priority and ``state`` is returned unchanged.
+    ``chosen_ms`` is the time at which the user selected that incident. If the engine displays one
+    that opened later and affects users, ``state`` is returned unchanged.
     """
     chosen, shown = state.beside.get(key), state.incident
     is_news = shown is not None and shown.hurts_users and shown.opened_ms > chosen_ms

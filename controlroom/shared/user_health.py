@@ -1,4 +1,4 @@
-"""User-facing health of your own fleet, as reported by the synthetic probe. No I/O."""
+"""The health of the monitored services as their users see it, from the synthetic probe. No I/O."""
 
 from datetime import UTC, datetime, tzinfo
 from typing import NamedTuple

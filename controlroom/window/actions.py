@@ -1,8 +1,8 @@
 """The window's keyboard actions and their default keys. No I/O.
 
-Actions that the console also has use the same name and the same key. The exception is the deploy
-drawer, because ``D`` opens the details drawer. Keys use Qt's notation (``DiskCapacity``, ``Ctrl+S``,
-``[``), and spaces separate alternative keys.
+Actions that the console also has use the same name and the same key. The exception is the
+deployment panel, because ``D`` opens the details panel. Keys use Qt's notation (``Space``,
+``Ctrl+S``, ``[``), and spaces separate alternative keys.
 """
 
 from typing import NamedTuple

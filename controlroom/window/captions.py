@@ -45,7 +45,7 @@ class Cue(NamedTuple):
 
 
 class CaptionStatus(NamedTuple):
-    """The current caption, with the timing information needed to pace playback."""
+    """The current presentation caption, with the timing needed to set the playback speed."""
 
     caption: Caption
     waiting: int
@@ -92,10 +92,10 @@ def cues(marks: Sequence[TimelineMark]) -> list[Cue]:
 
 
 class Presenter:
-    """Scheduler that shows each caption after its event, and long enough to be read.
+    """Scheduler that shows each presentation caption after its event, long enough to be read.
 
     One second of swarm activity can take a dozen seconds to narrate, so ``pace`` slows playback to
-    keep the scene in step. After scrubbing, the caption for the new position is shown.
+    keep the scene in step. If the user jumps to another time, the caption for that time is shown.
     """
 
     def __init__(self) -> None:
@@ -112,8 +112,8 @@ class Presenter:
         Args:
             now_s: The current real time.
             t_s: The displayed position on the timeline.
-            found: The result of ``cues``.
-            state: The displayed state.
+            found: All captions with their event times, as returned by ``cues``.
+            state: The displayed state of the engine.
         """
         due = sum(cue.at_s <= t_s for cue in found)
         jumped = t_s < self._t_s - 0.5 or t_s > self._t_s + JUMP_S
@@ -135,11 +135,11 @@ class Presenter:
 
 
 def pace(said: CaptionStatus, state: ScreenState, *, live: bool = False) -> float:
-    """Return the playback speed that reaches the next event just when its caption can be shown.
+    """Return a playback speed that leaves time to read the current caption before the next event.
 
     Args:
         said: The current caption and its timing.
-        state: The displayed state.
+        state: The displayed state of the engine.
         live: Whether there is a live stream to catch up with.
     """
     incident = state.incident

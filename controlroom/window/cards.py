@@ -43,7 +43,7 @@ class Bar(NamedTuple):
 
 
 class Sparkline(NamedTuple):
-    """A sparkline of values in parts per thousand, oldest first, with the newest at the right edge."""
+    """A small chart of a time series. Values are in parts per thousand, oldest first."""
 
     values: tuple[int, ...]
     room: int
@@ -210,7 +210,11 @@ def _plan(row: IncidentRow, state: ScreenState) -> list[Row]:
 
 
 def agents_card(frame: SceneFrame) -> Card:
-    """Return the agents panel: the primary, the fault budget and the current round's progress."""
+    """Return the panel about the agents.
+
+    It shows the consensus leader, how many more faulty agents can be tolerated, and the votes in
+    the current consensus round.
+    """
     swarm, tally = frame.state.swarm, frame.tally
     if swarm is None:
         return Card("COUNCIL", (text("○ not heard yet", DIM),))
@@ -254,7 +258,7 @@ def votes_bar(label: str, votes: int, swarm: SwarmRow) -> Bar:
 
 
 def legend_card(frame: SceneFrame) -> Card:
-    """Return the legend, which explains the scene's symbols and lists what is aggregated."""
+    """Return the legend of the 3D scene: its symbols, and counts of items not drawn individually."""
     kinds: list[Row] = [
         CardText((CardSpan(f"{KINDS[kind].glyph} ", KINDS[kind].colour), CardSpan(words, DIM)))
         for kind, words in (
@@ -277,7 +281,7 @@ def legend_card(frame: SceneFrame) -> Card:
 
 
 def aggregated_rows(frame: SceneFrame) -> list[Row]:
-    """Return a count for each kind of item that is aggregated instead of drawn individually."""
+    """Return legend rows that count, by kind, the items that the scene does not draw individually."""
     return [
         CardText((CardSpan(f"{count} ", INK, mono=True), CardSpan(what, DIM)))
         for what, count in frame.folded.items()

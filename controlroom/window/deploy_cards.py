@@ -1,4 +1,4 @@
-"""Content of the deploy drawer: an environment's run, health checks and plan hazards. No I/O."""
+"""Content of the deployment side panel: latest deployment, health checks and plan risks. No I/O."""
 
 from collections.abc import Sequence
 
@@ -22,7 +22,7 @@ def environment_label(row: DeployRow) -> str:
 
 
 def deploy_card(row: DeployRow | None) -> Card:
-    """Return the card with the details of one environment."""
+    """Return the panel content that shows the deployment status of one environment."""
     if row is None:
         said = "This engine deploys nothing: it was started without a deployer."
         return Card("DEPLOY", tuple(wrapped(said, DIM)))
@@ -60,7 +60,11 @@ def _run(row: DeployRow) -> list[Row]:
 
 
 def _lines(title: str, entries: Sequence[str], nothing: str = "") -> list[Row]:
-    """Render entries that start with a health status. Entries beyond the limit are only counted."""
+    """Render a titled list in which each entry has a health symbol.
+
+    Each entry is a string whose first word is a health status. Entries after the first
+    ``_MAX_LINES`` are replaced by "and N more".
+    """
     if not entries:
         return [heading(title), text(nothing, DIM)] if nothing else []
     rows: list[Row] = [heading(title)]

@@ -1,4 +1,4 @@
-"""Content of the details drawer for the selected object: evidence, votes and metrics. No I/O."""
+"""Content of the side panel about the object selected in the 3D scene. No I/O."""
 
 from controlroom.shared.row_accessors import concerns
 from controlroom.window.cards import (
@@ -112,7 +112,7 @@ def _agent(name: str, frame: SceneFrame) -> Card | None:
 
 
 def _agent_entries(name: str, state: ScreenState) -> list[Row]:
-    """Return an agent's latest timeline entries in this incident as its evidence, newest first."""
+    """Return rows with the agent's latest entries in the incident's timeline, newest first."""
     rows: list[Row] = []
     said = [entry for entry in state.timeline if entry.who == name]
     for entry in reversed(said[-_MAX_AGENT_ENTRIES:]):
@@ -214,7 +214,10 @@ def _missing_message(lack: MissingDelivery) -> Card:
 
 
 def _contradicted(sent: TimedMessage, frame: SceneFrame) -> tuple[str, str] | None:
-    """Return both digests in hexadecimal if the sender sent conflicting messages in this round."""
+    """Return the hashes of two conflicting consensus messages from the sender of ``sent``.
+
+    The hashes are hexadecimal. Returns None if the sender did not contradict itself in that consensus round.
+    """
     event = sent.event
     sender = frame.seats.row_of.get(event.sender)
     if sender is None or event.kind not in KIND_NAMES:

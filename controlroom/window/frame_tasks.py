@@ -27,7 +27,7 @@ class FrameTask(Enum):
 
     @property
     def places_labels(self) -> bool:
-        """Whether this frame places the labels."""
+        """Whether this frame recomputes the positions of the scene's text labels."""
         return self in (FrameTask.LABELS, FrameTask.BOTH)
 
     @property
@@ -45,7 +45,9 @@ class FrameTaskScheduler:
         self._seen_from: object = None
 
     def due(self, now_s: float, seen_from: object) -> FrameTask:
-        """Return the tasks for the frame at ``now_s``, and mark them as done.
+        """Return whether this frame must update the labels, the panels, both or neither.
+
+        The returned tasks are recorded as done.
 
         Args:
             now_s: The current real time.

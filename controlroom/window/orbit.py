@@ -79,7 +79,7 @@ class Orbit:
         self._hold(pose._replace(azimuth=pose.azimuth - dx * DRAG_RAD, elevation=elevation))
 
     def pan(self, dx: float, dy: float, height: int, now_s: float) -> None:
-        """Move the camera and its target by a pointer drag, in pixels of a view ``height`` pixels high."""
+        """Pan the camera by a pointer drag of ``dx``, ``dy`` pixels. ``height`` is the view's height."""
         pose = self.pose(now_s)
         unit = 2 * pose.distance * math.tan(math.radians(ANGLE_DEG) / 2) / max(1, height)
         right = (-math.sin(pose.azimuth), math.cos(pose.azimuth))
@@ -94,7 +94,10 @@ class Orbit:
         self._hold(pose._replace(goal=goal))
 
     def zoom(self, steps: float, now_s: float) -> None:
-        """Zoom in (positive) or out by mouse wheel steps. A followed object stays followed."""
+        """Zoom by ``steps`` mouse wheel steps: in if positive, out if negative.
+
+        If the camera is following an object, it keeps following it.
+        """
         pose = self.pose(now_s)
         distance = min(max(pose.distance * ZOOM**steps, MIN_DISTANCE), MAX_DISTANCE)
         follows = self.view
@@ -124,7 +127,10 @@ class Orbit:
             self._to = self._from = self.pose(now_s)._replace(goal=place)
 
     def fit(self, width: int, height: int, now_s: float, reach: float) -> None:
-        """Refit the overview after the window or the ring of agents has changed size."""
+        """Fit the whole scene into view again after the window or the ring of agents changed size.
+
+        This does nothing unless the camera rests in the overview position.
+        """
         if self._overview and now_s - self._since_s >= FLIGHT_S:
             self._reach = reach
             self._from = self._to = self._all(width, height, reach)
@@ -183,7 +189,10 @@ def _overview_pose(width: int, height: int, reach: float) -> Pose:
 
 
 def pose_above_overlay(pose: Pose, covered: float) -> Pose:
-    """Return a pose that fits the view of ``pose`` above the bottom fraction ``covered``."""
+    """Move the camera back and down so that a panel at the bottom does not hide the scene.
+
+    ``covered`` is the fraction of the view's height that the panel covers. Returns the new pose.
+    """
     distance = pose.distance / (1.0 - covered)
     down = covered * distance * math.tan(math.radians(ANGLE_DEG) / 2)
     back = down * math.sin(pose.elevation)

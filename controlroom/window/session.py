@@ -40,7 +40,7 @@ class SceneSelection(msgspec.Struct, frozen=True):
 
 
 class Session:
-    """One window's view of one engine or one recording.
+    """The state of one 3D window: received data, playback position, camera and selection.
 
     Args:
         recording: The recording to replay, or None for a live engine.
@@ -66,7 +66,7 @@ class Session:
     def take(
         self, states: Sequence[StateReceived], others: Sequence[LinkEvent], now_s: float
     ) -> None:
-        """Apply the states and the other events that were taken from the feed."""
+        """Store the state updates and the other events that arrived over the engine connection."""
         for event in others:
             self.store.take(event)
             if isinstance(event, EventsReceived):
@@ -109,7 +109,10 @@ class Session:
         return self._frame, eye
 
     def _first(self) -> TimedState | None:
-        """Return the earliest state, if any. It is also shown for all earlier times."""
+        """Return the oldest stored state of the engine, or None if there is none.
+
+        That state is also shown when the playback position is before it.
+        """
         around = self.timeline.states_around(self.timeline.first_s)
         return around[0] if around else None
 
@@ -191,7 +194,10 @@ class Session:
         return None
 
     def message(self, number: int) -> TimedMessage | None:
-        """Return the message with this number, or None if it is not stored near the displayed time."""
+        """Return the consensus message with the serial number ``number``, or None if it is not found.
+
+        Only messages within 60 s of the playback position are searched.
+        """
         t_s = self._frame.t_s if self._frame is not None else 0.0
         near = self.timeline.messages(t_s - 60.0, t_s + 60.0)
         return next((sent for sent in near if sent.number == number), None)

@@ -30,7 +30,7 @@ _EVICTION_DIVISOR = 64
 
 
 class TimedState(msgspec.Struct, frozen=True, gc=False):
-    """A state and the time at which it was received."""
+    """A snapshot of the engine's state and the time at which the window received it."""
 
     t_s: float
     state: ScreenState
@@ -54,7 +54,7 @@ class TimedMessage(msgspec.Struct, frozen=True, gc=False):
 
 
 class TimelineMark(msgspec.Struct, frozen=True, gc=False):
-    """One event of an incident, for the transport bar and the captions."""
+    """One event of an incident with its time, for the playback bar and the captions."""
 
     t_s: float
     entry: TimelineEntry
@@ -66,7 +66,7 @@ _time = attrgetter("t_s")
 
 
 class Timeline:
-    """The time-indexed store from which the window draws.
+    """The 3D window's history of engine states, consensus messages and incident events, by time.
 
     Args:
         max_moments: Maximum number of states kept.
@@ -126,11 +126,14 @@ class Timeline:
         return kept
 
     def lose(self, count: int) -> None:
-        """Add ``count`` to the number of lost messages."""
+        """Add ``count`` to the number of traced messages that the engine dropped before sending them."""
         self.messages_lost += count
 
     def begin_anew(self) -> None:
-        """Reset the clock offset, because a different engine process may use a different clock."""
+        """Forget the measured offset between the engine's clock and the local clock.
+
+        This is needed when the engine process changes, because the new one may use a different clock.
+        """
         self._delay_s = None
 
     def _keep(self, event: TraceEvent, delay_s: float) -> TimedMessage:
@@ -184,15 +187,20 @@ class Timeline:
         return self._numbered
 
     def states_around(self, t_s: float) -> tuple[TimedState, ...]:
-        """Return the two newest states up to ``t_s`` and the first one after it, in time order.
+        """Return the last two engine states received up to ``t_s`` and the first one after it.
 
-        For a time before the first state, the result is that first state. It is empty if no state is stored.
+        They are in time order. If ``t_s`` is before the first state, only that state is returned.
+        The result is empty if no state is stored.
         """
         after = bisect_right(self._moments, t_s, key=_time)
         return tuple(self._moments[max(0, after - 2) : after + 1])
 
     def state_at(self, t_s: float) -> ScreenState:
-        """Return the state at ``t_s``: the first state for earlier times, or an empty one if there is none."""
+        """Return the engine's state at the time ``t_s``.
+
+        If ``t_s`` is before the first stored state, return that state. If none is stored, return an
+        empty state.
+        """
         after = bisect_right(self._moments, t_s, key=_time)
         if not self._moments:
             return ScreenState()

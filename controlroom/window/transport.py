@@ -29,7 +29,7 @@ class Mode(StrEnum):
 
 
 class PlaybackStatus(msgspec.Struct, frozen=True):
-    """The playback status that the transport bar displays."""
+    """The playback mode, speed and position that the playback bar displays."""
 
     mode: Mode
     speed: float
@@ -56,7 +56,7 @@ class Transport:
         self._since_s: float | None = None
 
     def position(self, now_s: float) -> float:
-        """Return the timeline position to display at ``now_s``. When live, both use the same clock."""
+        """Return the time on the timeline that the window should display at the clock time ``now_s``."""
         if self.mode is Mode.FOLLOWING:
             return now_s - BEHIND_S
         if self._since_s is None:
@@ -114,14 +114,20 @@ class Transport:
             self.mode = Mode.PAUSED
 
     def scrub(self, t_s: float, now_s: float) -> None:
-        """Seek to ``t_s``. Playback continues from there; following live switches to paused."""
+        """Jump to the time ``t_s``.
+
+        If playback is running, it continues from there. If the window was showing live data, it pauses.
+        """
         within_s = min(max(t_s, self._timeline.first_s), self._timeline.last_s)
         self._set(within_s, now_s)
         if self.mode is Mode.FOLLOWING:
             self.mode = Mode.PAUSED
 
     def faster(self, by: int, now_s: float) -> None:
-        """Change the speed by ``by`` steps (negative is slower). Slowing below 1× stops following live."""
+        """Raise the playback speed by ``by`` steps in ``SPEEDS``, or lower it if ``by`` is negative.
+
+        A speed below 1× switches from the live view to playback.
+        """
         t_s = self.position(now_s)
         nearest = min(range(len(SPEEDS)), key=lambda place: abs(SPEEDS[place] - self.speed))
         self.speed = SPEEDS[min(max(nearest + by, 0), len(SPEEDS) - 1)]
@@ -130,7 +136,7 @@ class Transport:
             self.mode = Mode.PLAYING
 
     def pace(self, speed: float, now_s: float) -> None:
-        """Set the playback speed to ``speed``. Slowing below 1× stops following live."""
+        """Set the playback speed. A speed below 1× switches from the live view to playback."""
         if speed != self.speed:
             self._set(self.position(now_s), now_s)
             self.speed = speed
@@ -153,7 +159,7 @@ class Transport:
     # --- queries ----------------------------------------------------------------------------------
 
     def shown(self, now_s: float) -> PlaybackStatus:
-        """Return the playback status for the transport bar."""
+        """Return the playback mode, speed and position, for the playback bar."""
         t_s = self.position(now_s)
         return PlaybackStatus(self.mode, self.speed, t_s, self.skip_quiet)
 

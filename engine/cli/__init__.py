@@ -1,4 +1,7 @@
-"""One module per command: ``add_arguments(parser)`` declares its options, ``run(args)`` runs it."""
+"""The command-line commands, one module each.
+
+In each module, ``add_arguments(parser)`` declares the options and ``run(args)`` runs the command.
+"""
 
 __all__ = ["CommandError"]
 

@@ -38,7 +38,10 @@ class _InvitationExpired(CommandError):
 
 
 async def accept(word: str, called: str | None) -> None:
-    """Accept the invitation encoded in ``word`` and register a new key for the invited operator.
+    """Accept an operator invitation: create a key for the invited user and register it.
+
+    ``word`` is the invitation text that the user pasted. ``called`` is the name under which to save
+    the connection to the engine, or None for the default name.
 
     Raises:
         CommandError: The invitation is expired or used, or the engine is the wrong one or unreachable.
@@ -59,7 +62,10 @@ async def accept(word: str, called: str | None) -> None:
 
 
 async def _accepted_before(invitation: OperatorInvitation, engines: SavedEngines) -> str:
-    """Return the name of a saved connection that already works for this invitee, or ""."""
+    """Return the name of a saved engine connection on which the invited user already has access.
+
+    Return "" if there is none.
+    """
     for name in engines.names():
         with suppress(EngineUnavailable, CommandError):
             afar = find_remote_engine(name, engines=engines)
@@ -122,7 +128,10 @@ def certificate_of(invitation: OperatorInvitation, advice: str = "") -> str:
 async def _replace_one_time_key(
     invitation: OperatorInvitation, known: SavedEngine, own: Ed25519Signer
 ) -> None:
-    """Register the key ``own`` with a command signed by the invitation's one-time key."""
+    """Register the invited user's own key ``own`` with the engine.
+
+    The request is signed with the one-time key from the invitation.
+    """
     guest = RemoteEngine(known, Ed25519Signer.from_seed(invitation.seed))
     operator, clock = guest.operator(), SystemClock()
 
@@ -177,7 +186,7 @@ async def _wait_until_key_active(afar: RemoteEngine, name: str) -> None:
 
 
 def forget(name: str) -> None:
-    """Remove the key for the engine ``name`` from this machine.
+    """Delete the user's key and saved connection for the remote engine ``name`` from this machine.
 
     Raises:
         CommandError: No saved connection has this name.

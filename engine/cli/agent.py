@@ -1,4 +1,4 @@
-"""``main.py agent``: runs one agent in the foreground, or replaces an agent's key and process."""
+"""``main.py serve agent`` and ``admin replace-agent``: run one agent, or replace its key and process."""
 
 import argparse
 from pathlib import Path
@@ -131,7 +131,7 @@ def add_replace_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Run the agent until standard input closes, or replace it."""
+    """Run one agent until standard input closes or, for ``replace``, replace a running agent."""
     if args.word == "replace":
         if args.agent is None:
             raise CommandError("replace whom? name an agent, as in: diagnosis-1", exit_code=2)

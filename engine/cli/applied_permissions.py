@@ -11,7 +11,10 @@ __all__ = ["print_permission_cleanup"]
 
 
 def print_permission_cleanup(config: Path) -> None:
-    """Print the commands that remove the permissions of ``connect --rights`` from a cluster."""
+    """Print the commands that remove this program's permissions from a Kubernetes cluster.
+
+    These are the permissions that ``connect --print-permissions`` printed for the user to apply.
+    """
     try:
         resources = read_settings(config)[0].resources.values() if config.exists() else ()
     except Malformed:

@@ -14,13 +14,16 @@ __all__ = ["apply_fleet_if_changed", "run_set_command"]
 
 
 def apply_fleet_if_changed(config: Path, paths: DataPaths) -> None:
-    """Apply ``config`` to the instance at ``paths`` if its fleet or telemetry sources differ."""
+    """Apply the settings file ``config`` to the running instance if it changes services or telemetry."""
     if pending_settings(paths, config).fleet or has_live_changes(paths, read_settings(config)[0]):
         run_set_command("fleet", config, paths)
 
 
 def run_set_command(what: str, config: Path, paths: DataPaths) -> None:
-    """Run ``main.py WHAT set CONFIG`` for the instance at ``paths``."""
+    """Run ``main.py fleet set`` or ``main.py policy set`` with the settings file ``config``.
+
+    ``what`` is "fleet" or "policy". ``paths`` selects the running instance.
+    """
     argv = [sys.executable, str(MAIN), what, "set", str(config), "--run-dir", str(paths.root)]
     # The command prints its own errors, and the instance keeps its current settings.
     subprocess.run(argv, check=False)

@@ -1,4 +1,4 @@
-"""``main.py ask``: answers a natural-language question from the ledger."""
+"""``main.py ask``: answers a plain-English question about incidents, using the ledger's records."""
 
 import argparse
 import shutil
@@ -67,7 +67,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Answer the question.
+    """Print the answer to the user's question about current or past incidents.
 
     Raises:
         CommandError: There is no ledger, or the incident does not exist.
@@ -119,7 +119,7 @@ def _answer(
     given: str,
     folder: Path | None,
 ) -> None:
-    """Print the built-in answer at once, and replace it with the LLM's answer if there is one."""
+    """Print the rule-based answer to the user's question, then replace it with the LLM's, if any."""
     from engine.incidents.ask.briefing import build_llm_request
     from engine.incidents.ask.builtin_answer import build_answer
     from engine.incidents.ask.external_context import add_external_context
@@ -156,7 +156,7 @@ def _answer(
 
 
 def _explain_line(args: argparse.Namespace) -> None:
-    """Explain a log line. This needs no ledger."""
+    """Print an explanation of the log line given with ``--line``. This needs no ledger."""
     from engine.incidents.ask.flow import llm_worker_socket
     from engine.incidents.ask.pasted_input import explain_log_line
     from engine.llm.request import LlmRequest, LlmTask
@@ -177,7 +177,10 @@ def _print_answer(
     *,
     as_json: bool,
 ) -> None:
-    """Print the answer. On a terminal, show the built-in answer until the LLM's arrives."""
+    """Print the LLM's answer, or the rule-based answer ``ours`` if the LLM gives none.
+
+    On a terminal, the rule-based answer is shown while the LLM is working.
+    """
     from engine.incidents.ask.rewriting import merge_llm_text
 
     if as_json:
@@ -196,10 +199,11 @@ def _print_answer(
 
 
 def _ask_llm(order: "LlmRequest", scribe: Path | None, more: "More") -> "LlmAnswer | None":
-    """Return the LLM's response to ``order``, or None if there is no LLM or it fails.
+    """Send the request ``order`` to the LLM and return its response, or None if that fails.
 
-    The reason for a failure goes to standard error. ``more`` adds context that is slow to collect,
-    so it is called only after the built-in answer has been printed.
+    ``scribe`` is the LLM worker's socket, or None if there is no LLM. The reason for a failure goes
+    to standard error. ``more`` adds context to the request. It is slow, so it is called only after
+    the rule-based answer has been printed.
     """
     from engine.incidents.ask.flow import request_llm_answer
     from engine.llm.request import LlmAnswer

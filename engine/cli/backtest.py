@@ -1,4 +1,4 @@
-"""``main.py hindsight``: runs a backtest of detection and diagnosis on Prometheus history."""
+"""``main.py backtest``: replays Prometheus history to show which incidents would have been found."""
 
 import argparse
 import asyncio
@@ -128,7 +128,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Query the server, analyse the data and write the report.
+    """Download the metrics history from Prometheus, detect incidents in it and write the report.
 
     Raises:
         CommandError: The server or a file cannot be used.
@@ -267,7 +267,7 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
 
 
 class _BacktestJob(NamedTuple):
-    """One chunk of the period, to be analysed in a worker process."""
+    """One time slice of the backtest's metrics history, to be analysed in a worker process."""
 
     kept: "PrometheusResponseCache"
     past: "DownloadedHistory"
@@ -278,7 +278,7 @@ class _BacktestJob(NamedTuple):
 
 
 def _source_coverage(source: str, times: Iterable[float]) -> list["SourceCoverage"]:
-    """Return how far back the data of ``source`` goes."""
+    """Return how far back an input such as alerts or releases goes: the earliest of its ``times``."""
     from engine.incidents.backtest.source_coverage import SourceCoverage
 
     return [SourceCoverage(source, min(times, default=None))]
@@ -290,7 +290,7 @@ def _analyze_all(
     changes: Sequence["ChangeEvent"],
     lines: Sequence["CountedLogLine"],
 ) -> list["BacktestIncident"]:
-    """Analyse all chunks in parallel and merge the results."""
+    """Detect incidents in all time slices of the metrics history in parallel, and merge the results."""
     from engine.cli.parallel import parallel_map
     from engine.incidents.backtest.analysis import merge_recurrences
     from engine.incidents.backtest.log_counts import lines_between
@@ -326,7 +326,10 @@ def _analyze_chunk(job: _BacktestJob) -> list["BacktestIncident"]:
 
 
 def _grids(job: _BacktestJob) -> Iterator["SampleGrid"]:
-    """Yield the end of the previous chunk's samples, then this chunk's samples."""
+    """Yield the metric samples for the job's time slice, preceded by the last ones of the slice before.
+
+    The earlier samples provide the baseline for detection.
+    """
     from engine.incidents.backtest.responses import build_sample_grid
 
     plan = job.past.plan
@@ -344,7 +347,11 @@ def _grids(job: _BacktestJob) -> Iterator["SampleGrid"]:
 def _alerts_and_starts(
     past: "DownloadedHistory", kept: "PrometheusResponseCache", names: "ServiceNames"
 ) -> tuple[list["PastAlert"], int, list["ChangeEvent"]]:
-    """Return the alerts that fired, the number of alerts left out, and the service starts."""
+    """Return the past alerts and service starts that the downloaded Prometheus history shows.
+
+    Returns:
+        The alerts, the number of oldest alerts that were left out, and the service starts.
+    """
     from engine.incidents.backtest.past_alerts import alerts_of, parse_firings, starts_of
     from engine.incidents.backtest.query_plan import ALERTS
 
@@ -417,7 +424,7 @@ def _settings(
     starts: Sequence["ChangeEvent"],
     told: Sequence["PastAlert"],
 ) -> str:
-    """Return the recommended settings for this fleet as TOML."""
+    """Return the text of a TOML settings file that is recommended for the backtested services."""
     from engine.incidents.backtest.responses import build_sample_grid
     from engine.incidents.backtest.settings_text import (
         SuggestedFleet,
@@ -480,7 +487,7 @@ def _write_settings(path: Path, text: str, services: Sequence[str]) -> None:
 
 
 class _BacktestProgress:
-    """A progress line. It is rewritten in place on a terminal, and otherwise printed every 10 %."""
+    """The backtest's progress line: updated in place on a terminal, otherwise printed at every 10 %."""
 
     def __init__(self, what: str) -> None:
         self._what, self._told = what, 0

@@ -1,4 +1,4 @@
-"""Extra inputs for a backtest: tables of releases and pages, git tags, and local logs."""
+"""Extra inputs for a backtest: CSV or JSON lists of releases and past pages, git tags and logs."""
 
 import asyncio
 import sys
@@ -22,7 +22,10 @@ MAX_TABLE_BYTES = 64 << 20
 
 
 class BacktestInputs:
-    """The tables and git repositories given for a backtest. Each git tag counts as a release."""
+    """The past releases and on-call pages that the user supplies for a backtest.
+
+    They come from CSV or JSON files and from git repositories, where each tag counts as a release.
+    """
 
     def __init__(self, releases: Sequence[Path], pages: Sequence[Path]) -> None:
         from engine.telemetry.service_names import ServiceNames
@@ -35,7 +38,7 @@ class BacktestInputs:
         self.read(ServiceNames(()))
 
     def read(self, names: "ServiceNames") -> tuple[list["ChangeEvent"], list["PastAlert"]]:
-        """Return the releases and pages, with service names resolved through ``names``."""
+        """Return the past releases and on-call pages, matched to the monitored services in ``names``."""
         from engine.incidents.backtest.tables import changes_in, pages_in
         from engine.incidents.backtest.tags import releases_in
 
@@ -92,7 +95,10 @@ class LocalHistory(NamedTuple):
 def read_local_history(
     logs: Sequence[str], kinds: Sequence[str], names: "ServiceNames", from_s: int, to_s: int
 ) -> LocalHistory:
-    """Read the log files in ``logs`` (``PATH`` or ``SERVICE=PATH``) and the sources in ``kinds``.
+    """Read this machine's log lines and service starts between ``from_s`` and ``to_s``, for a backtest.
+
+    ``logs`` lists log files as ``PATH`` or ``SERVICE=PATH``. ``kinds`` lists further sources:
+    "journald", "docker" or "kubernetes".
 
     Raises:
         CommandError: A log cannot be matched to a service.
@@ -130,7 +136,11 @@ def _path(said: str) -> Path:
 
 
 def _service_of_log(said: str, names: "ServiceNames") -> str:
-    """Return the service that writes a log, from ``SERVICE=`` or else the file or directory names."""
+    """Return the service that writes the log file in the ``--log`` argument ``said``.
+
+    The argument is ``SERVICE=PATH`` or ``PATH``. In the second form, the service is guessed from
+    the file and directory names.
+    """
     named, _, path = said.rpartition("=")
     parts = (
         [named] if named else [Path(path).name.partition(".")[0], *reversed(Path(path).parts[:-1])]

@@ -1,4 +1,4 @@
-"""``main.py backup``: saves a running or stopped instance to a single file."""
+"""``main.py admin backup``: saves the data directory of a running or stopped instance to one file."""
 
 import argparse
 import shlex

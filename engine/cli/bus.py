@@ -1,4 +1,4 @@
-"""``main.py bus``: runs one server of a clustered message bus, for a swarm on several machines."""
+"""``main.py serve bus``: runs one server of the message bus, for a swarm on several machines."""
 
 import argparse
 from pathlib import Path
@@ -63,7 +63,7 @@ def _name(text: str) -> str:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Wait until the swarm is bootstrapped, then run the bus server."""
+    """Wait for the swarm's initial setup to finish, then run the message bus server."""
     for folder in (args.run_dir, args.private_dir):
         if not folder.is_dir():
             raise CommandError(f"{folder}: no such folder", exit_code=2)

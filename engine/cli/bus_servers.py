@@ -1,4 +1,4 @@
-"""``main.py place bus``: list, allow and deny the nodes that run a server of the bus."""
+"""``main.py node bus``: shows and controls which nodes may run a message bus server."""
 
 import argparse
 
@@ -15,7 +15,7 @@ __all__ = ["add_bus_arguments", "allow_bus_server", "describe_bus_server", "run_
 
 
 def add_bus_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare the arguments of ``place bus``."""
+    """Add the arguments of ``node bus``."""
     parser.add_argument(
         "name", nargs="?", help="allow this node to run a bus server (default: list the servers)"
     )
@@ -26,7 +26,7 @@ def add_bus_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run_bus(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
-    """List the bus servers, or allow or deny one, depending on the arguments.
+    """List the message bus servers or, if a node is named, allow or forbid it to run one.
 
     Raises:
         CommandError: There is no such node, or the engine is on another host.
@@ -43,7 +43,10 @@ def run_bus(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
 
 
 def describe_bus_server(paths: DataPaths, node: str) -> str:
-    """Return whether ``node`` runs, may run or asks to run a bus server; empty for none of these."""
+    """Return a status text: ``node`` runs a message bus server, may run one, or has asked to.
+
+    Return "" if none of these applies.
+    """
     servers = BusServers(paths)
     active, requested = servers.active(node), servers.requested(node)
     parts = [f"bus server at {active.callers}"] if active is not None else []
@@ -57,7 +60,7 @@ def describe_bus_server(paths: DataPaths, node: str) -> str:
 
 
 async def allow_bus_server(paths: DataPaths, node: AuthorId) -> None:
-    """Allow ``node`` to run a server of the bus."""
+    """Allow ``node`` to run a message bus server."""
     BusServers(paths).allow(node, await _key_of(paths, node))
     print(f"{node}: {describe_bus_server(paths, node)}", flush=True)
 

@@ -1,4 +1,4 @@
-"""Shared options and error handling for the commands that run one component of the swarm.
+"""Shared options and error handling for commands that run one server process, such as an agent.
 
 Read-only commands import this module too, also on platforms where no component can be loaded.
 """
@@ -41,7 +41,7 @@ Runner = Callable[[Coroutine[None, None, None]], None]
 
 
 def add_required_data_dir(parser: argparse.ArgumentParser) -> None:
-    """Add a required ``--run-dir`` option."""
+    """Add a required ``--data-dir`` option."""
     add_renamed_flag(
         parser,
         "--data-dir",
@@ -54,7 +54,7 @@ def add_required_data_dir(parser: argparse.ArgumentParser) -> None:
 
 
 def add_optional_data_dir(parser: argparse.ArgumentParser) -> None:
-    """Add an optional ``--run-dir`` option, for a command that uses ``find_instance``."""
+    """Add an optional ``--data-dir`` option, which defaults to the newest running instance."""
     add_renamed_flag(
         parser,
         "--data-dir",
@@ -139,7 +139,9 @@ def paths_of(args: argparse.Namespace) -> DataPaths:
 
 
 def private_dir_of(args: argparse.Namespace) -> Path | None:
-    """Return the private directory of a process that uses an external bus, or None otherwise.
+    """Return the ``--private-dir`` directory, for files that other machines must not read, or None.
+
+    The option is given only together with ``--bus``, which selects an external message bus.
 
     Raises:
         CommandError: Only one of ``--bus`` and ``--private-dir`` was given.
@@ -155,7 +157,7 @@ def private_dir_of(args: argparse.Namespace) -> Path | None:
 
 
 def find_instance(run_dir: Path | None) -> DataPaths:
-    """Return the paths for ``run_dir``, or for the newest running instance if it is None.
+    """Return the paths of the data directory ``run_dir``, by default the newest running instance's.
 
     Raises:
         CommandError: No instance is running.
@@ -175,12 +177,12 @@ def run_component(
     run: Runner = asyncio.run,
     outlast: Callable[[], Awaitable[None]] | None = None,
 ) -> int:
-    """Run a component until its parent closes standard input, or it is asked to stop.
+    """Run a server process's main coroutine until standard input closes or it is asked to stop.
 
     Args:
-        part: The component's main coroutine.
+        part: The main coroutine, for example of an agent or the actuator.
         run: The function that creates the event loop and runs the coroutine.
-        outlast: If given, the component outlives its parent until this coroutine returns.
+        outlast: If given, the process outlives its parent until this coroutine returns.
 
     Raises:
         CommandError: A file in the data directory is invalid. The message names it and the fix.
@@ -205,7 +207,7 @@ def run_component(
 async def _until_asked_to_stop(
     part: Coroutine[None, None, None], outlast: Callable[[], Awaitable[None]] | None
 ) -> None:
-    """Run ``part`` and cancel it when the process is asked to stop. Return after it has cleaned up."""
+    """Run the coroutine ``part`` until the process is asked to stop, then cancel it and await cleanup."""
     from engine.core.process.parent_watch import shutdown_event
 
     orphaned = asyncio.Event() if outlast is not None else None

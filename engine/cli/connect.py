@@ -274,9 +274,10 @@ def _fleet_name(services: Sequence["DiscoveredService"]) -> str:
 def _configured_probe(
     file: Path, found: "ScanResult"
 ) -> "tuple[DiscoveredEntryPoint | None, bool]":
-    """Return the probe from ``file`` (or else the discovered one) and whether the file lists calls.
+    """Return the synthetic probe to use, and whether the settings ``file`` lists calls between services.
 
-    Errors in the file are ignored here. ``add_to_settings`` reports them.
+    The probe comes from the file or, if the file has none, from the discovery result ``found``.
+    Errors in the file are ignored here; ``add_to_settings`` reports them.
     """
     from engine.config.discovery.probe_target import service_for_url
     from engine.config.loader import read_settings
@@ -296,7 +297,10 @@ def _configured_probe(
 
 
 def _probe_warning(written: "ProbeConfig", found: "ScanResult", known: Container[str] = ()) -> str:
-    """Return a warning if the configured probe fails and discovery found a better one."""
+    """Return a warning if the synthetic probe in the settings fails and discovery found a better one.
+
+    ``written`` is the probe in the settings, and ``found`` is the discovery result.
+    """
     from engine.cli.doctor_probe import examine_probe
     from engine.cli.finding import DoctorStatus
     from engine.config.discovery.settings_text import probe_table_text
@@ -325,7 +329,7 @@ def _probe_warning(written: "ProbeConfig", found: "ScanResult", known: Container
 def add_to_settings(
     args: argparse.Namespace, found: "ScanResult", questions: TerminalPrompter
 ) -> None:
-    """Show discovered items that the settings file lacks, and add them if the user agrees."""
+    """Show newly discovered services, calls and probe, and add them to the settings if the user agrees."""
     from engine._compat.settings import read_aliased_toml
     from engine.config.discovery.settings_diff import new_and_missing_services, new_calls
     from engine.config.discovery.settings_text import call_text, probe_table_text, services_text
@@ -365,7 +369,7 @@ def add_to_settings(
 
 
 def _set_mode(file: Path, mode: str) -> None:
-    """Set every risk level in the ``[automation]`` section of ``file`` to ``mode``.
+    """Set the automation ``mode`` (observe, ask or auto) for all risk levels in the settings ``file``.
 
     Raises:
         CommandError: The policy is in another file.

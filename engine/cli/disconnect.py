@@ -1,4 +1,4 @@
-"""``main.py disconnect``: uninstalls what ``connect --keep`` installed."""
+"""``main.py admin uninstall``: removes the service that ``connect --install`` installed."""
 
 import argparse
 from pathlib import Path
@@ -20,7 +20,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Uninstall the service and print what remains."""
+    """Uninstall the engine's system service, and print which files and permissions are left over."""
     from engine.cli.applied_permissions import print_permission_cleanup
     from engine.cli.install import uninstall_engine
 

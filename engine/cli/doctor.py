@@ -72,7 +72,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Print all findings. Return 1 if something required is missing, otherwise 0."""
+    """Run all checks and print the results. Return 1 if something required is missing, otherwise 0."""
     findings = []
     for finding in _all_findings(args.config, args.run_dir):
         findings.append(finding)
@@ -105,7 +105,7 @@ def _all_findings(config: Path | None, run_dir: Path | None) -> Iterator[DoctorF
 
 
 def format_finding(finding: DoctorFinding, *, plain: bool) -> str:
-    """Format a finding for printing, with its fix on a separate line."""
+    """Format one check result for printing, with the suggested fix on a separate line."""
     glyph = "" if plain else f"{finding.status.glyph} "
     # The detail contains untrusted text from services, tools and files.
     line = f"{glyph}{finding.status.word:<9}{finding.name:<16} {one_line(finding.detail)}"
@@ -114,7 +114,7 @@ def format_finding(finding: DoctorFinding, *, plain: bool) -> str:
 
 
 def examine() -> Iterator[DoctorFinding]:
-    """Check the installation, in the order in which problems must be fixed."""
+    """Check Python, packages and server programs on this machine, starting with the most basic."""
     yield _python()
     yield _packages()
     if sys.platform != "linux":
@@ -169,9 +169,11 @@ def _check_demo() -> Iterator[DoctorFinding]:
 def _server(
     name: str, program: Path | None, mend: str, lacking: DoctorStatus = DoctorStatus.MISSING
 ) -> DoctorFinding:
-    """Check that a server binary starts.
+    """Check that the server binary ``program`` (such as NATS or Redis) starts, with ``--version``.
 
-    If the server's user cannot read the binary, the instance copies it at startup.
+    ``mend`` is the fix to suggest and ``lacking`` the status to report if it does not start. Read
+    permission for the server's user is not checked: the instance copies an unreadable binary at
+    startup.
     """
     if program is None:
         return DoctorFinding(name, lacking, "no binary found", mend)

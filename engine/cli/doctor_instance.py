@@ -41,7 +41,10 @@ def newest_data_dir() -> Path | None:
 
 
 def examine_instance(root: Path) -> Iterator[DoctorFinding]:
-    """Check the sources, services, agents, actuator and notifications of the instance at ``root``."""
+    """Check the health of the running instance whose data directory is ``root``.
+
+    This covers its telemetry sources, services, agents, actuator and notifications.
+    """
     state, why = asyncio.run(read_state(EngineLocator(root)))
     if state is None:
         mend = f"main.py engine --run-dir {root}"
@@ -65,7 +68,10 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
 
 
 def outage_findings(state: ScreenState, now_ms: int) -> Iterator[DoctorFinding]:
-    """Warn of a probe that fails and of each open incident. Neither changes the exit code."""
+    """Yield a warning for a failing synthetic probe and for each open incident.
+
+    These warnings do not change the exit code of ``doctor``.
+    """
     for link in state.links.values():
         if link.caller == USERS and link.health in (Health.BROKEN, Health.WARN):
             since = f", first seen {_ago(now_ms - link.since_ms)}" if link.since_ms else ""

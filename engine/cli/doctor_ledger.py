@@ -15,13 +15,16 @@ _NAME = "ledger"
 
 
 def ledger_faults(notices: Iterable[str]) -> Iterator[DoctorFinding]:
-    """Report that a running engine cannot write or follow its ledger, from the engine's ``notices``."""
+    """Yield a finding if the engine's status messages ``notices`` say it cannot update its ledger."""
     if (fault := fault_in(notices)) is not None:
         yield DoctorFinding(_NAME, DoctorStatus.MISSING, fault.why, fault.remedy)
 
 
 def examine_ledger(root: Path) -> Iterator[DoctorFinding]:
-    """Report gaps in the ledger of the data directory ``root``. Signatures are left to ``verify``."""
+    """Report entries that are missing from the ledger in the data directory ``root``.
+
+    Signatures are not checked; ``admin verify`` does that.
+    """
     path = DataPaths(root).engine_ledger
     if not path.exists():
         return

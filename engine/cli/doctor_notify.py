@@ -37,7 +37,10 @@ _CHANNEL_SECRETS = {
 def examine_notify(
     tell: NotifyConfig, handover: EscalationConfig | None = None
 ) -> Iterator[DoctorFinding]:
-    """Check each notification channel and the on-call schedule. ``handover`` also counts as paging."""
+    """Check each notification channel and the on-call schedule in the ``[notify]`` settings ``tell``.
+
+    A channel in the ``[handover]`` escalation settings, ``handover``, also counts as a way to page someone.
+    """
     secrets, called = Secrets(tell.secrets), {step.by for step in tell.steps}
     for way in NotifierProcessConfig(tell).ways:
         yield from _check_channel(way, tell, secrets)
@@ -82,7 +85,7 @@ def examine_notify(
 
 
 def examine_handover(handover: EscalationConfig) -> Iterator[DoctorFinding]:
-    """Report the ``[handover]`` channel if it is configured. It needs no secret."""
+    """Report the escalation channel in the ``[handover]`` settings, if there is one. It needs no secret."""
     if NotifierProcessConfig(handover=handover).ways:
         yield from _check_channel(HANDOVER, NotifyConfig(), Secrets())
 

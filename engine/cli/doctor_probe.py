@@ -12,7 +12,7 @@ from engine.telemetry.samples import HealthCheckResult
 
 
 async def examine_probe(settings: ProbeConfig) -> DoctorFinding:
-    """Send the probe once, as the agents do, and report the result and any redirect."""
+    """Request the synthetic probe's URL once, as the agents do, and report the result and any redirect."""
     trust = Trust(settings.ca_file, settings.verify_tls)
     timeout = aiohttp.ClientTimeout(total=REQUEST_TIMEOUT_MS / 1_000)
     async with aiohttp.ClientSession(timeout=timeout) as session:

@@ -77,7 +77,7 @@ def examine_settings(file: Path) -> Iterator[DoctorFinding]:
 
 
 def _old_names(settings: EngineSettings, file: Path) -> Iterator[DoctorFinding]:
-    """List the old names in the settings file, and in the fleet and policy files that it refers to."""
+    """Report settings that use an outdated name, in the settings file and its fleet and policy files."""
     files: dict[FileKind, str] = {
         "settings": file.name,
         "fleet": settings.fleet,
@@ -124,7 +124,7 @@ def _listens(host: str, port: int) -> bool:
 
 
 async def _prometheus(server: PrometheusConfig) -> DoctorFinding:
-    """Send a query with the same credentials as the agents."""
+    """Check that the Prometheus ``server`` answers a test query, using the agents' credentials."""
     import aiohttp
 
     from engine.telemetry.adapters.prometheus_api import REFUSALS, headers_of, refusal_reason

@@ -14,7 +14,9 @@ __all__ = ["validate_settings_text", "write_settings_text"]
 def validate_settings_text(
     text: str, file: Path, read: Callable[[Path], object] | None = None
 ) -> None:
-    """Check that ``text`` would be accepted by ``read``, which defaults to the settings loader.
+    """Check that ``text`` is valid content for the settings ``file``, without changing that file.
+
+    ``read`` is the parser to check with. It defaults to the settings loader.
 
     Raises:
         CommandError: The text is invalid.

@@ -1,4 +1,4 @@
-"""``main.py engine``: runs the bus, agents, actuator, ledger and stream without a UI."""
+"""``main.py serve engine``: runs the message bus, agents, actuator and ledger without a UI."""
 
 import argparse
 import os
@@ -189,7 +189,10 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _register(args: argparse.Namespace, paths: DataPaths) -> Path | None:
-    """Let commands find this instance without ``--run-dir``. Return the file to remove at the end."""
+    """Register this instance so that commands find it without ``--data-dir``.
+
+    Return the registration file, which the caller deletes on exit, or None if none was written.
+    """
     if args.config is not None:
         return local_instances.register(paths, os.getpid())
     if not paths.settings.exists():
@@ -233,7 +236,10 @@ def _change_owner(args: argparse.Namespace, paths: DataPaths) -> int:
 
 
 def _prepare_instance(args: argparse.Namespace) -> tuple[DataPaths, int]:
-    """Return the data directory paths and the swarm size. Prepare the directory from ``--config``, if given."""
+    """Return the data directory paths and the number of agents.
+
+    If ``--config`` is given, first set up the data directory from that settings file.
+    """
     if bool(args.bus) != (args.actuator is not None):
         raise CommandError("--bus and --actuator belong together: name both, or none", exit_code=2)
     if args.operator and not args.bus:

@@ -1,4 +1,4 @@
-"""Selects a command's engine: a local instance, or a remote engine that accepts the user's key."""
+"""Selects the engine that a command talks to: one on this machine, or a remote one."""
 
 import argparse
 import asyncio
@@ -26,7 +26,7 @@ REMOTE_READ_TIMEOUT_S = 110.0
 
 
 def add_engine_arguments(parser: argparse.ArgumentParser) -> None:
-    """Add ``--run-dir`` and ``--connect``, for a command that also works remotely."""
+    """Add ``--data-dir`` and ``--connect``, which select a local or a remote engine."""
     which = parser.add_mutually_exclusive_group()
     add_renamed_flag(
         which,
@@ -51,7 +51,9 @@ def add_connect(parser: argparse._ActionsContainer) -> None:
 
 
 def run_remotely(args: argparse.Namespace) -> int | None:
-    """Run a read-only command on a remote engine and return the exit code, or None if it is local.
+    """Run a read-only command on the remote engine that ``args`` selects, and return the exit code.
+
+    Return None without running anything if ``args`` selects no remote engine.
 
     Raises:
         CommandError: The engine does not respond, or the command cannot run remotely.
@@ -68,7 +70,7 @@ def run_remotely(args: argparse.Namespace) -> int | None:
 
 
 def remote_output(afar: RemoteEngine, words: Sequence[str], columns: int = 0) -> str:
-    """Run the command ``words`` on the remote engine's host and return its output.
+    """Run the command line ``words`` on the host of the remote engine ``afar`` and return its output.
 
     Raises:
         CommandError: The engine does not respond, or the command cannot run remotely.

@@ -17,9 +17,10 @@ TIMEOUT_S = 5.0
 async def read_state(
     engine: EngineLocator | RemoteEngine, until: Callable[[ScreenState], bool] = lambda _: True
 ) -> tuple[ScreenState | None, str]:
-    """Return the first state that satisfies ``until``, or the newest one when the time is up.
+    """Wait for a UI state from the engine that satisfies the predicate ``until``.
 
-    If no state arrives, return None and the reason.
+    Returns:
+        That state, or the newest one on timeout, or None if none arrived; and the last connection error.
     """
     newest: ScreenState | None = None
     reason, done = "", asyncio.Event()

@@ -54,9 +54,9 @@ def _is_installed(package: str) -> bool:
 
 
 def install_command(extras: Iterable[str] = ()) -> str:
-    """Return the shell command that completes an installed copy and adds ``extras``.
+    """Return the shell command that installs this program's missing dependencies and its ``extras``.
 
-    The command uses the source that this copy was installed from: a URL or a package index.
+    The command uses the source that the program was installed from: a URL or a package index.
     """
     extras = tuple(extras)
     ours = _distribution()
@@ -90,13 +90,19 @@ def remote_install_hint() -> str:
 
 
 def _distribution() -> importlib.metadata.Distribution | None:
-    """Return the distribution that provides our entry point. Its name depends on the publisher."""
+    """Return the installed Python distribution that provides this program, or None.
+
+    It is found by its console script, because its name depends on who published it.
+    """
     scripts = importlib.metadata.entry_points(group="console_scripts", name=PACKAGE)
     return next((it.dist for it in scripts if it.value == ENTRY), None)
 
 
 def _origin(ours: importlib.metadata.Distribution) -> str:
-    """Return the `` @ URL`` suffix for this copy's requirement, or "" if it came from an index."""
+    """Return the `` @ URL`` suffix with which pip reinstalls the distribution ``ours`` from its source.
+
+    Return "" if it was installed from a package index.
+    """
     text = ours.read_text("direct_url.json")
     if text is None:
         return ""
@@ -138,7 +144,7 @@ def ensure(extras: Iterable[str], packages: Iterable[str], *, install: bool) -> 
 
 
 def _pins_of(extras: Iterable[str]) -> str:
-    """Return the pinned requirements of ``extras``, with hashes and without the base packages."""
+    """Return hash-pinned pip requirements for the optional ``extras``, without the base packages."""
     base = {_name_of(pin) for pin in _pins("base")}
     found = dict.fromkeys(pin for extra in extras for pin in _pins(extra))
     return "\n".join(pin for pin in found if _name_of(pin) not in base)
@@ -154,7 +160,7 @@ def _name_of(pin: str) -> str:
 
 
 def _use_extras_dir(extras: list[str], said: str, *, install: bool) -> None:
-    """Add the cache directory for ``extras`` to the import path, installing into it on first use.
+    """Make the optional ``extras`` importable from a cache directory, installing them on first use.
 
     Raises:
         CommandError: The directory is missing, and installing is not allowed or fails.
@@ -187,7 +193,7 @@ def _use_extras_dir(extras: list[str], said: str, *, install: bool) -> None:
 
 
 def _install_into(folder: Path, pins: str, said: str, remedy: str) -> None:
-    """Install ``pins`` into ``folder`` atomically."""
+    """Install the pip requirements ``pins`` into ``folder`` atomically."""
     with tempfile.TemporaryDirectory(dir=folder.parent, prefix="part-") as scratch:
         whole = Path(scratch, "packages")
         _install(pins, said, remedy, "--no-deps", "--target", str(whole))
@@ -197,7 +203,7 @@ def _install_into(folder: Path, pins: str, said: str, remedy: str) -> None:
 
 
 def _install(pins: str, said: str, remedy: str, *options: str) -> None:
-    """Install ``pins`` and show the installer's output.
+    """Install the pip requirements ``pins`` and show the installer's output.
 
     Raises:
         CommandError: There is no installer, or it failed.
@@ -214,7 +220,7 @@ def _install(pins: str, said: str, remedy: str, *options: str) -> None:
 
 
 def installer(remedy: str) -> list[str]:
-    """Return the install command for this Python: its pip, else uv, else the bundled pip wheel.
+    """Return the command that installs Python packages: pip, else uv, else Python's bundled pip wheel.
 
     Raises:
         CommandError: None of them is available.

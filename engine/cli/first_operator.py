@@ -1,4 +1,4 @@
-"""``operator enrol``: become the first operator of a deployment that was bootstrapped without one."""
+"""``access enrol``: makes the user the first operator of a deployment that was set up without one."""
 
 import asyncio
 import secrets
@@ -64,7 +64,10 @@ async def _other_operators(afar: RemoteEngine) -> list[str] | None:
 
 
 async def _claim(afar: RemoteEngine) -> str:
-    """Send the proof that this user holds the key; return the refusal, if any."""
+    """Ask the engine to make this user its first operator, with proof that the user holds the key.
+
+    Return the reason if the engine refuses, otherwise "".
+    """
     known = afar.known
 
     def command() -> SignedCommand:

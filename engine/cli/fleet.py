@@ -1,4 +1,4 @@
-"""``main.py fleet``: shows the monitored services, and changes them through the ledger."""
+"""``main.py fleet``: shows or changes the list of monitored services. The ledger records changes."""
 
 import argparse
 from collections.abc import Callable, Iterator
@@ -113,7 +113,11 @@ def _add_change_arguments(
     operands: dict[str, str],
     config: str = argparse.SUPPRESS,
 ) -> None:
-    """Add ``operands``, given as name and help text. ``run`` reports missing and extra ones."""
+    """Add the arguments of the ``fleet`` subcommand named ``word``.
+
+    ``operands`` maps each positional argument's name to its help text. ``run`` reports missing and
+    extra arguments.
+    """
     parser.usage = f"%(prog)s [options] {' '.join(operands)}"
     shown = [*operands.items(), ("NAME", argparse.SUPPRESS)]
     for dest, (metavar, text) in zip(("file", "name"), shown, strict=False):
@@ -124,7 +128,7 @@ def _add_change_arguments(
 
 
 def run(args: argparse.Namespace) -> int:
-    """Show the instance's fleet, or change it.
+    """Show or change the list of monitored services, depending on the subcommand.
 
     Raises:
         CommandError: The file is invalid, the engine does not respond, or the change is rejected.
@@ -171,10 +175,10 @@ def add_service_alias(
     run_dir: Path | None = None,
     tell: Callable[[str], None] | None = None,
 ) -> None:
-    """Add ``alias`` to ``service`` in the settings, and apply it to the instance that uses them.
+    """Add ``alias`` as another name of ``service``, in the settings file and the running instance.
 
-    ``config`` defaults to the file that ``connect`` wrote in the working directory, or else to the
-    file that the instance was started with.
+    The settings file ``config`` defaults to the one that ``connect`` wrote in the working
+    directory, or else to the one that the instance was started with.
 
     Raises:
         CommandError: There is no such service, or another service has that name.
@@ -213,9 +217,9 @@ def add_service_alias(
 
 
 def resolve_unknown_name(run_dir: Path, service: str, name: str) -> str:
-    """Map the telemetry name ``name`` to ``service``, and return a message for the user.
+    """Make ``name``, an unknown service name seen in telemetry, an alias of ``service``.
 
-    If ``service`` is empty, the name is ignored from now on.
+    If ``service`` is empty, ignore the name from now on instead. Return a message for the user.
 
     Raises:
         CommandError: The change cannot be applied or written to the settings.
@@ -265,7 +269,7 @@ def _uses_settings(paths: DataPaths, config: Path, text: str) -> bool:
 async def _apply_alias(
     paths: DataPaths, service: str, alias: str, tell: Callable[[str], None]
 ) -> None:
-    """Apply one alias to the running instance, without any other edits in the settings file."""
+    """Add a service alias to the running instance, ignoring any other edits in the settings file."""
     asking = OperatorClient(paths)
     standing = await fetch_config_status(asking)
     if standing.fleet.spec(service) is None:
@@ -318,7 +322,10 @@ def format_fleet(fleet: Manifest) -> Iterator[str]:
 
 
 def _with_previous_modes(wanted: Manifest, before: Manifest) -> Manifest:
-    """Return ``wanted``, keeping each service's modes from ``before`` if the file sets none."""
+    """Return the new service list ``wanted``, with automation modes filled in from the old one.
+
+    A service that has no modes (observe, ask or auto) in ``wanted`` keeps those it had in ``before``.
+    """
     old = {spec.name: spec.may for spec in before.service}
     services = tuple(
         msgspec.structs.replace(spec, may=spec.may or old.get(spec.name, {}))
@@ -352,7 +359,10 @@ async def _apply_fleet(
     wanted: Manifest,
     tell: Callable[[str], None],
 ) -> None:
-    """Store ``settings``, submit the fleet ``wanted``, and wait until the change takes effect."""
+    """Change the running instance's service list to ``wanted``, and wait until that takes effect.
+
+    The settings text ``settings`` is first written to the data directory.
+    """
     former = paths.settings.read_bytes() if paths.settings.exists() else None
     # Write the settings first, because processes read them as soon as the new epoch begins.
     replace_file(paths.settings, settings)

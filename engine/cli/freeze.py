@@ -1,4 +1,4 @@
-"""``main.py freeze`` and ``main.py thaw``: stop and resume all automation, even without a quorum.
+"""``main.py freeze`` and ``main.py unfreeze``: stop and resume all automation, even without a quorum.
 
 The operator's signed command goes straight to the actuator's socket, which needs neither a quorum
 nor the bus. It is then submitted to the log, if that is reachable, so that agents and UI clients
@@ -57,7 +57,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Freeze or unfreeze, depending on the command name."""
+    """Stop all automatic actions (``freeze``) or allow them again (``unfreeze``)."""
     node = _node_here(args)
     if node is not None and args.run_dir is not None:
         return _freeze_on_node(node, args)
@@ -87,7 +87,10 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _node_here(args: argparse.Namespace) -> list[Path] | None:
-    """Return the data directories of this host's nodes, or None if the options select another target."""
+    """Return the data directories of the swarm nodes on this machine, whose keys can sign a freeze.
+
+    Return None if there are none, or if the options select another target.
+    """
     if args.actuator or args.key or args.connect:
         return None
     if args.run_dir is not None:
@@ -114,7 +117,7 @@ def _freeze_on_node(folders: list[Path], args: argparse.Namespace) -> int:
 
 
 def _send_remote(afar: RemoteEngine, args: argparse.Namespace, node: list[Path] | None) -> int:
-    """Send the command to a remote engine, which forwards it to the actuator and then to the log."""
+    """Send the freeze or unfreeze to a remote engine, which passes it to the actuator and the agents."""
     if args.actuator or args.key:
         raise CommandError(
             "--actuator and --key need a run's folder here: add --run-dir DIR", exit_code=2
@@ -141,7 +144,7 @@ def _send_remote(afar: RemoteEngine, args: argparse.Namespace, node: list[Path] 
 
 
 async def _confirm_remote(afar: RemoteEngine, *, frozen: bool) -> None:
-    """Print which nodes have confirmed the command to the remote engine."""
+    """Print which nodes have confirmed the freeze or unfreeze, according to the remote engine."""
 
     def result(state: ScreenState) -> dict[str, bool]:
         nodes = (it for it in state.nodes.values() if it.role is NodeRole.NODE)
@@ -184,7 +187,7 @@ async def _send_local(
 
 
 async def _record(paths: DataPaths, operator: Operator, signed: bytes, *, frozen: bool) -> None:
-    """Publish the command to the nodes and the agents, and print which nodes confirm it."""
+    """Publish the signed freeze or unfreeze to all nodes and agents, and print which nodes confirm it."""
     # Installed only where an instance runs. The import takes seconds on a busy machine, so it is
     # outside the timeout.
     from engine.consensus.bus.nats import NatsBus

@@ -28,12 +28,12 @@ REPEAT_EVERY_S = 0.25
 
 
 def newest_constitution(paths: DataPaths) -> Genesis:
-    """Return the configuration of the newest epoch that the data directory has proof of."""
+    """Return the newest cluster configuration (members and keys) that the data directory can verify."""
     return read_epoch_configs(paths.charters, read_genesis(paths.genesis), Ed25519Verifier())[-1]
 
 
 def print_confirmations(result: Mapping[str, bool], *, frozen: bool) -> None:
-    """Print which nodes confirmed, and what to do about the others."""
+    """Print which nodes confirmed the freeze or unfreeze, and what to do about those that did not."""
     confirmed = [name for name, has_confirmed in result.items() if has_confirmed]
     unconfirmed = result.keys() - confirmed
     print(f"confirmed by: {', '.join(sorted(confirmed)) or 'no node'}", flush=True)
@@ -51,15 +51,15 @@ def print_confirmations(result: Mapping[str, bool], *, frozen: bool) -> None:
 
 
 class Confirmations:
-    """Collects the signed freeze states that actuators publish, while a command waits for them."""
+    """A collector of the signed messages in which each node's actuator reports whether it is frozen."""
 
     def __init__(self, constitution: Genesis) -> None:
-        """Expect a state from each actuator of ``constitution``."""
+        """Expect a freeze status from each actuator in the cluster configuration ``constitution``."""
         self._constitution = constitution
         self.statuses: dict[AuthorId, FreezeStatus] = {}
 
     async def listen(self, bus: Bus) -> None:
-        """Subscribe to the freeze states on the bus."""
+        """Subscribe to the bus messages in which actuators report whether they are frozen."""
         await bus.subscribe(f"{FREEZE_SUBJECT}.*", self._receive)
 
     def _receive(self, _subject: str, payload: bytes) -> None:
@@ -68,7 +68,7 @@ class Confirmations:
             self.statuses[status.author] = status
 
     def result(self, *, frozen: bool, counter: int) -> dict[str, bool]:
-        """Return for each actuator whether it has confirmed the command with this counter."""
+        """Return, by node name, whether the node has confirmed the freeze or unfreeze numbered ``counter``."""
         return {
             node_name(author): author in self.statuses
             and self.statuses[author].confirms(frozen=frozen, counter=counter)
@@ -76,7 +76,10 @@ class Confirmations:
         }
 
     async def wait(self, *, frozen: bool, counter: int, known: AuthorId) -> dict[str, bool]:
-        """Wait until all nodes confirm or the timeout expires. ``known`` has already confirmed directly."""
+        """Wait until all nodes confirm the freeze or unfreeze, or time out. Return which nodes confirmed.
+
+        The actuator ``known`` counts as confirmed, because it has already replied directly.
+        """
         deadline_s = asyncio.get_running_loop().time() + CONFIRM_TIMEOUT_S
         while True:
             result = self.result(frozen=frozen, counter=counter) | {node_name(known): True}

@@ -1,4 +1,4 @@
-"""``freeze`` on a node, which works while the engine's host is down."""
+"""The ``freeze`` command when run on a node. It stops automation even if the engine's host is down."""
 
 import asyncio
 import logging
@@ -40,7 +40,7 @@ CONNECT_TIMEOUT_S = 15.0
 
 
 class NodeFreeze:
-    """A freeze that is signed with a node's key. That key can never unfreeze."""
+    """A command to stop all automation, signed with a node's key. A node's key can never unfreeze."""
 
     def __init__(self, papers: NodeCredentials) -> None:
         """Load the node's key and the list of its peers.
@@ -64,9 +64,10 @@ class NodeFreeze:
         """Whether this node's own actuator is frozen."""
 
     def freeze_here(self, after: int = 0) -> None:
-        """Sign a freeze that is newer than ``after`` and write it to the actuator's journal.
+        """Freeze this node: sign a freeze command and write it to the local actuator's journal.
 
-        The journal is the actuator's only record of a freeze, so this works whether or not its process runs.
+        The command gets a counter greater than ``after``. The journal is the actuator's only record
+        of a freeze, so this works whether or not the actuator is running.
         """
         self._sign(after)
         try:
@@ -103,7 +104,10 @@ class NodeFreeze:
             await asyncio.sleep(REPEAT_EVERY_S)
 
     def _overtake(self, statuses: Collection[FreezeStatus]) -> None:
-        """Sign again if a peer has a later unfreeze, which happens when this node's clock is behind."""
+        """Sign the freeze again if another node has an unfreeze with a later timestamp that would override it.
+
+        This happens when this node's clock is behind.
+        """
         limit = SystemClock().unix_ms() + MAX_AHEAD_MS
         unfrozen = (it.counter for it in statuses if not it.frozen and it.counter < limit)
         if (newest := max(unfrozen, default=0)) >= self._counter:

@@ -128,7 +128,10 @@ def _add_incident(parser: argparse.ArgumentParser) -> None:
 
 
 def add_ledger_arguments(parser: argparse.ArgumentParser, *, elsewhere: bool = False) -> None:
-    """Add the options that select a ledger. With ``elsewhere``, also add ``--connect``."""
+    """Add ``--data-dir`` and ``--ledger``, which select the ledger to read.
+
+    If ``elsewhere`` is true, also add ``--connect``, which selects a remote engine.
+    """
     place = parser.add_mutually_exclusive_group()
     add_renamed_flag(
         place,
@@ -174,7 +177,10 @@ def run(args: argparse.Namespace) -> int:
 
 
 def terminal_width(piped: int) -> int:
-    """Return the width of the local or remote user's terminal, or ``piped`` if there is none."""
+    """Return the width of the user's terminal in columns, or the default ``piped`` if there is none.
+
+    When the command runs on behalf of a remote user, this is the width of that user's terminal.
+    """
     if sys.stdout.isatty():
         return shutil.get_terminal_size().columns
     asked = os.environ.get(CLIENT_COLUMNS_ENV, "")
@@ -207,7 +213,9 @@ def default_data_dir() -> Path:
 
 
 def _find_incident_key(rows: Sequence[PastIncident], wanted: str | None) -> str:
-    """Return the key of the incident ``wanted``, or of the newest confirmed incident if it is None.
+    """Return the full ID of the incident that the user selected by ID or number in ``wanted``.
+
+    If ``wanted`` is None, select the newest incident that more than one agent has observed.
 
     Raises:
         CommandError: No incident matches, or several do.
@@ -331,7 +339,10 @@ def _template(path: Path | None) -> str | None:
 
 
 def _write_certificates(told: "Postmortem", ledger: Path, folder: Path) -> None:
-    """Write each certificate to ``folder``, with the epoch configurations needed to verify it."""
+    """Write the certificates (the agents' signed decisions) of the postmortem ``told`` to ``folder``.
+
+    The cluster configurations that are needed to verify them are written too.
+    """
     from engine.consensus.ledger.epoch_file import EPOCHS_FILE_NAME
     from engine.incidents.postmortem.sections import certificate_file
 

@@ -68,7 +68,10 @@ def probe_for_target(
     services: Sequence[DiscoveredService],
     context: KubeContext | None,
 ) -> DiscoveredEntryPoint | None:
-    """Return the probe ``promise`` with the address that works from where the engine will run."""
+    """Return the synthetic probe ``promise`` with a URL that the installed engine can reach.
+
+    The URL changes only if the engine will be installed inside a Kubernetes cluster.
+    """
     return for_in_cluster_engine(promise) if promise and _is_cluster(services, context) else promise
 
 
@@ -95,7 +98,7 @@ def uninstall_engine(config: Path) -> int:
 
 
 def _how_to_remove(config: Path, left: Sequence[str]) -> str:
-    """Return the command that removes the files in ``left``, or that stops an engine still using them."""
+    """Return advice on deleting the leftover files ``left``, or on first stopping an engine that uses them."""
     engine = DataPaths(data_dir_for(config)).engine
     if not is_locked(engine):
         return f"remove that too: rm -r {shlex.join(left)}"

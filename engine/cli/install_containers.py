@@ -61,7 +61,7 @@ def install_with_compose(config: Path, questions: TerminalPrompter) -> int:
 
 
 def host_view_for(config: Path) -> HostView:
-    """Return the mapping from this process's paths to host paths, after checking it covers ``config``.
+    """Return the mapping from container paths to host paths. The file ``config`` must exist on the host.
 
     Raises:
         CommandError: ``config`` exists only inside this container and would be lost with it.
@@ -75,7 +75,7 @@ def host_view_for(config: Path) -> HostView:
 
 
 def check_image(image: str) -> None:
-    """Require an image name.
+    """Check that the user has named a container image for the Kubernetes installation.
 
     Raises:
         CommandError: ``image`` is empty. The message explains how to build one.
@@ -126,7 +126,11 @@ def install_in_cluster(
 
 
 def _engine_namespace(workloads: Sequence[Kubernetes], context: KubeContext) -> str:
-    """Return the context's namespace if a workload runs there, or else the one with most workloads."""
+    """Return the Kubernetes namespace in which to install the engine.
+
+    It is the kubectl context's namespace if a monitored workload runs there, or else the namespace
+    with the most workloads.
+    """
     places = [it.namespace for it in workloads]
     if context.namespace in places or not places:
         return context.namespace
@@ -147,7 +151,9 @@ def _agreed(file: Path, text: str, question: str, questions: TerminalPrompter) -
 
 
 def remove(config: Path) -> Iterator[bool]:
-    """Uninstall the engine for ``config``. Yield whether it was installed, for Compose and Kubernetes.
+    """Uninstall the engine for the settings file ``config`` from Docker Compose and Kubernetes.
+
+    Yield two booleans: whether it was installed with Compose, then whether with Kubernetes.
 
     Raises:
         CommandError: Docker or ``kubectl`` fails.

@@ -55,7 +55,7 @@ class Unit(NamedTuple):
 
 
 def install_units(config: Path, questions: TerminalPrompter) -> int:
-    """Install and start the engine's units. They are shown before they are written.
+    """Install and start the engine's systemd units, after showing them to the user for confirmation.
 
     Raises:
         CommandError: ``systemctl`` fails, or the engine does not start.
@@ -105,7 +105,9 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
 
 
 def install_node(folder: Path, questions: TerminalPrompter) -> int:
-    """Install and start the unit for the node in ``folder``. It is shown before it is written.
+    """Install and start a systemd unit for the node whose data directory is ``folder``.
+
+    The unit file is first shown to the user for confirmation.
 
     Raises:
         CommandError: The machine does not use systemd, or ``systemctl`` fails.
@@ -133,7 +135,9 @@ def install_node(folder: Path, questions: TerminalPrompter) -> int:
 
 
 def uninstall_node(folder: Path) -> bool:
-    """Stop and remove the unit of the node in ``folder``. Return whether there was one.
+    """Stop and remove the systemd unit of the node whose data directory is ``folder``.
+
+    Return whether there was such a unit.
 
     Raises:
         CommandError: ``systemctl`` fails.
@@ -152,7 +156,10 @@ def uninstall_node(folder: Path) -> bool:
 
 
 def node_unit_path(folder: Path, units: Path) -> Path:
-    """Return the path, in the directory ``units``, of the unit for the node in ``folder``."""
+    """Return the path of a node's systemd unit file in the directory ``units``.
+
+    ``folder`` is the node's data directory.
+    """
     return units / f"{PACKAGE}-place-{folder.name}.service"
 
 

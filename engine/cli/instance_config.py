@@ -1,4 +1,4 @@
-"""Finds the data directory for a settings file, and the settings that are not yet in effect there."""
+"""Finds a settings file's data directory, and the edits that its instance has not applied yet."""
 
 from collections.abc import Container, Iterator
 from pathlib import Path
@@ -45,7 +45,9 @@ class PendingSettings(msgspec.Struct, frozen=True):
 
 
 def pending_settings(paths: DataPaths, config: Path) -> PendingSettings:
-    """Return the changes in ``config`` that are not in effect at ``paths``. A new instance has none.
+    """Return the service and policy changes in the settings file ``config`` that are not yet applied.
+
+    ``paths`` is the instance's data directory. A new instance has no pending changes.
 
     Raises:
         Malformed: The file is invalid.
@@ -74,7 +76,7 @@ class ActiveConfig(msgspec.Struct, frozen=True):
 
 
 def read_active_config(paths: DataPaths) -> ActiveConfig | None:
-    """Return the instance's effective fleet and policy, or None if it is new or damaged."""
+    """Return the service list and policy in effect, or None if the data directory is new or damaged."""
     if not paths.genesis.exists():
         return None
     try:
@@ -94,7 +96,7 @@ def read_active_config(paths: DataPaths) -> ActiveConfig | None:
 
 
 def _comparable_manifest(manifest: Manifest, pinned: Container[str]) -> Manifest:
-    """Return ``manifest`` without the fields that a comparison must ignore.
+    """Return the service list ``manifest`` without the fields that do not count as a settings change.
 
     These are releases, trust modes and how each call was discovered. Resource bindings are kept
     only for the services in ``pinned``.

@@ -190,7 +190,10 @@ def _read_invitation_text(args: argparse.Namespace) -> str:
 
 
 def _update_addresses(papers: NodeCredentials, args: argparse.Namespace) -> bool:
-    """Store a new engine or bus address. Return True if the running node process will pick it up."""
+    """Store the new addresses given with ``--address`` (the engine) or ``--bus`` (this node's bus server).
+
+    Return True if nothing else needs doing, because the running node process will read them.
+    """
     if args.at:
         papers.find_engine(args.at)
     if args.bus:

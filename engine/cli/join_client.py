@@ -1,4 +1,7 @@
-"""A node's side of joining: the requests to the engine, retried across epoch changes and restarts."""
+"""The client with which a machine joins a swarm as a node.
+
+It retries its requests across configuration changes and engine restarts.
+"""
 
 import asyncio
 import secrets
@@ -65,7 +68,9 @@ class JoinCredential(NamedTuple):
         return f"get a new one on the engine's host: main.py place {command}"
 
     def certificate(self, timeout_s: float) -> str:
-        """Return the engine's certificate. With a token, retry, since this host may boot before the engine.
+        """Fetch the engine's TLS certificate and check it against the invitation or join token.
+
+        With a join token, retry for up to ``timeout_s``, since this host may boot before the engine.
 
         Raises:
             CommandError: The engine does not respond, or has a different certificate.
@@ -82,7 +87,7 @@ class JoinCredential(NamedTuple):
 
 
 class _RetryStatusPrinter:
-    """Prints the state of a retry loop when it changes."""
+    """A printer for the status messages of a retry loop that skips consecutive duplicates."""
 
     def __init__(self) -> None:
         self._last = ""
@@ -94,7 +99,7 @@ class _RetryStatusPrinter:
 
 
 class JoinClient:
-    """Polls the engine until this node's key and services are in effect."""
+    """A joining node's client, which polls the engine until the swarm accepts its key and services."""
 
     def __init__(
         self,
@@ -104,7 +109,10 @@ class JoinClient:
         *,
         outside: bool = False,
     ) -> None:
-        """Use ``credential`` until the node's own key is accepted. Pass None for a node that has joined."""
+        """Authenticate with the invitation or token ``credential`` until the node's own key is accepted.
+
+        Pass None for a node that has already joined.
+        """
         self._papers = papers
         self._credential = credential
         self._token = credential if credential is not None and credential.is_token else None
@@ -150,7 +158,10 @@ class JoinClient:
             await self._pause(state)
 
     async def ask(self, found: NodeInventory) -> NodeResponse:
-        """Send a join request with whichever key the engine accepts now, and return the response.
+        """Send the engine a join request that lists this node's services ``found``, and return the response.
+
+        The request is signed with the node's own key or, if that is not accepted yet, the
+        invitation's or token's key.
 
         Raises:
             CommandError: The engine accepts neither key, or does not respond in time.
@@ -181,7 +192,10 @@ class JoinClient:
             await asyncio.sleep(RETRY_S)
 
     async def _ask_once(self, found: NodeInventory) -> NodeResponse | None:
-        """Try the node's own key, then the credential; None if the engine accepts neither."""
+        """Send one join request, signed with the node's own key or else the invitation's or token's.
+
+        Return the engine's response, or None if it accepts neither key.
+        """
         keys = [None] if self._credential is None else [None, self._credential.signer]
         for key in keys:
             token = self._token.invitation.person if key and self._token else None
@@ -197,7 +211,10 @@ class JoinClient:
         return None
 
     async def _enrol(self, welcome: NodeResponse, found: NodeInventory) -> str:
-        """Submit the node's key if it has a token, and return a description of what it is waiting for."""
+        """Ask the swarm to register this node's key, if the node is joining with a token.
+
+        Return a status message that says what the node is waiting for.
+        """
         if self._token is None and not welcome.pending:
             return f"waiting for main.py place add {self._papers.known.person} on the engine's host"
         is_due = time.monotonic() >= self._submitted_s + RESUBMIT_AFTER_S
@@ -215,7 +232,10 @@ class JoinClient:
         return "waiting for the agents to add this node"
 
     async def _submit(self, token: JoinCredential, found: NodeInventory) -> str:
-        """Send the node's key and services, signed with the token; return the refusal, if any."""
+        """Ask the swarm to register this node's key and services, signing with the join ``token``.
+
+        Return the reason if the request is refused, otherwise "".
+        """
         known, own = self._papers.known, self._papers.signer
         services = encode(NodeServices(found.service, found.call))
         if len(services) > MAX_SERVICES_BYTES:

@@ -35,7 +35,7 @@ __all__ = ["finish_joining", "join_swarm", "rescan_services", "services_in_file"
 
 
 def join_swarm(word: str, args: argparse.Namespace) -> NodeCredentials:
-    """Join this machine as a node, with the one-time invitation or the join token in ``word``.
+    """Join this machine to a swarm as a node. ``word`` is the pasted invitation or join token.
 
     Raises:
         CommandError: The engine is unreachable or rejects ``word``, or no service runs here.
@@ -67,7 +67,7 @@ def join_swarm(word: str, args: argparse.Namespace) -> NodeCredentials:
 
 
 def finish_joining(papers: NodeCredentials, args: argparse.Namespace) -> None:
-    """Fetch the files that an interrupted ``join`` did not receive.
+    """Fetch from the engine the configuration files that an interrupted ``node join`` did not receive.
 
     Raises:
         CommandError: the engine does not answer, or has not enrolled this node.
@@ -83,7 +83,7 @@ def finish_joining(papers: NodeCredentials, args: argparse.Namespace) -> None:
 
 
 def _check_monitor_options(args: argparse.Namespace) -> None:
-    """Reject options with which the external monitor would not start, before it is enrolled."""
+    """Check, before joining, that the command-line options are enough to start an external monitor."""
     config = args.config
     if config is None:
         raise CommandError(
@@ -97,7 +97,9 @@ def _check_monitor_options(args: argparse.Namespace) -> None:
 
 
 def rescan_services(papers: NodeCredentials, args: argparse.Namespace) -> None:
-    """Discover the local services again and report them. An operator must add them to the fleet.
+    """Discover this node's services again and report them to the engine.
+
+    New services are monitored only after an operator adds them to the fleet.
 
     Raises:
         CommandError: The engine does not respond, or no longer knows this node.

@@ -1,4 +1,4 @@
-"""``main.py place token``: create, list and revoke the reusable tokens with which nodes join."""
+"""``main.py node token``: creates, lists and revokes the reusable tokens with which nodes join."""
 
 import argparse
 import secrets
@@ -46,7 +46,7 @@ MIN_LIFETIME_S, MAX_LIFETIME_S = 60, 90 * 86_400
 
 
 def add_token_arguments(parser: argparse.ArgumentParser) -> None:
-    """Declare the arguments of ``place token``."""
+    """Add the arguments of ``node token``."""
     actions = parser.add_subparsers(
         dest="token_action", metavar="create|list|revoke", required=True
     )
@@ -163,7 +163,7 @@ async def create_token(where: DataPaths | RemoteEngine, args: argparse.Namespace
 
 
 async def list_tokens(where: DataPaths | RemoteEngine) -> None:
-    """Print the open join tokens and, on the engine's host, the open one-time invitations."""
+    """Print the unrevoked join tokens. On the engine's host, also print unused one-time invitations."""
     asking = OperatorClient(where)
     lines = list(_token_lines(await fetch_config_status(asking), asking.now_ms))
     if isinstance(where, DataPaths):

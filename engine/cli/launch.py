@@ -34,10 +34,10 @@ STARTUP_TIMEOUT_S = 60.0
 
 
 def launch_engine(config: Path, args: argparse.Namespace, *, again: bool = False) -> int:
-    """Monitor the fleet in ``config`` until the user quits.
+    """Start monitoring with the settings file ``config``, and run until the user quits.
 
-    ``args`` includes the factories that ``main.py`` injects. ``again`` means that the settings
-    already had the requested mode.
+    ``args`` includes the factory functions that ``main.py`` injects. ``again`` is true if the
+    settings file already had the automation mode given with ``--mode``.
 
     Raises:
         CommandError: The engine does not start.
@@ -57,7 +57,7 @@ def launch_engine(config: Path, args: argparse.Namespace, *, again: bool = False
 
 
 def _run_engine_inline(config: Path, args: argparse.Namespace) -> int:
-    """Run ``main.py engine --config FILE`` in this process, so that the caller can stop it."""
+    """Run ``main.py serve engine --config FILE`` in this process, so that the caller can stop it."""
     parser = argparse.ArgumentParser()
     engine_command.add_arguments(parser)
     known = {"make_deployer": args.make_deployer, "make_drills": args.make_drills}
@@ -117,9 +117,10 @@ async def _run_with_console(
 
 
 def _apply_mode(config: Path, paths: DataPaths, mode: str | None, *, again: bool) -> None:
-    """Apply the mode from ``--may`` to the instance at ``paths``, and print the effective policy.
+    """Apply the ``--mode`` option (observe, ask or auto) to the running instance, and print the policy.
 
-    With ``again``, restrictions that an operator has applied in the meantime are kept.
+    ``again`` is true if the settings file already had this mode. In that case, restrictions that an
+    operator has added since are kept.
     """
     now = read_active_config(paths)
     if mode is None or now is None:

@@ -1,4 +1,4 @@
-"""``main.py leave``: removes this node from its swarm."""
+"""``main.py node leave``: removes this node from its swarm."""
 
 import argparse
 

@@ -1,4 +1,4 @@
-"""``main.py models``: reports LLM costs, compared with always using the fallback model."""
+"""``main.py admin llm-usage``: reports LLM costs, and the savings from trying a cheaper model first."""
 
 import argparse
 from collections.abc import Iterator, Sequence
@@ -61,7 +61,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Print the usage report.
+    """Print the report on LLM usage and costs.
 
     Raises:
         CommandError: There is no instance, or the ``--what-if`` file is invalid.
@@ -86,7 +86,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def read_studies(path: Path) -> Studies:
-    """Read published model results from the TOML file ``path``.
+    """Read published LLM benchmark results from the TOML file ``path``.
 
     Raises:
         CommandError: The file cannot be read or has the wrong format.
@@ -102,7 +102,10 @@ def read_studies(path: Path) -> Studies:
 
 
 def what_if(studies: Studies) -> Iterator[str]:
-    """Yield the lines of a report that estimates the router's savings on published results."""
+    """Yield the lines of a report that estimates the savings from trying cheaper LLMs first.
+
+    The estimate is based on the published benchmark results in ``studies``.
+    """
     for it in studies.study:
         strong = strongest(it.model)
         alone = it.model[strong]
@@ -128,7 +131,7 @@ def _data_paths(folder: Path | None) -> DataPaths:
 
 
 def report(accounts: LlmCostStore, since_ms: int, now_ms: int) -> Iterator[str]:
-    """Yield the lines of the usage report."""
+    """Yield the lines of the report on LLM costs and answer ratings since ``since_ms``."""
     day_ms, month_ms = day_and_month_start_ms(now_ms)
     today, month = accounts.spent_usd(day_ms), accounts.spent_usd(month_ms)
     yield f"spent today {today:.4f} dollars, this month {month:.4f} (by UTC)"

@@ -71,7 +71,9 @@ def add_client_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Serve MCP until standard input closes, or query external servers. Return 1 if that fails.
+    """Run the MCP server until standard input closes, or query external MCP servers.
+
+    Return 1 if querying the external servers fails.
 
     Raises:
         CommandError: There is no such incident, or no server is configured.

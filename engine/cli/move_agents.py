@@ -87,7 +87,7 @@ async def _record_move(
 
 
 def _cpu_s(paths: DataPaths, agent: AgentId, place: str, generation: int) -> int:
-    """Return the CPU seconds that the successor of ``agent`` has used."""
+    """Return the CPU seconds used so far by the new process that is replacing ``agent``."""
     if place:
         return reported_cpu_s(paths, agent, generation)
     states = read_states(paths.processes)
@@ -100,7 +100,10 @@ def _print_line(line: str) -> None:
 
 
 def _start(paths: DataPaths, standing: ClusterConfigStatus, agent: AgentId, place: str) -> int:
-    """Ask the node ``place`` to start a successor of ``agent``, and return its generation number."""
+    """Ask the node ``place`` to start a replacement process for ``agent``.
+
+    Return the new process's generation number, which counts the agent's replacements.
+    """
     host = _host_of(standing, place)
     hosted = hosted_at(paths, host)
     if agent not in hosted:
@@ -110,7 +113,7 @@ def _start(paths: DataPaths, standing: ClusterConfigStatus, agent: AgentId, plac
 
 
 def _host_of(standing: ClusterConfigStatus, place: str) -> AuthorId:
-    """Return the author ID of the node process at ``place``, or "" for the engine's host."""
+    """Return the ID under which the node named ``place`` signs messages, or "" for the engine's host."""
     return next((name for name, at in standing.posts.items() if at and at == place), AuthorId(""))
 
 
@@ -119,7 +122,7 @@ def _without(hosted: Mapping[AgentId, int], agent: AgentId) -> dict[AgentId, int
 
 
 async def _enrol_engine_reporter(paths: DataPaths, asking: OperatorClient) -> None:
-    """Register the engine's reporting key, so that remote agents accept its reports about its host."""
+    """Register the key that signs telemetry from the engine's host, so agents on other nodes accept it."""
     standing = await fetch_config_status(asking)
     if ENGINE in standing.posts:
         return

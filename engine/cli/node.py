@@ -1,4 +1,4 @@
-"""``main.py place``: manages nodes, the other machines whose services the swarm monitors and fixes."""
+"""``main.py node``: manages nodes, the other machines whose services the swarm monitors and fixes."""
 
 import argparse
 import sys
@@ -246,7 +246,10 @@ async def _move(where: DataPaths | RemoteEngine, service: str, place: str) -> No
 def _runs_at(
     paths: DataPaths, fleet: Manifest, service: str, twin: ServiceName, place: str
 ) -> bool:
-    """Check whether the node ``place`` has discovered ``service``, under that name or as ``twin``."""
+    """Check whether the node ``place`` has reported that it runs ``service``.
+
+    The node may list the service under the name ``twin``, which has the node's name as a suffix.
+    """
     if not place:
         settings = settings_of(paths)
         return settings is not None and service in settings.resources

@@ -1,4 +1,4 @@
-"""``main.py place add``: invites a node, registers its key and adds its services to the fleet."""
+"""``main.py node add``: invites a node, registers its key and adds its services to the fleet."""
 
 import argparse
 import asyncio
@@ -130,7 +130,10 @@ async def _enrol(
     said: Callable[[], NodeRequest | None],
     public_key: bytes,
 ) -> None:
-    """Register the joining node's ``public_key``. The node signs a new claim in each epoch.
+    """Register the joining node's ``public_key`` in the ledger, and wait until it takes effect.
+
+    ``said`` returns the node's newest join request. Its proof of key ownership is valid for only
+    one epoch (configuration period), so the registration is retried when the epoch changes.
 
     Raises:
         CommandError: Another machine uses the same invitation, or the registration times out.
@@ -177,7 +180,10 @@ async def _enrol(
 
 
 def _services_on_node(request: NodeRequest, name: AuthorId) -> NodeInventory:
-    """Return the services in the request, all assigned to node ``name`` whatever the request claims."""
+    """Return the services that a join request lists, marked as running on the node ``name``.
+
+    Any other node name in the request is overwritten.
+    """
     found = request.what_runs()
     services = tuple(msgspec.structs.replace(it, place=str(name)) for it in found.service)
     return NodeInventory(services, found.call)
@@ -216,7 +222,7 @@ async def _add_new_services(
 async def _add_services(
     paths: DataPaths, asking: OperatorClient, name: AuthorId, found: NodeInventory, may: Policy
 ) -> None:
-    """Add a joining node's services to the fleet, and retry if another node takes the same names."""
+    """Add a joining node's services to the fleet. Retry if another node registers the same names first."""
     for attempt in range(MAX_ATTEMPTS + 1):
         standing, found = await _wait_for_unique_names(paths, asking, name, found)
         try:
@@ -236,9 +242,9 @@ async def _add_services(
 async def _wait_for_unique_names(
     paths: DataPaths, asking: OperatorClient, name: AuthorId, found: NodeInventory
 ) -> tuple[ClusterConfigStatus, NodeInventory]:
-    """Wait until the node has renamed services whose names other nodes use.
+    """Wait until the joining node has renamed any services whose names are in use on other nodes.
 
-    Return the configuration that the names were compared with, and the node's services.
+    Return the cluster configuration that the names were compared with, and the node's services.
     """
     deadline = time.monotonic() + RENAME_TIMEOUT_S
     while True:
@@ -251,7 +257,7 @@ async def _wait_for_unique_names(
 
 
 def _on_other_nodes(fleet: Manifest, name: AuthorId, found: NodeInventory) -> list[str]:
-    """Return the services in ``found`` whose names the fleet has on other nodes."""
+    """Return the names of the node's services ``found`` that are already in use on other nodes."""
     elsewhere = {it.name for it in fleet.service if it.place != name}
     return [str(it.name) for it in found.service if it.name in elsewhere]
 
@@ -296,7 +302,7 @@ async def _submit_services(
 
 
 def describe_mode(mode: Policy, fleet: Manifest) -> str:
-    """Return what the swarm does about a failure of a new service in ``mode``."""
+    """Return a phrase for the user that explains the automation ``mode`` (observe, ask or auto)."""
     if mode is Policy.OBSERVE:
         return "the swarm reports what it would do, and does nothing"
     if mode is Policy.ASK:

@@ -1,4 +1,4 @@
-"""Formats node information for ``place list``, ``place move`` and ``doctor``. No I/O."""
+"""Formats node information for ``node list``, ``node move`` and ``doctor``. No I/O."""
 
 from collections.abc import Iterator, Mapping
 
@@ -16,7 +16,7 @@ RECENT_MS = 10_000
 
 
 def node_table(rows: Mapping[str, NodeRow], now_ms: int) -> Iterator[str]:
-    """Return the lines of ``place list``."""
+    """Yield the lines of the table of nodes that ``node list`` prints."""
     table = [HEADINGS, *(_cells(row, now_ms) for row in rows.values())]
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     for cells in table:
@@ -57,7 +57,11 @@ def _duplicate(service: str, row: NodeRow) -> str:
 
 
 def node_findings(state: ScreenState) -> Iterator[DoctorFinding]:
-    """Report duplicate services, nodes whose freeze state differs from the fleet's, and external monitors."""
+    """Yield the ``doctor`` findings about nodes.
+
+    They cover moved services that still run on their old node, nodes whose freeze state differs
+    from the fleet's, and the status of external monitors.
+    """
     frozen = state.swarm is not None and state.swarm.frozen
     for row in state.nodes.values():
         for service in row.duplicates:
@@ -94,7 +98,7 @@ def _monitor(row: NodeRow, now_ms: int) -> DoctorFinding:
 
 
 def paging_finding(state: ScreenState, *, has_heartbeat: bool) -> DoctorFinding:
-    """Report whether anybody is paged while the engine's host, and so the notifier, is down."""
+    """Report whether anybody would be paged if the engine's host, which runs the notifier, went down."""
     monitors = (it for it in state.nodes.values() if it.role is NodeRole.MONITOR and it.reachable)
     pagers = [f"external monitor {it.name}" for it in monitors]
     if has_heartbeat:
@@ -113,7 +117,7 @@ def paging_finding(state: ScreenState, *, has_heartbeat: bool) -> DoctorFinding:
 def move_warnings(
     service: str, target: str, fleet: Manifest, state: ScreenState | None, now_ms: int
 ) -> Iterator[str]:
-    """Return the reasons why moving ``service`` to ``target`` may leave two copies."""
+    """Yield warnings that ``service`` may keep running on its old node after a move to ``target``."""
     old = next(it.place or ENGINE for it in fleet.service if it.name == service)
     if old == target:
         return

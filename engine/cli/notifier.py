@@ -1,4 +1,4 @@
-"""``main.py teller``: runs the notifier, the only process that holds the notification tokens."""
+"""``main.py serve notifier``: runs the notifier, the only process with the channels' credentials."""
 
 import argparse
 

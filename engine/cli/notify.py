@@ -1,4 +1,4 @@
-"""``main.py tell``: shows open notifications, tests channels and authorizes the notifier."""
+"""``main.py notify``: shows open notifications, tests channels and authorizes the notifier."""
 
 import argparse
 import asyncio
@@ -150,7 +150,7 @@ def add_authorize_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Run the selected action. Return 1 if a test notification was not delivered.
+    """Run the selected ``notify`` subcommand. Return 1 if a test notification was not delivered.
 
     Raises:
         CommandError: No channel is configured, or a file is invalid.
@@ -172,7 +172,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _settings(args: argparse.Namespace) -> NotifierProcessConfig:
-    """Return the ``[notify]`` and ``[handover]`` settings from ``--config``, or else from the instance."""
+    """Return the notification and escalation settings from ``--config``, or else the running instance."""
     files = [args.config] if args.config is not None else []
     if args.config is not None and not args.config.exists():
         raise CommandError(f"{args.config}: no such file", exit_code=2)
@@ -192,7 +192,7 @@ def _settings(args: argparse.Namespace) -> NotifierProcessConfig:
 
 
 def _handover_in(file: Path) -> EscalationConfig:
-    """Return the ``[handover]`` section of ``file``, or of the policy file that it refers to."""
+    """Return the escalation settings (``[handover]``) in ``file``, or in the policy file that it names."""
     named = read_toml(file).get("policy")
     return read_notify_settings(
         file.parent / named if named and isinstance(named, str) else file

@@ -1,4 +1,4 @@
-"""``main.py operator``: manages operators, who view and approve from their own machines.
+"""``main.py access``: manages operators, who view incidents and approve fixes from their machines.
 
 An admin registers a one-time key, and the invitee replaces it with a private key that only the
 invitee holds. From then on that operator signs their own commands. The engine and the agents learn
@@ -189,7 +189,7 @@ async def _invite(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> 
 
 
 class _OneTimeKey:
-    """A one-time key. It leaves this process only inside the invitation."""
+    """A temporary key pair for an operator invitation. Its secret is shared only in the invitation text."""
 
     def __init__(self) -> None:
         self.seed = secrets.token_bytes(32)

@@ -57,10 +57,11 @@ class OperatorClient:
         return self.operator.cluster, self.operator.name, self.now_ms
 
     def sign(self, make: Callable[[CommandId], Operation]) -> SignedCommand:
-        """Return the signed command for what ``make`` returns.
+        """Sign the operation that ``make`` builds from a command ID, and return the signed command.
 
-        A command's id is the millisecond in which it was signed. Commands that run at once on the
-        engine's host share one key, so each holds a lock until its millisecond has passed.
+        A command's ID is the millisecond in which it was signed. CLI commands on the engine's host
+        share one key, so each holds a lock until that millisecond has passed, which keeps the IDs
+        unique.
         """
         if isinstance(self._where, RemoteEngine):
             return self.operator.order(make, self.now_ms)

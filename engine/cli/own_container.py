@@ -52,7 +52,10 @@ def own_container_id(mounts: str) -> str:
 
 
 def host_view_of(container: Mapping[str, Any]) -> HostView | None:
-    """Build the view from ``docker inspect`` output. Return None if the container is not of our image."""
+    """Return a container's image and bind mounts from its ``docker inspect`` output.
+
+    Return None if the container does not run an Incident Commander image.
+    """
     config = container.get("Config") or {}
     if OWN_LABEL not in (config.get("Labels") or {}):
         return None
@@ -63,7 +66,9 @@ def host_view_of(container: Mapping[str, Any]) -> HostView | None:
 
 
 async def current_host_view() -> HostView:
-    """Return the image and bind mounts of this process's container, or the identity mapping on a host.
+    """Return the image and bind mounts of the container that this process runs in.
+
+    Outside a container, return a mapping that leaves all paths unchanged.
 
     Raises:
         CommandError: This process is in a container that Docker cannot inspect.

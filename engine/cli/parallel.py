@@ -20,11 +20,11 @@ def parallel_map(
     *,
     fresh: bool = False,
 ) -> Iterator[Result]:
-    """Yield ``work(piece)`` for each piece, in order of completion.
+    """Call ``work`` on each item of ``pieces`` in worker processes, and yield results as they finish.
 
-    Pieces are consumed as workers become free, so there can be any number of them. ``workers``
-    defaults to the number of cores. Closing the iterator waits for running work. With ``fresh``,
-    workers are spawned and inherit no loaded modules.
+    Items are read only as workers become free, so there can be any number of them. ``workers``
+    defaults to the number of cores. Closing the iterator waits for running work. If ``fresh`` is
+    true, workers are spawned and inherit no loaded modules.
     """
     workers = workers or os.cpu_count() or 1
     waiting = iter(pieces)

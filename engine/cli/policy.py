@@ -123,7 +123,10 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _omitted_risks(file: Path) -> list[RiskLevel]:
-    """Return the risk levels that a policy file omits. Return none for a full settings file."""
+    """Return the risk levels for which the policy ``file`` sets no automation mode.
+
+    Return an empty list if ``file`` is a full settings file rather than a policy file.
+    """
     tables = read_toml(file)
     if tables.keys() & {"fleet", "service"}:
         return []
@@ -131,7 +134,10 @@ def _omitted_risks(file: Path) -> list[RiskLevel]:
 
 
 def _confirm_looser_defaults(before: Rules, wanted: Rules, left_out: Iterable[RiskLevel]) -> None:
-    """Ask for confirmation if an omitted risk level would fall back to a more permissive default."""
+    """Ask the user to confirm if the new policy would allow more automation merely by omission.
+
+    ``left_out`` lists the risk levels that the new policy file omits, which fall back to their default modes.
+    """
     for risk in left_out:
         old, new = before.automation.mode(risk), wanted.automation.mode(risk)
         if new.stricter(old) is new:
@@ -185,7 +191,7 @@ async def _show(where: DataPaths | RemoteEngine) -> None:
 
 
 async def _show_overrides(where: DataPaths | RemoteEngine) -> None:
-    """Print the services whose own trust settings override the policy."""
+    """Print the services that have their own automation modes, which override the policy."""
     fleet = (await fetch_config_status(OperatorClient(where))).fleet
     own = [spec.name for spec in fleet.service if spec.may] if fleet.earns_trust else []
     if own:
@@ -229,7 +235,7 @@ class PolicyChangeRequest:
     def __init__(
         self, paths: DataPaths | RemoteEngine, wanted: Rules, tell: Callable[[str], None]
     ) -> None:
-        """Prepare a change to ``wanted``. ``tell`` receives one progress line per step.
+        """Prepare to change the policy to ``wanted``. The callback ``tell`` receives progress messages.
 
         Raises:
             Malformed: The genesis cannot be read.
@@ -262,7 +268,7 @@ class PolicyChangeRequest:
         return after
 
     async def _order(self, epoch: int, deadline: float) -> None:
-        """Submit the change until it is in the log. Raise ``CommandError`` if it is rejected."""
+        """Submit the policy change, repeating until the ledger has it. Raise ``CommandError`` if rejected."""
         said, commands = -RESUBMIT_AFTER_S, set[str]()
         while True:
             standing = await _fetch_policy_status(self._asking)
@@ -299,7 +305,7 @@ class PolicyChangeRequest:
             await asyncio.sleep(POLL_INTERVAL_S)
 
     def _counts(self, standing: PolicyStatus, before: int) -> bool:
-        """Check whether an epoch later than ``before`` has begun with the wanted policy."""
+        """Check whether the requested policy has taken effect since the epoch numbered ``before``."""
         return standing.epoch > before and standing.rules == self._wanted
 
     @staticmethod

@@ -33,7 +33,7 @@ PORTABLE_COMMANDS = frozenset(
 
 
 class ProgramNameRewriter(io.TextIOWrapper):
-    """A text stream that replaces ``main.py`` in ``main.py COMMAND`` with the installed name."""
+    """A text stream that replaces ``main.py`` in printed commands with the installed program's name."""
 
     def __init__(self, stream: TextIO, name: str, commands: Iterable[str]) -> None:
         """Wrap the buffer of ``stream``, with the same encoding and error handling."""
@@ -48,13 +48,16 @@ class ProgramNameRewriter(io.TextIOWrapper):
         self._call = re.compile(rf"(?<![\w./-])main\.py(?=\s+(?:--[a-z]|(?:{words})\b))")
 
     def write(self, text: str) -> int:
-        """Write ``text`` with the name replaced, and return its original length."""
+        """Write ``text`` with ``main.py`` replaced by the program's name, and return the original length."""
         super().write(self._call.sub(self._name, text))
         return len(text)
 
 
 def rename_output(commands: Iterable[str]) -> None:
-    """Make standard output and error use the installed command name, and UTF-8 on Windows."""
+    """Make standard output and error print the installed program's name instead of ``main.py``.
+
+    On Windows, also switch both streams to UTF-8.
+    """
     if sys.platform == "win32":
         for stream in (sys.stdout, sys.stderr):
             stream.reconfigure(

@@ -1,4 +1,4 @@
-"""``main.py record``: saves a period of live telemetry as a recording for ``evaluate``."""
+"""``main.py lab record``: saves a period of live telemetry, so that ``lab evaluate`` can replay it."""
 
 import argparse
 import re
@@ -99,7 +99,7 @@ def parse_timestamp(text: str) -> float:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Write the recording and print a summary of its contents."""
+    """Save the selected period of telemetry as a recording, and print a summary of its contents."""
     if args.last is not None and (args.since is not None or args.to is not None):
         raise CommandError(
             "--last is the end of the tape; it goes without --from and --to", exit_code=2

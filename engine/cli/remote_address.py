@@ -1,4 +1,4 @@
-"""Finds the address at which remote operators and nodes reach an engine, and opens it on request."""
+"""Finds the address at which other machines reach the engine, and enables remote access on request."""
 
 import asyncio
 import time
@@ -28,7 +28,14 @@ WILDCARD_HOSTS = ("0.0.0.0", "::")  # noqa: S104 -- recognised, not listened at
 async def resolve_remote_address(
     where: DataPaths | RemoteEngine, listen: str | None, at: str | None, name: str, command: str
 ) -> tuple[str, bytes]:
-    """Return the address at which ``name`` reaches the engine, and the certificate's fingerprint.
+    """Return the engine's address and TLS certificate fingerprint, to put into an invitation.
+
+    Args:
+        where: The local instance or the remote engine.
+        listen: The ``--listen`` option: an address at which the engine should start listening.
+        at: The ``--address`` option: the address that the invitee uses, if it is a different one.
+        name: The invited operator or node, for error messages.
+        command: The running command, for error messages.
 
     Raises:
         CommandError: The engine accepts no remote connections. The message names the option of

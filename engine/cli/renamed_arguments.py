@@ -1,4 +1,4 @@
-"""Flags and values that were renamed on the command line and still accept their released names."""
+"""Support for renamed command-line flags and values, so that their old names keep working."""
 
 import argparse
 from collections.abc import Iterable
@@ -14,14 +14,18 @@ def add_renamed_flag(
     flag: str,
     **options: Any,  # noqa: ANN401 -- passed on to argparse
 ) -> None:
-    """Add ``flag``. The parser also accepts its released spellings, but does not show them."""
+    """Add ``flag`` to the parser. Its old names are accepted too, but are hidden from ``--help``."""
     action = parser.add_argument(flag, **options)
     # argparse has no public way to hide one spelling of a flag.
     vars(parser)["_option_string_actions"].update(dict.fromkeys(released_spellings(flag), action))
 
 
 class RenamedChoice(argparse.Action):
-    """Shows the current names of ``choices``, accepts both names, and stores the original choice."""
+    """An argparse action for an option whose allowed values have been renamed.
+
+    Help shows the new names, and both old and new names are accepted. The stored value is the
+    matching item of ``choices``.
+    """
 
     def __init__(
         self,
@@ -30,7 +34,7 @@ class RenamedChoice(argparse.Action):
         choices: Iterable[str],
         **options: Any,  # noqa: ANN401 -- passed on to argparse
     ) -> None:
-        """Look up the current names of ``choices`` under ``dest`` in the table of aliases."""
+        """Look up the new names of the option's ``choices`` in the table of renamed command-line values."""
         renamed = renamed_values(dest)
 
         def current(value: str) -> str:
@@ -55,5 +59,5 @@ class RenamedChoice(argparse.Action):
         values: object,
         option_string: str | None = None,
     ) -> None:
-        """Store the choice that ``values`` names."""
+        """Store the item of ``choices`` that matches the value that the user typed."""
         setattr(namespace, self.dest, self._stored.get(values))

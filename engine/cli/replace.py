@@ -1,11 +1,11 @@
-"""``main.py agent replace ID``: gives an agent a new key and a new process, at an epoch change.
+"""``main.py admin replace-agent ID``: replaces an agent with a new process that has a new key.
 
-There are four steps, and each prints its progress. A successor process creates a key and signs a
-claim. The operator's signed command goes into the log. The old quorum ends the epoch. The successor
-takes over.
+There are four steps, and each prints its progress. The new process (the successor) creates a key
+and signs proof that it holds it. The operator's signed command goes into the ledger. The current
+agents end the epoch (configuration period). The successor then runs in place of the old process.
 
-It is safe to interrupt this command. A change that is in the log still takes effect. Otherwise the
-successor waits, and repeating the command continues from there.
+It is safe to interrupt this command. A change that is in the ledger still takes effect. Otherwise
+the successor waits, and repeating the command continues from there.
 """
 
 import asyncio
@@ -54,7 +54,7 @@ def replace_agent(paths: DataPaths, agent: AgentId, within_s: float) -> int:
 
 
 class SuccessorMonitor(NamedTuple):
-    """Callbacks for following a successor that may need minutes to replay the ledger."""
+    """Callbacks for tracking a replacement agent's startup, which may take minutes of ledger replay."""
 
     cpu_s: Callable[[int], int]
     """Returns the CPU seconds that the successor of this generation has used."""
@@ -65,7 +65,7 @@ class SuccessorMonitor(NamedTuple):
 
 
 class AgentReplacementRequest:
-    """Replaces one agent and follows the replacement until the successor is healthy."""
+    """A request to replace one agent, which is tracked until the new agent process is healthy."""
 
     def __init__(
         self,
@@ -75,10 +75,11 @@ class AgentReplacementRequest:
         start: Callable[[], int] | None = None,
         watch: SuccessorMonitor | None = None,
     ) -> None:
-        """Prepare to replace ``agent``. ``tell`` receives one progress line per step.
+        """Prepare to replace ``agent``. The callback ``tell`` receives progress messages.
 
-        ``start``, if given, starts the successor on another node and returns its generation number.
-        With ``watch``, the timeout restarts whenever the replacement makes progress.
+        ``start``, if given, starts the new process on another node and returns its generation
+        number. If the progress monitor ``watch`` is given, the timeout restarts whenever the
+        replacement makes progress.
 
         Raises:
             Malformed: The genesis cannot be read.
@@ -95,7 +96,7 @@ class AgentReplacementRequest:
         self._generation = self._cpu_s = self._executed = 0
 
     async def carry_out(self, within_s: float) -> ReplacementStatus:
-        """Perform the replacement and return the swarm's status afterwards.
+        """Replace the agent, and return the swarm's status afterwards.
 
         Raises:
             CommandError: The change was rejected or timed out. The message gives its state and the next step.
@@ -124,7 +125,7 @@ class AgentReplacementRequest:
         return int(msgspec.json.decode(answer, type=dict[str, int])["generation"])
 
     async def _claim(self, generation: int) -> SuccessorClaim:
-        """Wait for the successor's signed claim for the current epoch, and return it."""
+        """Wait for the replacement agent to publish its new public key with proof of ownership; return it."""
         while True:
             standing = await self._standing()
             found = read_claim(self._paths.claim(self._agent, generation))
@@ -136,7 +137,7 @@ class AgentReplacementRequest:
             await asyncio.sleep(POLL_INTERVAL_S)
 
     async def _order(self, claimed: SuccessorClaim) -> None:
-        """Submit the replacement until it is in the log. Raise ``CommandError`` if it is rejected."""
+        """Submit the agent's new key, repeating until the ledger has it. Raise ``CommandError`` if rejected."""
         said = -RESUBMIT_AFTER_S
         while True:
             standing = await self._standing()
@@ -193,7 +194,11 @@ class AgentReplacementRequest:
             raise CommandError(f"not replaced in time: {state}; {advice}")
 
     def _has_progressed(self, standing: ReplacementStatus) -> bool:
-        """Check whether the successor has used more CPU time, or the epoch is closer to its end."""
+        """Check whether the agent's replacement has made progress since the last check.
+
+        Progress means that the new process has used more CPU time, or that the ledger has advanced
+        towards the pending key change.
+        """
         if self._watch is None:
             return False
         # Only a new maximum counts: a process that keeps crashing starts from zero each time.

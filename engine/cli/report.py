@@ -1,4 +1,4 @@
-"""``main.py report``: compares what the swarm would have done with what people did."""
+"""``main.py incident report``: compares the fixes that the agents proposed with what operators did."""
 
 import argparse
 import re
@@ -65,7 +65,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Print the report.
+    """Print the report that compares the agents' proposed fixes with what operators did.
 
     Raises:
         CommandError: There is no instance, or its ledger cannot be read.

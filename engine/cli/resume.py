@@ -1,4 +1,4 @@
-"""``main.py resume``: ends a maintenance window early."""
+"""``main.py maintenance end``: ends a maintenance window early."""
 
 import argparse
 

@@ -1,4 +1,4 @@
-"""``operator dismiss``: revokes an operator, with that operator's invitations and join tokens."""
+"""``access revoke``: revokes an operator's key, and the invitations and join tokens they issued."""
 
 from collections.abc import Iterator
 from datetime import datetime
@@ -18,7 +18,7 @@ UNRECORDED = "an operator whom the ledger does not name (before format 4)"
 
 
 def local_time(unix_ms: int) -> str:
-    """Return a date and time in the user's time zone."""
+    """Format a Unix time in milliseconds as a date and time in the user's time zone."""
     return datetime.fromtimestamp(unix_ms / 1_000).astimezone().strftime("%Y-%m-%d %H:%M %Z")
 
 
@@ -27,10 +27,11 @@ def _print_line(line: str) -> None:
 
 
 async def revoke_operator(asking: OperatorClient, name: AuthorId) -> None:
-    """Revoke the key or invitation of ``name``, and report whose access granted by ``name`` remains.
+    """Revoke the key or invitation of the operator ``name``.
 
-    From ledger format 4 on, the ledger itself voids the operator's invitations and join tokens.
-    Older invitations have no recorded issuer, so revoking an admin voids all of them.
+    Then list the operators and nodes that ``name`` invited, which keep their access. From ledger
+    format 4 on, the ledger itself voids the operator's open invitations and join tokens. Older
+    invitations have no recorded issuer, so revoking an admin voids all of them.
 
     Raises:
         CommandError: There is no such operator, or the change was not committed.
@@ -60,9 +61,9 @@ async def revoke_operator(asking: OperatorClient, name: AuthorId) -> None:
 async def _void_unattributed(
     asking: OperatorClient, standing: ClusterConfigStatus, voided: set[AuthorId]
 ) -> ClusterConfigStatus | None:
-    """Revoke each invitation that has no recorded issuer, and add its name to ``voided``.
+    """Revoke each open invitation whose issuer is unknown, and add the invitee's name to ``voided``.
 
-    Return the status after the last revocation, or None if there was none.
+    Return the cluster's status after the last revocation, or None if nothing was revoked.
     """
     ordered = None
     for name in sorted(standing.invited.keys() - standing.issuers.keys()):

@@ -1,4 +1,4 @@
-"""``main.py runbook``: searches runbooks and similar past incidents."""
+"""``main.py incident runbook``: searches runbooks and similar past incidents."""
 
 import argparse
 import sys
@@ -88,7 +88,7 @@ def _parse_limit(text: str) -> int:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Search and print the results. Return 1 if nothing matches.
+    """Search runbooks and past incidents, and print the matches. Return 1 if there are none.
 
     Raises:
         CommandError: There is neither an instance nor a runbook directory, or one cannot be read.
@@ -148,7 +148,11 @@ def _ledger(args: argparse.Namespace) -> Path | None:
 def _question(
     args: argparse.Namespace, incidents: "Sequence[PastIncident]"
 ) -> "tuple[RunbookQuery, str]":
-    """Return the search query and the key of the incident it is for. The key is "" for a typed query."""
+    """Return the runbook search query, and the ID of the incident that it was built from.
+
+    If the user gave search terms, the query is built from those and the ID is "". Otherwise it
+    describes the newest confirmed incident.
+    """
     from engine.incidents.runbooks.entry import RunbookQuery
     from engine.incidents.runbooks.incident_entries import is_confirmed_incident
     from engine.incidents.runbooks.keyword_search import query_for_incident
@@ -169,7 +173,10 @@ def _question(
 def _search_each_source(
     library: "InstanceRunbookSearch", question: "RunbookQuery", most: int
 ) -> "list[SearchMatch]":
-    """Return the best matches of each source, so that many incidents cannot crowd out a runbook."""
+    """Search runbooks, past incidents and recurring patterns separately, for up to ``most`` matches each.
+
+    This keeps many matching incidents from crowding out a runbook.
+    """
     from engine.incidents.runbooks.entry import SearchEntrySource
 
     return [

@@ -28,7 +28,7 @@ _FLEET_SECTIONS = frozenset({"fleet", "resources"})
 def reload_settings(
     paths: DataPaths, file: Path, former: EngineSettings | None, settings: EngineSettings
 ) -> Iterator[str]:
-    """Copy ``file`` into the data directory, and yield messages on when each change takes effect.
+    """Copy the settings ``file`` into the data directory, and yield when each change will take effect.
 
     ``former`` and ``settings`` are the parsed old and new settings.
     """

@@ -1,4 +1,4 @@
-"""Submits an operator's change to the log and waits until it takes effect. Used by all commands."""
+"""Shared helpers that submit an operator's change to the ledger and wait until it takes effect."""
 
 import asyncio
 import time
@@ -54,10 +54,10 @@ async def fetch_config_status(asking: OperatorClient, command: str = "") -> Clus
 
 
 def fleet_change(standing: ClusterConfigStatus, wanted: Manifest) -> OperationFactory:
-    """Return a factory for the operation that changes the fleet in ``standing`` to ``wanted``.
+    """Return a function that builds the ledger operation for changing the service list to ``wanted``.
 
-    From ledger format 3 on, the operation holds only the differences, so concurrent changes do not
-    overwrite each other.
+    ``standing`` holds the current service list. From ledger format 3 on, the operation holds only
+    the differences, so concurrent changes do not overwrite each other.
     """
     if standing.fold < FleetEdited.SINCE:
         return lambda command: FleetReplaced(command, encode(wanted))
@@ -72,7 +72,7 @@ def fleet_change(standing: ClusterConfigStatus, wanted: Manifest) -> OperationFa
 def require_role(
     standing: ClusterConfigStatus, operator: AuthorId, takes: OperatorRole | None
 ) -> None:
-    """Check that ``operator`` has at least the role ``takes``, before anything is submitted or printed.
+    """Check that ``operator`` has the role ``takes`` or a higher one, so a command can fail early.
 
     Raises:
         CommandError: The role is too low. The message names both roles.
@@ -85,14 +85,16 @@ def require_role(
 
 
 def is_postponed(objection: str) -> bool:
-    """Check whether a command that was rejected with ``objection`` can succeed in a later epoch."""
+    """Check whether the rejection reason ``objection`` is temporary, so the command can be retried later."""
     return any(it in objection for it in _POSTPONED)
 
 
 async def submit_and_wait(
     asking: OperatorClient, make: OperationFactory, within_s: float
 ) -> ClusterConfigStatus:
-    """Submit an operation, wait until it is in the log, and return the configuration status.
+    """Submit the operation that ``make`` builds, and wait until the ledger has recorded it.
+
+    Return the cluster's configuration status at that point.
 
     Raises:
         CommandError: The operator lacks the role, the state machine rejects the operation, or the
@@ -140,7 +142,9 @@ async def wait_for_next_epoch(
     tell: Callable[[str], None],
     within_s: float,
 ) -> ClusterConfigStatus:
-    """Wait until the change in ``ordered`` takes effect, which is when the next epoch begins.
+    """Wait until a submitted change takes effect, when the next epoch (configuration period) begins.
+
+    ``ordered`` is the status that ``submit_and_wait`` returned for the change.
 
     Raises:
         CommandError: The ledger did not grow for ``within_s`` seconds. The change remains pending.

@@ -1,4 +1,4 @@
-"""``main.py trust``: shows or sets the automation mode for each service and kind of fix."""
+"""``main.py policy trust``: shows or sets the automation mode for each service and kind of fix."""
 
 import argparse
 from collections.abc import Iterator
@@ -76,7 +76,9 @@ def run(args: argparse.Namespace) -> int:
 
 
 def with_service_mode(fleet: Manifest, service: str, repair: str, mode: Policy) -> Manifest:
-    """Return ``fleet`` with ``mode`` as the most permissive mode for ``repair`` on ``service``.
+    """Return a copy of ``fleet`` in which the fix type ``repair`` on ``service`` is limited to ``mode``.
+
+    The mode is observe, ask or auto.
 
     Raises:
         CommandError: There is no such service.
@@ -106,7 +108,9 @@ def format_trust(fleet: Manifest, results: Results, policy: str) -> Iterator[str
 
 
 def require_track_record(fleet: Manifest, results: Results, service: str, repair: str) -> None:
-    """Reject ``auto`` for a fix that has not yet worked on this service, if the fleet requires that.
+    """Check that the fix type ``repair`` has worked on ``service`` before it may run without approval.
+
+    The check applies only if the fleet's ``earns_trust`` setting is on.
 
     Raises:
         CommandError: The fix lacks a track record. The message explains how to proceed.

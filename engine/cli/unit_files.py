@@ -19,7 +19,7 @@ GROUPS = ("systemd-journal", "adm")
 
 
 class UnitMounts(msgspec.Struct, frozen=True):
-    """The mounts that give ``USER`` access to paths below directories it cannot enter, such as /root."""
+    """The systemd mounts that let the engine's user reach paths below private directories such as /root."""
 
     closed: tuple[str, ...] = ()
     """Directories that are replaced by an empty tmpfs. ``read`` and ``write`` are mounted into them."""
@@ -56,10 +56,11 @@ def _is_closed(folder: Path) -> bool:
 
 
 def unit_text(argv: Sequence[str], user: str, places: Mapping[str, str]) -> str:
-    """Return a unit that runs ``argv``: a system unit for ``user``, or a user unit if that is empty.
+    """Return the text of a systemd unit that runs ``argv`` with the environment variables ``places``.
 
-    Stopping the unit kills only the main process, because services that it restarted are in the
-    same control group.
+    It is a system unit that runs as ``user``, or a user unit if ``user`` is empty. Stopping the
+    unit kills only the main process, because services that it restarted are in the same control
+    group.
     """
     owner = (f"User={user}",) if user else ()
     return _text(
@@ -78,7 +79,7 @@ def engine_text(
     seen: UnitMounts,
     places: Mapping[str, str],
 ) -> str:
-    """Return the unit that runs the engine and the agents as an unprivileged user."""
+    """Return the text of the systemd unit that runs the engine and agents as an unprivileged user."""
     needs = f"network-online.target {actuator}"
     return _text(
         "watches services",
@@ -98,9 +99,10 @@ def engine_text(
 def actuator_text(
     prepare: Sequence[str], argv: Sequence[str], engine: str, places: Mapping[str, str]
 ) -> str:
-    """Return the actuator's unit, which starts and stops together with the unit ``engine``.
+    """Return the text of the actuator's systemd unit, which starts and stops with the unit ``engine``.
 
-    It also prepares the data directory for both units, because the settings may be readable only by root.
+    The unit first runs the command ``prepare`` to set up the data directory for both units, because
+    the settings may be readable only by root.
     """
     return _text(
         "mends what a quorum certifies",

@@ -1,4 +1,4 @@
-"""``main.py upgrade``: upgrades an instance to the newest ledger format.
+"""``main.py admin upgrade``: upgrades an instance to the newest ledger format.
 
 A new release continues an existing ledger under its existing rules, so the release can be tried
 first. Until the upgrade takes effect, the older release can still run on the same data directory.
@@ -59,7 +59,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Submit the upgrade to the newest format, and wait until it takes effect.
+    """Request the upgrade to the newest ledger format, and wait until it takes effect.
 
     Raises:
         CommandError: The engine does not respond, or the state machine rejects the upgrade.
@@ -110,7 +110,10 @@ async def _upgrade(paths: DataPaths, *, back: bool, force: bool, within_s: float
 
 
 async def _restart_with_this_release(asking: OperatorClient, within_s: float) -> None:
-    """Restart the engine and agents with this command's release. Open incidents continue afterwards."""
+    """Restart the engine and agents with the same software version as this command.
+
+    Open incidents continue afterwards.
+    """
     release = release_on_disk()
     try:
         answer = await asking.ask(SwitchReleaseRequest(*asking.wished(), release))
@@ -136,7 +139,7 @@ async def _restart_with_this_release(asking: OperatorClient, within_s: float) ->
 
 
 async def _require_current_agents(asking: OperatorClient, within_s: float) -> None:
-    """Wait until every agent reports that it supports the newest format."""
+    """Wait until every agent reports that it supports the newest ledger format."""
     deadline = time.monotonic() + min(within_s, VERSION_REPORT_TIMEOUT_S)
     while older := (await fetch_config_status(asking)).older:
         if time.monotonic() >= deadline:
@@ -148,7 +151,10 @@ async def _require_current_agents(asking: OperatorClient, within_s: float) -> No
 
 
 async def _require_current_nodes(paths: DataPaths, nodes: Set[AuthorId], within_s: float) -> None:
-    """Wait until every node has reported its version. Releases that do not know format 4 report none."""
+    """Wait until every node has reported its software version, and raise ``CommandError`` on timeout.
+
+    A node that is too old for ledger format 4 never reports one.
+    """
     deadline = time.monotonic() + min(within_s, VERSION_REPORT_TIMEOUT_S)
     while nodes:
         state, _ = await read_state(EngineLocator(paths.root))

@@ -1,7 +1,7 @@
-"""``main.py verify``: verifies a ledger, a certificate or evidence of a Byzantine agent offline.
+"""``main.py admin verify``: verifies a ledger, a certificate or proof of a faulty agent offline.
 
-It trusts only the public keys in the given genesis files, or those pinned on this machine when a
-cluster was bootstrapped.
+It trusts only the public keys in the given genesis files (initial cluster configurations), or those
+pinned on this machine when a cluster was bootstrapped.
 """
 
 import argparse
@@ -75,7 +75,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Verify one file and print one line per check."""
+    """Verify a ledger, certificate or evidence file, and print one line per check."""
     _require_readable(args.path)
     try:
         for line in verify(args.path, args.trust, unsealed=args.unsealed):
@@ -105,7 +105,7 @@ def _require_readable(path: Path) -> None:
 
 
 def verify(path: Path, trust: Path | None, *, unsealed: bool = False) -> Iterator[str]:
-    """Verify the file at ``path`` and yield a description of each check that passes.
+    """Verify the ledger, certificate or evidence at ``path``, and yield a line for each check passed.
 
     Raises:
         VerificationFailed: A check failed, so the remaining checks would prove nothing.
@@ -166,7 +166,10 @@ def _read(path: Path) -> LedgerStream | Certificate | ByzantineEvidence:
 
 
 def _trusted(trust: Path | None) -> tuple[list[Genesis], str]:
-    """Return the trusted geneses and a description of where they come from."""
+    """Return the trusted initial cluster configurations, and a phrase that says where they came from.
+
+    They are read from the file ``trust`` or, if that is None, from the keys pinned on this machine.
+    """
     if trust is not None:
         return read_keys(trust), f"in {trust}"
     folder = trust_directory()
@@ -179,7 +182,10 @@ def _trusted(trust: Path | None) -> tuple[list[Genesis], str]:
 
 
 def _trusted_genesis(cluster: bytes, trust: Path | None) -> tuple[Genesis, str]:
-    """Return the trusted genesis for ``cluster``. The cluster ID is the digest of the whole genesis."""
+    """Return the trusted genesis (initial configuration) with the ID ``cluster``, and a summary line.
+
+    A cluster's ID is the hash of its whole genesis.
+    """
     geneses, source = _trusted(trust)
     for genesis in geneses:
         if genesis.cluster == cluster:
@@ -194,7 +200,10 @@ def _trusted_genesis(cluster: bytes, trust: Path | None) -> tuple[Genesis, str]:
 
 
 def _epoch_configs(genesis: Genesis, path: Path) -> Sequence[Genesis]:
-    """Return the genesis and each later epoch configuration that the files next to ``path`` prove."""
+    """Return the cluster's configurations in order: ``genesis``, then each verified later one.
+
+    The later ones are read from the epochs file in the directory of ``path`` or its parent.
+    """
     for folder in (path.absolute().parent, path.absolute().parent.parent):
         charters = folder / EPOCHS_FILE_NAME
         # Skip the epoch configurations of another cluster, even a trusted one.
@@ -217,7 +226,7 @@ def _describe_epoch(charter: Genesis, before: Genesis, founding: Rules) -> str:
 
 
 def _seal_of(ledger: LedgerStream, *, unsealed: bool) -> Seal | None:
-    """Return the seal that covers the ledger's last entry, or None if there is none.
+    """Return the seal, a quorum's signed statement of where the ledger ends, or None if there is none.
 
     Raises:
         VerificationFailed: The seal covers only earlier entries, and ``unsealed`` is not set.
@@ -287,7 +296,7 @@ def _verify_ledger(
 
 
 def _bootstrap_config(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest]:
-    """Read the policy and the manifest from the ledger's directory or its parent."""
+    """Read the cluster's initial policy and service list from the ledger's directory or its parent."""
     for folder in (ledger.absolute().parent, ledger.absolute().parent.parent):
         policy, manifest = folder / "policy.toml", folder / "fleet.toml"
         if policy.is_file() and manifest.is_file():
@@ -318,7 +327,10 @@ def _verify_certificate(certificate: Certificate, path: Path, trust: Path | None
 
 
 def _verify_evidence(evidence: ByzantineEvidence, path: Path, trust: Path | None) -> Iterator[str]:
-    """Verify evidence against each trusted cluster in turn, since evidence has no cluster field."""
+    """Verify evidence that an agent signed conflicting messages.
+
+    The evidence does not name its cluster, so the keys of each trusted cluster are tried in turn.
+    """
     geneses, source = _trusted(trust)
     for genesis in geneses:
         constitutions = _epoch_configs(genesis, path)

@@ -57,10 +57,10 @@ def make_decoder(kind: type[T]) -> Callable[[bytes], T]:
 
 
 def make_signed_decoder(kind: type[T]) -> Callable[[bytes], T]:
-    """Return a function that decodes the ``kind`` inside an encoded ``Signed``, without verifying it.
+    """Return a function that decodes the payload of a signed message as the type ``kind``.
 
-    It is as strict as ``make_decoder`` about both envelope and payload, and faster than decoding them
-    separately.
+    The function does not verify the signature. It rejects non-canonical encodings of both envelope
+    and payload, as ``make_decoder`` does, and is faster than decoding them separately.
     """
     read_signed = msgspec.msgpack.Decoder(Signed).decode
     decoder: msgspec.msgpack.Decoder[T] = msgspec.msgpack.Decoder(kind)
@@ -86,15 +86,16 @@ def make_signed_decoder(kind: type[T]) -> Callable[[bytes], T]:
 
 
 def _envelope_bytes(payload: bytes) -> int:
-    """Return the number of bytes that a canonical ``Signed`` adds around ``payload``."""
+    """Return how many bytes the signature and its framing add to ``payload`` in a signed message."""
     size = len(payload)
     return 69 if size < 1 << 8 else 70 if size < 1 << 16 else 72
 
 
 def split_signed(signed: bytes) -> tuple[bytes, bytes]:
-    """Return the payload and the signature of an encoded ``Signed`` that was already validated.
+    """Split an encoded signed message into its payload and its signature.
 
-    The encoding is canonical and the signature has 64 bytes, so both offsets follow from the length.
+    The encoding must already have been validated. It is canonical and the signature has 64 bytes,
+    so both offsets follow from the length.
     """
     size = len(signed)  # A longer payload has a longer length prefix.
     start = 3 if size < 69 + (1 << 8) else 4 if size < 70 + (1 << 16) else 6
@@ -115,12 +116,16 @@ def decode(data: bytes, kind: type[T]) -> T:
 
 
 def digest_of(domain: str, *parts: bytes) -> Digest:
-    """Return the SHA-256 of a domain and length-prefixed parts, so that different uses never collide."""
+    """Return the SHA-256 hash of ``parts``, labelled with ``domain``, the name of the hash's purpose.
+
+    The label and each part are prefixed with their length, so different purposes or splits never
+    hash the same bytes.
+    """
     return make_digester(domain)(*parts)
 
 
 def make_digester(domain: str, *first: bytes) -> Callable[..., Digest]:
-    """Return a version of ``digest_of`` with ``domain`` and the parts ``first`` already applied.
+    """Return a function that computes ``digest_of(domain, *first, *parts)`` from ``parts``.
 
     The common prefix is hashed only once.
     """

@@ -1,4 +1,4 @@
-"""The engine's interfaces to the outside world. Each has more than one real implementation."""
+"""Interfaces for the message bus, ledger storage and executors. Each has several implementations."""
 
 from collections.abc import Callable, Sequence
 from typing import Protocol
@@ -38,7 +38,7 @@ class Bus(Protocol):
 
 
 class EntryStore(Protocol):
-    """A ledger of ordered batches, appended in sequence.
+    """Append-only storage for the ledger, the log of operations that the agents agreed on.
 
     Appended entries survive a process crash. They are guaranteed to survive a power failure only
     after ``sync``.
@@ -62,12 +62,18 @@ class EntryStore(Protocol):
 
     @property
     def head(self) -> tuple[int, bytes]:
-        """Sequence number and chain digest of the last entry, or ``(0, genesis)`` if the ledger is empty."""
+        """The sequence number and the hash-chain value of the ledger's last entry.
+
+        An empty ledger gives 0 and the hash of the cluster's genesis.
+        """
         ...
 
 
 class ActionKey(msgspec.Struct, frozen=True):
-    """The idempotency key of one step of a certified plan. An action is executed once per key."""
+    """The idempotency key of one step of an authorized remediation plan.
+
+    An executor runs an action only once per key.
+    """
 
     certificate: bytes
     step: int
@@ -98,7 +104,9 @@ class Executor(Protocol):
         ...
 
     async def observe(self, key: ActionKey, action: Repair) -> ExecutorReport:
-        """Return the outcome of ``key``: done, not done (so it may be executed), or unknown.
+        """Look up, without executing anything, whether the action with the idempotency key ``key`` ran.
+
+        The outcome is done, not done (so the action may still be executed) or unknown.
 
         Raises:
             OSError: The executor is unreachable, so the outcome is unknown.

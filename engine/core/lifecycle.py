@@ -1,8 +1,10 @@
-"""The lifecycle of a service's process: its state, and who initiated that state. No I/O.
+"""Tracking of whether a service's process is starting, serving or stopped, and why. No I/O.
 
-Each orchestrator report advances the lifecycle (``track_lifecycle``). An observer combines it with its own
-health checks (``with_orchestrator_report``, ``with_healthy_response``), and the first healthy response ends a start. This
-distinguishes manual stops, restarts and deployments from failures, for any orchestrator.
+Each status report from the orchestrator (such as Docker, systemd or Kubernetes) advances the
+lifecycle (``track_lifecycle``). An observer, such as an agent, combines that with its own health
+checks (``with_orchestrator_report``, ``with_healthy_response``): the first healthy response ends a
+start. This distinguishes manual stops, restarts and deployments from failures, for any
+orchestrator.
 """
 
 from enum import StrEnum
@@ -98,7 +100,10 @@ EXPECTED_DOWN_STATES = frozenset({ProcessLifecycleState.ENDED, ProcessLifecycleS
 
 
 class OrchestratorPhase(StrEnum):
-    """What the orchestrator is doing with a process. ``NONE`` if it is simply running or was given up."""
+    """What the orchestrator is doing with a process, such as starting or stopping it.
+
+    ``NONE`` means that the process is simply running, or that the orchestrator has given up on it.
+    """
 
     NONE = ""
     STARTING = "starting"
@@ -130,7 +135,10 @@ class ServiceLifecycleEvent(msgspec.Struct, frozen=True):
 
 
 class ProcessLifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """A process's lifecycle according to its orchestrator alone, which cannot determine ``SERVING``."""
+    """The state of a service's process as its orchestrator reports it, and who caused that state.
+
+    The state is never ``SERVING``, because only a health check can determine that.
+    """
 
     state: ProcessLifecycleState
     since_ms: int
@@ -150,7 +158,10 @@ class ProcessLifecycle(msgspec.Struct, frozen=True, forbid_unknown_fields=True, 
 
 
 class OrchestratorReading(Protocol):
-    """One orchestrator reading of a service, such as ``engine.remediation.orchestrators.status_parsing.ObservedState``."""
+    """The status of one service as read from its orchestrator in one poll.
+
+    ``engine.remediation.orchestrators.status_parsing.ObservedState`` implements this protocol.
+    """
 
     @property
     def alive(self) -> bool: ...
@@ -184,7 +195,7 @@ class OrchestratorReading(Protocol):
 
 
 class LifecycleTracking(msgspec.Struct, frozen=True):
-    """The state of one service that is carried from one poll to the next."""
+    """What is remembered about a service's process from one poll of its orchestrator to the next."""
 
     life: ProcessLifecycle
     run: str
@@ -202,9 +213,17 @@ def track_lifecycle(
     *,
     ours: bool = False,
 ) -> tuple[LifecycleTracking, tuple[ServiceLifecycleEvent, ...]]:
-    """Apply the reading ``told``, and return the new state and the events since the previous poll.
+    """Update a service's lifecycle from the latest poll of its orchestrator.
 
-    Set ``ours`` while the swarm is acting on the service.
+    Args:
+        service: The service's name.
+        known: The state after the previous poll, or None on the first poll.
+        told: The status that the orchestrator reports now.
+        now_ms: The current time in Unix milliseconds.
+        ours: Whether the swarm is acting on the service, so that a restart is attributed to it.
+
+    Returns:
+        The new state, and the events (such as a crash or a restart) since the previous poll.
     """
     life = _next_lifecycle(known, told, now_ms, ours=ours)
     release = told.release or (known.release if known is not None else "")
@@ -287,14 +306,14 @@ def _classify_start(
 
 
 def _is_scaled_down(known: LifecycleTracking, told: OrchestratorReading) -> bool:
-    """Check whether replicas were removed and no process was started."""
+    """Check whether the service lost replicas since the previous poll without any process starting."""
     is_older = 0 < told.started_ms <= known.life.since_ms and told.restarts <= known.restarts
     is_fewer = 0 < told.replicas < known.replicas
     return is_fewer and is_older and not _differ(known.release, told.release)
 
 
 def _got_instance_id(known: LifecycleTracking, told: OrchestratorReading) -> bool:
-    """Check whether a start that was reported without a process instance ID now has one."""
+    """Check whether a starting service had no process instance ID in the previous poll but has one now."""
     return (
         known.life.state in STARTING_STATES
         and not known.run
@@ -304,7 +323,7 @@ def _got_instance_id(known: LifecycleTracking, told: OrchestratorReading) -> boo
 
 
 def _differ(before: str, now: str) -> bool:
-    """Check whether both values are known and differ."""
+    """Check whether two strings are both non-empty and differ."""
     return bool(before and now) and before != now
 
 
@@ -372,7 +391,10 @@ _EVENT_BY_STATE = {
 
 
 class ObservedLifecycle(msgspec.Struct, frozen=True):
-    """One observer's view of a lifecycle, from orchestrator reports and its own health checks."""
+    """The state of a service's process as one observer, such as an agent, sees it.
+
+    It combines the orchestrator's reports with the observer's own health checks.
+    """
 
     life: ProcessLifecycle
     met_ms: int
@@ -398,7 +420,10 @@ class ObservedLifecycle(msgspec.Struct, frozen=True):
 
     @property
     def outage_from_ms(self) -> int:
-        """The time from which failing requests are an outage, although the service is stopped or starting."""
+        """The time until which failing requests are tolerated while the service is stopped or starting.
+
+        After this time they count as an outage.
+        """
         start_ms = max(START_OUTAGE_MS, self.usual_ms * 5 // 4)
         allowed_ms = (
             STOP_OUTAGE_MS if self.life.state is ProcessLifecycleState.STOPPED else start_ms
@@ -409,12 +434,15 @@ class ObservedLifecycle(msgspec.Struct, frozen=True):
         return min(from_ms, self.erring_ms + ERRORS_OUTAGE_MS) if self.erring_ms else from_ms
 
     def is_overdue(self, now_ms: int) -> bool:
-        """Check whether the service has been stopped or starting for longer than requests may fail."""
+        """Check whether a stop or start has lasted so long that failing requests count as an outage."""
         is_away = self.life.state is ProcessLifecycleState.STOPPED or self.is_in_grace(now_ms)
         return is_away and now_ms >= self.outage_from_ms
 
     def is_in_grace(self, now_ms: int) -> bool:
-        """Check whether the current process is too new to be restarted."""
+        """Check whether the service's process is still in its startup grace period.
+
+        It must not be restarted during that period.
+        """
         is_new = (
             self.life.by in _MANUAL_INITIATORS
             and now_ms - self.life.since_ms < MIN_RESTART_GRACE_MS
@@ -424,7 +452,7 @@ class ObservedLifecycle(msgspec.Struct, frozen=True):
 
     @property
     def may_take_ms(self) -> int:
-        """The time allowed for a start of this service."""
+        """The time in milliseconds that this service is allowed to take to start."""
         if self.life.may_take_ms:
             return self.life.may_take_ms
         if not self.longest_ms:
@@ -433,11 +461,11 @@ class ObservedLifecycle(msgspec.Struct, frozen=True):
 
     @property
     def judged_from_ms(self) -> int:
-        """When the start's allowance ends, unless a healthy response ends the start earlier."""
+        """The deadline, in Unix milliseconds, by which the starting service must be serving."""
         return self.life.since_ms + self.may_take_ms
 
     def is_starting(self, now_ms: int) -> bool:
-        """Check whether the service is starting, not serving yet, and still within its start allowance."""
+        """Check whether the service is starting, is not serving yet and has not passed its start timeout."""
         is_young = now_ms < self.judged_from_ms
         return self.life.state in STARTING_STATES and not self.serving_ms and is_young
 
@@ -457,10 +485,11 @@ class ObservedLifecycle(msgspec.Struct, frozen=True):
         return self.is_coming(now_ms) and is_wanted
 
     def is_excused(self, now_ms: int) -> bool:
-        """Check whether it is expected that the service's process is not reported as up.
+        """Check whether it is normal that the orchestrator does not report the service as up.
 
-        An orchestrator may report a process as up later than it starts to respond, so the whole
-        start allowance applies.
+        That is so if the service was stopped on purpose, has finished its work, or is within its
+        start timeout and did not crash. An orchestrator may report a process as up later than it
+        starts to respond, so the whole timeout applies.
         """
         is_young = now_ms < self.judged_from_ms and not self.life.again
         return self.life.state in EXPECTED_DOWN_STATES or (
@@ -468,7 +497,10 @@ class ObservedLifecycle(msgspec.Struct, frozen=True):
         )
 
     def state(self, now_ms: int) -> ProcessLifecycleState:
-        """Return the state at ``now_ms``. A start that is over counts as ``SERVING``."""
+        """Return the process's lifecycle state at ``now_ms``.
+
+        A starting process counts as ``SERVING`` once it has responded or its start timeout has passed.
+        """
         is_over = self.life.state in STARTING_STATES and not self.is_starting(now_ms)
         return ProcessLifecycleState.SERVING if is_over else self.life.state
 
@@ -476,7 +508,14 @@ class ObservedLifecycle(msgspec.Struct, frozen=True):
 def with_orchestrator_report(
     known: ObservedLifecycle | None, life: ProcessLifecycle, at_ms: int, *, is_asked: bool
 ) -> ObservedLifecycle:
-    """Return the view after another orchestrator report. ``is_asked`` means the service has a health check."""
+    """Return the observed state of a service's process, updated with its orchestrator's latest report.
+
+    Args:
+        known: The previous observed state, or None if there is none.
+        life: The lifecycle that the orchestrator reports now.
+        at_ms: The time of the report.
+        is_asked: Whether the service has a health check.
+    """
     if known is not None and _is_same(known.life, life):
         view = msgspec.structs.replace(known, life=life)
     elif known is not None:
@@ -501,9 +540,13 @@ def with_orchestrator_report(
 def with_healthy_response(
     known: ObservedLifecycle, asked_ms: int, at_ms: int, *, is_timed: bool = True
 ) -> ObservedLifecycle:
-    """Return the view after a healthy response to a request that was sent at ``asked_ms``.
+    """Return the observed state of a service's process, updated after a successful health check.
 
-    ``is_timed`` means that the start was polled often enough to measure its duration.
+    Args:
+        known: The previous observed state.
+        asked_ms: When the health check was sent.
+        at_ms: When the response arrived.
+        is_timed: Whether the service was polled often enough to measure how long its start took.
     """
     life = known.life
     if life.state not in STARTING_STATES or known.serving_ms or asked_ms < life.since_ms:
@@ -519,7 +562,11 @@ def with_healthy_response(
 
 
 def with_error_response(known: ObservedLifecycle, asked_ms: int, at_ms: int) -> ObservedLifecycle:
-    """Return the view after the service itself returned an error for a request sent at ``asked_ms``."""
+    """Return the observed state of a service's process, updated after the service returned an error.
+
+    An error response shows that a starting process is already running. ``asked_ms`` is when the
+    request was sent, and ``at_ms`` when the response arrived.
+    """
     if (
         known.life.state not in STARTING_STATES
         or known.serving_ms
@@ -530,7 +577,11 @@ def with_error_response(known: ObservedLifecycle, asked_ms: int, at_ms: int) -> 
 
 
 def _down_ms(known: ObservedLifecycle, now: ProcessLifecycle) -> int:
-    """Return when the manual work that ``now`` continues began, or 0 if ``now`` starts new work."""
+    """Return when the service first went down in the current series of manual stops and starts.
+
+    ``known`` is the previous state and ``now`` the new one. Returns 0 if ``now`` does not continue
+    such a series.
+    """
     was = known.life
     is_step = was.by in _MANUAL_INITIATORS and now.by in _MANUAL_INITIATORS and not known.serving_ms
     # An agent probes a healthy site rarely, so it may have no good answer from a start that ended long ago.
@@ -539,7 +590,10 @@ def _down_ms(known: ObservedLifecycle, now: ProcessLifecycle) -> int:
 
 
 def _short_lived_count(known: ObservedLifecycle, now: ProcessLifecycle) -> int:
-    """Return the number of consecutive process instances that did not last, after the transition to ``now``."""
+    """Return how many process instances of the service in a row exited early or never served.
+
+    ``known`` is the previous state, with the count so far, and ``now`` is the new state.
+    """
     was = known.life
     ran_ms = now.since_ms - was.since_ms if was.state in STARTING_STATES else 0
     if now.by in _MANUAL_INITIATORS and not known.serving_ms and ran_ms >= MIN_START_MS:
@@ -558,6 +612,6 @@ _MANUAL_INITIATORS = frozenset({Who.PERSON, Who.DEPLOYMENT})
 
 
 def _is_same(before: ProcessLifecycle, now: ProcessLifecycle) -> bool:
-    """Check whether two reports describe the same start or the same exit."""
+    """Check whether two orchestrator reports describe the same start or exit of a process."""
     alike = before.state is now.state or {before.state, now.state} <= STARTING_STATES
     return alike and abs(now.since_ms - before.since_ms) <= START_TIME_TOLERANCE_MS

@@ -45,7 +45,11 @@ class DataPaths:
         return self
 
     def _make_shared(self) -> "DataPaths":
-        """Create the engine's directories, and the public key directory that every process's user writes to."""
+        """Create the directories for an instance whose data directory is shared between machines.
+
+        These are the engine's private directories and the public key directory, to which all
+        processes can write.
+        """
         self.make_private(self.secrets, self.engine)
         if not self.public_keys.exists():
             with atomic_directory(self.public_keys) as scratch:
@@ -67,22 +71,28 @@ class DataPaths:
 
     @property
     def genesis(self) -> Path:
-        """The genesis file. Public."""
+        """The public genesis file, which holds the cluster's initial configuration."""
         return self.root / "genesis.json"
 
     @property
     def charters(self) -> Path:
-        """The public file with all later epoch configurations and their proofs. Absent in epoch 0."""
+        """The public file with each cluster configuration that followed the initial one, and its proof.
+
+        The file does not exist until the configuration has changed.
+        """
         return self.root / "charters.json"
 
     @property
     def manifest(self) -> Path:
-        """The copy of the fleet manifest that the genesis pins."""
+        """The copy of the manifest that lists the monitored services. Its hash is in the genesis file."""
         return self.root / "fleet.toml"
 
     @property
     def policy(self) -> Path:
-        """The initial policy, which the genesis pins. Later changes are in the epoch configuration."""
+        """The policy file with which the cluster was created. Its hash is in the genesis file.
+
+        Later policy changes are stored with the later cluster configurations, not in this file.
+        """
         return self.root / "policy.toml"
 
     @property
@@ -117,11 +127,14 @@ class DataPaths:
 
     @property
     def public_keys(self) -> Path:
-        """The directory of public keys. Each author's process writes its own."""
+        """The directory of public keys. Each process that signs operations writes its own key there."""
         return self.root / "keys"
 
     def public_key(self, author: AuthorId) -> Path:
-        """Return the path of one author's public key, which is stored in hexadecimal."""
+        """Return the path of the public key of ``author``, a signer such as an agent or an operator.
+
+        The key is stored in hexadecimal.
+        """
         return self.public_keys / f"{author}.pub"
 
     # --- secrets: one 0600 file each, in a 0700 directory -----------------------------------------
@@ -143,12 +156,15 @@ class DataPaths:
 
     @property
     def repair_token(self) -> Path:
-        """The token with which the actuator authenticates to the demo's orchestrator."""
+        """The file with the actuator's token for the demo shop's supervisor process."""
         return self.actuator / "repair.token"
 
     @property
     def chaos_token(self) -> Path:
-        """The token with which a drill authenticates to the demo's orchestrator. The actuator cannot read it."""
+        """The file with the token that drills use to make the demo shop's supervisor inject faults.
+
+        The actuator cannot read it.
+        """
         return self.secrets / "drill.token"
 
     @property
@@ -185,12 +201,12 @@ class DataPaths:
 
     @property
     def repair_socket(self) -> Path:
-        """The demo orchestrator's socket for remediation actions."""
+        """The socket on which the demo shop's supervisor process accepts remediation actions."""
         return self.root / "repair.sock"
 
     @property
     def chaos_socket(self) -> Path:
-        """The demo orchestrator's socket for drills."""
+        """The socket on which the demo shop's supervisor process accepts fault injections from drills."""
         return self.root / "drill.sock"
 
     @property
@@ -240,7 +256,7 @@ class DataPaths:
         return self.private / "bus.key"
 
     def bus_member(self, user: str) -> Path:
-        """Return the path of ``user``'s public bus key, which the servers of an external bus read."""
+        """Return the path of the public key with which ``user`` logs in to an external message bus."""
         return self.public_keys / f"{user}.bus"
 
     def bus_credential(self, user: str) -> Path:
@@ -259,11 +275,18 @@ class DataPaths:
         return self.agents / agent
 
     def successor(self, agent: AgentId, generation: int) -> Path:
-        """Return the directory of the given ``generation`` of an agent. The original agent is generation 0."""
+        """Return the directory of an agent or of one of the processes that later replaced it.
+
+        ``generation`` is 0 for the original agent, 1 for its first replacement, and so on.
+        """
         return self.agents / f"{agent}.{generation}" if generation else self.agent(agent)
 
     def claim(self, agent: AgentId, generation: int) -> Path:
-        """Return the path of the public claim that a successor writes before its key is activated."""
+        """Return the path of the file in which a replacement agent announces its new key.
+
+        The file is public, and is written before the key is activated. ``generation`` is 1 for the
+        agent's first replacement.
+        """
         return self.public_keys / f"{agent}.{generation}.claim"
 
     @property
@@ -318,22 +341,31 @@ class DataPaths:
 
     @property
     def trace(self) -> Path:
-        """The trace of all consensus messages as their receivers saw them. Unverified and size-limited."""
+        """The database of all consensus messages that the agents received.
+
+        Unlike the ledger, it is not verified by signatures. Its size is limited.
+        """
         return self.engine / TRACE_FILE_NAME
 
     @property
     def sightings(self) -> Path:
-        """The engine's per-second state history of fleet and swarm. Unverified and size-limited."""
+        """The database of the engine's once-per-second snapshots of the services and agents.
+
+        Unlike the ledger, it is not verified by signatures. Its size is limited.
+        """
         return self.engine / STATE_HISTORY_FILE_NAME
 
     @property
     def tape(self) -> Path:
-        """The buffer with the last hours of telemetry, the source of recordings. Unverified and size-limited."""
+        """The database with the last hours of telemetry, from which recordings are made.
+
+        Unlike the ledger, it is not verified by signatures. Its size is limited.
+        """
         return self.engine / TELEMETRY_BUFFER_FILE_NAME
 
     @property
     def evidence(self) -> Path:
-        """The directory of evidence against agents, one file each, for ``main.py verify``."""
+        """The directory of proofs that an agent misbehaved, one per file, for ``main.py verify``."""
         return self.engine / "evidence"
 
     @property
@@ -358,7 +390,10 @@ class DataPaths:
 
     @property
     def stream_outside(self) -> Path:
-        """The current address for remote clients and the engine's identity (JSON: url, fingerprint, why)."""
+        """The JSON file with the engine's address for remote clients and its certificate fingerprint.
+
+        Its fields are ``url``, ``fingerprint`` and ``why``.
+        """
         return self.engine / "outside.json"
 
     # --- the fleet ------------------------------------------------------------------------------

@@ -49,7 +49,7 @@ class Signer(Protocol):
         ...
 
     def sign(self, domain: Domain, payload: bytes) -> bytes:
-        """Return a 64-byte signature over ``payload`` in ``domain``."""
+        """Return a 64-byte signature of ``payload`` that is valid only for the purpose ``domain``."""
         ...
 
 
@@ -57,7 +57,7 @@ class Verifier(Protocol):
     """Verifies signatures against public keys."""
 
     def verify(self, public_key: bytes, domain: Domain, payload: bytes, signature: bytes) -> bool:
-        """Check whether ``signature`` over ``payload`` in ``domain`` is valid for ``public_key``."""
+        """Check whether ``public_key``'s owner signed ``payload`` for the purpose ``domain``."""
         ...
 
 
@@ -126,7 +126,7 @@ class Ed25519Signer:
         return self._public_key
 
     def sign(self, domain: Domain, payload: bytes) -> bytes:
-        """Return a 64-byte signature over ``payload`` in ``domain``."""
+        """Return a 64-byte signature of ``payload`` that is valid only for the purpose ``domain``."""
         return self._private_key.sign(_framed(domain, payload))
 
 
@@ -137,7 +137,7 @@ class Ed25519Verifier:
         self._parsed: dict[bytes, Ed25519PublicKey] = {}
 
     def verify(self, public_key: bytes, domain: Domain, payload: bytes, signature: bytes) -> bool:
-        """Check whether ``signature`` over ``payload`` in ``domain`` is valid for ``public_key``."""
+        """Check whether ``public_key``'s owner signed ``payload`` for the purpose ``domain``."""
         try:
             key = self._parsed.get(public_key)
             if key is None:

@@ -43,9 +43,10 @@ def is_upstream_error(text: str) -> bool:
 
 
 def unwrap_upstream_error(text: str) -> str:
-    """Return a line's forwarded upstream message, if any, with source paths reduced to file names.
+    """Extract the upstream program's error message from a proxy's log line, if it has one.
 
-    Masking would otherwise replace both the quoted message and the source file's path with placeholders.
+    Source file paths are also shortened to file names. Otherwise both would be lost when the line's
+    quoted strings and paths are replaced by placeholders.
     """
     if is_upstream_error(text):
         text = _UPSTREAM_ERROR.sub(lambda found: found["said"], text)
@@ -53,7 +54,10 @@ def unwrap_upstream_error(text: str) -> str:
 
 
 def truncate_log_line(line: str, most: int) -> str:
-    """Truncate a masked log line to ``most`` characters, keeping the error and its location."""
+    """Truncate a log line to ``most`` characters, keeping the error and its source location.
+
+    The line's variable parts must already be replaced by placeholders such as ``<number>``.
+    """
     if len(line) <= most:
         return line
     said = _HEAD.sub("", line)

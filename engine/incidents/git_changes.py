@@ -132,7 +132,10 @@ class _Git:
 
 
 def revisions_of(service: str, release: str) -> Iterator[str]:
-    """Yield the git revisions that ``release`` may mean: service-specific tags, plain tags, then hashes."""
+    """Yield the git revisions that may correspond to a release name, most specific first.
+
+    Tags prefixed with the service name come first, then plain tags, then commit hashes in the name.
+    """
     name = release.partition("@")[0].rpartition("/")[2].rpartition(":")[2]
     if not _NAME.fullmatch(name) or ".." in name:
         return

@@ -1,7 +1,7 @@
-"""The message trace: a bounded, unverified record of each consensus message as its receiver saw it.
+"""The message trace: a size-limited record of the consensus messages that each agent received.
 
-It is only for display; the ledger is the source of truth. It is stored in SQLite next to the ledger
-so that the UI can be replayed, and the oldest events are dropped.
+The trace is only for display and is not verified; the ledger is the source of truth. It is stored
+in SQLite next to the ledger so that the UI can be replayed, and the oldest events are dropped.
 """
 
 import sqlite3
@@ -52,9 +52,9 @@ class MessageTrace:
         self._db = open_or_recreate_database(path, _SCHEMA)
 
     def add(self, events: Sequence[TraceEvent]) -> list[TraceEvent]:
-        """Store ``events``, given oldest first, and return them truncated as stored.
+        """Store the trace events ``events``, given oldest first, with overlong fields truncated.
 
-        Events that cannot be written to disk are counted as dropped.
+        Return the truncated events. Events that cannot be written to disk are counted as dropped.
         """
         bounded = [_bounded(event) for event in events]
         self.recent.extend(bounded)
@@ -85,7 +85,7 @@ class MessageTrace:
         self._db.execute("COMMIT")
 
     def read(self, first: int, limit: int) -> list[TraceEvent]:
-        """Return up to ``limit`` events, starting at number ``first``, oldest first."""
+        """Return up to ``limit`` trace events, oldest first, starting at the row ID ``first``."""
         return [_event(row) for row in self._db.execute(_READ, (first, limit))]
 
     def close(self) -> None:

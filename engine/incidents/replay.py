@@ -1,8 +1,8 @@
-"""Replays an instance from its ledger, entry by entry, with its message trace and state history.
+"""Rebuilds what the UI showed over time from a ledger, a message trace and state snapshots.
 
 Incidents, votes, certificates and actions come from the ledger. Messages come from the trace, and
-the fleet's traffic and health from the state history. The last two sources are unverified and
-optional. A replay without them shows less and says so.
+the fleet's traffic and health from the state history. The last two sources are unsigned and
+optional. A replay without them shows less and displays a notice.
 """
 
 import sqlite3
@@ -90,9 +90,10 @@ def frames_of(
     seen: Sequence[tuple[int, ScreenState]],
     events: Sequence[TraceEvent] = (),
 ) -> Iterator[RecordedState]:
-    """Yield the UI state after each entry and each state history record, in time order.
+    """Yield the frames of a replay: the UI state after each ledger entry and each state snapshot.
 
-    The entries are applied to ``replay``, starting at its current position.
+    ``seen`` holds the engine's stored snapshots. The frames are in time order. The entries are
+    applied to the state machine in ``replay``, starting at its current position.
     """
     council = replay.council
     projection = Projection(council, SlidingWindow(council.manifest), after=replay.epochs)
@@ -124,7 +125,11 @@ def frames_of(
 
 
 def _advanced(now_ms: int, at_ms: int) -> int:
-    """Return the replay's next time: it ignores jitter, but follows a clock that was set back."""
+    """Return the replay clock's new time, given its current time and the next record's ``at_ms``.
+
+    A small step backwards is jitter and is ignored. A large one means that the system clock was set
+    back, and is followed.
+    """
     return now_ms if 0 < now_ms - at_ms < MAX_JITTER_MS else at_ms
 
 
@@ -163,9 +168,10 @@ def read_stamped(path: Path) -> tuple[Genesis, list[Stamped]]:
 
 
 def read_bootstrap_files(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest, list[str]]:
-    """Read the policy and manifest from the ledger's directory or its parent.
+    """Read ``policy.toml`` and ``fleet.toml`` from the ledger's directory or its parent.
 
-    Also return a list of warnings, which is non-empty if they do not match the genesis.
+    Also return a list of warnings, which is non-empty if the files differ from those recorded in
+    the ledger's genesis.
 
     Raises:
         Malformed: The files are missing.

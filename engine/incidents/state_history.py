@@ -1,8 +1,8 @@
-"""The state history: the engine's per-second view of the fleet and the swarm, stored for replay.
+"""The state history: per-second snapshots of the fleet and the swarm, stored for replay.
 
-The log records claims, decisions and actions, but never telemetry. The engine stores traffic,
-health and the agents' phases next to it, so that a replay can show them too. Like the message
-trace, this data is bounded, unverified and only for display.
+The ledger records incident reports, decisions and actions, but never telemetry. The engine stores
+traffic, health and the agents' phases next to it, so that a replay can show them too. Like the
+message trace, this data is size-limited, unsigned and only for display.
 """
 
 import sqlite3
@@ -60,7 +60,10 @@ _decoder = msgspec.msgpack.Decoder(ScreenState)
 
 
 class StateHistory:
-    """Stores one UI state per second and, for longer, each service's process changes. The oldest are dropped."""
+    """SQLite store of one UI state snapshot per second, and of each service's process changes.
+
+    The oldest data is dropped. Process changes are kept longer than snapshots.
+    """
 
     def __init__(self, path: Path) -> None:
         """Open the file at ``path``. A damaged file is replaced, since the history is not evidence."""
@@ -78,7 +81,7 @@ class StateHistory:
         }
 
     def see(self, state: ScreenState, now_ns: int) -> None:
-        """Store the parts of ``state`` that are not in the log, at most once a second."""
+        """Store a snapshot of the UI ``state``, at most once a second, without the ledger's data."""
         now_ms = now_ns // 1_000_000
         if now_ms - self._kept_ms < RECORD_INTERVAL_MS:
             return
@@ -99,7 +102,10 @@ class StateHistory:
             self._runs.clear()
 
     def _keep_incident(self, state: ScreenState, newest: int) -> None:
-        """Mark the newest record as part of the displayed incident, until shortly after that closes."""
+        """Link the newest snapshot to the incident on screen, so that the snapshot is kept longer.
+
+        This stops shortly after the incident closes.
+        """
         incident = state.incident
         if incident is None:
             return
@@ -112,7 +118,7 @@ class StateHistory:
         )
 
     def _forget(self, newest: int) -> None:
-        """Delete old records: those outside incidents at once, and those of incidents later."""
+        """Delete old state snapshots. Those taken during an incident are kept longer than the others."""
         old = newest - MAX_RECENT_RECORDS
         self._db.execute(
             "DELETE FROM sightings WHERE id = ? AND NOT EXISTS "
@@ -144,7 +150,10 @@ class StateHistory:
             self._runs[row.name] = run
 
     def keep_beside(self, by_incident: Mapping[str, OffLedgerDetails]) -> None:
-        """Store the incident details that the log lacks: alert names, log causes, commits and user impact."""
+        """Store the incident details that the ledger lacks.
+
+        These are alert names, causes read from service logs, commits and user impact.
+        """
         rows = [
             (key, what, *pair)
             for key, it in by_incident.items()
@@ -177,7 +186,9 @@ class StateHistory:
 
 
 def read_state_history(path: Path) -> Iterator[tuple[int, ScreenState]]:
-    """Yield the last two hours of records, oldest first, each with its CLOCK_MONOTONIC nanoseconds.
+    """Yield the state snapshots of the last two hours, oldest first.
+
+    Each comes with the time when it was taken, in CLOCK_MONOTONIC nanoseconds.
 
     Raises:
         Malformed: The file is missing or damaged. The message names it.
@@ -193,7 +204,9 @@ def read_state_history(path: Path) -> Iterator[tuple[int, ScreenState]]:
 
 
 def read_between(path: Path, from_ms: int, to_ms: int) -> list[ScreenState]:
-    """Return the stored records between two Unix times in milliseconds, oldest first, however old they are.
+    """Return the stored state snapshots between two Unix times in milliseconds, oldest first.
+
+    This includes older snapshots that were kept because of an incident.
 
     Raises:
         Malformed: The file is missing or damaged. The message names it.
@@ -217,7 +230,7 @@ def read_between(path: Path, from_ms: int, to_ms: int) -> list[ScreenState]:
 
 
 def read_last(path: Path, span_ms: int) -> list[ScreenState]:
-    """Return the newest record and those up to ``span_ms`` before it, oldest first.
+    """Return the newest state snapshot and those up to ``span_ms`` before it, oldest first.
 
     Raises:
         Malformed: The file is missing or damaged. The message names it.
@@ -253,7 +266,10 @@ def read_process_changes(path: Path) -> list[ProcessChange]:
 
 
 def read_incident_details(path: Path) -> dict[str, OffLedgerDetails]:
-    """Return the stored details of each incident that the log lacks. Empty if the file is unreadable."""
+    """Return each incident's stored details that are not in the ledger, such as alert names.
+
+    The result is empty if the file is unreadable.
+    """
     found: dict[str, OffLedgerDetails] = {}
     try:
         with open_sqlite_readonly(path, ROW_BYTES) as database:
@@ -280,7 +296,10 @@ def _in_json(it: CommitRange | UserImpact) -> str:
 
 
 def _packed(state: ScreenState) -> bytes:
-    """Compress the parts of a state that are not in the log, with only the newest second of SLO history."""
+    """Serialize and compress a UI state snapshot for storage.
+
+    Data that the ledger already has is left out, and only the newest second of SLO history is kept.
+    """
     slo = state.slo and replace(state.slo, history=state.slo.history[-1:])
     seen = replace(state, slo=slo, incident=None, timeline=(), ledger=())
     return zlib.compress(_encoder.encode(seen), 1)

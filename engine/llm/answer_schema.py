@@ -66,7 +66,10 @@ def read_draft(text: str) -> LlmDraft:
 
 
 def schema_of(order: LlmRequest, ids: list[str], most_sentences: int) -> dict[str, object]:
-    """Return the JSON Schema for an answer to ``order``, which may cite the evidence ``ids``."""
+    """Return the JSON Schema that the LLM's answer to the request ``order`` must follow.
+
+    ``ids`` are the evidence labels that the answer may cite.
+    """
     sentence = _object(
         text={"type": "string", "maxLength": MAX_SENTENCE_CHARACTERS},
         evidence={

@@ -38,7 +38,10 @@ _REMEDIES_BY_MESSAGE = {
 def bedrock_error(
     code: str, thing: str = "model", action: str = "bedrock:InvokeModel", said: str = ""
 ) -> LlmCallError:
-    """Build the exception for a failed Bedrock call from the AWS ``code`` and message ``said``."""
+    """Build the exception for a failed Bedrock call, with a suggested fix if one is known.
+
+    ``code`` is the AWS error code, and ``said`` is the AWS error message.
+    """
     words = said.lower()
     known = next(
         (it for part, it in _REMEDIES_BY_MESSAGE.items() if part in words), _REMEDIES.get(code, "")

@@ -134,9 +134,9 @@ class LlmCostStore:
         return ""
 
     def settle(self, number: int, it: LlmCallOutcome) -> None:
-        """Record the outcome of call ``number``.
+        """Replace the cost reserved for the LLM call with the id ``number`` by its actual outcome and cost.
 
-        If usage is unknown, the worst-case cost remains.
+        If the token usage is unknown, the reserved worst-case cost remains.
         """
         usage = it.usage
         with self._db:
@@ -157,14 +157,17 @@ class LlmCostStore:
             )
 
     def cost_of(self, asked: str) -> int:
-        """Return a request's cost so far in billionths of a dollar, excluding comparison calls."""
+        """Return the cost so far of the LLM request with the id ``asked``, in billionths of a dollar.
+
+        Extra calls made only to compare the quality of two models are excluded.
+        """
         query = "SELECT coalesce(sum(cost), 0) FROM calls WHERE asked = ? AND NOT compares"
         return int(self._db.execute(query, (asked,)).fetchone()[0])
 
     def judge(self, *, helped: bool) -> str:
-        """Record whether the last accepted answer helped.
+        """Record the user's feedback on whether the last valid LLM answer was helpful.
 
-        Return its task, or "" if there is none.
+        Return that answer's task type, or "" if there is no such answer.
         """
         with self._db:
             self._db.execute("BEGIN IMMEDIATE")
@@ -220,7 +223,10 @@ class LlmCostStore:
 
 
 def cost_store_path(paths: DataPaths) -> Path:
-    """Return the path of the cost database: in the data directory, or one shared by all demos."""
+    """Return the path of the database of LLM costs.
+
+    It is in the data directory. Demos, which have no settings file, share one in the user's state directory.
+    """
     if paths.settings.exists():
         return paths.scribe / "accounts.sqlite"
     return platformdirs.user_state_path("incident-commander") / "models.sqlite"

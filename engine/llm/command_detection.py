@@ -89,7 +89,10 @@ def _command_spans(text: str) -> list[tuple[int, int]]:
 
 
 def _is_subcommand(found: re.Match[str]) -> bool:
-    """Check whether a name followed by a verb is a command rather than an English sentence."""
+    """Check whether a regex match of a name followed by a verb is a shell command rather than prose.
+
+    ``docker restart payments`` is a command, but "agents restart payments" is not.
+    """
     before = [found["name"], *found["between"].split()]
     # A plural, as in "agents restart payments", is the subject of a sentence.
     is_sentence = before[-1].endswith("s") and not before[-1].endswith(("ss", "us"))
@@ -103,5 +106,8 @@ def _is_subcommand(found: re.Match[str]) -> bool:
 
 
 def _is_typed(first: str, second: str) -> bool:
-    """Check whether the words after "run" start a command, unlike in "run migrations first"."""
+    """Check whether the two words after a verb such as "run" or "type" look like a shell command.
+
+    They do in "run make deploy", but not in "run migrations first".
+    """
     return not {first.lower(), second.lower()} & _NO_NAMES and not first.endswith("s")

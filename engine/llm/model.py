@@ -6,7 +6,10 @@ import msgspec
 
 
 def short_name(model: str) -> str:
-    """Return a model's display name. llama.cpp names a model by the path of its file."""
+    """Return a model's display name, without a directory or ``.gguf`` suffix.
+
+    llama.cpp names a model by the path of its file.
+    """
     return model.rpartition("/")[2].removesuffix(".gguf")
 
 

@@ -54,7 +54,10 @@ def create_model_clients(
 async def priced_models(
     models: LlmConfig, there: Mapping[ModelTier, tuple[LanguageModel, bool]]
 ) -> tuple[dict[ModelTier, PricedModel], str]:
-    """Return the usable models with their prices, and the first reason for excluding one, if any."""
+    """Look up the price of each configured model, and drop models that are unreachable or unpriced.
+
+    Return the remaining models by tier, and the reason why the first one was dropped, or "" if none was.
+    """
     found: dict[ModelTier, PricedModel] = {}
     why = ""
     for tier, (model, is_here) in there.items():

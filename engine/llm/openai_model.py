@@ -342,7 +342,10 @@ def _is_too_long(error: _Error) -> bool:
 
 
 def _context_size_in(error: _Error, prompt: Prompt) -> int:
-    """Return the context size from the error, or else a size that fits half of ``prompt``."""
+    """Return the model's context size in tokens, as stated in a "prompt too long" error.
+
+    If the error states none, return a size that would hold half of ``prompt`` plus the answer.
+    """
     found = _CONTEXT_SIZE.search(error.message)
     said = int(next(it for it in found.groups() if it)) if found else 0
     return error.n_ctx or said or prompt.tokens // 2 + prompt.most_tokens

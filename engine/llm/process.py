@@ -1,4 +1,4 @@
-"""The LLM worker's process. Each instance has one, and only it holds the LLM API key."""
+"""The LLM worker: the only process of an Incident Commander instance that holds the LLM API key."""
 
 import asyncio
 import random

@@ -112,9 +112,10 @@ def sanitize_text(text: str) -> str:
 
 
 def format_quote(quote: ExternalQuote) -> str:
-    """Format a quote for the prompt, with its commands masked and a prefix on each line.
+    """Format a runbook or tool excerpt for the LLM prompt, masking commands and prefixing each line.
 
-    The prefix keeps a line from posing as trusted evidence. The user can open the quote to see the commands.
+    The prefix keeps a line from posing as trusted evidence. The user can open the excerpt to see
+    the commands.
     """
     return "\n".join(
         f"> {line}" for line in without_commands(sanitize_text(quote.text)).splitlines()
@@ -127,7 +128,10 @@ def one_line(text: str) -> str:
 
 
 def change_lines(order: LlmRequest) -> list[str]:
-    """Return the lines of the diff as shown to the LLM, where they are numbered from 1."""
+    """Return the sanitized, truncated lines of the diff in the request ``order``, as the LLM sees them.
+
+    The LLM refers to them by line number, starting at 1.
+    """
     return [
         line[:MAX_LINE_CHARACTERS]
         for line in sanitize_text(order.given).splitlines()[:MAX_DIFF_LINES]

@@ -91,9 +91,9 @@ class LlmRequest(msgspec.Struct, frozen=True, omit_defaults=True, tag="order"):
 
     @property
     def quoted(self) -> dict[str, ExternalQuote]:
-        """The quotes, keyed by their labels in the prompt.
+        """The runbook and tool excerpts, keyed by the labels with which the LLM cites them, such as ``E7``.
 
-        Their numbers follow those of the evidence items.
+        Their numbering continues after that of the evidence items.
         """
         return {f"E{number}": it for number, it in enumerate(self.quotes, 1 + len(self.pieces))}
 

@@ -31,7 +31,10 @@ async def _no_search(_: SemanticSearchRequest) -> SemanticSearchResponse:
 def serve_requests(
     path: Path, write: LlmRequestHandler, look: SemanticSearchHandler = _no_search
 ) -> AbstractAsyncContextManager[None]:
-    """Serve the socket ``path``, passing text requests to ``write`` and searches to ``look``."""
+    """Serve LLM worker requests on the Unix socket ``path``.
+
+    The handler ``write`` answers requests for LLM text, and the handler ``look`` answers semantic searches.
+    """
 
     async def answer(
         order: LlmRequest | SemanticSearchRequest, writer: asyncio.StreamWriter
@@ -60,9 +63,9 @@ def serve_requests(
 async def request_llm_text(
     path: Path, order: LlmRequest, tell: Callable[[str], None]
 ) -> LlmAnswer | LlmFailure:
-    """Send ``order`` to the LLM worker at ``path`` and return the result.
+    """Send the request ``order`` to the LLM worker's socket at ``path``, and return the result.
 
-    Progress messages are passed to ``tell``.
+    The callback ``tell`` receives progress messages.
 
     Raises:
         OSError: The LLM worker is not running or exited.

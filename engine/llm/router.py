@@ -94,9 +94,9 @@ class LlmRouter:
         """Models that have hit the token limit and therefore get extra tokens for reasoning."""
 
     async def write(self, order: LlmRequest, tell: LlmProgressCallback) -> LlmAnswer | LlmFailure:
-        """Return a validated answer to ``order``, or a failure.
+        """Send the request ``order`` to the models, and return the first valid answer or a failure.
 
-        Progress is reported to ``tell``.
+        The callback ``tell`` receives progress messages.
         """
         if self._waiting >= MAX_QUEUED_REQUESTS:
             return LlmFailure("too much is being written already; ask again in a minute")
@@ -140,15 +140,15 @@ class LlmRouter:
             self._to_compare.put_nowait(good)
 
     async def compare(self) -> None:
-        """Repeat sampled requests with the fallback model until cancelled.
+        """Measure the cheap model's quality by repeating a sample of its requests with the fallback model.
 
-        The answers are not shown.
+        This runs until cancelled. The fallback model's answers are not shown to the user.
         """
         while True:
             await self.compare_next()
 
     async def compare_next(self) -> None:
-        """Wait for the next sampled request and repeat it with the fallback model."""
+        """Wait for the next request sampled for a quality comparison, and send it to the fallback model."""
         good = await self._to_compare.get()
         await self._try(good.order, ModelTier.STRONG, good.asked, compares=True)
 
@@ -268,9 +268,9 @@ def warnings_for(draft: LlmDraft, order: LlmRequest) -> list[str]:
 
 
 def _external_sources(draft: LlmDraft, order: LlmRequest) -> Iterator[str]:
-    """Yield the external sources that ``draft`` cites or copies phrases from.
+    """Yield the external sources, such as runbooks, that the LLM's answer ``draft`` cites or copies.
 
-    Phrases that also occur in the built-in evidence do not count.
+    A copied phrase does not count if it also occurs in the evidence from the ledger.
     """
     cited = {name for said in draft.sentences for name in said.evidence}
     ours = {run for it in order.pieces for run in _word_ngrams(it.text)}

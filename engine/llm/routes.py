@@ -41,7 +41,10 @@ ROUTES = {
 
 
 def tiers_of(order: LlmRequest, there: Collection[ModelTier]) -> tuple[ModelTier, ...]:
-    """Return the tiers to try for ``order``, limited to the available ones in ``there``."""
+    """Return the model tiers to try for the LLM request ``order``, first choice first.
+
+    Only tiers in ``there``, the set of available tiers, are included.
+    """
     wanted = ROUTES[order.task].tiers
     if order.strong and ModelTier.STRONG in there:
         wanted = (ModelTier.STRONG,)

@@ -66,9 +66,10 @@ class RoutingEstimate(msgspec.Struct, frozen=True):
 def estimate_routing(
     cheap: ModelBenchmarkResult, strong: ModelBenchmarkResult, caught: float
 ) -> RoutingEstimate:
-    """Estimate the result of trying ``cheap`` first and falling back to ``strong``.
+    """Estimate the cost savings and quality of trying a cheap model before a strong one.
 
-    ``caught`` is the fraction of wrong answers that validation catches.
+    ``cheap`` and ``strong`` are the two models' benchmark results. ``caught`` is the fraction of
+    wrong answers that validation catches.
     """
     again = caught * (1 - cheap.share) + FALSE_REJECTION_RATE * cheap.share
     right = (1 - FALSE_REJECTION_RATE) * cheap.share + again * strong.share
@@ -77,7 +78,10 @@ def estimate_routing(
 
 
 def report(study: Study) -> Iterator[tuple[str, ...]]:
-    """Yield a header and a table row for each first-choice model, with the best as fallback."""
+    """Yield a table, header first, of the estimated savings and quality of LLM routing.
+
+    Each row assumes that one model of ``study`` is tried first, with the most accurate model as the fallback.
+    """
     name = strongest(study.model)
     strong = study.model[name]
     catches = (f"{100 * it:.0f} % caught" for it in CATCH_RATES)
@@ -95,8 +99,8 @@ def report(study: Study) -> Iterator[tuple[str, ...]]:
 
 
 def strongest(models: Mapping[str, ModelBenchmarkResult]) -> str:
-    """Return the most accurate model.
+    """Return the name of the most accurate model.
 
-    On a tie return the most expensive, as the savings baseline.
+    On a tie, return the most expensive one, because savings are measured against it.
     """
     return max(models, key=lambda name: (models[name].share, models[name].each))

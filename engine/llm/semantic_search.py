@@ -73,7 +73,7 @@ class OpenAiEmbeddingProvider:
 
 
 class SemanticSearcher:
-    """Semantic runbook search with budget accounting and a cooldown for failed providers."""
+    """Semantic runbook search within the LLM budget. A provider that fails is skipped for a while."""
 
     def __init__(
         self,
@@ -83,7 +83,11 @@ class SemanticSearcher:
         base: KnowledgeBase | None = None,
         titan: EmbeddingProvider | None = None,
     ) -> None:
-        """Use the knowledge base ``base``, or the embeddings of ``titan`` if it is absent or fails."""
+        """Set up the search providers.
+
+        The Bedrock knowledge base ``base`` is tried first. If it is absent or fails, the embedding
+        provider ``titan`` is used.
+        """
         self._models = models
         self._accounts = accounts
         self._clock = clock
@@ -209,7 +213,10 @@ class SemanticSearcher:
         work: Callable[[], Awaitable[T]],
         used: Callable[[T], TokenUsage | None],
     ) -> T:
-        """Run ``work``, reserving its worst-case cost first and recording the actual cost after."""
+        """Run the paid API call ``work`` within the LLM budget.
+
+        Its worst-case cost is reserved first, and its actual cost is recorded afterwards.
+        """
         price = price_of(name, self._models.price, is_here=self._models.embeds_here)
         if price is None:
             raise LlmCallError(
@@ -242,9 +249,9 @@ def create_semantic_searcher(
     clock: Clock,
     session: aiohttp.ClientSession | None = None,
 ) -> SemanticSearcher:
-    """Create the semantic searcher from the settings.
+    """Create the semantic runbook search from the LLM settings.
 
-    ``session`` is used for a self-hosted server.
+    ``session`` is the HTTP session for a self-hosted embedding server.
     """
 
     def client(service: str) -> Any:  # noqa: ANN401 - boto3 makes its classes at run time

@@ -142,20 +142,23 @@ class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def cheap_on_bedrock(self) -> str:
-        """The first-choice Bedrock model (by default a US profile).
+        """The Bedrock model to try first, by default a US inference profile.
 
-        Empty if the user's server goes first.
+        Empty if Bedrock is not used, or if the user's own LLM server is tried first.
         """
         return "" if self.url or not self.bedrock else self.model or CHEAP_ON_BEDROCK
 
     @property
     def strong_on_bedrock(self) -> str:
-        """The fallback Bedrock model (by default a US profile). Empty if Bedrock is not used."""
+        """The fallback Bedrock model, by default a US inference profile. Empty if Bedrock is not used."""
         return (self.strong or STRONG_ON_BEDROCK) if self.bedrock else ""
 
 
 def _profile_for_region(region: str, profile: str) -> str:
-    """Return the variant of an inference profile for ``region``, or unchanged without a region."""
+    """Return the id of a Bedrock inference profile with the geography prefix for ``region``.
+
+    For example, ``us.`` becomes ``eu.``. If ``region`` is empty, ``profile`` is returned unchanged.
+    """
     if not region or not profile:
         return profile
     geography = next((it for begins, it in _GEOGRAPHIES.items() if region.startswith(begins)), "")
@@ -163,7 +166,7 @@ def _profile_for_region(region: str, profile: str) -> str:
 
 
 def with_deployment_defaults(models: LlmConfig, environment: Mapping[str, str]) -> LlmConfig:
-    """Fill in the guardrail and knowledge base from a deployment's environment if they are unset."""
+    """Fill in the Bedrock guardrail and knowledge base from environment variables, if unset."""
     if not models.bedrock:
         return models
     return msgspec.structs.replace(

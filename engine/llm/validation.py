@@ -89,7 +89,11 @@ _NO_NAMES = frozenset(_COMMON.split())
 def parse_and_validate(
     text: str, order: LlmRequest, briefing: PreparedPrompt
 ) -> tuple[LlmDraft | None, str]:
-    """Parse and validate an LLM's answer. Return it with the first error, or "" if it is valid."""
+    """Parse and validate the LLM's answer ``text``.
+
+    Return the parsed answer (None if it cannot be parsed) and the first validation error ("" if
+    there is none).
+    """
     try:
         draft = read_draft(text)
         _ = draft.suspect
@@ -101,7 +105,7 @@ def parse_and_validate(
 def validation_errors(
     draft: LlmDraft, order: LlmRequest, briefing: PreparedPrompt
 ) -> Iterator[str]:
-    """Yield every reason to reject ``draft``."""
+    """Yield every reason to reject ``draft``, the LLM's parsed answer."""
     if not 0 < len(draft.sentences) <= ROUTES[order.task].sentences:
         yield f"it has {len(draft.sentences)} sentences"
     if draft.cause.service and draft.cause.service not in order.services:
@@ -152,7 +156,11 @@ def _check_sentence(
 
 
 def _trusted_evidence_text(said: DraftSentence, order: LlmRequest, texts: dict[str, str]) -> str:
-    """Return the cited evidence that may justify mentioning a fix: built-in text and runbooks."""
+    """Return the trusted part of the evidence that the LLM's sentence ``said`` cites.
+
+    Text built from the ledger and the user's runbooks are trusted, but external tool results are
+    not. The sentence may mention a fix only if this text does.
+    """
     quoted = order.quoted
     return " \n".join(
         texts[name] for name in said.evidence if name not in quoted or quoted[name].advises
@@ -163,7 +171,7 @@ def _trusted_evidence_text(said: DraftSentence, order: LlmRequest, texts: dict[s
 
 
 def _quoted_diff_line(draft: LlmDraft, order: LlmRequest) -> str:
-    """Return the changed diff line that ``draft`` quotes, or "" if the quote does not match one."""
+    """Return the added or removed diff line that the LLM's answer quotes, or "" if none matches."""
     lines = change_lines(order)
     if not 1 <= draft.line <= len(lines):
         return ""
@@ -176,7 +184,10 @@ def _quoted_diff_line(draft: LlmDraft, order: LlmRequest) -> str:
 
 
 def _check_adds_information(draft: LlmDraft, order: LlmRequest) -> Iterator[str]:
-    """Yield an error if ``draft`` repeats itself or adds nothing to the built-in first line."""
+    """Yield an error if the LLM's answer repeats itself or adds no information.
+
+    It must say more than the one-line answer that was produced without an LLM.
+    """
     seen: list[set[str]] = []
     for said in draft.sentences:
         words = [it.lower() for it in _WORD.findall(said.text)]
@@ -209,7 +220,10 @@ def _content_stems(text: str) -> set[str]:
 
 
 def _check_yes_or_no(order: LlmRequest, cited: str) -> Iterator[str]:
-    """Reject a yes/no answer unless its evidence has at least half of the question's content words."""
+    """Yield an error if the LLM answers yes or no but cites evidence unrelated to the question.
+
+    The cited evidence must contain at least half of the question's content words.
+    """
     asked = _content_stems(order.question)
     if 2 * len(asked & _content_stems(cited)) < len(asked) or not asked:
         yield "it answers yes or no, and its evidence does not say so"
@@ -247,7 +261,10 @@ def _measures(text: str) -> Iterator[tuple[float, str]]:
 
 
 def _check_links_and_commands(text: str, order: LlmRequest) -> Iterator[str]:
-    """Reject links and commands that this program did not generate, even if they are in a quote."""
+    """Yield an error for each link or command in the LLM's ``text`` that this program did not supply.
+
+    A link or command that occurs only in a runbook or an external tool result is rejected too.
+    """
     allowed: Sequence[str] = [*order.commands, *(piece.text for piece in order.pieces)]
     links = (it[0] for it in _LINK.finditer(text))
     for what, found in (("link", links), ("command", commands_in(text))):
@@ -260,7 +277,7 @@ def _check_links_and_commands(text: str, order: LlmRequest) -> Iterator[str]:
 
 
 def _check_blamed_service(text: str, draft: LlmDraft, order: LlmRequest) -> Iterator[str]:
-    """Reject a sentence that blames a different service than the answer's stated cause."""
+    """Yield an error if a sentence of the LLM blames a service other than the answer's root cause."""
     cause = draft.cause.service or (order.cause.service if order.cause is not None else "")
     named = [it for it in order.services if _has_word(text, it)]
     if named and cause not in named:

@@ -1,4 +1,4 @@
-"""Answering of chat questions by running ``main.py ask`` without the notifier's tokens."""
+"""Answers chat questions by running ``main.py ask`` in a subprocess that gets no secrets."""
 
 import asyncio
 import os
@@ -47,7 +47,10 @@ class AskRunner:
     """Callable that answers questions about one instance by running ``ask`` in a subprocess."""
 
     def __init__(self, run: Path, environment: Mapping[str, str] = os.environ) -> None:
-        """Use the data directory ``run``, and ``environment`` without its secrets."""
+        """Answer questions about the data directory ``run``.
+
+        The subprocess gets ``environment`` with the notifier's secrets removed.
+        """
         self._run = run
         self._environment = without_secrets(environment)
 

@@ -12,7 +12,7 @@ PERMANENT_ERROR_RETRY_S = 3_600.0
 
 
 class Notification(msgspec.Struct, frozen=True):
-    """One delivery to a channel: an action and the message it applies to."""
+    """One delivery to a channel: a message and what to do with it, such as open, update or close."""
 
     act: DeliveryAction
     message: NotificationMessage
@@ -27,7 +27,10 @@ class Notification(msgspec.Struct, frozen=True):
 
     @property
     def happened_ms(self) -> int:
-        """Time of the event being reported, regardless of delivery delays. 0 means now."""
+        """When the reported event happened, in Unix milliseconds, or 0 for the current time.
+
+        A delayed delivery does not change this time.
+        """
         known_ms = {
             DeliveryAction.OPEN: self.message.since_ms,
             DeliveryAction.CLOSE: self.message.ended_ms,
@@ -82,7 +85,7 @@ class Channel(Protocol):
     """A notification channel, such as Slack or email. Notifications are sent to it sequentially."""
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Deliver ``letter`` and return the channel's identifiers for the message.
+        """Deliver the notification ``letter``, and return the channel's ids for the sent message.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.

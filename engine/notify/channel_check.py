@@ -1,4 +1,4 @@
-"""Testing of notification channels: sends a marked test incident and reports what is missing."""
+"""Testing of notification channels: sends a test incident and reports which steps failed."""
 
 import secrets
 from collections.abc import AsyncIterator, Iterator
@@ -82,7 +82,7 @@ async def check_channel(
 
 
 async def check_channel_extras(crew: ConfiguredChannel) -> ChannelCheckResult | None:
-    """Check what a delivered test message does not prove, such as that mentions work.
+    """Run channel-specific checks beyond message delivery, such as whether Discord mentions work.
 
     Return None if there is nothing to report.
     """

@@ -54,7 +54,10 @@ def build_channels(
     receipt_of: Callable[[str], dict[str, str]] = lambda _: {},
     handover: EscalationConfig | None = None,
 ) -> Iterator[ConfiguredChannel]:
-    """Yield every configured channel. ``receipt_of`` returns a channel's newest receipt."""
+    """Create and yield every notification channel that the settings ``tell`` configure.
+
+    ``receipt_of`` takes a channel's name and returns the ids of the last message sent there.
+    """
     zone, steps = zone_of(tell), tell.steps
     turns = {
         way: tuple(n for n, it in enumerate(steps) if it.by == way)

@@ -1,4 +1,4 @@
-"""Spelling of commands in notifications as the user must type them. No I/O.
+"""Replaces ``main.py`` with the installed program name in the commands in notifications. No I/O.
 
 The source code writes ``main.py``, which does not exist in an installed copy.
 """

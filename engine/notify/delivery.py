@@ -89,9 +89,10 @@ def next_delivery_action(
     *,
     unsure: bool = False,
 ) -> DeliveryAction | None:
-    """Return the delivery action that is due for ``message``, or None.
+    """Return what a channel must do next for ``message``, such as open, update or close it, or None.
 
-    ``unsure`` means that it is unknown whether an earlier delivery arrived.
+    ``told`` is what the channel last received. ``unsure`` means that it is unknown whether an
+    earlier delivery arrived.
     """
     if listener.habit is DeliveryMode.ONCE:
         return DeliveryAction.OPEN if told is None else None
@@ -184,14 +185,17 @@ def _needs_another_post(
 
 
 def _needs_more_attention(message: NotificationMessage, told: DeliveredState) -> bool:
-    """Check whether the message has become more urgent or has a new approval request."""
+    """Check whether a notification is more urgent than when last sent, or asks for a new approval."""
     return message.stage.rank > told.stage.rank or (
         message.stage.is_urgent and message.asked > told.asked
     )
 
 
 def _is_revised(message: NotificationMessage, told: DeliveredState, now_ms: int) -> bool:
-    """Check whether a notification about a new incident or a new cause is due."""
+    """Check whether a notification has gained a new incident or cause since it was last sent.
+
+    During an alert storm, such updates are rate-limited.
+    """
     is_too_soon = message.is_storm and 0 <= now_ms - told.at_ms < STORM_UPDATE_INTERVAL_MS
     return message.revision > told.revision and not is_too_soon
 
@@ -203,7 +207,10 @@ def reply_due(
     listener: DeliveryOptions,
     now_ms: int = 0,
 ) -> bool:
-    """Check whether the thread needs a reply: for a page, a new incident or cause, or the end."""
+    """Check whether a reply must be posted in the notification's chat thread.
+
+    A reply is posted to page people, to report a new incident or cause, and to report the resolution.
+    """
     if root is None:
         return False
     if message.is_over:
@@ -223,7 +230,7 @@ def delivered_state_after(
     now_ms: int,
     receipt: dict[str, str],
 ) -> DeliveredState:
-    """Return the channel's state after ``message`` has been delivered."""
+    """Return the record of what a channel last received, once ``message`` has been delivered to it."""
     return DeliveredState(
         message.stage,
         message.digest,

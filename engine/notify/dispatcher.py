@@ -25,7 +25,7 @@ MAX_REMEMBERED_NOTIFICATIONS = 500
 
 
 class ChannelProfile(NamedTuple):
-    """The routing properties of one notification channel."""
+    """The properties of one channel that determine which notifications it gets, and when."""
 
     name: str
     habit: DeliveryMode
@@ -99,7 +99,7 @@ class Dispatcher:
         standing: Collection[str],
         has: Callable[[str, NotificationMessage], bool],
     ) -> dict[str, list[tuple[NotificationMessage, DeliveryOptions]]]:
-        """Return the current notifications for each channel, with their delivery options.
+        """Return the notifications that each channel should now show, with their delivery options.
 
         Args:
             situation: The engine's latest status.
@@ -170,7 +170,10 @@ class Dispatcher:
         return self._messages.values()
 
     def take(self, answer: NotificationResponse, now_ms: int) -> bool:
-        """Record a person's response. Return False if it is a duplicate or nothing is open."""
+        """Record a person's acknowledgement or note.
+
+        Return False if it is a duplicate, or if its notification has no open incident.
+        """
         message = self._messages.get(answer.message)
         if message is None or not message.keys or not self._memory.speech.is_new(answer):
             return False
@@ -185,12 +188,15 @@ class Dispatcher:
     def called(
         self, way: str, message: NotificationMessage, situation: EngineStatusReport, now_ms: int
     ) -> None:
-        """Queue a record of a sent page for the ledger, if the ledger accepts such records."""
+        """Queue a ledger record that people were paged on the channel ``way``.
+
+        Nothing is queued if the notifier may not write to the ledger or the ledger's format is too old.
+        """
         if situation.speaker and situation.format >= FactsRecorded.SINCE:
             own = {alarm.id for alarm in self.alarms}
             keys = [key for key in message.keys if key not in own]
             self._memory.speech.call(way, keys, now_ms)
 
     def say(self, situation: EngineStatusReport, signer: Signer, now_ms: int) -> tuple[bytes, ...]:
-        """Return signed submissions for the responses that are not yet in the ledger."""
+        """Return the acknowledgements, notes and paging records to submit to the ledger now, signed."""
         return self._memory.speech.say(situation, signer, now_ms)

@@ -1,7 +1,7 @@
 """Types for the status that the engine periodically sends to the notifier, and for its reply.
 
-The notifier has no access to the ledger or telemetry. Everything in the status was observed by f+1
-agents or by the engine itself.
+The notifier has no access to the ledger or telemetry. Everything in the status was observed by the
+engine itself, or by more agents than can be Byzantine (f + 1).
 """
 
 from enum import StrEnum
@@ -35,9 +35,9 @@ class NotificationStage(StrEnum):
 
 
 class EscalationAlarm(msgspec.Struct, frozen=True):
-    """An alarm as sent to people in JSON.
+    """An alarm that a person is needed, in the form that is sent as JSON.
 
-    Its only raw telemetry is at most one redacted log line.
+    It contains no raw telemetry, except for at most one redacted log line.
     """
 
     id: str
@@ -83,7 +83,10 @@ class NotificationField(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Failure(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A failure that the engine sees while an incident is open, whatever the diagnosis is."""
+    """A failure, such as a failed probe, that the engine observes itself during an open incident.
+
+    It is independent of the agents' diagnosis.
+    """
 
     text: str
     """Identifies the failure and names it: ``nginx probe: TLS certificate expired``."""
@@ -156,7 +159,7 @@ class IncidentResolution(msgspec.Struct, frozen=True, array_like=True):
 
 
 class CurrentUserImpact(msgspec.Struct, frozen=True, array_like=True):
-    """The current failure rate of user requests for the SLO's subject."""
+    """The current failure rate of user requests to the feature that the SLO covers."""
 
     subject: str
     failing: int

@@ -1,4 +1,4 @@
-"""Paging escalation: pages each step in order until someone acknowledges. No I/O."""
+"""Paging escalation: pages one on-call contact after another until someone acknowledges. No I/O."""
 
 from collections.abc import Callable, Collection, Sequence
 
@@ -38,7 +38,10 @@ class PagingProgress(msgspec.Struct, omit_defaults=True):
     """How often paging had to restart after an acknowledgement."""
 
     def turn(self, step: int, on_duty: Collection[int], now_ms: int) -> bool:
-        """Advance to the first on-duty step at or after ``step``. Return False if there is none."""
+        """Move on to the first escalation step, from index ``step`` on, whose contact is on duty.
+
+        Return False if there is none.
+        """
         due = min((it for it in on_duty if it >= step), default=None)
         if due is None:
             return False
@@ -106,9 +109,10 @@ class PagingEscalations(msgspec.Struct, omit_defaults=True):
         return call is not None and step <= call.step and step not in (*call.passed, *call.off)
 
     def round(self, message: NotificationMessage, *, is_listed: bool = True) -> int:
-        """Return how often paging has restarted for ``message``.
+        """Return how often the paging escalation for ``message`` has restarted from its first step.
 
-        For a channel that is not a paging step, count only the restarts after an acknowledgement.
+        ``is_listed`` is false for a channel that is not one of the escalation steps. In that case
+        only restarts that followed an acknowledgement are counted.
         """
         call = self.by_message.get(message.name)
         if call is None:
@@ -117,7 +121,7 @@ class PagingEscalations(msgspec.Struct, omit_defaults=True):
 
     @property
     def passed_over(self) -> set[int]:
-        """The steps that were skipped because their channel failed to deliver."""
+        """The indexes of the escalation steps that were skipped because their channel failed to deliver."""
         return {step for call in self.by_message.values() for step in call.passed}
 
 

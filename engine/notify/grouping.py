@@ -53,7 +53,10 @@ FLAPPING_BUT_RESOLVED = (
 
 
 class IncidentGroup(msgspec.Struct, omit_defaults=True):
-    """The incidents of one subject, from the first one until a quiet period has passed."""
+    """A series of incidents about the same service or subject, which share one notification.
+
+    The series ends after a period without incidents.
+    """
 
     subject: str
     home: str
@@ -89,7 +92,7 @@ class IncidentGroup(msgspec.Struct, omit_defaults=True):
 
     @property
     def title(self) -> str:
-        """The title of the open incidents, or of the last resolved one."""
+        """The notification title: that of the group's open incidents, or else of its last resolved one."""
         if not self.open:
             return self.was or self.last.title
         newest, *older = dict.fromkeys(it.title for it in reversed(self.open.values()))
@@ -97,7 +100,7 @@ class IncidentGroup(msgspec.Struct, omit_defaults=True):
 
     @property
     def again(self) -> int:
-        """How often the current or last fault has occurred. Other faults are counted separately."""
+        """How often the group's most recent fault has occurred. Different faults are counted separately."""
         return self.faults.get(fault_of(self.last), 0) + (self.last.key in self.open)
 
 
@@ -129,10 +132,10 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         now_ms: int,
         standing: Collection[str] = (),
     ) -> list[NotificationMessage]:
-        """Update the groups and return the current notifications at Unix ``now_ms``, oldest first.
+        """Regroup the incidents from the engine's status, and return the notifications, oldest first.
 
-        ``standing`` names the notifications that some channel still shows as open. Their groups are
-        kept longer.
+        ``now_ms`` is the current Unix time. ``standing`` names the notifications that some channel
+        still shows as open. Their groups are kept longer.
         """
         self.own = tuple(own)
         for case in self.cases:
@@ -163,7 +166,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         ]
 
     def acknowledge(self, keys: Iterable[str], person: str, until_ms: int) -> list[str]:
-        """Record that ``person`` acknowledged ``keys``, and return the keys that are still open."""
+        """Record that ``person`` acknowledged the incidents ``keys``; return those still open."""
         open_keys = {key for case in self.cases for key in case.open}
         found = [key for key in keys if key in open_keys]
         for key in found:
@@ -203,9 +206,9 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         case.revision = self.revision
 
     def _ask(self, case: IncidentGroup, trouble: OpenProblem, now_ms: int) -> None:
-        """Track approval requests.
+        """Update the group's count of requests to approve a plan, from the open incident ``trouble``.
 
-        A new request cancels earlier acknowledgements, which predate its plan.
+        A new request cancels earlier acknowledgements, because they were given before its plan existed.
         """
         if trouble.stage is NotificationStage.PEOPLE:
             case.asked_ms = 0  # People were asked to fix it manually, so the next approval request counts as new.
@@ -222,7 +225,10 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         case.asked_ms, case.approved = now_ms, trouble.approved
 
     def _home(self, trouble: OpenProblem, cluster: str, now_ms: int) -> tuple[str, bool]:
-        """Return the notification name for a new incident, and whether that is a shared summary."""
+        """Return the name of the notification that should report a new incident.
+
+        The second result is true if that is a summary notification shared by several incidents.
+        """
         name = notification_name(cluster, trouble.key)
         lively = [it for it in self.cases if it.open or now_ms - it.ended_ms < REGROUP_WINDOW_MS]
         if (
@@ -387,7 +393,10 @@ def _facts(case: IncidentGroup, stage: NotificationStage) -> tuple[NotificationF
 def _summary(
     cases: Sequence[IncidentGroup], stages: Sequence[NotificationStage]
 ) -> tuple[str, tuple[NotificationField, ...]]:
-    """Return a summary's title and facts: each open incident, and the number resolved."""
+    """Return the title and fields of the summary notification for an alert storm.
+
+    The fields list each open incident and give the number of resolved ones.
+    """
     waits = {NotificationStage.MENDING: "the swarm is on it"}
     open_ones = [
         NotificationField(case.title, waits.get(stage) or case.last.do or "needs you")
@@ -403,7 +412,7 @@ def _summary(
 
 
 def _and_others(titles: Sequence[str]) -> str:
-    """Return the first title and a count of the rest, since a paged person first reads only that."""
+    """Return a combined title, such as ``payments crashed and 2 further incidents``."""
     more = len(titles) - 1
     others = f" and {more} further incident{'s' if more > 1 else ''}" if more else ""
     return f"{titles[0]}{others}"

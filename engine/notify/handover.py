@@ -1,6 +1,6 @@
-"""The ``HandOver`` class of earlier releases, kept for third-party code.
+"""The old ``HandOver`` class for sending escalation alarms, kept for third-party code.
 
-It drives the notifier's ``[handover]`` channels one call at a time.
+Each call sends alarms through the notifier's channels for the ``[handover]`` policy table.
 """
 
 import weakref
@@ -20,7 +20,7 @@ __all__ = ["HandOver"]
 
 
 class ClusterIdentity(Protocol):
-    """The name and id of the cluster that the alarms belong to, as provided by a genesis."""
+    """The name and id of the cluster that raises the alarms. A ``Genesis`` provides both."""
 
     @property
     def name(self) -> str: ...
@@ -41,10 +41,13 @@ class _CallerClock:
 
 
 class HandOver:
-    """Sender that delivers each alarm once to the ``[handover]`` channels."""
+    """Sender that delivers each alarm once to the command or webhook configured in ``[handover]``."""
 
     def __init__(self, ways: EscalationConfig, path: Path, genesis: ClusterIdentity) -> None:
-        """Resume from the delivery record at ``path``, and keep a journal next to it."""
+        """Set up the channels, and skip alarms that the file ``path`` lists as already delivered.
+
+        New deliveries are recorded in a SQLite journal next to that file.
+        """
         self._genesis, self._before, self._clock = (
             genesis,
             previously_delivered_alarms(path),

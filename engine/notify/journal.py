@@ -1,4 +1,4 @@
-"""The notifier's delivery journal: an intent is stored before each send and a receipt after it.
+"""The notifier's delivery journal, which records each delivery before and after it is sent.
 
 SQLite runs with synchronous=FULL, so a completed write survives a SIGKILL at any later time.
 """
@@ -24,7 +24,7 @@ log = structlog.get_logger()
 
 
 class DeliveryIntent(msgspec.Struct, frozen=True, omit_defaults=True):
-    """A delivery that is about to be sent, or that was sent without a receipt."""
+    """A record of a delivery that is about to be sent, or was sent but is not confirmed."""
 
     act: DeliveryAction
     number: int
@@ -89,7 +89,10 @@ class DeliveryJournal:
     # --- deliveries -------------------------------------------------------------------------------
 
     def letter(self, way: str, slot: str) -> tuple[DeliveredState | None, DeliveryIntent | None]:
-        """Return the last completed delivery and the pending one for a channel and slot."""
+        """Return the last completed and the pending delivery of one notification on one channel.
+
+        ``way`` is the channel's name. ``slot`` identifies the notification or its thread replies.
+        """
         return self._letters.get((way, slot), (None, None))
 
     def intend(self, way: str, slot: str, intent: DeliveryIntent) -> None:
@@ -102,9 +105,9 @@ class DeliveryJournal:
         self._put(way, slot, told, None)
 
     def let_go(self, way: str, but: Collection[str]) -> None:
-        """Mark all of a channel's slots except ``but`` as resolved, so that they can be deleted later.
+        """Mark the notifications of the channel ``way`` as resolved, except those named in ``but``.
 
-        This is for channels that are never sent a resolution.
+        Their journal rows can then be deleted later. This is for channels that are never sent a resolution.
         """
         for (its, slot), (told, intent) in list(self._letters.items()):
             if its == way and slot not in but and (intent or (told and told.stands)):
@@ -140,7 +143,10 @@ class DeliveryJournal:
             del self._letters[key]
 
     def standing(self) -> set[str]:
-        """Return the slots that some channel shows, or may show, as open."""
+        """Return the names of the notifications that some channel shows as open.
+
+        This includes notifications whose delivery is unconfirmed.
+        """
         return {
             slot
             for (_, slot), (told, intent) in self._letters.items()
@@ -149,7 +155,7 @@ class DeliveryJournal:
         }
 
     def who_has(self, slot: str) -> list[str]:
-        """Return the channels that show the notification ``slot`` as open."""
+        """Return the channels that show the notification named ``slot`` as open."""
         return [
             way
             for (way, its), (told, _) in self._letters.items()
@@ -157,7 +163,7 @@ class DeliveryJournal:
         ]
 
     def standing_at(self, way: str) -> dict[str, dict[str, str]]:
-        """Return the receipt of each notification that the channel ``way`` shows as open."""
+        """Return the message ids of each notification that the channel ``way`` shows as open, by name."""
         return {
             slot: told.receipt
             for (its, slot), (told, _) in self._letters.items()
@@ -165,16 +171,17 @@ class DeliveryJournal:
         }
 
     def newest_receipt(self, way: str) -> dict[str, str]:
-        """Return the channel's receipt for its newest message, such as the message id."""
+        """Return the ids that the channel ``way`` assigned to the last message sent there."""
         receipts = [
             told.receipt for (its, _), (told, _) in self._letters.items() if its == way and told
         ]
         return next((it for it in reversed(receipts) if it), {})
 
     def standing_below(self, way: str, place: str) -> str:
-        """Return the notification whose message or thread reply has the channel's id ``place``.
+        """Return the name of the notification that a chat message or thread reply belongs to.
 
-        Return an empty string if the notifier did not send that message.
+        ``way`` is the channel's name, and ``place`` is the message's id in that channel. Return an
+        empty string if the notifier did not send that message.
         """
         return next(
             (
@@ -194,7 +201,7 @@ class DeliveryJournal:
         return b"" if found is None else bytes(found[0])
 
     def keep(self, state: bytes) -> None:
-        """Save ``state`` if it has changed, and retry any failed writes."""
+        """Save the notifier's ``state`` if it has changed, and retry any failed journal writes."""
         self._flush()
         if state != self._state:
             self._write(("state",), "INSERT OR REPLACE INTO state VALUES (1, ?)", (state,))
@@ -230,7 +237,10 @@ class DeliveryJournal:
                 del self._unwritten[next(iter(self._unwritten))]
 
     def _flush(self) -> str:
-        """Run the unwritten statements, oldest first. Return the error that stopped it, if any."""
+        """Run the SQL statements that are not yet written to disk, oldest first.
+
+        Stop at the first error and return its text. Return "" if all succeeded.
+        """
         for row, (statement, values) in list(self._unwritten.items()):
             try:
                 self._db.execute(statement, values)

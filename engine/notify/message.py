@@ -77,15 +77,15 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
         return to_plain_line(f"{mark}[{self.fleet}] {self.title}")
 
     def headline(self) -> str:
-        """Return the subject and status in one line, such as ``[shop] Payments crashed.
+        """Return the subject and status in one line.
 
-        Restart it.``.
+        Example: ``[shop] Payments crashed. Restart it.``
         """
         return to_plain_line(f"{self.subject().rstrip('.')}. {self.status.rstrip('.')}.")
 
     @property
     def status(self) -> str:
-        """The recipient's next step, or else the incident's current status."""
+        """The sentence after the subject: the recipient's next step, or else the incident's status."""
         if self.acknowledged and not self.is_over:
             return f"{self.acknowledged} looks after it"
         if self.is_over and self.do:
@@ -121,7 +121,7 @@ def to_plain_line(text: str, most: int = MAX_TEXT_CHARACTERS) -> str:
 
 
 def text_lines(fact: NotificationField, most: int = MAX_TEXT_CHARACTERS) -> list[str]:
-    """Return the printable lines of ``fact``, each of at most ``most`` characters.
+    """Return a notification field's value as printable lines of at most ``most`` characters each.
 
     Only a stack trace has more than one line.
     """
@@ -131,7 +131,7 @@ def text_lines(fact: NotificationField, most: int = MAX_TEXT_CHARACTERS) -> list
 
 
 def as_text(fact: NotificationField) -> str:
-    """Format ``fact`` for a plain-text message. A stack trace is indented below its label."""
+    """Format a notification field as ``label: value``. A stack trace is indented below its label."""
     if fact.label != TRACE:
         return f"{fact.label}: {fact.words}"
     return "\n    ".join([f"{fact.label}:", *text_lines(fact)])

@@ -28,7 +28,10 @@ def _is_covered(cause: str, known: Iterable[str]) -> bool:
 
 
 class CauseHistory(msgspec.Struct, omit_defaults=True):
-    """The causes that were reported for one subject. It is stored across restarts."""
+    """The causes already reported for incidents about one service, used to recognize repeats.
+
+    It is stored across restarts.
+    """
 
     by_incident: dict[str, list[str]] = {}
     """The causes of each open incident, oldest first."""
@@ -40,7 +43,10 @@ class CauseHistory(msgspec.Struct, omit_defaults=True):
     """Whether the latest incident was taken for a repeat, and so had no notification."""
 
     def observe(self, trouble: OpenProblem) -> bool:
-        """Record ``trouble`` and return whether it needs a notification of its own."""
+        """Record the cause of the open incident ``trouble``, and return whether people must be notified.
+
+        They must be if the incident or its cause is new rather than a repeat.
+        """
         fault = fault_of(trouble)
         causes = self.by_incident.get(trouble.key)
         if trouble.is_undiagnosed and (causes or not trouble.stage.is_urgent):
@@ -60,7 +66,7 @@ class CauseHistory(msgspec.Struct, omit_defaults=True):
         return is_new
 
     def keep_only(self, keys: Collection[str]) -> None:
-        """Drop the incidents that are not in ``keys``."""
+        """Forget the recorded causes of all incidents except those in ``keys``."""
         self.by_incident = {key: it for key, it in self.by_incident.items() if key in keys}
 
     def _is_new_incident(self, trouble: OpenProblem, fault: str) -> bool:
@@ -73,7 +79,10 @@ class CauseHistory(msgspec.Struct, omit_defaults=True):
         return (fault != self.latest or has_other_error) and self._count(fault)
 
     def _count(self, fault: str) -> bool:
-        """Count one report of ``fault``. Return False once the fault is flapping."""
+        """Count one more report of ``fault``, and return whether it should still be notified.
+
+        A fault that has been reported more than ``MAX_RETURNS`` times is flapping and is not notified.
+        """
         self.counts[fault] = self.counts.pop(fault, 0) + 1
         if len(self.counts) > MAX_CAUSES:
             del self.counts[next(iter(self.counts))]
@@ -81,7 +90,7 @@ class CauseHistory(msgspec.Struct, omit_defaults=True):
 
 
 class _Reported(msgspec.Struct, omit_defaults=True):
-    """One failure that needs no further notification while it lasts."""
+    """A failure that was already reported, so it is not notified again while it lasts."""
 
     seen_ms: int
     times: int = 0
@@ -89,20 +98,29 @@ class _Reported(msgspec.Struct, omit_defaults=True):
 
 
 class FailureHistory(msgspec.Struct, omit_defaults=True):
-    """The failures that were reported for one subject. It is stored across restarts."""
+    """The failures, such as failed probes, already reported for incidents about one service.
+
+    It is stored across restarts.
+    """
 
     reported: dict[str, _Reported] = {}
     newest: dict[str, str] = {}
     """By open incident, the latest failure that had a notification of its own."""
 
     def begin(self, trouble: OpenProblem, causes: CauseHistory, now_ms: int) -> None:
-        """Record a new incident. Its first notification covers the failures that it has by then."""
+        """Mark the failures that the new incident ``trouble`` starts with as already reported.
+
+        The incident's first notification covers them.
+        """
         self._end_all_but(trouble.failures)
         if trouble.key in causes.by_incident and not causes.is_repeat:
             self.reported |= {it.text: _Reported(now_ms) for it in trouble.failures}
 
     def observe(self, trouble: OpenProblem, causes: CauseHistory, now_ms: int) -> bool:
-        """Record the failures of ``trouble`` and return whether one needs a notification."""
+        """Record the current failures of the open incident ``trouble``.
+
+        Return whether one of them is new and needs a notification.
+        """
         recent = [it for it in self.reported.items() if now_ms - it[1].seen_ms < FORGET_FAILURE_MS]
         self.reported = dict(recent[-MAX_CAUSES:])
         if trouble.well_since_ms:
@@ -113,16 +131,22 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
         return bool(new)
 
     def keep_only(self, keys: Collection[str]) -> None:
-        """Drop the incidents that are not in ``keys``."""
+        """Forget the latest notified failure of all incidents except those in ``keys``."""
         self.newest = {key: it for key, it in self.newest.items() if key in keys}
 
     def _end_all_but(self, failures: Iterable[Failure]) -> None:
-        """Mark the other failures as ended, so that each is new when it returns."""
+        """Mark every reported failure that is not in ``failures`` as ended.
+
+        An ended failure counts as new if it occurs again.
+        """
         for text in self.reported.keys() - {it.text for it in failures}:
             self.reported[text].has_ended = True
 
     def named(self, trouble: OpenProblem) -> OpenProblem:
-        """Return ``trouble`` with its new failure first in the title, while that failure lasts."""
+        """Return the open incident ``trouble`` with a title that starts with its newest failure.
+
+        If no new failure was notified, or it has ended, the incident is returned unchanged.
+        """
         text = self.newest.get(trouble.key)
         failure = next((it for it in trouble.failures if it.text == text), None)
         if failure is None:
@@ -160,14 +184,20 @@ def _new_failures(trouble: OpenProblem) -> list[str]:
 
 
 class AlarmCauses(msgspec.Struct, omit_defaults=True):
-    """The causes of each active alarm, for channels that receive an alarm id only once."""
+    """Tracks the causes of each active alarm, so that an alarm is sent again when its cause changes.
+
+    This is for channels that receive each alarm id only once.
+    """
 
     by_alarm: dict[str, list[str]] = {}
 
     def renamed(
         self, alarms: Iterable[EscalationAlarm], troubles: Iterable[OpenProblem]
     ) -> list[EscalationAlarm]:
-        """Return ``alarms``, with a new id for each alarm whose incident has a new cause."""
+        """Return ``alarms``, giving a new id to each one whose incident has a new cause.
+
+        The new id makes channels that send each alarm only once send it again.
+        """
         troubles = list(troubles)
         failures = {it.key: _new_failures(it) for it in troubles}
         diagnosed = {it.key: fault_of(it) for it in troubles if not it.is_undiagnosed}

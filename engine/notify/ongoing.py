@@ -12,9 +12,10 @@ MAX_TITLE = 100
 def with_ongoing(
     message: NotificationMessage, situation: EngineStatusReport
 ) -> NotificationMessage:
-    """Return ``message`` with the other open incidents or failing requests, if its end is due.
+    """Add a note on other open incidents or failing user requests to a "resolved" notification.
 
-    The end is announced some time after the incident closes, so it can arrive during the next outage.
+    A resolution is announced some time after the incident closes, so it can arrive during the next
+    outage. Any other message is returned unchanged.
     """
     if not message.is_over or not message.settled:
         return message

@@ -115,7 +115,10 @@ async def run_notifier(paths: DataPaths) -> None:
 
 
 async def until_replaced(paths: DataPaths) -> None:
-    """Wait for a new engine to start, for at most a day, so the notifier can report the outage."""
+    """Wait until a new engine process starts, or for at most a day.
+
+    This keeps the notifier running after the engine has died, so that it can report that outage.
+    """
     for _ in range(int(MAX_WITHOUT_ENGINE_S / ENGINE_POLL_INTERVAL_S)):
         await asyncio.sleep(ENGINE_POLL_INTERVAL_S)
         if lock_holder_pid(paths.engine) or not paths.teller.exists():
@@ -214,14 +217,17 @@ class Notifier:
     # --- engine status ----------------------------------------------------------------------------
 
     def hear(self, situation: EngineStatusReport) -> NotifierReply:
-        """Store the engine's status, and reply with warnings and submissions for the ledger."""
+        """Store the engine's status report, and return the notifier's reply.
+
+        The reply holds warnings for the UI, and people's responses to submit to the ledger.
+        """
         self._situation, self._heard_ms = situation, self._monotonic_ms()
         said = self._dispatcher.say(situation, self._signer, self._clock.unix_ms())
         return NotifierReply(self.notices, said)
 
     @property
     def notices(self) -> tuple[str, ...]:
-        """The notification status messages, such as delivery failures, that every screen must show."""
+        """The notifier's status messages, such as delivery failures, that every UI client must show."""
         zone, found = zone_of(self._tell), []
         for name, sender in self.senders.items():
             if sender.stuck_ms and name not in self._told_once:
@@ -246,7 +252,7 @@ class Notifier:
         return (*found, *self._of_handover())
 
     def _of_handover(self) -> tuple[str, ...]:
-        """Return the ``[handover]`` delivery status of the newest active alarm."""
+        """Return a UI notice on whether the newest alarm reached the ``[handover]`` command or webhook."""
         senders, situation = [self.senders[it] for it in sorted(self._told_once)], self._situation
         alarms = (*situation.alarms, *self._dispatcher.alarms) if situation is not None else ()
         if situation is None or not senders or not alarms:
@@ -340,7 +346,11 @@ class Notifier:
         return {name: receipt.get("key", name) for name, receipt in standing.items()}
 
     def _is_well(self) -> bool:
-        """Check that there is a quorum, the engine is reporting, and no alarm or stuck page exists."""
+        """Check whether the system is healthy enough to send a heartbeat.
+
+        The agents must have a quorum, the engine must be reporting, no alarm about the swarm may be
+        active, and no page may be failing to deliver.
+        """
         if self._situation is None or self._dispatcher.alarms:
             return False
         silent_ms = self._monotonic_ms() - self._heard_ms

@@ -89,7 +89,7 @@ class NotifierOutbox(msgspec.Struct, omit_defaults=True):
         return is_new
 
     def add(self, answer: NotificationResponse, incidents: Iterable[str], until_ms: int) -> None:
-        """Queue ``answer`` as one operation for each of ``incidents``."""
+        """Queue a person's acknowledgement or note for the ledger, once for each of ``incidents``."""
         person = to_plain_line(answer.person, MAX_PERSON_LENGTH) or "somebody"
         text = to_plain_line(answer.text, MAX_TEXT)
         for key in incidents:
@@ -100,14 +100,17 @@ class NotifierOutbox(msgspec.Struct, omit_defaults=True):
         del self.waiting[:-MAX_PENDING]
 
     def call(self, way: str, incidents: Iterable[str], now_ms: int) -> None:
-        """Queue a record for each of ``incidents`` that a page was sent on the channel ``way``."""
+        """Queue a ledger record, for each of ``incidents``, that people were paged on the channel ``way``."""
         for key in incidents:
             if sum(bool(it.called_ms) for it in self.waiting) < MAX_PENDING_PAGE_RECORDS:
                 name = f"called {way} {now_ms} {key}"
                 self.waiting.append(PendingNotifierOperation(name, key, "", way, called_ms=now_ms))
 
     def say(self, situation: EngineStatusReport, signer: Signer, now_ms: int) -> tuple[bytes, ...]:
-        """Return the signed submissions that are due, or none if the notifier is not authorized."""
+        """Sign and return the queued ledger operations that must be submitted or resubmitted now.
+
+        Return none if the notifier is not authorized to write to the ledger.
+        """
         if situation.speaker != signer.public_key.hex():
             return ()
         # Drop acknowledgements of closed incidents, so that a late one reopens nothing.
@@ -145,9 +148,9 @@ class NotifierOutbox(msgspec.Struct, omit_defaults=True):
 def operation_of(
     it: PendingNotifierOperation,
 ) -> IncidentAcknowledged | ExternalNoteAdded | FactsRecorded:
-    """Return the ledger operation for a pending item.
+    """Convert a queued acknowledgement, note or paging record to a ledger operation.
 
-    Its command id makes resubmission idempotent.
+    An acknowledgement or note carries a command id, so submitting it twice has no further effect.
     """
     if it.called_ms:
         return FactsRecorded(

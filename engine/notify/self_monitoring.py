@@ -23,7 +23,7 @@ NO_ENGINE = "the engine says nothing"
 
 
 class LowDiskAlarm:
-    """Source of one alarm for each period of low disk space in the data directory."""
+    """Raises one alarm each time the data directory runs low on disk space."""
 
     def __init__(
         self, patience_ms: int = DISK_ALARM_RESET_MS, alarm: EscalationAlarm | None = None
@@ -34,7 +34,10 @@ class LowDiskAlarm:
         self._low_ms = 0
 
     def step(self, now_ms: int, trouble: str, remedy: str) -> EscalationAlarm | None:
-        """Return the disk alarm at Unix time ``now_ms``, or None if ``trouble`` is empty."""
+        """Return the disk space alarm that is active at Unix time ``now_ms``, or None.
+
+        ``trouble`` describes the shortage of disk space, and is empty if there is none.
+        """
         if not trouble:
             if self._alarm is not None and now_ms - self._low_ms >= self._patience_ms:
                 self._alarm = None
@@ -48,7 +51,7 @@ class LowDiskAlarm:
 
 
 class DeadManAlarm:
-    """Source of one alarm for each period in which the swarm is unhealthy for too long."""
+    """Raises one alarm each time the swarm stays unhealthy for too long."""
 
     def __init__(self, patience_ms: int = DEAD_MAN_MS) -> None:
         """Start disarmed until the swarm is first healthy, so that startup raises no alarm."""
@@ -57,9 +60,9 @@ class DeadManAlarm:
         self._told = False
 
     def step(self, now_ms: int, *, well: bool, why: str) -> EscalationAlarm | None:
-        """Return an alarm once the swarm has been unhealthy for too long.
+        """Return an alarm when the swarm has been unhealthy for too long, once per outage; else None.
 
-        ``now_ms`` is monotonic.
+        ``now_ms`` is a time on a monotonic clock.
         """
         if well:
             self._well_ms, self._told = now_ms, False
@@ -73,7 +76,10 @@ class SelfMonitor:
     """Tracker of all active alarms about the swarm's own health."""
 
     def __init__(self, standing: Iterable[EscalationAlarm] = ()) -> None:
-        """Resume with the alarms that were active before, so a notifier restart resolves none."""
+        """Start with ``standing``, the alarms that were active before the notifier restarted.
+
+        A restart therefore does not resolve any alarm.
+        """
         by_kind = {alarm.kind: alarm for alarm in standing}
         self._dead_man, self._low_disk = DeadManAlarm(), LowDiskAlarm(alarm=by_kind.get("disk"))
         self._dead = by_kind.get("dead-man")

@@ -1,4 +1,4 @@
-"""The sender task of one channel, which brings its notifications up to date.
+"""The task that sends and updates the notifications of one channel.
 
 Channels never block each other or the dispatcher. Each channel sends sequentially, so a delayed
 update cannot arrive after the incident's resolution.
@@ -84,10 +84,10 @@ class Sender:
         gap_s: float = 0.0,
         called: Callable[[str, NotificationMessage], None] = lambda _way, _message: None,
     ) -> None:
-        """Set up the sender for the channel ``way``.
+        """Set up the sender for the notification channel ``way``.
 
-        ``gap_s`` is the channel's minimum time between messages. ``called`` is invoked for each
-        delivered page.
+        ``gap_s`` is the channel's minimum time between messages. The callback ``called`` is invoked
+        each time a delivery has paged someone.
         """
         self.name = name
         self._way = way
@@ -108,7 +108,10 @@ class Sender:
         self._wanted = wanted
 
     def has(self, message: NotificationMessage) -> bool:
-        """Check whether ``message`` was delivered as a page in the current paging round."""
+        """Check whether this channel has paged someone about ``message``.
+
+        Pages from before the paging escalation last restarted do not count.
+        """
         told, _ = self._journal.letter(self.name, message.name)
         rounds = [it.listener.round for it in self._wanted if it.message.name == message.name]
         has_it = told is not None and told.stands and told.stage.is_urgent
@@ -116,7 +119,7 @@ class Sender:
 
     @property
     def is_page_stuck(self) -> bool:
-        """Whether deliveries are failing while an unacknowledged page is open."""
+        """Whether this channel is failing to deliver while an urgent notification is unacknowledged."""
         return bool(self.stuck_ms) and any(it.message.is_open_page for it in self._wanted)
 
     async def run(self) -> None:

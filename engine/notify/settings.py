@@ -201,7 +201,10 @@ class NotifyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def steps(self) -> tuple[PagingStep, ...]:
-        """The paging steps in order, without mail steps that have no recipient and would only add delay."""
+        """The steps of the paging escalation, in order.
+
+        Email steps without a recipient are left out, because they would only add delay.
+        """
         named = (self.page,) if isinstance(self.page, str) else self.page
         named = named or tuple(by for by in PAGING_CHANNELS if self.has(by))
         steps = (it if isinstance(it, PagingStep) else PagingStep(it) for it in named)
@@ -214,14 +217,20 @@ class NotifyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return len(named) - len(self.steps) if named else 0
 
     def on_duty(self, now_ms: int) -> set[int]:
-        """Return the indexes of the steps on duty at ``now_ms``, or all steps if none is."""
+        """Return the indexes of the paging steps whose on-call hours include ``now_ms``.
+
+        If nobody is on call then, return all indexes.
+        """
         now = datetime.fromtimestamp(now_ms / 1_000, ZoneInfo(self.zone) if self.zone else None)
         steps = self.steps
         found = {number for number, it in enumerate(steps) if is_on_duty(it.when, now)}
         return found or set(range(len(steps)))
 
     def has(self, way: str) -> bool:
-        """Check whether the channel ``way`` is configured by its own setting, outside ``page``."""
+        """Check whether the channel named ``way`` has a setting of its own, such as ``slack = "#ops"``.
+
+        A channel that is only listed in the ``page`` setting does not count.
+        """
         return bool(getattr(self, way, False))
 
     def is_quiet(self, now_ms: int) -> bool:

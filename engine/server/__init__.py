@@ -1,4 +1,4 @@
-"""The engine's server process: follows the log, serves UI clients and relays operator commands."""
+"""The engine's server process: follows the ledger, serves UI clients and relays operator commands."""
 
 from engine._compat.import_hook import offering
 

@@ -1,4 +1,4 @@
-"""The actuator process, which executes certificates and listens for freeze commands."""
+"""The actuator process: executes the fixes that a quorum has signed, and accepts freeze commands."""
 
 import asyncio
 from collections.abc import Sequence
@@ -39,17 +39,17 @@ log = structlog.get_logger()
 
 
 class DeferredReporter:
-    """A ``Reporter`` whose submissions wait until the bus is connected."""
+    """A reporter of action outcomes that holds them back until the message bus is connected."""
 
     def __init__(self) -> None:
         self._submitter: asyncio.Future[Submitter] = asyncio.get_running_loop().create_future()
 
     def reached_by(self, submitter: Submitter) -> None:
-        """Send all waiting and future submissions through ``submitter``."""
+        """Provide the bus connection ``submitter``, through which waiting and future reports are sent."""
         self._submitter.set_result(submitter)
 
     async def submit(self, operations: Sequence[Operation]) -> int:
-        """Return the sequence number under which ``operations`` were ordered."""
+        """Submit ``operations`` to the ledger once the bus is connected, and return their sequence number."""
         submitter = await asyncio.shield(self._submitter)
         return await submitter.submit(operations)
 
@@ -108,7 +108,7 @@ async def _serve_bus(
     ordered: DeferredReporter,
     genesis: Genesis,
 ) -> None:
-    """Execute the requests that arrive on the bus until the fleet changes."""
+    """Execute the fixes that agents request over the message bus, until the service list changes."""
     bus = await connect_to_bus(paths, ACTUATOR, abroad.servers if abroad is not None else ())
     try:
         submitter = Submitter(bus, signer, ACTUATOR, genesis, Ed25519Verifier(), SystemClock())
@@ -138,7 +138,7 @@ def _freeze_listener(
 async def execute_requests(
     actuator: Actuator, bus: NatsBus, submitter: Submitter, sync: FreezeSync | None = None
 ) -> None:
-    """Execute the agents' requests one at a time and report their outcomes."""
+    """Execute the fixes that agents request, one at a time, and report their outcomes to the ledger."""
     orders: asyncio.Queue[bytes] = asyncio.Queue(MAX_QUEUED_REQUESTS)
 
     def take(_subject: str, payload: bytes) -> None:

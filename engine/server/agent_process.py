@@ -209,7 +209,10 @@ class Agent:
     # --- Ledger -----------------------------------------------------------------------------------
 
     def _executed(self, entry: LedgerEntry) -> Collection[AgentId]:
-        """Apply the next entry, which is committed but may not be on disk yet."""
+        """Apply the next ledger entry to the agent's state, and return the agents proven to be faulty.
+
+        The entry is committed, but may not be on disk yet.
+        """
         epoch, fleet = self._council.genesis.epoch, self._council.manifest
         happenings = self._replay.apply(entry)
         self._recorder.record_entry(
@@ -226,11 +229,11 @@ class Agent:
         return self._council.proven
 
     def _stored(self, _entry: LedgerEntry) -> None:
-        """Store any snapshot that was certified meanwhile, now that the ledger is on disk."""
+        """Save any state snapshot that a quorum has signed, now that the ledger entry is on disk."""
         self._snapshots.settle()
 
     def _enter_epoch(self, constitution: Genesis) -> None:
-        """Switch to a new epoch."""
+        """Switch to the members and keys in ``constitution``, the configuration of a new epoch."""
         self._submitter.speak_in(constitution)
         self._runtime.hear_from(constitution.author_keys())
         self._accusations.begin_epoch()
@@ -243,7 +246,10 @@ class Agent:
         return self._keys[self._id] == self._public_key
 
     def _accuse(self, evidence: ByzantineEvidence) -> None:
-        """Queue proof against another agent, so that all agents quarantine it at the same entry."""
+        """Queue proof that another agent signed conflicting messages, for submission to the ledger.
+
+        Going through the ledger makes all agents quarantine that agent at the same entry.
+        """
         if not evidence.is_orderable:
             # Drop it, so that it does not displace a shorter proof that may still arrive.
             log.warning("evidence_too_long", culprit=evidence.culprit, kind=evidence.kind)
@@ -254,7 +260,7 @@ class Agent:
         self._awake.set()
 
     def _say_accusations(self) -> None:
-        """Submit the pending proofs of misbehaviour, retrying until they are ordered."""
+        """Submit the queued proofs of other agents' misbehaviour, retrying until the ledger has them."""
         for charge in self._accusations.due():
             task = self._say([charge])
             if task is not None:
@@ -286,14 +292,14 @@ class Agent:
         self._another_fleet.set()
 
     def _new_window(self) -> SlidingWindow:
-        """Return an empty window."""
+        """Return an empty sliding window for the agent's recent telemetry."""
         window = create_window(self._council.manifest, awaits_all=self._settings is None)
         if self._settings is not None:
             window.alerts_last_ms = self._settings.alerts.last_ms
         return window
 
     async def _collect(self) -> None:
-        """Collect telemetry at this agent's offset within the polling period, until cancelled."""
+        """Collect telemetry until cancelled. Each agent polls at a different point in the polling period."""
         settings = self._settings
         if settings is not None:
             # Import lazily: demo agents do not need the ingest endpoints and must restart quickly.
@@ -322,7 +328,7 @@ class Agent:
         await collector.run()
 
     def _see_here(self, seen: Observation) -> None:
-        """Add an observation from this agent's own machine to the window."""
+        """Add an observation from this agent's own machine to its sliding window of recent telemetry."""
         place = amendments_of(self._council.genesis).places.get(self._id, "")
         self._window.add(without_moved(seen, self._council.manifest, place))
 
@@ -357,7 +363,7 @@ class Agent:
         return Now(self._clock.unix_ms(), self._clock.monotonic_ns() // 1_000_000)
 
     def _sum_up(self) -> None:
-        """Submit a state digest when one is due, so that a quorum can certify a snapshot."""
+        """Submit a hash of this agent's state when one is due, so that a quorum can sign a state snapshot."""
         summed = self._snapshots.due(self._id)
         if summed is not None and self._say([summed]) is not None:
             self._snapshots.said(summed)
@@ -374,7 +380,7 @@ class Agent:
     # --- Output to the actuator and the UI --------------------------------------------------------
 
     async def _remind_actuator(self) -> None:
-        """Send complete certificates to the actuator until it has reported on them."""
+        """Keep sending each quorum-signed fix to the actuator until the actuator reports its outcome."""
         while True:
             for incident in self._council.open_incidents:
                 attempt = incident.attempt
@@ -452,9 +458,9 @@ async def run_agent(
 ) -> None:
     """Run ``agent`` with the data directory ``paths`` until cancelled.
 
-    ``wrap`` can insert a recorder or a fault between the agent and its bus. A non-zero
-    ``generation`` is the number of a successor, which waits until its key takes effect. The agent
-    uses the bus at ``servers``, or the engine's own bus if none are given.
+    ``wrap`` can wrap the agent's message bus to record messages or inject faults. ``generation`` is
+    0 for the original agent and N for its Nth replacement, which first waits until its key takes
+    effect. The agent uses the bus at ``servers``, or the engine's own bus if none are given.
 
     Raises:
         Malformed: A file in the data directory is invalid or does not match the genesis.

@@ -72,7 +72,10 @@ Relay = Callable[[Submission, bytes], str]
 
 
 def agent_child(paths: DataPaths, agent: AgentId, generation: int, name: str) -> Child:
-    """Return the child process definition for one generation of an agent, supervised as ``name``."""
+    """Return the definition of the child process that runs ``agent``, supervised under ``name``.
+
+    ``generation`` is 0 for the original agent and N for its Nth replacement.
+    """
     argv = [sys.executable, str(MAIN), "agent", "--run-dir", str(paths.root), "--id", agent]
     if generation:
         argv += ["--generation", str(generation)]
@@ -85,9 +88,9 @@ def agent_children(
     constitution: Genesis | None,
     elsewhere: Collection[AuthorId],
 ) -> list[Child]:
-    """Return the child processes for each agent's active generation and its newest waiting successor.
+    """Return the child processes to start: each active agent, and its newest pending replacement.
 
-    Agents in ``elsewhere`` are started externally, but their successors are started here.
+    Agents in ``elsewhere`` are started externally, but their replacements are started here.
     """
     children = []
     for agent in agents:
@@ -106,7 +109,10 @@ def _waiting_name(agent: AgentId) -> str:
 
 
 class AgentReplacementManager:
-    """Manages successor agents, stores new epoch configurations, and answers operator requests."""
+    """The engine's manager for replacing agents: it starts the new processes and stops the old ones.
+
+    It also stores new cluster configurations and answers operator requests.
+    """
 
     def __init__(
         self,
@@ -117,7 +123,7 @@ class AgentReplacementManager:
         clock: Clock,
         relay: Relay,
     ) -> None:
-        """Set up for the instance at ``paths``. ``replay`` has already applied its ledger."""
+        """Set up for the data directory ``paths``. ``replay`` holds the state rebuilt from its ledger."""
         self._paths = paths
         self._replay = replay
         self._verifier = verifier
@@ -144,7 +150,7 @@ class AgentReplacementManager:
     # --- Log events -------------------------------------------------------------------------------
 
     def followed(self, happenings: Sequence[StateEvent]) -> None:
-        """Process the events of the newest entry."""
+        """Update command outcomes and agent replacements from the events of the newest ledger entry."""
         self._configuring.followed(happenings)
         self._fates.followed(happenings)
         for happening in happenings:
@@ -154,7 +160,10 @@ class AgentReplacementManager:
         self._hand_over_where_due()
 
     def _hand_over_where_due(self) -> None:
-        """Switch to the successors once the old epoch has ended, since ending it needs the old agents."""
+        """Switch replaced agents to their new processes once the epoch with the new keys has begun.
+
+        The old processes must run until then, because their votes are needed to end the previous epoch.
+        """
         charter = self._replay.council.genesis
         begun = self._replay.epochs.head[0] > charter.base[0]
         if self._committee.epoch < charter.epoch and not begun:
@@ -168,13 +177,13 @@ class AgentReplacementManager:
             task.add_done_callback(self._tasks.discard)
 
     async def _hand_over(self, agent: AgentId) -> None:
-        """Stop the agent's old process, and give its name to the successor."""
+        """Stop the agent's old process, and supervise its replacement process under the agent's name."""
         log.warning("agent_replaced", agent=agent, epoch=self._replay.council.genesis.epoch)
         await self._supervisor.retire(agent)
         self._supervisor.rename(_waiting_name(agent), agent)
 
     def heard(self, _subject: str, payload: bytes) -> None:
-        """Store the proof of a new epoch from a replica's message to submitters."""
+        """Handle a bus message from an agent: if it proves that a new epoch has begun, save that proof."""
         if b"began" not in payload[:16]:
             return
         try:
@@ -244,9 +253,9 @@ class AgentReplacementManager:
 
     @staticmethod
     def _run_release(wanted: str) -> str:
-        """Restart the engine unless it already runs the release ``wanted``, and return the reply.
+        """Restart the engine unless it already runs the software release ``wanted``.
 
-        If ``wanted`` is empty, the engine always restarts.
+        If ``wanted`` is empty, the engine always restarts. Return the reply for the operator's client.
         """
         if release_running() == wanted:
             return '{"anew":false}'
@@ -282,7 +291,7 @@ class AgentReplacementManager:
         return f'{{"generation":{waiting}}}'
 
     def _waiting(self, agent: AgentId) -> int:
-        """Return the generation of the newest successor that is not yet active, or 0 if there is none."""
+        """Return the generation number of the newest pending replacement for ``agent``, or 0 if none."""
         office = active_generation(self._paths, agent, self._replay.council.genesis)
         later = [it for it in generations(self._paths, agent) if it > office]
         return later[-1] if later else 0
@@ -308,12 +317,12 @@ class PolicyChangeTracker:
     """Tracks the effective policy and the outcome of the most recent policy change."""
 
     def __init__(self, replay: Replay) -> None:
-        """Report on the state that ``replay`` has reached."""
+        """Track the policy in ``replay``, the state that is rebuilt from the ledger."""
         self._replay = replay
         self._answered, self._objection = CommandId(""), ""
 
     def followed(self, happenings: Sequence[StateEvent]) -> None:
-        """Process the events of the newest entry."""
+        """Record whether a policy change in the newest ledger entry was accepted or rejected."""
         for happening in happenings:
             if isinstance(happening.operation, PolicyChanged):
                 self._answered = happening.operation.command

@@ -1,9 +1,9 @@
-"""A replacement agent before takeover: it creates a key, claims the role and follows the ledger.
+"""The startup of a replacement agent: it creates a key and follows the ledger until it may vote.
 
-Until the takeover it neither votes nor submits, because the old epoch may still need the vote of
-the agent that it replaces. It takes over once it has proof that the old epoch has ended, or once
-the next epoch proceeds without it. Its vote log is created before its key, so a key without a vote
-log has lost the log and is invalid.
+It neither votes nor submits at first, because the old epoch (configuration period) may still need
+the vote of the agent that it replaces. It becomes active once it has proof that the old epoch has
+ended, or once the next epoch proceeds without it. Its vote log is created before its key, so a key
+without a vote log has lost the log and is invalid.
 """
 
 import asyncio
@@ -36,7 +36,7 @@ __all__ = ["new_key", "wait_for_takeover"]
 
 
 def new_key(paths: DataPaths, agent: AgentId, generation: int) -> Ed25519Signer:
-    """Return the successor's key. On the first start, create the vote log and then the key.
+    """Return the replacement agent's signing key. On first start, create its vote log and then the key.
 
     Raises:
         VotesDamaged: The key exists, but the record of its votes is lost.
@@ -49,7 +49,7 @@ def new_key(paths: DataPaths, agent: AgentId, generation: int) -> Ed25519Signer:
 
 
 async def wait_for_takeover(paths: DataPaths, agent: AgentId, generation: int) -> None:
-    """Wait until the successor's ledger shows that its key is active and its epoch has begun.
+    """Wait until this replacement agent may vote: its key is active and the new epoch has begun.
 
     Raises:
         Malformed: A file in the data directory is invalid or does not match the genesis.
@@ -87,7 +87,10 @@ async def _wait_for_key_change(
     follower: LedgerFollower,
     following: "asyncio.Task[None]",
 ) -> None:
-    """Publish a claim in each epoch until an epoch begins that uses this key."""
+    """Wait until the cluster configuration lists this replacement agent's key.
+
+    Meanwhile, publish signed proof of key ownership once per epoch (configuration period).
+    """
     claimed: Genesis | None = None
     while not following.done():
         now = follower.constitution
@@ -109,7 +112,10 @@ async def _wait_for_epoch_start(
     follower: LedgerFollower,
     following: "asyncio.Task[None]",
 ) -> None:
-    """Wait for proof that the old epoch has ended, and store it as the vote log's first record."""
+    """Wait until the epoch (configuration period) in which this replacement agent votes has begun.
+
+    If there is signed proof that the previous epoch has ended, store it as the vote log's first record.
+    """
     votes = VoteLog(paths.successor(agent, generation) / "votes", may_begin=False)
     try:
         while not following.done() and all(isinstance(it, MinViewRecord) for it in votes.records):

@@ -30,12 +30,12 @@ class CommandOutcomeTracker:
     """Records the outcome of each recent operator command."""
 
     def __init__(self, replay: Replay) -> None:
-        """Report on the state that ``replay`` has reached."""
+        """Track commands in ``replay``, the state that is rebuilt from the ledger."""
         self._replay = replay
         self._fates: dict[CommandId, OperatorCommandOutcome] = {}
 
     def followed(self, happenings: Sequence[StateEvent]) -> None:
-        """Process the events of the newest entry."""
+        """Record whether each operator command in the newest ledger entry was accepted or rejected."""
         for happening in happenings:
             command = getattr(happening.operation, "command", None)
             # Later events also name the command, but only the first says whether it was accepted.

@@ -15,7 +15,7 @@ ReleasePair = tuple[str, str, str]
 
 
 class CommitLookup:
-    """Queries git in a worker thread, once for each pair of releases."""
+    """A background lookup of the git commits between a service's old and new release, with a cache."""
 
     def __init__(self, repository: Path | None) -> None:
         """Use the git checkout ``repository``. If it is None, nothing is looked up."""
@@ -24,14 +24,17 @@ class CommitLookup:
         self._known: dict[ReleasePair, tuple[CommitRange, float]] = {}
 
     def of(self, accounts: Iterable[IncidentSummary]) -> tuple[CommitRange, ...]:
-        """Return the known commits for the releases in ``accounts``, and schedule lookups for the rest."""
+        """Return the commits found so far for the release changes in the incident summaries ``accounts``.
+
+        Release changes that have not been looked up yet are queued for lookup.
+        """
         changes = [it for account in accounts for it in account.changes if it.old and it.new]
         self._wanted = {(it.service, it.old, it.new): None for it in changes if it.is_release}
         self._known = {key: it for key, it in self._known.items() if key in self._wanted}
         return tuple(commits for commits, _ in self._known.values())
 
     async def run(self) -> None:
-        """Perform the scheduled lookups until cancelled."""
+        """Look up the git commits for each queued release change, until cancelled."""
         while self._repository is not None:
             now_s = asyncio.get_running_loop().time()
             for asked in tuple(self._wanted):

@@ -1,4 +1,4 @@
-"""The engine: follows the swarm's log, serves UI clients, and relays operator commands.
+"""The engine: follows the agents' ledger, serves UI clients, and relays operator commands.
 
 This is the composition root of an instance, used once the swarm is started and bootstrapped
 (``engine.server.start``). The engine has no key with which it could vote, approve or act. It
@@ -117,7 +117,7 @@ def _write_evidence(proof: EquivocationProven, path: Path) -> None:
 
 
 class Engine:
-    """The engine of one bootstrapped instance."""
+    """The central server of a running instance: follows the ledger, and feeds the UI and the notifier."""
 
     def __init__(
         self,
@@ -210,7 +210,7 @@ class Engine:
         """Warnings about the engine itself, shown in the UI in addition to escalations."""
 
     async def run(self) -> None:
-        """Follow the log, collect telemetry, serve UI clients and feed the notifier, until cancelled."""
+        """Follow the ledger, collect telemetry, serve UI clients and feed the notifier, until cancelled."""
         await self._bus.subscribe("status.*", self._vitals)
         await self._bus.subscribe("trace.*", self._traced)
         await self._bus.subscribe("ordered.*", self._replacements.heard)
@@ -277,7 +277,7 @@ class Engine:
     # --- Log --------------------------------------------------------------------------------------
 
     def _taken(self, entry: LedgerEntry, _received_ns: int) -> None:
-        """Apply an entry that the follower has verified. The follower stores it as soon as the disk allows."""
+        """Apply a new, verified ledger entry to the engine's state. It may not be on disk yet."""
         self._replacements.followed(self._fold(entry, self._follower.received_ms))
         self._snapshots.settle()
 
@@ -340,7 +340,7 @@ class Engine:
             await asyncio.sleep(IGNORED_NAMES_POLL_S)
 
     def _watch_anew(self) -> None:
-        """After a wall-clock jump, discard the telemetry window and restart all sources."""
+        """After a wall-clock jump, discard the recent telemetry and restart all telemetry sources."""
         self._window.begin_anew(
             SlidingWindow(self._council.manifest, awaits_all=self._window.awaits_all)
         )
@@ -401,7 +401,7 @@ class Engine:
         self._own_eyes.remember(record)
 
     async def _watch_probe(self) -> None:
-        """Follow the SLO probe's per-second log for the UI. Its signed reports are in the ledger."""
+        """Tail the SLO probe's log file and pass its per-second results to the UI."""
         await bootstrap.wait_for_file(self._paths.probe_log)
         with self._paths.probe_log.open("rb") as file:
             pending = b""
@@ -427,7 +427,10 @@ class Engine:
             self._projection.heard(vitals, self._clock.unix_ms())
 
     def _heard_release(self, subject: str, payload: bytes) -> bool:
-        """Record the newest format that an agent supports. Return False if ``payload`` is another message."""
+        """Record the newest ledger format that an agent supports, from its status message ``payload``.
+
+        Return False if ``payload`` is a different kind of message.
+        """
         try:
             knows = decode(payload, AgentFormatSupport)
         except Malformed:
@@ -437,7 +440,10 @@ class Engine:
         return True
 
     def _heard_user(self, subject: str, payload: bytes) -> bool:
-        """Record an agent's user-facing probe result. Return False if ``payload`` is another message."""
+        """Record an agent's synthetic probe result, from its status message ``payload``.
+
+        Return False if ``payload`` is a different kind of message.
+        """
         try:
             tried = decode(payload, AgentProbeReport)
         except Malformed:
@@ -494,7 +500,7 @@ class Engine:
         return [] if fault is None else [fault.notice]
 
     def _edited(self) -> list[str]:
-        """Return a notice if resource bindings were edited in the settings but not yet applied."""
+        """Return a UI notice if the settings for controlling a service were edited but not yet applied."""
         names = services_with_unapplied_bindings(self._council.manifest, self._settings)
         if not names:
             return []
@@ -522,7 +528,11 @@ class Engine:
     # --- AWS --------------------------------------------------------------------------------------
 
     def _tell_aws(self, tasks: asyncio.TaskGroup) -> None:
-        """Start the configured ledger mirror and event publisher, and the metrics publisher if on AWS."""
+        """Start the tasks that export to AWS.
+
+        These are the ledger's DynamoDB copy and the event publisher, if configured, and the metrics
+        publisher if the engine runs on AWS.
+        """
         settings = self._settings
         told = settings is not None and (settings.mirror or settings.events)
         if settings is None or not (told or "IC_ENVIRONMENT" in os.environ):
@@ -552,7 +562,7 @@ class Engine:
             tasks.create_task(telling.run())
 
     def _has_trouble(self) -> bool:
-        """Check whether the swarm is notifying about user impact, or a maintenance window is active."""
+        """Check whether an open incident is affecting users, or a maintenance window is active."""
         shown = (self._shown.incident, *self._shown.beside.values())
         hurts = any(it is not None and it.hurts_users and not it.closed_ms for it in shown)
         return hurts or bool(self._council.planned)
@@ -561,7 +571,10 @@ class Engine:
         return None if self._shown.swarm is None else self._shown.swarm.ready
 
     def _known_by(self) -> Mapping[str, str]:
-        """Return the cluster ID and certificate for remote clients. Empty if remote access is closed."""
+        """Return the cluster ID and TLS certificate by which remote clients identify this engine.
+
+        The result is empty if remote access is disabled.
+        """
         from engine.core.aws.metrics_publisher import CERTIFICATE, CLUSTER
 
         if not read_remote_listener_status(self._paths).url:
@@ -585,7 +598,7 @@ class Engine:
     # --- Notifications ----------------------------------------------------------------------------
 
     async def _tell_people(self) -> None:
-        """Send the current state to the notifier in a loop. The notifier decides whom to page."""
+        """Keep sending the open incidents and the swarm's health to the notifier, which decides whom to page."""
         kept = read_incident_details(self._paths.sightings)
         feelings = ImpactTracker({key: it.felt for key, it in kept.items() if it.felt is not None})
         while True:

@@ -1,4 +1,4 @@
-"""Selection of the actuator's executor: the demo shop, or AWS and this machine."""
+"""Selects the executor that carries out fixes: on the demo shop, on AWS or on this machine."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Mapping
@@ -30,7 +30,7 @@ class ProcessExecutor(Protocol):
         ...
 
     async def observe(self, key: ActionKey, action: Action) -> ExecutorReport:
-        """Return the outcome of the action ``key``. See ``Executor``."""
+        """Look up the outcome of ``action``, whose ID is ``key``, without executing it. See ``Executor``."""
         ...
 
 
@@ -40,9 +40,10 @@ class RoutingExecutor:
     def __init__(
         self, executors: Mapping[str, ProcessExecutor], turner: "ParameterExecutor | None" = None
     ) -> None:
-        """Route by service name. A service that is not in ``executors`` is only monitored.
+        """Set up routing with ``executors``, which maps service names to their executors.
 
-        ``turner`` sets the runtime parameters of the services.
+        A service without an executor is only monitored. ``turner`` is the executor for changes to
+        runtime parameters.
         """
         self._executors = executors
         self._turner = turner
@@ -57,7 +58,7 @@ class RoutingExecutor:
         return await executor.perform(key, action) if isinstance(action, Action) else _NO_EXECUTOR
 
     async def observe(self, key: ActionKey, action: Repair) -> ExecutorReport:
-        """Return the outcome of the action ``key`` from the executor of its service."""
+        """Ask the service's executor for the outcome of ``action``, whose ID is ``key``."""
         executor = self._executors.get(action.service)
         if executor is None:
             return _MONITORED_ONLY
@@ -74,7 +75,7 @@ _NO_EXECUTOR = ExecutorReport(OutcomeKind.NOT_DONE, None, "there are no hands fo
 
 @asynccontextmanager
 async def open_executor(paths: DataPaths, clock: Clock) -> AsyncGenerator[Executor]:
-    """Open the executor for the data directory ``paths``.
+    """Open the executor that carries out fixes on the services in the instance's settings.
 
     While it is open, the state of local services is served on the status socket.
 

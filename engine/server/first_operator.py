@@ -27,7 +27,10 @@ log = structlog.get_logger()
 
 
 class FirstOperator:
-    """Appoints a named operator with the engine's own key, while that key is the only operator."""
+    """The handler that appoints a deployment's first human operator.
+
+    It signs the appointment with the engine's own operator key, and only while no other operator exists.
+    """
 
     def __init__(
         self,
@@ -37,7 +40,10 @@ class FirstOperator:
         clock: Clock,
         relay: Callable[[Submission, bytes], str],
     ) -> None:
-        """Set up with the public keys from ``--operator`` (``named``). ``relay`` submits a command to the agents."""
+        """Set up with ``named``, the names and public keys given with ``--operator``.
+
+        ``relay`` submits a command to the agents.
+        """
         self._paths = paths
         self._council = council
         self._named = named
@@ -45,12 +51,15 @@ class FirstOperator:
         self._relay = relay
 
     def key_of(self, name: str) -> bytes:
-        """Return the key with which ``name`` may connect in order to enrol; empty if there is none."""
+        """Return the public key with which the user ``name`` may connect to become the first operator.
+
+        The result is empty if ``--operator`` does not name the user, or if there already is an operator.
+        """
         key = self._named.get(AuthorId(name), b"")
         return key if key and self._sole_operator() is not None else b""
 
     def answer(self, raw: bytes) -> SocketReply:
-        """Submit the appointment that the ``FirstOperatorClaim`` in ``raw`` asks for, or refuse it."""
+        """Handle a user's encoded request ``raw`` to become the first operator: submit it, or refuse it."""
         try:
             why = self._appoint(decode(raw, FirstOperatorClaim))
         except Malformed as error:
@@ -87,7 +96,7 @@ class FirstOperator:
         return self._relay(submission_in(command.payload), command.payload)
 
     def _sole_operator(self) -> Operator | None:
-        """Return the operator whose key the engine holds, if there is no other."""
+        """Return the engine's built-in operator identity if it is the only operator, otherwise None."""
         constitution = self._council.genesis
         if len(constitution.operators) != 1:
             return None

@@ -1,7 +1,8 @@
 """Adds real log lines to the incidents in notifications and in the console.
 
-The ledger and the views contain only templates. The engine passes its notifications and its console
-state through ``IncidentLogs`` as the last step, so that nothing else receives an example.
+The ledger and the views contain only log templates, which have their variable parts masked. The
+engine passes its notifications and its console state through ``IncidentLogs`` as the last step, so
+that nothing else receives a real line.
 """
 
 from collections.abc import Iterator
@@ -43,13 +44,14 @@ LEAD_MS = 120_000
 
 
 class IncidentLogs:
-    """Selects and stores one example for each template that an incident's diagnosis cites.
+    """The store of real log lines that are shown with incidents, one per log template in the diagnosis.
 
-    If no cited line is being logged, it adds the current error of the suspect or of a log that is evidence.
+    If no such line is still being logged, it adds a current error from the suspected service or
+    from another log that counts as evidence.
     """
 
     def __init__(self, ledger: Path, council: IncidentStateMachine, clock: Clock) -> None:
-        """Store the examples next to the file ``ledger``."""
+        """Keep the example log lines in a database next to the ledger file ``ledger``."""
         self._path = ledger.with_name(FILE_NAME)
         self._store = LogExampleStore(self._path)
         self._council = council
@@ -63,15 +65,15 @@ class IncidentLogs:
         """When this engine first saw each incident."""
 
     def add(self, service: str, level: str, template: str, text: str, stack: str) -> None:
-        """Record a line that the engine has just read."""
+        """Record a log line that the engine has just read, as a possible example of its log template."""
         self._recent.add(service, level, template, text, stack, self._clock.unix_ms())
 
     def close(self) -> None:
-        """Close the file."""
+        """Close the database of example log lines."""
         self._store.close()
 
     def in_situation(self, situation: EngineStatusReport) -> EngineStatusReport:
-        """Select examples for the open incidents, and return ``situation`` with them."""
+        """Return the notifier's status report ``situation`` with example log lines added to its incidents."""
         self._select()
         return replace(
             situation,
@@ -80,7 +82,7 @@ class IncidentLogs:
         )
 
     def in_state(self, state: ScreenState) -> ScreenState:
-        """Return ``state`` with the examples in its incident rows."""
+        """Return the UI ``state`` with example log lines added to its incidents."""
         if not any(self._selected.values()):
             return state
         incident = self._in_row(state.incident) if state.incident is not None else None
@@ -122,7 +124,10 @@ class IncidentLogs:
                 self._retry_ms = now_ms + RETRY_MS
 
     def _select_uncited(self, incident: IncidentLifecycleState, now_ms: int) -> None:
-        """Select the current error of a relevant service, unless the quoted line is still logged."""
+        """Select a current error log line to show for the incident, even if the diagnosis does not cite it.
+
+        Nothing is selected while the line already shown is still being logged.
+        """
         selected, quoted = self._selected[incident.key], self._quoted(incident.key)
         if (quoted is not None and self._is_current(quoted)) or len(selected) >= MAX_PER_INCIDENT:
             return
@@ -147,7 +152,11 @@ class IncidentLogs:
         return next((it for it in self._council.incidents.values() if it.key == key), None)
 
     def _quoted(self, key: str, template: str = "") -> LogExample | None:
-        """Return the example to show: the cited one, unless only another error is still logged."""
+        """Return the example log line to show for the incident with ID ``key``, or None.
+
+        The line that the diagnosis cites is preferred, unless it has stopped appearing and another
+        error still appears.
+        """
         incident, cited = self._incident(key), self._example(key, template)
         selected = self._selected.get(key, {}).values()
         found = [cited] if cited is not None else []
@@ -156,13 +165,20 @@ class IncidentLogs:
         return next(filter(self._is_current, found), found[0] if found else None)
 
     def _source(self, key: str, example: LogExample) -> str:
-        """Return the words that name the log of ``example``; empty if it is the suspect's."""
+        """Return a suffix such as " (log of db)" that says which service logged the line ``example``.
+
+        Return "" if that service is the incident's main suspect.
+        """
         incident = self._incident(key)
         is_suspect = incident is not None and example.service == _suspect(incident)
         return "" if is_suspect else f" (log of {example.service})"
 
     def _example(self, key: str, template: str = "") -> LogExample | None:
-        """Return the example of ``template``, or of the first cited line, in incident ``key``."""
+        """Return the stored log line that matches the log ``template`` in the incident with ID ``key``.
+
+        If ``template`` is empty, use the first log template that the diagnosis cites. Return None
+        if no line is stored.
+        """
         incident = self._incident(key)
         selected = self._selected.get(key, {})
         if incident is None or not selected:
@@ -207,13 +223,16 @@ class IncidentLogs:
 
 
 def _suspect(incident: IncidentLifecycleState) -> str:
-    """Return the service that the diagnosis suspects most; empty without one."""
+    """Return the service that is the incident's most likely cause, or "" if there is no diagnosis."""
     diagnosis = incident.told_diagnosis
     return diagnosis.hypotheses[0].service if diagnosis is not None and diagnosis.hypotheses else ""
 
 
 def _relevant_logs(incident: IncidentLifecycleState) -> dict[str, bool]:
-    """Return the services whose errors may be quoted, the suspect first, and whether each log is evidence."""
+    """Return the services whose error logs are relevant to the incident, with the main suspect first.
+
+    Each service maps to whether its log is part of the incident's evidence.
+    """
     diagnosis = incident.told_diagnosis
     hypotheses = diagnosis.hypotheses[:1] if diagnosis is not None else ()
     signals = [it.signal for hypothesis in hypotheses for it in hypothesis.evidence]
@@ -227,7 +246,10 @@ def _relevant_logs(incident: IncidentLifecycleState) -> dict[str, bool]:
 def _cited(
     incident: IncidentLifecycleState, suspects: int | None = None
 ) -> Iterator[tuple[str, str]]:
-    """Yield the service and template of each log line that supports the likeliest ``suspects``."""
+    """Yield the service and log template of each piece of log evidence in the incident's diagnosis.
+
+    ``suspects`` limits this to that many of the most likely causes.
+    """
     diagnosis = incident.told_diagnosis
     for hypothesis in diagnosis.hypotheses[:suspects] if diagnosis is not None else ():
         for evidence in hypothesis.evidence:

@@ -85,15 +85,25 @@ class LiveTelemetrySources:
         answered: Path | None = None,
         on_line: LineSink | None = None,
     ) -> None:
-        """Set up the sources of the process named ``process``. Its index ``place`` sets its port and phase.
+        """Set up the telemetry sources of one process: an agent, a node or the engine.
 
-        The engine relays incoming telemetry to ``relays_to`` agents. ``register`` records the
-        status of each source. Services that ``in_question`` returns get more frequent health
-        checks. The checks rotate among ``agents`` agents, by default the number in the settings.
-        The file ``answered`` records which URLs were ever healthy.
-
-        With a ``manifest``, any spelling of a service's name is recognized, and calls between
-        services are counted. ``remember`` receives the services' spans and metrics.
+        Args:
+            settings: The settings that define the sources.
+            paths: The paths of the data directory.
+            place: The process's index, which determines its ingest port and its polling offset.
+            process: The process's name.
+            see: Receives each observation.
+            clock: The source of time.
+            keep: Receives the raw records, for the telemetry buffer.
+            manifest: The service list. With it, any spelling of a service's name is recognized, and
+                calls between services are counted.
+            remember: Receives the services' spans and metrics.
+            relays_to: The number of agents to which the engine relays incoming telemetry.
+            register: Records the status of each source.
+            in_question: Returns the services that get more frequent health checks.
+            agents: The number of agents that share the health checks, by default as in the settings.
+            answered: The file that records which URLs were ever healthy.
+            on_line: Receives the log lines that are read.
         """
         self.intake = Intake()
         """The queue of records that this process fetched itself."""
@@ -155,7 +165,7 @@ class LiveTelemetrySources:
         self._logs = FollowedLogs(sources.logs, self.register)
 
     async def run(self) -> None:
-        """Listen and poll until cancelled.
+        """Receive and poll all telemetry sources until cancelled.
 
         Raises:
             Malformed: An ingest endpoint would expose its token to the network, or a token file is invalid.
@@ -211,9 +221,9 @@ class LiveTelemetrySources:
             tasks.create_task(in_turn.run())
 
     async def _listen(self) -> None:
-        """Open the ingest endpoints: the shared one in the engine, and this process's own.
+        """Open this process's telemetry ingest port and, in the engine, the port that feeds all agents.
 
-        If the processes run on separate machines, there is no relay and each has only its own port.
+        If the processes run on separate machines, there is no shared port and each has only its own.
         """
         # Import lazily: OpenTelemetry's message types take a tenth of a small process's memory.
         from engine.telemetry.adapters.listener import serve_ingest
@@ -264,7 +274,10 @@ class LiveTelemetrySources:
         )
 
     async def _take_copy(self, sent: "RawIngestRequest") -> None:
-        """Accept a request from the relay. While the queue is full, the relay buffers or drops further ones."""
+        """Queue a telemetry request that the engine has relayed to this agent.
+
+        If the queue is full, wait. Meanwhile the engine buffers or drops further requests.
+        """
         from engine.telemetry.adapters.raw_request import IngestRejection, read
 
         try:
@@ -330,7 +343,10 @@ class LiveTelemetrySources:
             self._budget.adapt(late_s)
 
     def _tell_losses(self, now_ms: int) -> None:
-        """Record in the source register the drops after ingestion, and which limits have received data."""
+        """Update the telemetry sources' status with the number of records dropped since the last call.
+
+        Also mark each ``[[limit]]`` setting whose metric has now arrived.
+        """
         for limit in self._limits.keys() & self._hearing.limits_met:
             self._limits.pop(limit).spoke(now_ms)
         copies = self._relay.dropped if self._relay is not None else {}
@@ -348,7 +364,10 @@ class LiveTelemetrySources:
                 self.register.add("logs").drop(now_ms, len(batch.records), "too much was waiting")
 
     def hear(self, records: Sequence[Record], now_ms: int, relayed: Sequence[Record] = ()) -> None:
-        """Process the direct ``records`` and the ``relayed`` ones, and pass the results to the sinks."""
+        """Process telemetry records and pass the resulting observations to the registered callbacks.
+
+        ``records`` reached this process directly; ``relayed`` were forwarded or sent with the shared token.
+        """
         self._hearing.hear(records, now_ms, relayed)
 
     def observations(self, records: Sequence[Record], now_ms: int) -> list[Observation]:

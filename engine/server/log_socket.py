@@ -33,7 +33,7 @@ log = structlog.get_logger()
 def serve_log_socket(
     paths: DataPaths, logs: Mapping[str, Argv]
 ) -> AbstractAsyncContextManager[None]:
-    """Serve the output of the commands in ``logs`` to clients that request them by name."""
+    """Serve logs on a Unix socket. ``logs`` maps each log's name to the command that prints it."""
     shared = {name: SharedLog(argv) for name, argv in logs.items()}
     callers = 0
 

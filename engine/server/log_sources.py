@@ -1,4 +1,4 @@
-"""Selection of the logs to follow: those in the settings, and those of the services' resources.
+"""Selects the logs to follow: those in the settings, and those of the services' units and containers.
 
 The log of a service that is bound to a systemd unit, a container or a Deployment is read without
 further configuration.
@@ -41,9 +41,11 @@ class LogSources:
         actuator: Path | None = None,
         speaks: Callable[[str], str] | None = None,
     ) -> None:
-        """Select the logs. Privileged ones are read through the ``actuator`` socket if one is given.
+        """Select the logs to follow from ``settings``.
 
-        ``speaks`` returns which process instance of a service has the most relevant log, if that is known.
+        Logs that need privileges are read through the actuator's socket ``actuator``, if one is
+        given. ``speaks`` returns which process instance of a service has the most relevant log, if
+        that is known.
         """
         self._actuator = actuator
         self.behind_rights: dict[str, Argv] = {}
@@ -81,7 +83,7 @@ class LogSources:
             self._follow_units(units, user=user)
 
     def _follow_file(self, logs: list[LogFile], all_paths: list[str]) -> None:
-        """Follow a shared file only once, so that an error in it counts as one fault, not one per service."""
+        """Follow a log file once, even if several services write to it, so that an error counts only once."""
         log, writers = logs[0], tuple(dict.fromkeys(it.service for it in logs))
         level = next((it.level for it in logs if it.level), "")
         tail = tail_of(log.path, all_paths)

@@ -53,7 +53,10 @@ class NodeMonitor:
         verifier: Verifier,
         clock: Clock,
     ) -> None:
-        """Monitor the nodes that are enrolled in ``council``. ``founding`` is the cluster's first fleet."""
+        """Monitor the nodes registered in the state machine ``council``.
+
+        ``founding`` is the service list with which the cluster was created.
+        """
         self._paths = paths
         self._council = council
         self._verifier = verifier
@@ -68,7 +71,11 @@ class NodeMonitor:
         return self._registry
 
     async def run(self, bus: Bus, refresh: Callable[[], None]) -> None:
-        """Receive statuses until cancelled, and call ``refresh`` when ``resources`` may have changed."""
+        """Receive the nodes' status messages until cancelled.
+
+        ``refresh`` is called every second, so that the caller can reread how the nodes control
+        their services.
+        """
         await bus.subscribe(f"{FREEZE_SUBJECT}.*", self._receive)
         await bus.subscribe(f"{INFO_SUBJECT}.*", self._receive)
         while True:
@@ -102,24 +109,27 @@ class NodeMonitor:
                     self._current.earlier_contact(monitor, request.at_ms)
 
     def take_report(self, author: AuthorId, statuses: Sequence[StatusObservation]) -> None:
-        """Record a node's report with its unfiltered service states."""
+        """Record that the node ``author`` has reported, and which services are running on it."""
         now_ms = self._clock.unix_ms()
         self._current.contact(author, now_ms)
         for seen in statuses:
             self._current.take_services(author, seen.status, now_ms)
 
     def see(self, seen: Observation) -> None:
-        """Record an unfiltered observation of the engine's own host."""
+        """Record which services are running on the engine's own host, if ``seen`` is a status observation."""
         if isinstance(seen, StatusObservation):
             self._current.take_services(ENGINE, seen.status, self._clock.unix_ms())
 
     def resources(self, own: Mapping[str, Binding]) -> Mapping[str, Binding]:
-        """Return the resource bindings of all nodes, including the engine's own bindings ``own``."""
+        """Return how each service is controlled (systemd unit, container and so on), across all nodes.
+
+        ``own`` holds this information for the services on the engine's host.
+        """
         self._current.take_bindings("", own)
         return self._current.resources()
 
     def shown(self, state: ScreenState) -> ScreenState:
-        """Return ``state`` with the node rows, and with any freeze that only the actuators know about."""
+        """Return the UI ``state`` with each node's status added, and any freeze that the ledger lacks."""
         registry, now_ms = self._current, self._clock.unix_ms()
         frozen = self._council.frozen or registry.active_freeze(now_ms) is not None
         rows = registry.rows(now_ms, frozen=frozen, bus_servers=self._bus_servers)
@@ -129,7 +139,7 @@ class NodeMonitor:
         return replace(state, swarm=swarm, nodes=rows, notices=notices)
 
     def notified(self, situation: EngineStatusReport) -> EngineStatusReport:
-        """Return ``situation`` with failures added for duplicate copies of moved services."""
+        """Add warnings to the notifier's report ``situation`` for moved services still on their old node."""
         registry, now_ms = self._current, situation.at_ms
         return replace(
             situation,

@@ -51,7 +51,7 @@ def notify_settings_of(paths: DataPaths) -> NotifierProcessConfig | None:
 
 
 class NotifierClient:
-    """Sends the current state to the notifier, if one is running."""
+    """The engine's connection to the notifier process, to which it sends incident status reports."""
 
     def __init__(
         self,
@@ -85,7 +85,7 @@ class NotifierClient:
         return self._word.notices
 
     async def tell(self, situation: EngineStatusReport) -> None:
-        """Send ``situation`` to the notifier if it has changed or a heartbeat is due."""
+        """Send the status report ``situation`` to the notifier if it has changed or a heartbeat is due."""
         if self._caller is None:
             self._lonely = _no_channel_notice(situation)
             return
@@ -146,7 +146,7 @@ def situation_of(
     timelines: IncidentTimelines | None = None,
     feelings: ImpactTracker | None = None,
 ) -> EngineStatusReport:
-    """Build the notifier's input from the state machine and the engine's own telemetry window."""
+    """Build the status report for the notifier from the incident state and the engine's recent telemetry."""
     council = replay.council
     found, alarms = troubles(council, window, opened_ms, resources, now_ms, feelings)
     key = amendments_of(council.genesis).speakers.get(NOTIFIER_AUTHOR, b"")

@@ -1,4 +1,4 @@
-"""Verifies commands from UI clients and routes them to the log, the deployer or the drills.
+"""Verifies commands from UI clients and routes them to the ledger, the deployer or the drill runner.
 
 The engine cannot issue commands itself. It has no operator key, and forwards only what an operator
 has signed.
@@ -66,7 +66,10 @@ class OperatorCommandRouter:
         drills: DrillController | None,
         knock: FreezeSender | None = None,
     ) -> None:
-        """Handle commands for the cluster that ``replay`` follows. ``knock`` sends a freeze to the actuator."""
+        """Set up command routing. ``replay`` holds the cluster state that is rebuilt from the ledger.
+
+        ``knock`` is the function that sends a freeze command to the actuator.
+        """
         self._knock = knock or partial(freeze_socket.send_freeze_command, paths.freeze_socket)
         self._replay = replay
         self._verifier = verifier
@@ -88,12 +91,15 @@ class OperatorCommandRouter:
         """Handles the enrolment of the first operator of a deployment that has none."""
 
     def close(self) -> None:
-        """Cancel the submissions that are still in progress."""
+        """Cancel the operator commands that are still being submitted to the ledger."""
         for relay in self._relays:
             relay.cancel()
 
     async def take(self, command: SignedCommand) -> CommandReply:
-        """Route one command. A signed submission goes to the log, and a freeze also to the actuator."""
+        """Pass a client's signed command to the right handler, and return the reply.
+
+        Operator decisions go to the ledger. A freeze or unfreeze also goes directly to the actuator.
+        """
         if command.about == deploy_commands.ABOUT:
             return await self._deploy(command)
         if command.about == drill_commands.ABOUT:
@@ -140,10 +146,10 @@ class OperatorCommandRouter:
         return CommandReply(command.id, accepted=not why, reason=why)
 
     def _key_for(self, submission: Submission) -> bytes | None:
-        """Return the key that must have signed ``submission``.
+        """Return the public key that must have signed ``submission``, or None if its author has none.
 
-        It is an operator's key, or the key of an invitation or join token for the one operation
-        that it allows.
+        This is normally an operator's key. For accepting an invitation or joining as a node, it is
+        the key of the invitation or join token.
         """
         constitution, author = self._replay.council.genesis, submission.author
         match submission.operations:
@@ -159,9 +165,10 @@ class OperatorCommandRouter:
                 return constitution.operators.get(author)
 
     def _why_no_guest(self, submission: Submission) -> str:
-        """Return why an invitee's or a node's new key would be rejected, or "" if it would not.
+        """Return why a request to accept an invitation or join as a node would be rejected, or "".
 
-        The state machine would ignore the operation without giving the client a reason.
+        This is checked in advance because the state machine would ignore the request without giving
+        the client a reason.
         """
         match submission.operations:
             case (InvitationAccepted() | NodeJoined() as accepted,):
@@ -192,7 +199,10 @@ class OperatorCommandRouter:
             return SocketReply(format_refusal(why), refused=True)
 
     def bring_in(self, submission: Submission, payload: bytes) -> str:
-        """Start submitting an operator's signed submission to the log. Return "" or the reason for refusal."""
+        """Start sending an operator's signed command to the agents, to be recorded in the ledger.
+
+        Return the reason if it is refused, otherwise "".
+        """
         epoch = self._replay.council.genesis.epoch
         if submission.epoch != epoch:
             return f"signed for epoch {submission.epoch}, it is epoch {epoch} now: {RETRY_HINT}"
@@ -204,7 +214,7 @@ class OperatorCommandRouter:
         return ""
 
     async def _deploy(self, command: SignedCommand) -> CommandReply:
-        """Pass an operator's signed command to the deployer."""
+        """Verify an operator's signed deployment command, and pass it to the component that deploys to AWS."""
         if self._deployer is None:
             return CommandReply(command.id, accepted=False, reason="this engine cannot deploy")
         self._orders.follow(self._replay.council.genesis)
@@ -217,7 +227,10 @@ class OperatorCommandRouter:
         return CommandReply(command.id, accepted=not reason, reason=reason)
 
     async def _drill(self, command: SignedCommand) -> CommandReply:
-        """Pass an operator's signed command to the drills. It never enters the log, which the agents read."""
+        """Verify an operator's signed drill (fault injection) command, and pass it to the drill runner.
+
+        The command is kept out of the ledger, because the agents would see it there.
+        """
         if self._drills is None:
             return CommandReply(command.id, accepted=False, reason="this engine knows of no drills")
         self._orders.follow(self._replay.council.genesis)

@@ -1,4 +1,4 @@
-"""Runs read-only commands for remote operators, because the ledger is here and may be gigabytes long."""
+"""Runs remote operators' read-only commands on the engine's host, as the ledger is too big to send."""
 
 import sys
 from datetime import timedelta
@@ -28,7 +28,7 @@ class RemoteReadRunner:
     """Runs remote operators' read-only commands against the local instance."""
 
     def __init__(self, paths: DataPaths, replay: Replay, verifier: Verifier, clock: Clock) -> None:
-        """Accept requests from the operators in the effective configuration of ``replay``."""
+        """Set up to serve the operators registered in ``replay``, the state rebuilt from the ledger."""
         self._paths = paths
         self._replay = replay
         self._verifier = verifier

@@ -1,4 +1,4 @@
-"""Finds the user's matching runbook for the displayed incident, once there is a suspect."""
+"""Finds the user's runbook that matches the incident shown in the UI, once it has a diagnosis."""
 
 import asyncio
 import sqlite3
@@ -20,7 +20,7 @@ class RunbookLookup:
     """Searches the runbooks in a worker thread, because a directory with thousands of them is slow."""
 
     def __init__(self, paths: DataPaths, council: IncidentStateMachine) -> None:
-        """Search the configured runbook directory for the incidents of ``council``."""
+        """Set up runbook search for the incidents in the state machine ``council``."""
         self._folder = runbook_directory(paths.root)
         self._ledger = paths.engine_ledger
         self._council = council
@@ -30,7 +30,7 @@ class RunbookLookup:
         """UI notices about problems with the runbook directory."""
 
     def shown(self, state: ScreenState) -> ScreenState:
-        """Return ``state`` with the runbook for its incident, once the search has found one."""
+        """Return the UI ``state`` with the matching runbook added to its incident, once one is found."""
         if self._folder is None or state.incident is None:
             return state
         self._wanted = self._sought(state.incident)

@@ -1,4 +1,4 @@
-"""Sharing of one log command's output between the engine and all agents."""
+"""Runs one log-following command, such as ``docker logs``, and shares its output with all readers."""
 
 import asyncio
 import time
@@ -32,10 +32,10 @@ LOOKBACK_S = 15
 
 
 class SharedLog:
-    """Sends one command's output to all listeners. The command runs only while there is a listener."""
+    """One log-following command whose output goes to all connected clients. It runs only while needed."""
 
     def __init__(self, argv: Argv) -> None:
-        """Follow the command from ``argv``, which may change when the process instance changes."""
+        """Set up with ``argv``, a function that returns the log command for the service's current process."""
         self._argv = argv
         self._listeners: set[asyncio.StreamWriter] = set()
         self._kept: deque[tuple[int, bytes]] = deque(maxlen=MAX_KEPT_LINES)
@@ -47,7 +47,7 @@ class SharedLog:
         """Number of times that the command has exited since it last ran for a long time."""
 
     async def tell(self, since_s: int, writer: asyncio.StreamWriter) -> None:
-        """Stream the log to ``writer``, starting at ``since_s``, until the command ends."""
+        """Stream log lines to ``writer``, from the Unix time ``since_s`` until the log command ends."""
         if self._following is None:
             self._kept.clear()
             self._following = asyncio.create_task(self._follow(since_s))
@@ -63,14 +63,14 @@ class SharedLog:
                 await self.close()
 
     async def close(self) -> None:
-        """Stop the command."""
+        """Stop the command that follows the log."""
         following, self._following = self._following, None
         if following is not None:
             following.cancel()
             await asyncio.wait([following])
 
     async def _follow(self, since_s: int) -> None:
-        """Keep restarting the command until it fails for longer than a service restart takes."""
+        """Run the log command and restart it when it exits, giving up after several failures in a row."""
         try:
             while True:
                 await asyncio.sleep(self._again_s - time.monotonic())
@@ -96,9 +96,10 @@ class SharedLog:
                 self._following = None
 
     async def _hear(self, argv: Sequence[str], chosen: Sequence[str]) -> bytes | None:
-        """Forward the output of ``argv`` until it exits or another instance must be followed.
+        """Run the log command ``argv`` and forward its output to the clients.
 
-        Return the command's own error message if it failed, otherwise None.
+        Stop when it exits, or when the service has a new process whose log must be followed
+        instead. Return the command's own error message if it failed, otherwise None.
         """
         lines, own = LineAssembler(), b""
         try:

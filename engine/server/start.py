@@ -60,7 +60,7 @@ ENGINE = "engine"
 
 
 class DistributedSetup(NamedTuple):
-    """The parts of a multi-machine swarm that are not on the engine's host."""
+    """The addresses and operator keys for a swarm whose message bus and actuator run on other machines."""
 
     servers: tuple[str, ...]
     """The URLs of the bus servers."""
@@ -84,7 +84,10 @@ def _bus_child(paths: DataPaths, size: int) -> Child:
 def swarm_children(
     paths: DataPaths, size: int, elsewhere: Collection[AuthorId] = ()
 ) -> Sequence[Child]:
-    """Return the child processes for the agents, except those in ``elsewhere`` or active on a node."""
+    """Return the agent processes that the engine must start.
+
+    Agents that are started externally (``elsewhere``) or that run on another node are left out.
+    """
     agents, now = [agent for agent, _ in bootstrap.agent_roster(size)], _last_epoch_config(paths)
     # A node may have been assigned an agent that it never started.
     hosted = hosted_anywhere(paths) if now is not None else ()
@@ -110,7 +113,10 @@ def notifier_child(paths: DataPaths, environment: Mapping[str, str] | None) -> C
 
 
 def llm_worker_child(paths: DataPaths, key: Mapping[str, str]) -> Child:
-    """Return the child process definition for the LLM worker, the only one with ``key`` in its environment."""
+    """Return the child process definition for the LLM worker.
+
+    ``key`` holds the environment variables with the LLM API key, which no other process receives.
+    """
     argv = [sys.executable, str(MAIN), "scribe", "--run-dir", str(paths.root)]
     if paths.apart is not None:
         argv += ["--private-dir", str(paths.apart)]
@@ -129,7 +135,7 @@ def llm_settings_of(paths: DataPaths) -> LlmConfig | None:
 
 
 def _last_epoch_config(paths: DataPaths) -> Genesis | None:
-    """Return the epoch configuration at the end of the engine's ledger, or None if there is no ledger."""
+    """Return the newest cluster configuration in the engine's ledger, or None if there is no ledger."""
     if not paths.engine_ledger.exists():
         return None
     # This is the ledger's first use at startup. With a gap, it ends before the gap until the
@@ -150,10 +156,11 @@ async def run_engine(
     drills: DrillController | None = None,
     abroad: DistributedSetup | None = None,
 ) -> None:
-    """Run the engine of the instance at ``paths`` until cancelled.
+    """Start the child processes and run the engine for the data directory ``paths``, until cancelled.
 
-    The agents in ``elsewhere``, and the actuator if it is listed there, are supervised externally.
-    With ``abroad``, the bus and the actuator are external too.
+    ``size`` is the number of agents. ``elsewhere`` lists the agents, and possibly the actuator,
+    that are started externally. ``abroad``, if given, holds the addresses of an external message
+    bus and actuator.
 
     Raises:
         Malformed: A file in the data directory is invalid or does not match the digest in the genesis.

@@ -98,7 +98,7 @@ class Admission:
         self._left.set()
 
     async def dismiss_revoked(self) -> None:
-        """Periodically close the connections with a revoked token or key, until the task is cancelled."""
+        """Periodically disconnect the clients whose token or key was revoked, until cancelled."""
         while True:
             await asyncio.sleep(REVOCATION_CHECK_S)
             for peer in [it for it in self._open if self._is_dismissed(it.grant)]:
@@ -109,7 +109,7 @@ class Admission:
                         peer.close(UNAUTHORISED, "the token was revoked")
 
     def _is_dismissed(self, grant: Grant) -> bool:
-        """Check whether ``grant`` is based on an operator key that has since been revoked or replaced."""
+        """Check whether a client authenticated with a key that has since been revoked or replaced."""
         if not isinstance(grant, KeyGrant) or self._constitution is None:
             return False
         known, _ = key_of(grant.name, self._constitution(), self._awaited)
@@ -127,7 +127,11 @@ class Admission:
             await self._left.wait()
 
     def admit(self, protocol: ServerProtocol, request: Request) -> Grant | Response:
-        """Check a request's host name, origin and token, and return its grant or an HTTP response."""
+        """Check the host name, origin and token of a client's HTTP request.
+
+        Returns the client's permissions if it may open a WebSocket. Otherwise returns the HTTP
+        response to send: an error, or the content of ``/healthz`` or ``/metrics``.
+        """
         headers = request.headers
         hosts = headers.get_all("Host")
         # A web page cannot sign with an operator's key, so signed requests skip the DNS rebinding
@@ -160,7 +164,7 @@ class Admission:
         return protocol.reject(403, why)
 
     def _grant(self, request: Request) -> Grant | None:
-        """Return the client's grant, or None if its token is missing, invalid or revoked.
+        """Return the permissions of the request's token, or None if it is missing, invalid or revoked.
 
         Raises:
             Malformed: The client signed with an operator key that is not admitted. The message

@@ -94,7 +94,10 @@ def unpack_header(frame: bytes) -> Header:
 
 
 def encode_changes(old: ScreenState, new: ScreenState) -> bytes:
-    """Encode the delta from ``old`` to ``new``. If ``old`` is ``EMPTY``, this is a full snapshot."""
+    """Encode the changes between two UI states in binary form.
+
+    If ``old`` is ``EMPTY``, the result is a full snapshot of ``new``.
+    """
     body: dict[int, object] = {Section.AT_MS: new.at_ms}
     later: list[tuple[int, str | int, str, object]] = []
     for section in SINGLES:
@@ -128,7 +131,10 @@ def _part(state: ScreenState, section: Section) -> Any:  # noqa: ANN401 -- as ma
 
 
 def _patch(before: StreamRow | None, after: StreamRow) -> list[object]:
-    """Return the bit mask and the values of the columns in which ``after`` differs from ``before``."""
+    """Return the changes between two versions of a row of the UI state.
+
+    The result is a bit mask of the changed columns, followed by their new values.
+    """
     mask = 0
     patch: list[object] = [0]
     for place, name in enumerate(base_column_names(type(after))):
@@ -145,7 +151,10 @@ def _patch(before: StreamRow | None, after: StreamRow) -> list[object]:
 def _table(
     old: Mapping[str, StreamRow], new: Mapping[str, StreamRow]
 ) -> tuple[list[int], list[list[object]], list[list[object]]]:
-    """Return a table's delta: the indexes of removed rows, patches of changed rows, and new rows."""
+    """Return the changes between two versions of a table of the UI state, such as the services.
+
+    The result has the indexes of the removed rows, the changed columns of existing rows, and the new rows.
+    """
     if old is new:
         return [], [], []
     gone: list[int] = []
@@ -181,7 +190,7 @@ def _sorted_keys(table: Mapping[str, StreamRow]) -> list[str]:
 
 
 def decode_changes(old: ScreenState, payload: bytes | memoryview) -> StateChanges:
-    """Decode the delta in ``payload`` against the base state ``old``.
+    """Decode a binary state update, given the UI state ``old`` on which it is based.
 
     Raises:
         Malformed: The payload is not valid output of ``encode_changes`` or does not match ``old``.
@@ -225,7 +234,10 @@ def _changes(old: ScreenState, body: dict[int, msgspec.Raw]) -> StateChanges:
 
 
 def _add_later(found: dict[str, Any], raw: msgspec.Raw) -> None:
-    """Apply the extension columns to the decoded rows. Unknown sections are ignored."""
+    """Decode the columns that were added in later releases, and set them on the rows in ``found``.
+
+    Columns for unknown sections of the state are ignored.
+    """
     said: dict[tuple[int, str | int], list[tuple[str, Any]]] = {}
     for section, key, *column in msgspec.msgpack.decode(
         raw, type=list[tuple[int, str | int, str, Any]]
@@ -251,7 +263,10 @@ def _add_later(found: dict[str, Any], raw: msgspec.Raw) -> None:
 
 
 def _patched(before: T | None, patch: list[Any], kind: type[T]) -> T:
-    """Return ``before`` with the column values in ``patch`` applied."""
+    """Return the row ``before`` with the changed columns in ``patch`` applied.
+
+    ``patch`` is a bit mask of the changed columns, followed by their new values.
+    """
     names = base_column_names(kind)
     mask = patch[0] if patch else None
     if type(mask) is not int or not 0 <= mask < 1 << len(names):
@@ -275,7 +290,10 @@ def _patched(before: T | None, patch: list[Any], kind: type[T]) -> T:
 def _rows(
     old: Mapping[str, T], raw: msgspec.Raw, kind: type[T]
 ) -> tuple[tuple[str, ...], dict[str, T]]:
-    """Decode a table's delta into the keys of the removed rows, and the changed or new rows."""
+    """Decode the changes to one table of the UI state, such as the services.
+
+    Returns the keys of the removed rows, and the changed or new rows by key.
+    """
     gone, changed, fresh = msgspec.msgpack.decode(
         raw, type=tuple[list[_RowIndex], list[list[Any]], list[list[Any]]]
     )
@@ -298,5 +316,8 @@ def _appended(raw: msgspec.Raw, kind: type[T]) -> tuple[int, tuple[T, ...]]:
 
 
 def row_of(values: list[Any], kind: type[T]) -> T:
-    """Build a row of type ``kind`` from the values of all its base columns."""
+    """Build a row of type ``kind`` from its column values, in order.
+
+    Columns that were added after the first release keep their defaults.
+    """
     return msgspec.convert(dict(zip(base_column_names(kind), values, strict=True)), kind)

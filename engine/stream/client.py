@@ -1,4 +1,4 @@
-"""Server-side state of one connected UI client: its connection, cursor and update rate."""
+"""Server-side state of one UI client: its connection, position in the stream and update rate."""
 
 import os
 import socket
@@ -26,7 +26,10 @@ COMMAND_BURST = 20.0
 
 
 class ConnectedClient:
-    """An admitted UI client. It receives updates after it has sent ``Start``."""
+    """The server's record of an authenticated UI client.
+
+    The client receives updates once it has sent ``StartStream``.
+    """
 
     __slots__ = (
         "ack",
@@ -79,7 +82,10 @@ class ConnectedClient:
         self.descriptor = raw.fileno() if peer.tls is None else -1
 
     def may_command(self, now_s: float) -> bool:
-        """Check the command rate limit. Its bucket is created lazily, as most clients send no commands."""
+        """Count one command against the client's rate limit, and return whether it is allowed.
+
+        The rate limiter is created on first use, because most clients send no commands.
+        """
         if self.commands is None:
             self.commands = TokenBucket(COMMANDS_PER_SECOND, COMMAND_BURST, now_s)
         return self.commands.take(now_s)
@@ -95,11 +101,11 @@ class ConnectedClient:
         return not self.peer.writable
 
     def write(self, frame: bytes) -> None:
-        """Send the shared ``frame`` to this client, which must be ``drained``.
+        """Send an encoded WebSocket frame to this client, whose write buffer must be empty.
 
         The frame is written directly to the socket, bypassing the WebSocket and transport layers.
-        The transport buffers any remainder. That is at most one frame, provided that only drained
-        clients are written to.
+        The transport buffers whatever the socket does not accept, so it never holds more than one
+        frame.
         """
         self.quiet = False
         if self.descriptor < 0:

@@ -55,7 +55,7 @@ class DisplayedPlan(msgspec.Struct, frozen=True):
 
     @property
     def plan_digest(self) -> Digest:
-        """The plan's digest as bytes."""
+        """The hash of the displayed plan, as bytes."""
         return Digest(bytes.fromhex(self.plan))
 
 
@@ -69,7 +69,11 @@ class Operator:
     def __init__(
         self, name: AuthorId, signer: Signer, cluster: Digest, epoch: int | Callable[[], int]
     ) -> None:
-        """Create the signer. ``epoch`` is the epoch to sign for, or a function that returns it."""
+        """Create the signer for the operator ``name``.
+
+        ``epoch`` is the version number of the cluster configuration for which commands are signed,
+        or a function that returns it.
+        """
         self.name = name
         self._signer = signer
         self._cluster = cluster
@@ -96,7 +100,7 @@ class Operator:
 
     @property
     def epoch(self) -> int:
-        """The epoch for which commands are currently signed.
+        """The version number of the cluster configuration for which commands are currently signed.
 
         Raises:
             Malformed: The file with the epoch configurations is corrupt.
@@ -177,7 +181,11 @@ class Operator:
     def deploy(
         self, verb: DeployVerb, environment: str, now_ms: int, *, plan: str = "", typed: str = ""
     ) -> SignedCommand:
-        """Sign a deployment command for an environment. ``plan`` is the displayed plan's digest."""
+        """Sign a deployment command for an environment.
+
+        ``plan`` is the hash of the deployment plan that the operator saw. ``typed`` is the
+        environment name that the operator typed as a confirmation, if any.
+        """
         command = self._next(now_ms)
         order = encode(
             DeployCommand(
@@ -207,17 +215,23 @@ class Operator:
     def replace(
         self, agent: AgentId, public_key: bytes, claim: bytes, now_ms: int
     ) -> SignedCommand:
-        """Sign a command that replaces ``agent``'s key. ``claim`` proves possession of ``public_key``."""
+        """Sign a command that replaces ``agent``'s key with ``public_key``.
+
+        ``claim`` is a signature by the new key, which proves that the agent holds it.
+        """
         command = self._next(now_ms)
         return self._signed(command, AgentKeyReplaced(command, agent, public_key, claim))
 
     def configure(self, rules: bytes, now_ms: int) -> SignedCommand:
-        """Sign a command that applies the encoded policy ``rules`` from the next epoch on."""
+        """Sign a command that replaces the automation policy with the encoded ``rules``.
+
+        The policy takes effect in the next epoch (version of the cluster configuration).
+        """
         command = self._next(now_ms)
         return self._signed(command, PolicyChanged(command, rules))
 
     def order(self, make: Callable[[CommandId], Operation], now_ms: int) -> SignedCommand:
-        """Sign the operation that ``make`` builds from a new command ID."""
+        """Sign an arbitrary operator command. ``make`` builds the operation from a new command ID."""
         command = self._next(now_ms)
         return self._signed(command, make(command))
 
@@ -236,7 +250,7 @@ class Operator:
 
 
 def fingerprint(public_key: bytes) -> str:
-    """Return the first 12 hexadecimal digits of a key's digest, for users to compare keys."""
+    """Return the first 12 hexadecimal digits of a public key's hash, for users to compare keys."""
     return digest_of("fingerprint", public_key).hex()[:12]
 
 

@@ -41,7 +41,7 @@ class ReplyReceived(msgspec.Struct, frozen=True):
 
 
 class EventsReceived(msgspec.Struct, frozen=True):
-    """Events from the subscribed lanes, delivered in order and once each."""
+    """Timeline, ledger or trace events to which the client subscribed, in order and once each."""
 
     events: tuple[LaneEvent, ...]
     lost: int = 0

@@ -1,7 +1,8 @@
 """Signed operator commands for deployments, which bypass the consensus log.
 
 No agent votes on a deployment, and no incident depends on one. The command therefore goes directly
-to the engine's deployer, after checks as strict as those for a logged operation (see ``orders``).
+to the engine's deployer, after checks as strict as those for a logged operation (see
+``direct_commands``).
 """
 
 from collections.abc import Mapping
@@ -16,7 +17,7 @@ from engine.stream.state import DeployRow
 __all__ = ["ABOUT", "DeployCommand", "DeployVerb", "Deployer"]
 
 ABOUT = "deploy"
-"""The value of ``Command.about`` for deployment commands."""
+"""The value of ``SignedCommand.about`` for deployment commands."""
 
 
 class DeployVerb(StrEnum):
@@ -46,7 +47,10 @@ class DeployCommand(msgspec.Struct, frozen=True, array_like=True, forbid_unknown
 
 
 class Deployer(Protocol):
-    """The interface for deploying environments. ``main.py`` injects it to keep the engine cloud-free."""
+    """The engine's interface for deploying environments.
+
+    ``main.py`` passes in the implementation, so that the engine does not import the deployment code.
+    """
 
     @property
     def rows(self) -> Mapping[str, DeployRow]:
@@ -54,7 +58,7 @@ class Deployer(Protocol):
         ...
 
     async def run(self) -> None:
-        """Keep ``rows`` up to date until the task is cancelled."""
+        """Keep the environments' status in ``rows`` up to date until the task is cancelled."""
         ...
 
     async def order(self, order: DeployCommand) -> str:

@@ -30,7 +30,7 @@ class DirectCommandVerifier:
         self._last: dict[AuthorId, int] = {}
 
     def follow(self, constitution: Genesis) -> None:
-        """Use the operator keys in the epoch configuration ``constitution`` from now on."""
+        """From now on, accept only the operator keys in the cluster configuration ``constitution``."""
         self._genesis = constitution
 
     def take(self, payload: bytes, seen: str, now_ms: int) -> DeployCommand:

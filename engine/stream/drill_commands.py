@@ -2,7 +2,7 @@
 
 The agents read the log and must not learn what is about to break. The command therefore goes only
 to the engine's drill controller, after checks as strict as those for a logged operation (see
-``orders``).
+``direct_commands``).
 """
 
 from typing import Protocol
@@ -15,7 +15,7 @@ from engine.stream.state import DrillRow
 __all__ = ["ABOUT", "DrillCommand", "DrillController"]
 
 ABOUT = "drill"
-"""The value of ``Command.about`` for drill commands."""
+"""The value of ``SignedCommand.about`` for drill commands."""
 
 
 class DrillCommand(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):

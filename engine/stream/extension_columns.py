@@ -1,8 +1,8 @@
-"""Binary encoding of extension columns, which were added after the first client release. No I/O.
+"""Binary encoding of the UI state's columns that were added after the first release. No I/O.
 
 Old clients require each row to have exactly its original (base) columns, but ignore unknown
-sections. The base columns therefore never change. Extension columns are sent by name in a separate
-section, and only if they have changed or differ from their default.
+sections. The base columns therefore never change. Newer (extension) columns are sent by name in a
+separate section, and only if they have changed or differ from their default.
 """
 
 from collections.abc import Iterable
@@ -55,19 +55,22 @@ T = TypeVar("T", bound=StreamRow)
 
 
 def base_column_names(kind: type[StreamRow]) -> tuple[str, ...]:
-    """Return the names of a row type's base columns, in order."""
+    """Return the names of the columns that a row type has had since the first release, in order."""
     return kind.__struct_fields__[: _BASE_COLUMN_COUNTS.get(kind)]
 
 
 def base_column_values(row: StreamRow) -> tuple[Any, ...]:
-    """Return the values of a row's base columns, in order."""
+    """Return a row's values for the columns that exist since the first release, in order."""
     return msgspec.structs.astuple(row)[: _BASE_COLUMN_COUNTS.get(type(row))]
 
 
 def changed_extension_columns(
     before: StreamRow | None, after: StreamRow | None
 ) -> list[tuple[str, object]]:
-    """Return the name and value of each extension column that differs from ``before`` or its default."""
+    """Return the name and value of each changed column that was added after the first release.
+
+    The row ``after`` is compared with ``before``, or with the defaults if ``before`` is None.
+    """
     return [
         (name, value)
         for name, default in (_DEFAULTS.get(type(after), {}) if after is not None else {}).items()
@@ -76,7 +79,9 @@ def changed_extension_columns(
 
 
 def with_extension_columns(row: T, found: Iterable[tuple[str, Any]]) -> T:
-    """Return ``row`` with the given extension columns set. Unknown names are ignored.
+    """Return ``row`` with values set for columns that were added after the first release.
+
+    ``found`` holds (name, value) pairs. Unknown names are ignored.
 
     Raises:
         ValueError: A value does not match its column's type.

@@ -1,4 +1,4 @@
-"""Delivery of updates to all stream clients, by rate class.
+"""Delivery of state updates to all UI clients, which are grouped by update rate.
 
 Each frame is encoded once, and a slow client never delays the others.
 """
@@ -53,7 +53,7 @@ class StreamCounters(msgspec.Struct):
 
 
 class FanOut:
-    """The connected clients, grouped by rate class, and the loop that sends their updates."""
+    """The connected UI clients, grouped by update rate, and the loop that sends their updates."""
 
     def __init__(self, publication: Publication, counters: StreamCounters) -> None:
         self._publication = publication
@@ -78,7 +78,7 @@ class FanOut:
 
     @property
     def by_uring(self) -> bool:
-        """Always False, as each client takes one system call. Kept because ``/metrics`` exports it."""
+        """Whether updates are sent with io_uring. Always False; kept because ``/metrics`` exports it."""
         return False
 
     @property
@@ -107,7 +107,7 @@ class FanOut:
             self.wake()
 
     def catch_up(self, client: ConnectedClient) -> None:
-        """Immediately update a client that has skipped updates, if it can accept one now."""
+        """Send the newest state now to a slow client that missed updates, if its write buffer is empty."""
         if client.skipped and client.drained:
             self._serve(client, time.monotonic())
 
@@ -126,7 +126,7 @@ class FanOut:
     # --- send loop --------------------------------------------------------------------------------
 
     async def run(self) -> None:
-        """Send new updates to each rate class when it is due, until the task is cancelled."""
+        """Send new updates to the clients, each at its update rate, until the task is cancelled."""
         before = time.monotonic()
         while True:
             try:
@@ -163,7 +163,10 @@ class FanOut:
             self._lags.append(max(0.0, time.monotonic() - due_s))
 
     async def _serve_class(self, hz: int, now: float) -> bool:
-        """Send one tick's updates to a rate class, and return whether any client is still behind."""
+        """Send the pending update to all clients whose rate is ``hz`` updates per second.
+
+        Returns whether any of them is still behind.
+        """
         members = list(self._classes[hz])
         look = now - self._looked_s[hz] > PACE_CHECK_S
         if look:
@@ -191,7 +194,10 @@ class FanOut:
         return bool(late)
 
     def _write_shared(self, members: list[ConnectedClient]) -> list[ConnectedClient]:
-        """Send shared frames to groups of ``members``, and return the clients that need the slow path."""
+        """Send updates in bulk to groups of clients that need identical bytes.
+
+        Returns the remaining clients, which must be served one by one.
+        """
         left = members
         for _ in range(MAX_SHARED_GROUPS):
             first = next((client for client in left if client.quiet), None)
@@ -203,10 +209,10 @@ class FanOut:
     def _write_alike(
         self, first: ConnectedClient, members: list[ConnectedClient]
     ) -> list[ConnectedClient]:
-        """Send one frame to all ``members`` with the same cursor as ``first``, and return the others.
+        """Send one update to all clients that are at the same position in the stream as ``first``.
 
-        This is the hot path for nearly every client on every tick, so it checks only that a client
-        is ``quiet`` and has the same cursor object.
+        Returns the other clients. This is the hot path for nearly every client on every tick, so it
+        checks only that a client has nothing buffered (``quiet``) and has the same cursor object.
         """
         base = first.cursor
         ready = [client for client in members if client.quiet and client.cursor is base]
@@ -228,9 +234,11 @@ class FanOut:
     def _not_served(
         clients: list[ConnectedClient], taken: list[int], frame: bytes, base: Cursor
     ) -> list[ConnectedClient]:
-        """Handle incomplete writes, and return the clients whose socket accepted nothing.
+        """Handle the clients whose socket did not accept the whole frame.
 
-        Their cursor is reset to ``base``. After a partial write, the rest of the frame is buffered.
+        ``taken`` holds the number of bytes written to each client. After a partial write, the rest
+        of the frame is buffered. Clients that accepted nothing are returned, with their stream
+        position reset to ``base``.
         """
         left = []
         for client, count in zip(clients, taken, strict=True):
@@ -245,7 +253,11 @@ class FanOut:
         return left
 
     def _judge(self, members: list[ConnectedClient], now: float) -> None:
-        """Promote or demote the clients that have accepted all frames so far, as their pace requires."""
+        """Raise or lower the update rate of clients that have no unsent data.
+
+        A client that has stopped acknowledging updates is slowed down. One that has kept up for a
+        while is sped up again.
+        """
         for client in members:
             if client.quiet:
                 verdict = client.pace.drained(now)
@@ -306,10 +318,10 @@ class FanOut:
 async def _run_in_batches(
     clients: list[ConnectedClient], serve: Callable[[list[ConnectedClient]], None]
 ) -> float:
-    """Call ``serve`` on batches of ``clients``, yielding to the event loop, and return the CPU seconds.
+    """Call ``serve`` on ``SEND_BATCH`` clients at a time, and return the CPU seconds that it used.
 
-    Only the CPU time of ``serve`` counts, so that other load on the machine or the event loop does
-    not lower the update rate.
+    Other tasks of the event loop may run between calls. Only the CPU time of ``serve`` counts, so
+    that other load on the machine or the event loop does not lower the update rate.
     """
     busy_s = turn_s = 0.0
     for start in range(0, len(clients), SEND_BATCH):

@@ -50,7 +50,7 @@ BINARY_OPCODE = 0x82
 
 
 class _EventColumns(msgspec.Struct, frozen=True, array_like=True):
-    """One event in the binary encoding: its lane, incident, base columns and extension columns."""
+    """One timeline, ledger or trace event in the binary encoding, with its content as column values."""
 
     lane: Lane
     incident: str
@@ -83,12 +83,18 @@ def text_frame(message: ServerMessage) -> bytes:
 
 
 def snapshot_payload(form: str, state: ScreenState) -> bytes:
-    """Encode the part of a snapshot that all binary clients share. Empty for the JSON encoding."""
+    """Encode the body of a full state snapshot once, for reuse by all binary clients.
+
+    The result is empty if the encoding ``form`` is JSON.
+    """
     return encode_changes(EMPTY, state) if form == BINARY else b""
 
 
 def snapshot_frame(form: str, snapshot: StateSnapshot, payload: bytes, t_ns: int) -> bytes:
-    """Encode a snapshot frame. ``payload`` is the result of ``snapshot_payload`` for its state."""
+    """Encode a full state snapshot as a WebSocket frame.
+
+    ``payload`` is the snapshot's body, as returned by ``snapshot_payload``.
+    """
     if form != BINARY:
         return text_frame(snapshot)
     flags = KEYFRAME | (GAP if snapshot.gap else 0)
@@ -99,7 +105,10 @@ def snapshot_frame(form: str, snapshot: StateSnapshot, payload: bytes, t_ns: int
 
 
 def delta_frame(form: str, old: StateSnapshot, new: StateSnapshot, t_ns: int) -> bytes:
-    """Encode the delta frame from ``old`` to ``new``, which may be several states apart."""
+    """Encode the changes from the state ``old`` to the state ``new`` as a WebSocket frame.
+
+    The two states need not be consecutive.
+    """
     if form != BINARY:
         return text_frame(Delta(new.epoch, old.seq, new.seq, diff(old.state, new.state)))
     header = pack_header(BinaryFrameKind.DELTA, new.epoch, new.seq, old.seq, t_ns)
@@ -119,7 +128,7 @@ def events_frame(form: str, events: LaneEventBatch, t_ns: int) -> bytes:
 
 
 def status_frame(form: str, epoch: int, status: RateStatus, t_ns: int) -> bytes:
-    """Encode a frame that tells a client its current rate class."""
+    """Encode a WebSocket frame that notifies a client of its new update rate."""
     if form != BINARY:
         return text_frame(status)
     header = pack_header(BinaryFrameKind.STATUS, epoch, 0, 0, t_ns)
@@ -151,14 +160,14 @@ def _columns_of(event: LaneEvent) -> _EventColumns:
 
 
 def read_message(data: bytes | str, known: StateSnapshot | None) -> ServerMessage | None:
-    """Decode a server message. Return None for an unknown kind or a delta without a base state.
+    """Decode a message from the server. ``known`` is the client's current state, if it has one.
 
-    A binary delta can only be decoded against its base state ``known``, so it is returned as the
-    resulting snapshot.
+    A binary state update is applied to ``known`` and returned as the resulting snapshot. Returns
+    None for an unknown message type, or for a binary update while ``known`` is None.
 
     Raises:
         Malformed: The data is not a valid protocol message.
-        OutOfOrder: The delta's base state is not ``known``.
+        OutOfOrder: The update is based on a state other than ``known``.
     """
     if isinstance(data, str):
         return decode_from_server(data)

@@ -141,7 +141,7 @@ class Hub:
         self._fan_out.wake()
 
     def tell(self, events: Iterable[LaneEvent]) -> None:
-        """Publish ``events``. Every client receives all events of the lanes that it subscribed to."""
+        """Publish timeline, ledger or trace events to the clients that subscribed to their kind."""
         self._publication.happened(events)
         self._fan_out.wake()
 
@@ -227,7 +227,7 @@ class Hub:
         self._admission.opened(peer)
 
     def admit(self, protocol: ServerProtocol, request: Request) -> Grant | Response:
-        """Return the grant of the request's token, or the HTTP response to send instead."""
+        """Return the permissions of the request's token, or the HTTP response to send instead."""
         return self._admission.admit(protocol, request)
 
     def greet(self, peer: Peer) -> None:
@@ -285,7 +285,10 @@ class Hub:
                 self._command(client, message)
 
     def drained(self, peer: Peer) -> None:
-        """Update a client as soon as its buffer is empty, since its next tick may be a second away."""
+        """Send any missed update to a client whose write buffer has just become empty.
+
+        Waiting for its next scheduled update could take up to a second.
+        """
         if peer.client is not None:
             self._fan_out.catch_up(_client_of(peer))
 
@@ -337,7 +340,10 @@ class Hub:
 
     @staticmethod
     def _let_command(peer: Peer) -> None:
-        """Extend a command-only client's deadline to ``REPLY_TIMEOUT_S``, but not beyond its token's expiry."""
+        """Keep a client that sends commands without subscribing connected for ``REPLY_TIMEOUT_S``.
+
+        The connection is closed sooner if the client's token expires.
+        """
         if peer.grant.expires_ms and (left_s := _seconds_left(peer.grant)) < REPLY_TIMEOUT_S:
             peer.end_after(left_s, UNAUTHORISED, "the token has expired")
         else:
@@ -367,7 +373,7 @@ async def open_hub(
     constitution: Callable[[], Genesis] | None = None,
     awaited: Callable[[str], bytes] = no_pending_key,
 ) -> AsyncGenerator[Hub]:
-    """Run a hub for the instance at ``paths``, and write its token and address files for clients.
+    """Run the WebSocket server for UI clients, and write its token and address to the data directory.
 
     ``awaited`` looks up the one-time key of a machine that is expected to join as a node.
     """

@@ -34,7 +34,9 @@ class IssuedTokens:
         self._revoked = revoked
 
     def issue(self, grant: Grant, to: Path | None = None) -> Path:
-        """Sign a token for ``grant``, write it to a file with mode 0600 and return the file's path.
+        """Issue an access token with the permissions ``grant``, and return the path of its file.
+
+        The file has mode 0600.
 
         Raises:
             Malformed: The name is invalid or taken, the file exists, or the instance has no root token.
@@ -54,7 +56,9 @@ class IssuedTokens:
         return file
 
     def all(self) -> list[Grant]:
-        """Return the grants of all tokens that are not revoked, by name. Some may have expired.
+        """Return the holder, scope and expiry of each token that is not revoked, sorted by name.
+
+        Expired tokens are included.
 
         Raises:
             Malformed: A record is corrupt.

@@ -53,7 +53,10 @@ class KeyNotAccepted(Malformed):
 
 
 class KeyGrant(Grant, frozen=True):
-    """A grant based on a client's own key. It is valid as long as the log lists that key."""
+    """The permissions of a client that authenticated with its own key instead of an issued token.
+
+    They last until that key is revoked or replaced.
+    """
 
     public_key: bytes = b""
 
@@ -77,9 +80,14 @@ def verify_signed_token(
     now_ms: int,
     awaited: Callable[[str], bytes] = no_pending_key,
 ) -> KeyGrant:
-    """Verify the signed token ``shown`` against the epoch configuration, and return its grant.
+    """Verify a login token that a client signed with its own key, and return its permissions.
 
-    ``awaited`` looks up the one-time keys of machines that are expected to join.
+    Args:
+        shown: The token that the client presented.
+        constitution: The current cluster configuration, which lists the valid keys.
+        verifier: Verifies the signature.
+        now_ms: The current time in Unix milliseconds.
+        awaited: Looks up the one-time keys of machines that are expected to join.
 
     Raises:
         KeyNotAccepted: The key is unknown or was revoked.
@@ -109,7 +117,10 @@ def verify_signed_token(
 def key_of(
     name: str, constitution: Genesis, awaited: Callable[[str], bytes] = no_pending_key
 ) -> tuple[bytes, AccessScope]:
-    """Return the public key and scope of the user or node ``name``. The key is empty if unknown."""
+    """Return the public key and access level of the user or node ``name``.
+
+    The key is empty if the name is unknown.
+    """
     author = AuthorId(name)
     if author in constitution.operators:
         return constitution.operators[author], AccessScope.OPERATOR

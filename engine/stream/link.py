@@ -80,7 +80,7 @@ class EngineUnavailable(ValueError):
 
 
 class StreamSubscription(msgspec.Struct, frozen=True):
-    """A client's subscription: its update rate, event lanes and encoding."""
+    """A UI client's subscription: its update rate, the kinds of event it wants and the encoding."""
 
     hz: int = DEFAULT_HZ
     lanes: tuple[Lane, ...] = ()
@@ -154,7 +154,7 @@ class StreamLink:
         self._hurry.set()
 
     async def send(self, command: SignedCommand) -> None:
-        """Send a command. Its reply arrives as an ``ReplyReceived`` event.
+        """Send a command. Its reply arrives as a ``ReplyReceived`` event.
 
         Raises:
             NotConnected: There is no connection, or it broke while the command was being sent.
@@ -192,7 +192,10 @@ class StreamLink:
             await self._take(connection, data)
 
     def _resume(self) -> ResumePosition | None:
-        """Return the position to resume from, or None if nothing has been received yet."""
+        """Return the last state and event received, so that the stream can resume after a reconnect.
+
+        Returns None if nothing has been received yet.
+        """
         if self._known is None and self._eseq is None:
             return None
         seq = self._known.seq if self._known is not None else 0
@@ -234,7 +237,10 @@ class StreamLink:
         self._on_event(StateReceived(snapshot, self._clock.monotonic_ns()))
 
     async def _acknowledge(self, connection: ClientConnection) -> None:
-        """Acknowledge the current state once a second, since kernel buffers hide lag from the engine."""
+        """Report to the engine which state this client has processed, at most once a second.
+
+        Without this report, socket buffers would hide a slow client from the engine.
+        """
         assert self._known is not None
         now_s = self._clock.monotonic_ns() / 1e9
         if now_s - self._acked_s < ACK_EVERY_S:

@@ -111,7 +111,10 @@ def target_of(paths: DataPaths) -> ConnectionTarget:
 
 
 class EngineLocator(msgspec.Struct, frozen=True):
-    """The options that select an engine. They are resolved on each attempt, as instances come and go."""
+    """The options that select which engine to connect to: a data directory, a URL or the newest one.
+
+    They are resolved on each connection attempt, because instances start and stop.
+    """
 
     root: Path | None = None
     """The instance's data directory. If None, the newest running instance is used."""

@@ -17,7 +17,7 @@ MAX_DEMOTIONS_PER_MINUTE = 3
 
 
 class PaceDecision(Enum):
-    """The decision on a client's rate: keep, demote, promote or disconnect."""
+    """What to do with a UI client: keep, lower or raise its update rate, or disconnect it."""
 
     KEEP = "keep"
     DEMOTED = "demoted"
@@ -26,12 +26,12 @@ class PaceDecision(Enum):
 
 
 def rate_class_for(hz: int) -> int:
-    """Return the fastest rate class that does not exceed ``hz``, or else the slowest class."""
+    """Return the highest supported update rate that does not exceed ``hz``, or else the lowest one."""
     return next((rate for rate in RATE_CLASSES if rate <= hz), RATE_CLASSES[-1])
 
 
 class ClientPace:
-    """One client's rate class and its history of stalls and demotions."""
+    """One UI client's update rate, and the record of when it was too slow to keep up."""
 
     __slots__ = ("_calm_since", "_demotions", "_stalled_since", "acked", "hz", "wanted")
 
@@ -44,7 +44,10 @@ class ClientPace:
         self._demotions: deque[float] | None = None
 
     def stalled(self, now_s: float) -> PaceDecision:
-        """Record that the client still has unsent data, and return what to do with it."""
+        """Record that the client's write buffer is still not empty.
+
+        Returns whether to keep its update rate, lower it or disconnect the client.
+        """
         if self._stalled_since is None:
             self._stalled_since = self._calm_since = now_s
             return PaceDecision.KEEP
@@ -55,7 +58,10 @@ class ClientPace:
         return PaceDecision.KEEP
 
     def drained(self, now_s: float) -> PaceDecision:
-        """Record that the client has no unsent data, and return what to do with it."""
+        """Record that the client's write buffer is empty.
+
+        Returns whether to keep, lower or raise its update rate.
+        """
         self._stalled_since = None
         if now_s - self.acked > ACK_S and now_s - self._calm_since > ACK_S:
             # Only demote. If kernel buffers are hiding a stall, the client is evicted once they
@@ -68,7 +74,10 @@ class ClientPace:
         return PaceDecision.KEEP
 
     def begin_anew(self, now_s: float) -> None:
-        """Reset the timers after the server was suspended, so that the client is not blamed for it."""
+        """Reset the client's stall timers after the server itself was suspended.
+
+        Otherwise the pause would make the client look slow.
+        """
         self.acked = self._calm_since = now_s
         if self._stalled_since is not None:
             self._stalled_since = now_s

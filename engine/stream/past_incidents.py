@@ -55,7 +55,7 @@ class PastIncident(StreamRow, frozen=True):
 
     @property
     def number(self) -> str:
-        """The incident's number, which is the unique part of its key."""
+        """The incident's serial number: the part of its key after ``#``."""
         return self.key.rpartition("#")[2]
 
 

@@ -51,7 +51,7 @@ class PeerHandler(Protocol):
         """Handle a new connection."""
 
     def admit(self, protocol: ServerProtocol, request: Request) -> Grant | Response:
-        """Return the client's grant, or the HTTP response to send instead of the upgrade."""
+        """Return the client's permissions, or an HTTP response to send instead of opening a WebSocket."""
         ...
 
     def greet(self, peer: "Peer") -> None:
@@ -75,7 +75,10 @@ class _Handshake(ServerProtocol):
     """The ``websockets`` server protocol, with selection of the binary or the JSON subprotocol."""
 
     def select_subprotocol(self, subprotocols: Sequence[Subprotocol]) -> Subprotocol:
-        """Return the first supported subprotocol offered, skipping the one with a browser's token."""
+        """Return the first supported WebSocket subprotocol (binary or JSON) that the client offers.
+
+        Other entries are skipped, such as the one in which a browser passes its token.
+        """
         for name in subprotocols:
             if name in {BINARY, JSON}:
                 return name
@@ -208,7 +211,7 @@ class Peer(asyncio.BufferedProtocol):
             self._deadline = loop.call_later(seconds, self.transport.abort)
 
     def stay(self) -> None:
-        """Cancel the connection's deadline."""
+        """Cancel the timer that would close this connection."""
         if self._deadline is not None:
             self._deadline.cancel()
             self._deadline = None

@@ -60,20 +60,26 @@ class EventRing:
         return self.last - len(self._events) + 1
 
     def after(self, number: int, limit: int) -> list[LaneEvent]:
-        """Return up to ``limit`` events after event ``number``. The next event must still be buffered."""
+        """Return up to ``limit`` events that follow the event with the sequence number ``number``.
+
+        The first of them must still be in the buffer.
+        """
         skip = number + 1 - self.first
         return list(islice(self._events, skip, skip + limit))
 
 
 class Cursor(msgspec.Struct, frozen=True):
-    """A client's position: its last state and event. Clients that got the same frames share one."""
+    """A client's position in the stream: the sequence numbers of the last state and event sent to it.
+
+    Clients that were sent the same frames share one cursor object.
+    """
 
     seq: int = NO_STATE
     eseq: int = 0
 
 
 class Publication:
-    """Store that numbers states and events and builds the frames that bring a cursor up to date."""
+    """Buffer of recent states and events, which builds the frames that bring a client up to date."""
 
     def __init__(self, epoch: int) -> None:
         self.current = StateSnapshot(epoch, 0, ScreenState())
@@ -88,7 +94,7 @@ class Publication:
         """Number of frame bundles that were encoded instead of found in the cache."""
 
     def offer(self, state: ScreenState) -> None:
-        """Set the next state to publish, replacing any state that has not been committed yet."""
+        """Queue ``state`` for publication, replacing any queued state that has not been published yet."""
         self._next = state
 
     def happened(self, events: Iterable[LaneEvent]) -> None:
@@ -98,13 +104,14 @@ class Publication:
 
     @property
     def waiting(self) -> bool:
-        """Whether an offered state has not been committed yet."""
+        """Whether a state is queued for publication."""
         return self._next is not None
 
     def commit(self, now_s: float, t_ns: int) -> bool:
-        """Number and store the offered state, and return whether it was committed.
+        """Make the queued state the current one, with the next sequence number. Return True if done.
 
-        A state in which only the time has changed is held back until the next heartbeat.
+        Returns False if no state is queued. A state in which only the time has changed stays queued
+        until the next heartbeat.
         """
         if self._next is None:
             return False
@@ -121,7 +128,10 @@ class Publication:
         return True
 
     def cursor(self, resume: ResumePosition | None) -> Cursor:
-        """Return the starting cursor for a client, from its resume position if it has one."""
+        """Return the position in the stream at which a newly connected client starts.
+
+        ``resume`` is the position that a reconnecting client asked for, or None for a new client.
+        """
         if resume is None:
             return Cursor(NO_STATE, self.events.last)
         if resume.epoch != self.current.epoch:
@@ -136,12 +146,12 @@ class Publication:
     def bundle(
         self, form: str, lanes: Sequence[Lane], cursor: Cursor, skipped: int = 0
     ) -> tuple[bytes, Cursor]:
-        """Return the concatenated frames that advance ``cursor``, and the resulting cursor.
+        """Return the WebSocket frames that a client needs next, joined, and its position after them.
 
         Args:
             form: The client's subprotocol (binary or JSON).
-            lanes: The event lanes that the client subscribed to.
-            cursor: The client's current position.
+            lanes: The kinds of event that the client subscribed to.
+            cursor: The client's current position in the stream.
             skipped: Number of states that the client was too slow for. If not 0, it gets a snapshot.
         """
         key = (form, lanes, cursor, skipped)

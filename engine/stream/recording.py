@@ -10,7 +10,7 @@ from engine.stream.state import ScreenState
 
 
 class RecordedState(msgspec.Struct, frozen=True, gc=False):
-    """A state and the time at which the engine produced it."""
+    """A snapshot of what UI clients display, and the time at which the engine produced it."""
 
     at_ns: int
     """The engine's CLOCK_MONOTONIC, as in ``TraceEvent``."""
@@ -18,7 +18,10 @@ class RecordedState(msgspec.Struct, frozen=True, gc=False):
 
 
 class StreamRecording(msgspec.Struct, frozen=True):
-    """An instance's full history, read from its ledger and the trace and state history next to it."""
+    """An instance's recorded states and consensus messages, for replay in a UI client.
+
+    It is read from the ledger and from the message trace and state history files next to it.
+    """
 
     source: str
     """The path of the ledger file."""

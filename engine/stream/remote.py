@@ -55,10 +55,10 @@ class RemoteEngine:
         clock: Clock | None = None,
         look: Callable[[], tuple[SavedEngine, Signer]] | None = None,
     ) -> None:
-        """Set up access to the engine ``known`` with the operator's key ``signer``.
+        """Set up access to the saved engine ``known``, with the operator's key ``signer``.
 
-        If given, ``look`` reloads both before each connection, because the operator may have
-        accepted a new invitation in the meantime.
+        ``look`` is an optional callback that reloads the engine's details and the key before each
+        connection. The operator may have accepted a new invitation in the meantime.
         """
         self.known = known
         self.signer = signer

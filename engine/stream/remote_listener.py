@@ -65,7 +65,10 @@ class RemoteListenerControl(Protocol):
 async def manage_remote_listener(
     paths: DataPaths, listen: ListenConfig, door: RemoteListenerControl
 ) -> None:
-    """Keep the remote listener at the address in the data directory's file, until cancelled."""
+    """Open, move or close the listener for remote clients whenever its configured address changes.
+
+    The address is polled from a file in the data directory until the task is cancelled.
+    """
     if listen.certificate is not None:
         _write_status(
             paths,
@@ -90,7 +93,10 @@ async def manage_remote_listener(
 async def _apply_address(
     paths: DataPaths, asked: str, listen: ListenConfig, door: RemoteListenerControl
 ) -> RemoteListenerStatus:
-    """Make ``door`` listen at the address ``asked``, or close it if empty, and return the status."""
+    """Listen for remote clients at the address ``asked``, and return the listener's status.
+
+    An empty address closes the listener. ``door`` is the server that opens and closes it.
+    """
     if not asked:
         door.shut_out()
         return RemoteListenerStatus()

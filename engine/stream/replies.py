@@ -20,7 +20,10 @@ class Replies:
         self._known: OrderedDict[str, tuple[bytes, asyncio.Future[CommandReply]]] = OrderedDict()
 
     async def to(self, command: SignedCommand) -> CommandReply:
-        """Execute ``command`` and return the reply, or return the cached reply for its key."""
+        """Execute ``command`` and return the reply.
+
+        If a command with the same idempotency key was already accepted, return its cached reply instead.
+        """
         if command.about in {ABOUT_QUERY, ABOUT_REQUEST}:
             return await self._on_command(command)  # Not cached: no effect of its own, large reply.
         key = command.key or command.id

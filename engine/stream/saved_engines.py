@@ -86,10 +86,10 @@ class SavedEngines:
             ) from None
 
     def begin(self, name: str, known: SavedEngine, invitation: str = "") -> Ed25519Signer:
-        """Create a pending key for the engine ``known``, which will be saved as ``name``.
+        """Create the user's key for a remote engine that will be saved under ``name``.
 
-        Repeating the call with the same ``invitation`` returns the same key, because the engine may
-        have registered it already.
+        The key stays provisional until ``remember`` is called. Repeating the call with the same
+        ``invitation`` returns the same key, because the engine may have registered it already.
 
         Raises:
             Malformed: The name is invalid, or is in use for another engine or operator.
@@ -117,12 +117,15 @@ class SavedEngines:
         return set(self.folder.glob(f"{name}.*.new"))
 
     def give_up(self, name: str) -> None:
-        """Delete the pending keys that ``begin`` created for ``name``."""
+        """Delete the provisional keys that were created for the engine ``name`` but never saved."""
         for key in self._new_keys(name):
             key.unlink(missing_ok=True)
 
     def remember(self, name: str, known: SavedEngine) -> None:
-        """Save ``known`` with the pending key from ``begin``, replacing any older key."""
+        """Save the remote engine ``known`` under ``name``.
+
+        The provisional key that ``begin`` created becomes its key, replacing any older one.
+        """
         (new,) = self._new_keys(name)
         new.replace(self.key_file(name))
         self.describe(name, known)

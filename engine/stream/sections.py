@@ -1,4 +1,4 @@
-"""The sections of a state in the binary encoding, and the row type of each section."""
+"""The parts of the UI state (services, agents, timeline and so on) in the binary encoding."""
 
 import typing
 from enum import IntEnum
@@ -27,7 +27,10 @@ __all__ = ["COLUMNS", "LISTS", "LIST_COLUMNS", "SINGLES", "TABLES", "Section"]
 
 
 class Section(IntEnum):
-    """The section numbers of a state. Readers ignore sections that they do not know."""
+    """The number that identifies each part of the UI state in the binary encoding.
+
+    Readers ignore numbers that they do not know.
+    """
 
     AT_MS = 0
     SWARM = 1

@@ -79,7 +79,7 @@ class LinkRow(StreamRow, frozen=True):
 
 
 class AgentRow(StreamRow, frozen=True):
-    """One agent and its replica."""
+    """One agent's health, consensus progress and current vote, as shown in UI clients."""
 
     id: str
     role: str
@@ -227,7 +227,7 @@ class DrillRow(StreamRow, frozen=True):
 
 
 class DeployRow(StreamRow, frozen=True):
-    """The status of one deployment environment and of its latest run.
+    """The status of one deployment environment and of its latest deployment.
 
     Each item in the list fields starts with a ``Health`` value, which clients show as a coloured symbol.
     """
@@ -293,7 +293,7 @@ class SourceRow(StreamRow, frozen=True):
 
 
 class QuestionRow(StreamRow, frozen=True):
-    """A prompt that asks the user which service an unknown name in the telemetry belongs to."""
+    """A prompt that asks the user to map an unknown service name in telemetry to a service."""
 
     name: str
     """The name as the telemetry's sender gave it. This is untrusted text."""

@@ -85,7 +85,7 @@ class Hello(StreamMessage, frozen=True, tag="hello"):
 
 
 class StateSnapshot(StreamMessage, frozen=True, tag="snapshot"):
-    """The complete state with the sequence number ``seq``."""
+    """A message with the complete UI state, and that state's sequence number ``seq``."""
 
     epoch: int
     seq: int
@@ -173,7 +173,10 @@ LANES = tuple(Lane)
 
 
 class LaneEvent(msgspec.Struct, frozen=True, omit_defaults=True):
-    """One event of one lane. The field with the lane's name holds its content."""
+    """One timeline, ledger or trace event.
+
+    ``lane`` says which of the three it is, and the field of that name holds the content.
+    """
 
     lane: Lane
     incident: str = ""
@@ -184,7 +187,10 @@ class LaneEvent(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class LaneEventBatch(StreamMessage, frozen=True, tag="events"):
-    """The subscribed lanes' events with numbers greater than ``after``, up to and including ``upto``."""
+    """A message with the events to which a client subscribed.
+
+    It covers the sequence numbers greater than ``after``, up to and including ``upto``.
+    """
 
     epoch: int
     after: int

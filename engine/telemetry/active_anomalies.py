@@ -1,4 +1,4 @@
-"""The interface between a sliding window and its anomaly detector. No I/O."""
+"""The interface between an agent's window of recent telemetry and its anomaly detector. No I/O."""
 
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple, Protocol
@@ -21,14 +21,17 @@ class ActiveAnomaly(NamedTuple):
 
 
 class AnomalySource(Protocol):
-    """An anomaly detector for a window. It gets records unless it subscribes to the window's history."""
+    """An anomaly detector for an agent's sliding window of recent telemetry.
+
+    The window passes it each record, unless the detector already subscribes to the window's history.
+    """
 
     def take(self, record: MetricPoint | LogRecord | TraceSpan, times: int = 1) -> None:
         """Ingest one record. ``times`` is a log line's repeat count."""
         ...
 
     def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:
-        """Switch to monitoring these services and calls."""
+        """Replace the monitored services, and the (caller, callee) pairs of the calls between them."""
         ...
 
     def standing(self, now_s: float) -> Sequence[ActiveAnomaly]:

@@ -36,7 +36,7 @@ def parse_log_request(line: bytes) -> LogStreamRequest:
 
 
 def log_of_actuator(socket: Path, log: str) -> LogOpener:
-    """Return an opener that streams ``log`` from the actuator's socket."""
+    """Return a function that opens a stream of the log named ``log`` through the actuator's socket."""
 
     @asynccontextmanager
     async def opened(since_s: int) -> AsyncGenerator[asyncio.StreamReader]:

@@ -13,7 +13,7 @@ MAX_VALUES = 48
 
 
 class Bin:
-    """The counts for one interval of ``BIN_S`` seconds."""
+    """The event count, error count and sample durations of one 15-second time bin."""
 
     __slots__ = ("count", "errors", "place", "values")
 
@@ -27,7 +27,7 @@ class Bin:
 
 
 class Binned:
-    """The recent time bins of one signal. The oldest bins are dropped."""
+    """The recent 15-second time bins of one stream of spans or log lines. The oldest are dropped."""
 
     __slots__ = ("bins",)
 
@@ -37,7 +37,10 @@ class Binned:
     def add(
         self, at_s: float, value: float | None = None, *, error: bool = False, times: int = 1
     ) -> None:
-        """Count ``times`` events. Late events are counted in the newest bin."""
+        """Count ``times`` events in the time bin of ``at_s``, with an optional duration ``value``.
+
+        An event that is older than the newest bin is counted in that bin.
+        """
         place = int(at_s // BIN_S)
         newest = self.bins[-1] if self.bins else None
         if newest is None or newest.place < place:
@@ -49,12 +52,12 @@ class Binned:
             newest.values.append(value)
 
     def between(self, from_s: float, to_s: float) -> list[Bin]:
-        """Return the bins that start in ``from_s <= t < to_s``, oldest first."""
+        """Return the time bins that start at or after ``from_s`` and before ``to_s``, oldest first."""
         return [each for each in self.bins if from_s <= each.place * BIN_S < to_s]
 
 
 def tally(bins: Iterable[Bin]) -> tuple[int, int]:
-    """Return the total count and the error count of ``bins``."""
+    """Return the total number of events and of errors in the time bins ``bins``."""
     count = errors = 0
     for each in bins:
         count += each.count

@@ -55,9 +55,10 @@ class TelemetryBuffer:
     """Writes telemetry to the buffer file once per second, and deletes the oldest rows."""
 
     def __init__(self, path: Path, *, is_rehearsal: bool = True) -> None:
-        """Open the buffer at ``path``, recreating it if it is corrupt.
+        """Open the telemetry buffer file at ``path``, recreating it if it is corrupt.
 
-        ``is_rehearsal`` marks the demo fleet, whose agents receive only part of the recorded telemetry.
+        Set ``is_rehearsal`` if the telemetry comes from the demo shop. The file is marked, because
+        the demo's agents receive only part of the recorded telemetry.
         """
         self._path = path
         self._schema = (
@@ -71,13 +72,13 @@ class TelemetryBuffer:
         """Number of records that exceeded the limit or could not be written."""
 
     def see(self, seen: Observation) -> None:
-        """Add one observation."""
+        """Add the telemetry of one observation, such as a scrape result, to the buffer."""
         if isinstance(seen, StatusObservation):
             self._status = seen.status
         self.take(records_of(seen), seen.at_ms)
 
     def take(self, records: Sequence[RecordedItem], now_ms: int) -> None:
-        """Add records, first writing the previous second if it has ended."""
+        """Queue telemetry ``records`` for the buffer file. When a new second begins, write the last one."""
         if now_ms // 1_000 != self._second:
             self.flush()
             self._second = now_ms // 1_000
@@ -117,7 +118,7 @@ class TelemetryBuffer:
 
 
 def read_buffer(path: Path, from_s: float, to_s: float) -> Iterator[BufferedSecond]:
-    """Yield the buffered seconds in ``from_s..to_s`` (Unix seconds), in order.
+    """Yield the telemetry stored between the Unix times ``from_s`` and ``to_s``, second by second.
 
     Raises:
         Malformed: The file is missing or corrupt.

@@ -1,9 +1,9 @@
-"""Scraper that collects one agent's telemetry into its sliding window.
+"""Scraper that collects the services' status, metrics and logs for one agent.
 
-Once per period, all endpoints are requested concurrently over keep-alive connections, each with a
-timeout. Each agent has its own phase, so five agents sample the fleet at five different times. A
-request without a response is recorded explicitly. The services' own metrics change slowly and are
-scraped less often.
+The results go into the agent's sliding window of recent telemetry. Once per period, all endpoints
+are requested concurrently over keep-alive connections, each with a timeout. Each agent has its own
+phase, so five agents sample the fleet at five different times. A request without a response is
+recorded explicitly. The services' own metrics change slowly and are scraped less often.
 """
 
 import asyncio
@@ -50,9 +50,9 @@ def waited_ms() -> float:
 
 
 class Collector:
-    """Scrapes a running fleet into ``window`` until cancelled.
+    """Scrapes the monitored services into ``window``, the agent's store of recent telemetry.
 
-    ``phase_ms`` is the agent's offset within the period. Call ``run`` only once per collector.
+    ``phase_ms`` is the agent's offset within the scrape interval. Call ``run`` only once per collector.
     """
 
     def __init__(
@@ -67,7 +67,11 @@ class Collector:
         waited_ms: Callable[[], float] = waited_ms,
         on_line: LineSink | None = None,
     ) -> None:
-        """Create the collector. ``on_seen`` also gets each observation; ``waited_ms`` never decreases."""
+        """Create the scraper.
+
+        The callback ``on_seen`` receives a copy of each observation. ``waited_ms`` returns the
+        total time that this process has waited for a CPU.
+        """
         self.rounds = 0
         self.lines_dropped = 0
         """Number of scraped metric lines that could not be parsed."""
@@ -97,7 +101,7 @@ class Collector:
         )
 
     async def run(self) -> None:
-        """Collect once per period until cancelled."""
+        """Scrape all endpoints once per scrape interval, until cancelled."""
         timeout = aiohttp.ClientTimeout(total=self._period_ms * TIMEOUT_SHARE / 1_000)
         async with aiohttp.ClientSession(
             timeout=timeout, connector=aiohttp.TCPConnector(limit=64), auto_decompress=False
@@ -107,7 +111,7 @@ class Collector:
                 await self.collect(session)
 
     def _until_next_s(self) -> float:
-        """Return the seconds until this agent's next phase, on the monotonic clock."""
+        """Return the number of seconds until this agent's next scrape is due."""
         now_ms = self._clock.monotonic_ns() / 1_000_000
         # Add half a millisecond, so that an early timer cannot cause two rounds in one period.
         return (self._period_ms - (now_ms - self._phase_ms) % self._period_ms + 0.5) / 1_000

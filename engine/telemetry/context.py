@@ -1,4 +1,4 @@
-"""Context for diagnosis other than telemetry: changes, pages and limits."""
+"""Inputs to diagnosis other than telemetry: change events, external alerts and metric limits."""
 
 import msgspec
 

@@ -27,7 +27,7 @@ class CpuStarvation:
         self._waits: deque[tuple[int, float]] = deque(maxlen=MAX_ROUNDS)
 
     def note(self, at_ms: int, waited_ms: float) -> None:
-        """Record the CPU wait of the round that ended at ``at_ms``."""
+        """Record that this process waited ``waited_ms`` for a CPU in the scrape that ended at ``at_ms``."""
         self._waits.append((at_ms, waited_ms))
 
     def is_short(self, now_ms: int) -> bool:

@@ -1,4 +1,4 @@
-"""The environment that the labels of an alert, a series or an OTLP resource name. No I/O."""
+"""Filtering of telemetry by its environment label, such as production or staging. No I/O."""
 
 import re
 from collections.abc import Iterable, Mapping
@@ -34,7 +34,7 @@ def _words(name: str) -> frozenset[str]:
 
 
 def _is_same(one: frozenset[str], other: frozenset[str]) -> bool:
-    """Check whether one name only adds detail to the other, as ``prod-eu`` does to ``production``."""
+    """Check whether two environment names match, allowing extra detail (``prod-eu``, ``production``)."""
     return (one <= other or other <= one) and _NON_PRODUCTION.isdisjoint(one ^ other)
 
 
@@ -51,10 +51,10 @@ def _label_of(labels: Mapping[str, str]) -> tuple[str, frozenset[str]]:
 
 
 class EnvironmentFilter:
-    """Separates the telemetry of the instance's own environment from that of others."""
+    """Separates the telemetry of the monitored environment, such as production, from that of others."""
 
     def __init__(self, own: str | Iterable[str] = ()) -> None:
-        """``own`` is the setting ``environment``. Without it, no telemetry is left out."""
+        """Keep telemetry of the environments named in ``own``. If it is empty, keep all telemetry."""
         self._names = (own,) if isinstance(own, str) else tuple(own)
         self._own = [_words(it) for it in self._names]
 
@@ -69,7 +69,10 @@ class EnvironmentFilter:
         return f"telemetry of another environment ({label}); the setting environment is {own}"
 
     def warning(self, service: str, labels: Mapping[str, str]) -> str:
-        """Return a warning if non-production telemetry of ``service`` is kept for lack of the setting."""
+        """Return a warning if ``labels`` name a non-production environment and no filter is set.
+
+        Without the ``environment`` setting, such telemetry counts for ``service``. Otherwise return "".
+        """
         if self._own:
             return ""
         label, words = _label_of(labels)

@@ -45,7 +45,7 @@ class FiringAlerts:
         self._firing = {name: self._firing.get(name) or {} for name in services}
 
     def has_place_for(self, seen: AlertObservation) -> bool:
-        """Check whether the alert's service is known and is below ``MAX_ALERTS``."""
+        """Check whether the alert ``seen`` can be stored: its service is known and has room for it."""
         firing = self._firing.get(seen.service)
         return firing is not None and not (seen.firing and len(firing) >= MAX_ALERTS)
 
@@ -94,7 +94,10 @@ class FiringAlerts:
 
 
 def _as_known(known: AlertObservation | None, seen: AlertObservation) -> AlertObservation:
-    """Return the alert as first reported, marked as relayed only if it never arrived directly."""
+    """Merge the repeated alert notification ``seen`` into the first one, ``known``.
+
+    The result is marked as relayed by the engine only if no notification reached this agent directly.
+    """
     if known is None:
         return seen
     return msgspec.structs.replace(known, relayed=known.relayed and seen.relayed)

@@ -78,7 +78,7 @@ class _LogFollower:
         return records, unread
 
     def tell(self) -> None:
-        """Report the least understood line format to the source's status."""
+        """Copy the worst unparsed line format of this log, and a settings hint, into the log's status."""
         self.source.unread, self.source.setting = self._forms.worst()
 
 

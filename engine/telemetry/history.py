@@ -41,7 +41,7 @@ class MetricSeries:
         self.values = array("d")
 
     def add(self, at_s: float, value: float, most: int = MAX_SAMPLES) -> None:
-        """Append a sample. At twice ``most`` samples, drop the older half."""
+        """Append a sample. When the series reaches twice ``most`` samples, keep only the newest ``most``."""
         self.times_s.append(at_s)
         self.values.append(value)
         if len(self.values) >= 2 * most:
@@ -59,7 +59,7 @@ class LogKey(NamedTuple):
 
 
 def key_of(miner: TemplateMiner, line: LogObservation | LogRecord) -> tuple[float, LogKey]:
-    """Return a log line's time and key. A ``LogRecord`` is not yet masked, so it is masked here."""
+    """Return a log line's time, and the key under which it is counted: service, template and severity."""
     if isinstance(line, LogObservation):
         at_s, level, template = line.at_ms / 1_000, line.level, miner.number_of_typed(line.template)
     else:
@@ -107,7 +107,7 @@ class History:
         self.reader: HistorySubscriber | None = None
 
     def tell(self, reader: HistorySubscriber | None) -> None:
-        """Set the subscriber, replacing any previous one."""
+        """Set the subscriber that receives all parsed telemetry, replacing any previous one."""
         self.reader = reader
         self.traces.join.heard[1:] = [reader.spans] if reader is not None else []
 
@@ -129,7 +129,10 @@ class History:
     def add(
         self, record: MetricPoint | LogObservation | LogRecord | TraceSpan, times: int = 1
     ) -> None:
-        """Add one record, or count it as dropped at a limit. ``times`` is a log line's repeat count."""
+        """Add one metric point, log line or span. ``times`` is a log line's repeat count.
+
+        If the limit on series or log templates is reached, the record is counted as dropped.
+        """
         if isinstance(record, MetricPoint):
             self._add_point(record)
             if self.reader is not None:

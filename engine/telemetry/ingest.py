@@ -48,7 +48,10 @@ class Sinks(msgspec.Struct, frozen=True):
 
 
 def _clamp_to_now(now_s: float, record: Record) -> Record:
-    """Move a record from the future to ``now_s``. It would make all other senders' data look stale."""
+    """Return ``record`` with its time set to ``now_s`` if its timestamp is too far in the future.
+
+    A future timestamp would make the data of all other senders look stale.
+    """
     if isinstance(record, MetricPoint) and not record.t <= now_s + MAX_CLOCK_SKEW_S:
         return msgspec.structs.replace(record, t=now_s)
     if isinstance(record, TraceSpan) and not record.end_s <= now_s + MAX_CLOCK_SKEW_S:
@@ -57,7 +60,10 @@ def _clamp_to_now(now_s: float, record: Record) -> Record:
 
 
 def _sole_http_callees(manifest: Manifest) -> "dict[str, ServiceName]":
-    """Map each service with exactly one HTTP dependency to it, to attribute that one's errors in its log."""
+    """Return the callee of each service that calls exactly one other service over HTTP.
+
+    Upstream errors in the caller's log can then be attributed to that callee.
+    """
     asked: dict[str, set[ServiceName]] = {}
     for call in manifest.call:
         if call.protocol == "http":
@@ -66,7 +72,7 @@ def _sole_http_callees(manifest: Manifest) -> "dict[str, ServiceName]":
 
 
 class Ingest:
-    """Converts telemetry records into the input for sliding windows, the telemetry buffer and diagnosis."""
+    """Converts raw telemetry into the observations that the agents analyze and the engine stores."""
 
     def __init__(
         self,
@@ -121,7 +127,10 @@ class Ingest:
         return self._levels.met | self._levels_relayed.met
 
     def hear(self, records: Sequence[Record], now_ms: int, relayed: Sequence[Record] = ()) -> None:
-        """Process the direct ``records`` and the ``relayed`` ones, and pass the results to the sinks."""
+        """Process telemetry and pass the results to the configured callbacks.
+
+        ``records`` arrived directly from their senders, and ``relayed`` were forwarded by the engine.
+        """
         unknown: set[str] = set()
         own = [self._named(record, self._handed_on, unknown) for record in records]
         copied = [self._named(record, self._handed_on_relayed, unknown) for record in relayed]
@@ -147,7 +156,11 @@ class Ingest:
                     self._remember(each)
 
     def _count_calls(self, own: Sequence[Record], copied: Sequence[Record], now_ms: int) -> None:
-        """Emit call statistics for each link. The meter gets the senders' timestamps and learns their lag."""
+        """Update and emit the call counts between services, from newly received spans and metrics.
+
+        ``own`` arrived directly, and ``copied`` were forwarded by the engine. Both keep their
+        senders' timestamps, from which the delay of each sender is learned.
+        """
         copies = [it for it in copied if isinstance(it, MetricPoint | TraceSpan)]
         self._calls_relayed.note(copies, now_ms)
         if copies:

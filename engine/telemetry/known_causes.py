@@ -248,12 +248,18 @@ def match_cause(text: str) -> CauseMatch | None:
 
 
 def _refine_cause(cause: str, line: str) -> str:
-    """Reclassify ``cause`` using the whole line, including quoted paths and names."""
+    """Return the failure cause ``cause``, corrected by context elsewhere in the log ``line``.
+
+    Quoted paths and names count as context. An empty string means that the match is discarded.
+    """
     return next((it for pattern, it in _OVERRIDES.get(cause, ()) if pattern.search(line)), cause)
 
 
 def _keep_error_quote(quotation: re.Match[str]) -> str:
-    """Return a quotation's text if it follows an error field name, or else only its quotes."""
+    """Return a quoted string from a log line, emptied unless it follows a field such as ``error=``.
+
+    Other quoted text may be user input.
+    """
     start, quote = quotation.start(), quotation[0][0]
     if _STATES_ERROR.search(quotation.string, max(0, start - _BEFORE), start) is None:
         return quote * 2
@@ -281,7 +287,7 @@ _NAMED = tuple(
 
 @lru_cache(maxsize=512)
 def dependency_in(text: str) -> str:
-    """Return the lower-case host or name that ``text`` blames, or an empty string.
+    """Return the lower-case name of the failing host or service in the log message ``text``, or "".
 
     A user may have written this text, so use the result only to compare with the fleet's service names.
     """

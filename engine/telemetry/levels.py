@@ -209,7 +209,7 @@ def is_error_level(severity: str) -> bool:
 
 
 def without_harmless(text: str) -> str:
-    """Remove mentions of errors that report none, such as ``FAILED: 0`` or ``Log level: ERROR``."""
+    """Return ``text`` without harmless mentions of errors, like ``FAILED: 0`` or ``Log level: ERROR``."""
     return _HARMLESS.sub("", text)
 
 
@@ -249,7 +249,10 @@ def find_level(text: str) -> StatedLevel | None:
 
 
 def _level_limit(text: str) -> int:
-    """Return how far into ``text`` a level may be: further if only context fields precede it."""
+    """Return how many leading characters of the log line ``text`` to search for its level.
+
+    The limit is higher if the line starts with context fields, such as a thread name or request ID.
+    """
     if len(text) <= MAX_LEVEL_OFFSET:
         return MAX_LEVEL_OFFSET
     groups = _GROUPS.match(text) if text.startswith(("[", "(")) else None
@@ -259,7 +262,10 @@ def _level_limit(text: str) -> int:
 
 
 def _level_from_context(text: str, word: str, start: int, end: int) -> StatedLevel | None:
-    """Return the level for an ambiguous word if its context marks it as one, or else None."""
+    """Return the log level that ``word`` states, or None if it is just a word in the message.
+
+    The punctuation around the word in the log line ``text`` decides, as in ``[error]`` or ``Error:``.
+    """
     lowered = word.lower()
     severity = _WORDS[lowered]
     if _ENDED.match(text, end) is not None:

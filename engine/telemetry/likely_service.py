@@ -45,7 +45,11 @@ def likely_service(
     manifest: Manifest,
     pages: Mapping[str, str],
 ) -> ServiceGuess | None:
-    """Suggest the service that sent an unknown name's telemetry. ``pages`` maps services to URLs."""
+    """Suggest which monitored service sent the telemetry of the unknown name ``stranger``.
+
+    ``strangers`` tracks all unknown names, and ``pages`` maps services to their URLs. Return None
+    if no service is a clear match.
+    """
     names = ServiceNames.of(manifest.service)
     found = {_service_at(place, names, pages): place for place in sorted(stranger.reached)}
     found.pop("", None)
@@ -100,7 +104,10 @@ def _called(
 
 @lru_cache(maxsize=8_192)
 def _name_similarity(name: str, service: str) -> float:
-    """Return the share of words common to both names; at least 0.5 if ``name`` contains ``service``."""
+    """Return the similarity of two service names, as the fraction of words that they share.
+
+    The result is at least 0.5 if ``name`` contains ``service``.
+    """
     ours, theirs = _words(service), _words(name)
     share = len(ours & theirs) / (len(ours | theirs) or 1)
     plain, within = "".join(_parts(service)), "".join(_parts(name))

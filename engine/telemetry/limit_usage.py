@@ -33,7 +33,7 @@ class ResourceLimitSpec(Protocol):
 
 
 class LimitUsage:
-    """Tracks the latest usage of each series, as a share of its limit."""
+    """Tracks how close each metric that has a configured limit is to that limit."""
 
     def __init__(self, bounds: Mapping[tuple[str, str], ResourceLimitSpec]) -> None:
         """Create a tracker for ``bounds``, the limits by service and metric."""
@@ -43,11 +43,14 @@ class LimitUsage:
 
     @property
     def met(self) -> frozenset[tuple[str, str]]:
-        """The (service, metric) keys of the limits that have received samples."""
+        """The (service, metric) pairs that have a configured limit and have received samples."""
         return frozenset(self._shares)
 
     def take(self, point: MetricPoint) -> tuple[SignalKind, float] | None:
-        """Record ``point`` and return its resource type and highest usage, or None if it has no limit."""
+        """Record a metric sample, and return its resource type and the fraction of its limit in use.
+
+        If the metric has several series, the highest usage counts. Return None if it has no limit.
+        """
         if not self._bounds or point.kind is not MetricKind.GAUGE:
             return None
         names = (point.metric, point.metric.partition("{")[0])

@@ -69,7 +69,7 @@ LogOpener = Callable[[int], AbstractAsyncContextManager[CommandOutput]]
 
 
 def fixed_command(command: Sequence[str]) -> Argv:
-    """Wrap a user-supplied ``command`` as an ``Argv`` that ignores the start time."""
+    """Return a command builder that always gives the user's ``command``, whatever the start time."""
     return lambda _since_s: command
 
 
@@ -146,7 +146,10 @@ class CommandLog:
     """Buffers the output lines of one log command, and restarts the command when it exits."""
 
     def __init__(self, argv: Argv, clock: Clock, opened: LogOpener | None = None) -> None:
-        """Follow ``argv`` locally, or through ``opened`` if another process must run it."""
+        """Follow the log command that ``argv`` builds.
+
+        If another process must run the command, ``opened`` is the function that opens its output.
+        """
         self.trouble = ""
         """Why the command is not running, or empty while it runs."""
         self.lost = 0

@@ -37,7 +37,7 @@ log = structlog.get_logger()
 
 
 class LogExampleStore:
-    """Writes log examples to the file. A write error loses only that example."""
+    """Stores the redacted log lines that incidents cite in SQLite. A write error loses one line only."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -84,7 +84,10 @@ def _insert(db: sqlite3.Connection, incident: str, example: LogExample) -> None:
 
 
 def read_examples(path: Path, incident: str) -> list[LogExample]:
-    """Return the examples of ``incident``, oldest first; none if the file is missing or damaged."""
+    """Return the sample log lines stored for ``incident``, oldest first.
+
+    The list is empty if the file is missing or damaged.
+    """
     query = "SELECT example FROM examples WHERE incident = ? ORDER BY id LIMIT ?"
     try:
         with open_sqlite_readonly(path, MAX_ROW_BYTES) as db:

@@ -78,7 +78,7 @@ def _is_part_of_trace(text: str) -> bool:
 
 
 class _Event:
-    """The lines that one failure wrote: a message, exceptions and frames."""
+    """The log lines that one failure produced: a message, exceptions and stack frames."""
 
     def __init__(self, first: str) -> None:
         self.first = first
@@ -106,7 +106,7 @@ class _Event:
         return [*self._head, *omitted, *self._tail]
 
     def takes(self, line: str, *, is_failure: bool) -> bool:
-        """Check whether ``line`` continues this event, and track the state of its trace."""
+        """Check whether the log ``line`` continues this failure's stack trace, and track its state."""
         was_chained, self.is_chained = self.is_chained, _CHAINED.match(line) is not None
         if line.endswith(_PYTHON_HEAD):
             self.is_in_python = was_chained or not (self.has_frames or self.gap)
@@ -125,7 +125,7 @@ class _Event:
 
 
 class _Occurrence(NamedTuple):
-    """One line of a template, and the event that it belongs to."""
+    """One log line that matched a template, with the stack trace that it belongs to."""
 
     at_ms: int
     text: str
@@ -138,7 +138,7 @@ class _Occurrence(NamedTuple):
 
 
 class RecentExamples:
-    """The newest line of each warning or error template of each service."""
+    """Keeps the newest real log line for each warning or error template of each service."""
 
     def __init__(self) -> None:
         self._newest: dict[str, dict[str, tuple[_Occurrence, ...]]] = {}
@@ -148,7 +148,7 @@ class RecentExamples:
     def add(
         self, service: str, level: str, template: str, text: str, stack: str, at_ms: int
     ) -> None:
-        """Record one line. ``stack`` is the trace that came in the same record, if any."""
+        """Record one log line. ``stack`` is the stack trace that came in the same record, if any."""
         is_failure = level in _FAILURE_LEVELS
         event = self._events.get(service)
         if event is None and not is_failure:
@@ -180,7 +180,10 @@ class RecentExamples:
     def _continued(
         self, service: str, event: _Event | None, text: str, *, is_failure: bool
     ) -> _Event | None:
-        """Return the event that ``text`` belongs to; None for an unrelated line."""
+        """Add the log line ``text`` to the current stack trace or start a new one, and return that trace.
+
+        Return None if the line is unrelated to any failure.
+        """
         # Python marks the failing expression with carets, which mean nothing once lines are wrapped.
         line = _without_tags(text.strip()) if text.strip(" \t^~") else ""
         if event is not None and line and event.takes(line, is_failure=is_failure):
@@ -204,9 +207,10 @@ class RecentExamples:
     def newest_error(
         self, service: str, since_ms: int, new_since_ms: int, *, only_new: bool
     ) -> str:
-        """Return the template of the most relevant error since ``since_ms``; empty if there is none.
+        """Return the log template of the most relevant error of ``service`` since ``since_ms``, or "".
 
         Errors that began after ``new_since_ms`` come first, then exceptions, then the newest line.
+        With ``only_new``, errors that began earlier are ignored.
         """
         ranked = [
             (it.first_ms >= new_since_ms, names_exception(template), position, template)
@@ -219,7 +223,7 @@ class RecentExamples:
         return max(ranked)[-1] if ranked else ""
 
     def example(self, service: str, template: str) -> LogExample | None:
-        """Return the newest line of ``template``, redacted; None if there is none."""
+        """Return the newest log line of ``service`` that matches ``template``, redacted, or None."""
         found = self._newest.get(service, {}).get(template)
         if found is None:
             return None

@@ -208,7 +208,7 @@ def _without_value(match: re.Match[str]) -> str:
 
 
 def _without_arguments(match: re.Match[str]) -> str:
-    """Mask the arguments of a PHP frame from its first string to its last."""
+    """Mask the arguments in a PHP stack frame, from the first string argument to the last."""
     before, quote, rest = match[2].partition("'")
     if not quote:
         return match[0]
@@ -217,7 +217,10 @@ def _without_arguments(match: re.Match[str]) -> str:
 
 
 def _is_about_file(match: re.Match[str]) -> bool:
-    """Check for ``/etc/ssl/server.key: not found`` and ``cannot load key: /etc/ssl/server.key``."""
+    """Check whether a ``key:`` in a log line refers to a key file, and so is not followed by a secret.
+
+    Examples are ``/etc/ssl/server.key: not found`` and ``cannot load key: /etc/ssl/server.key``.
+    """
     if (match["secret"] or "").lower() != "key" or not match["head"].endswith(": "):
         return False
     before = match.string[max(0, match.start() - 80) : match.start()]
@@ -264,7 +267,10 @@ def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
 
 
 def _without_random(match: re.Match[str]) -> str:
-    """Mask a token that has no name beside it, or the segments of a path that are tokens."""
+    """Mask random-looking text that may be a secret, even without a label such as ``token=``.
+
+    In a path, only the random-looking segments are masked.
+    """
     text = match[0]
     if _is_mixed_case_noise(text):
         return SECRET

@@ -30,7 +30,10 @@ class _File(NamedTuple):
 
 
 def tail_of(path: str, excluded: Collection[str] = ()) -> "Tail | RotatingTail":
-    """Return a tail for the log at ``path``. ``excluded`` are the paths of other logs."""
+    """Return a reader that follows the log at ``path``, also across dated or numbered file names.
+
+    ``excluded`` lists the paths of other logs, which must not be read.
+    """
     is_fixed = all(isinstance(it, str) for it in name_patterns(path))
     return Tail(Path(path)) if is_fixed else RotatingTail(path, excluded)
 
@@ -43,10 +46,10 @@ def current_file(path: str) -> Path:
 
 
 def _files(patterns: list[str | re.Pattern[str]]) -> list[_File]:
-    """Return the regular files that match, newest first.
+    """Return the regular files whose path components match ``patterns``, newest first.
 
     Raises:
-        OSError: nothing matches and a directory cannot be read.
+        OSError: Nothing matches and a directory cannot be read.
     """
     directories, found, error = [Path()], list[_File](), None
     for depth, pattern in enumerate(patterns, 1):
@@ -129,7 +132,7 @@ class RotatingTail:
         return self._polls % SCAN_EVERY_POLLS == 1 or self._directory_ns != before_ns
 
     def _search(self) -> set[tuple[int, int]]:
-        """Open the newest files and return their identities."""
+        """Open the newest files of this log, and return their (device, inode) pairs."""
         self.trouble = ""
         try:
             files = [it for it in self._matches() if it.path not in self._excluded]

@@ -83,7 +83,10 @@ def mask_failure(text: str) -> str:
 
 
 def mask_around(text: str, words: str) -> str:
-    """Return the template of an error line, shortened so that ``words`` remain unless they were masked."""
+    """Return the template of an error log line, shortened around the phrase ``words``.
+
+    The phrase is kept unless masking replaced it with a placeholder.
+    """
     masked = mask_failure(text)
     if words in masked.lower():
         return masked
@@ -96,7 +99,10 @@ def mask_around(text: str, words: str) -> str:
 
 
 def match_line_cause(text: str, fleet: ServiceNames) -> CauseMatch | None:
-    """Return the known cause in a line's message or fields, unless it blames a ``fleet`` service."""
+    """Return the known failure cause, such as a full disk, that the log line ``text`` reports.
+
+    Return None if there is none, or if the line blames one of the monitored services in ``fleet``.
+    """
     sign = match_cause(structured_message(text)) or match_cause(text)
     if sign is None or sign.cause not in DEPENDENCY_CAUSES:
         return sign
@@ -121,7 +127,7 @@ class LineAssembler:
         self._skipping = False
 
     def feed(self, chunk: bytes) -> list[bytes]:
-        """Return the lines that ``chunk`` completes, without their newlines."""
+        """Add the bytes in ``chunk``, and return the lines that are now complete, without newlines."""
         *whole, rest = (self._rest + chunk).split(b"\n")
         if self._skipping and whole:
             whole.pop(0)
@@ -179,7 +185,10 @@ class TemplateCounter:
         self.add(level, f"{raw.msg} [{raw.exception}]" if raw.exception else raw.msg)
 
     def add(self, level: str, text: str, stack: str = "") -> None:
-        """Count one parsed line. Beyond ``MAX_TEMPLATES``, new templates only increment ``overflowed``."""
+        """Count one parsed log line under its level and template.
+
+        Once there are ``MAX_TEMPLATES`` templates, a line with a new one only increments ``overflowed``.
+        """
         if not self._counts:
             self._causes.clear()
         template, cause = self._read(text, is_uneasy=level in PROBLEM_LEVELS)
@@ -194,12 +203,12 @@ class TemplateCounter:
             self._causes[template] = cause
 
     def take(self) -> dict[tuple[str, str], int]:
-        """Return and reset the counts by (level, template)."""
+        """Return the number of log lines for each (level, template) pair, and reset the counts."""
         counts, self._counts = self._counts, {}
         return counts
 
     def seen(self, at_ms: int, service: str, *, relayed: bool = False) -> list[LogObservation]:
-        """Return the counts as ``LogObservation`` observations, and reset them."""
+        """Return one observation per log template with its number of lines, and reset the counts."""
         found: list[LogObservation] = []
         for (level, template), count in self.take().items():
             cause = self.cause_of(template) if level in PROBLEM_LEVELS else ""
@@ -330,7 +339,7 @@ class Tail:
 
     @property
     def lost(self) -> int:
-        """Number of dropped lines, plus one for every ``MAX_LINE_BYTES`` skipped."""
+        """Estimated number of lost log lines: those dropped, plus one for each 64 KiB that was skipped."""
         return self.dropped + self.skipped_bytes // MAX_LINE_BYTES
 
     def poll(self) -> list[bytes]:

@@ -36,10 +36,11 @@ TelemetryRecord = MetricPoint | LogRecord | TraceSpan
 
 
 def records_of(seen: Observation) -> list[TelemetryRecord]:
-    """Convert an observation to records. A missed observation gives none.
+    """Convert one of an agent's observations to metric points and log records for a recording.
 
-    A link's counters are stored under the callee, with the caller as a label. A log line is stored
-    as its template, so no user input enters a recording.
+    A missed scrape gives no records. The counters of calls between two services are stored under
+    the callee, with the caller as a label. A log line is stored as its template, so no user input
+    enters a recording.
     """
     match seen:
         case LinkObservation():
@@ -92,12 +93,12 @@ def _is_stopped_on_purpose(status: ServiceStatus) -> bool:
 
 
 def line_of(seen: LogObservation) -> LogRecord:
-    """Return a log record for one of the lines that ``seen`` counts."""
+    """Return a log record whose text is the log template in the observation ``seen``."""
     return LogRecord(seen.at_ms / 1_000, seen.service, seen.level, seen.template)
 
 
 def level_of(seen: UsageObservation) -> MetricPoint:
-    """Convert a resource usage observation to a point."""
+    """Convert an observation of resource usage, such as memory, to a metric point."""
     return MetricPoint(seen.at_ms / 1_000, seen.service, f"{seen.kind}{USED_SHARE}", seen.share)
 
 

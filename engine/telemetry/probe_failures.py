@@ -87,7 +87,7 @@ def reason_in(text: str) -> str:
 
 
 class _Results:
-    """The latest reasons of one check. A success is an empty string."""
+    """The failure reasons of the latest results of one probe or health check. A success is ""."""
 
     def __init__(self) -> None:
         self.reasons: deque[str] = deque(maxlen=RECENT_RESULTS)
@@ -104,7 +104,10 @@ class _Results:
 
 
 class CheckFailures:
-    """The checks whose latest result was a failure. Holds at most two entries for each service."""
+    """Tracks which probes and health checks are currently failing, and why.
+
+    It holds at most two entries per service: one for the probe and one for the health check.
+    """
 
     def __init__(self) -> None:
         self._latest: dict[tuple[str, str], CheckFailure] = {}
@@ -126,11 +129,11 @@ class CheckFailures:
             self._latest.pop(key, None)
 
     def is_repeated(self, failure: CheckFailure) -> bool:
-        """Check whether the reason of a current failure occurred more than once recently."""
+        """Check whether a probe or health check failed for this reason in two of its last four results."""
         return self._results[failure.check, failure.service].reasons.count(failure.reason) > 1
 
     def since_ms(self, failure: CheckFailure) -> int:
-        """Return since when every result of the check has had the reason of a current failure."""
+        """Return the time since which the check in ``failure`` has kept failing for the same reason."""
         return self._results[failure.check, failure.service].since_ms
 
     def other_result_ms(self, failure: CheckFailure) -> int:
@@ -138,9 +141,10 @@ class CheckFailures:
         return self._results[failure.check, failure.service].other_ms
 
     def current(self, now_ms: int = 0, service: str | None = None) -> Iterator[CheckFailure]:
-        """Yield the current failures, health checks first; only those of ``service`` if it is given.
+        """Yield the failures of probes and health checks that are still current, health checks first.
 
-        Without ``now_ms``, a failure counts until the next result, however old it is.
+        If ``service`` is given, only its failures are yielded. Without ``now_ms``, a failure counts
+        until the next result, however old it is.
         """
         for _, failure in sorted(self._latest.items()):
             if service in (None, failure.service) and now_ms - failure.at_ms <= CURRENT_MS:

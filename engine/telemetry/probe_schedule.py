@@ -1,8 +1,8 @@
-"""Rotation schedule and retry logic for probes and health checks. No I/O.
+"""The schedule by which agents take turns to run probes and health checks, and retry them. No I/O.
 
 Each process runs its own checks, at a combined rate low enough not to burden a site that is already
-slow. No coordination is needed: wall-clock time is divided into turns, and each process knows its
-slot.
+slow. No coordination is needed: wall-clock time is divided into two-second slots, called turns, and
+each process knows which are its own.
 
 While all is healthy, only every third turn is used. The agents together send one request in six
 seconds, and the observer (the engine, which only displays status) one per minute. Without a good
@@ -15,9 +15,9 @@ One good retry does not clear a failed probe, because a load balancer may have s
 replica. After a short series of failures, an agent sends a few follow-up requests and reports every
 result.
 
-A turn is at least two fifths of the timeout, so the agents have at most three requests open to an
-unresponsive site. The engine adds one when an incident begins. Follow-up requests start only after
-a good response.
+The length of a turn and the five-second timeout mean that the agents have at most three requests
+open to an unresponsive site. The engine adds one when an incident begins. Follow-up requests start
+only after a good response.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -77,14 +77,18 @@ _PORTS = {"http": 80, "https": 443}
 
 
 class RotationSlot(msgspec.Struct, frozen=True):
-    """A process's position in the rotation. A ``number`` of ``agents`` or more is the observer."""
+    """A process's position in the order in which the agents take turns to run health checks.
+
+    Agents are numbered from 0 to ``agents - 1``. A higher ``number`` denotes the engine, which runs
+    checks only to display their results.
+    """
 
     number: int = 0
     agents: int = 1
 
 
 class RequestOutcome(msgspec.Struct, frozen=True):
-    """The result and duration of one request."""
+    """The result and duration of one probe or health check request."""
 
     answer: HealthCheckResult
     took_ms: int
@@ -95,20 +99,20 @@ class RequestOutcome(msgspec.Struct, frozen=True):
 
 
 class SendCheckRequest(msgspec.Struct, frozen=True):
-    """Effect: send a request, and report its result under ``number``."""
+    """An instruction from the scheduler to request a URL and report the result under the ID ``number``."""
 
     number: int
     question: str
 
 
 class CancelCheckRequest(msgspec.Struct, frozen=True):
-    """Effect: cancel the request with this number."""
+    """An instruction from the scheduler to cancel the health check request with the ID ``number``."""
 
     number: int
 
 
 class CheckCompletion(msgspec.Struct, frozen=True):
-    """Effect: report a finished check, with the result of each of its requests, oldest first."""
+    """A finished health check to report, with the result of each of its requests, oldest first."""
 
     question: str
     heard: tuple[RequestOutcome, ...]
@@ -144,14 +148,16 @@ class _FollowUp(msgspec.Struct):
 
 
 class CheckScheduler:
-    """Schedules one process's checks of one host and port."""
+    """Decides when one process sends its probe and health check requests to one host and port."""
 
     def __init__(
         self, address: str, questions: Sequence[str], place: RotationSlot, *, of_users: bool = False
     ) -> None:
-        """Create a schedule for the URLs in ``questions``. The first is checked as often as all others.
+        """Create a health check schedule for the URLs in ``questions``.
 
-        ``of_users`` means that the first URL is the user-facing one.
+        The first URL gets half of the checks, and the others share the rest. ``place`` is this
+        process's position in the rotation of agents. ``of_users`` means that the first URL is the
+        user-facing one.
         """
         first, *others = questions
         self._order = [it for other in others for it in (first, other)] or [first]
@@ -183,10 +189,11 @@ class CheckScheduler:
         self._looked_ms: int | None = None
 
     def step(self, wall_ms: int, now_ms: int, in_question: Collection[str] = ()) -> list[Effect]:
-        """Advance the schedule and return the effects to execute. Call several times per second.
+        """Advance the health check schedule, and return which requests to send, cancel or report.
 
-        ``wall_ms`` is the wall-clock time that all processes share, and ``now_ms`` is monotonic
-        time. ``in_question`` lists the URLs that an open incident concerns.
+        Call this several times per second. ``wall_ms`` is the wall-clock time that all processes
+        share, and ``now_ms`` is monotonic time. ``in_question`` lists the URLs that an open
+        incident concerns.
         """
         self._sleep_through(now_ms)
         effects = list(self._wait(now_ms, in_question=bool(in_question)))
@@ -204,7 +211,10 @@ class CheckScheduler:
     def answered(
         self, number: int, answer: HealthCheckResult, now_ms: int, reason: str = ""
     ) -> list[Effect]:
-        """Process a request's result and return the effects; none if the request was cancelled."""
+        """Process the result of the request with the ID ``number``, and return what to cancel or report.
+
+        The list is empty if that request was already cancelled.
+        """
         visit = self._visit
         request = next((it for it in visit.open if it.number == number), None) if visit else None
         if visit is None or request is None:
@@ -234,7 +244,10 @@ class CheckScheduler:
     # --- Follow-up requests -----------------------------------------------------------------------
 
     def _needs_follow_up(self, visit: _Visit, *, is_overtaken: bool) -> bool:
-        """Check whether the good response that ends ``visit`` follows a short series of failures."""
+        """Check whether a successful probe needs extra requests to rule out intermittent failures.
+
+        That is so if the success that ends the check ``visit`` comes after a short series of failures.
+        """
         question = visit.question
         if self._only_looks or question != self._users_page or question not in self._well:
             return False
@@ -245,7 +258,10 @@ class CheckScheduler:
     def _follow_up_result(
         self, follow_up: _FollowUp, visit: _Visit, number: int, heard: RequestOutcome, now_ms: int
     ) -> list[Effect]:
-        """Record one result, and end the visit if it was the last one needed."""
+        """Record the result of one extra request that tests for intermittent failures.
+
+        End the check ``visit`` if enough requests have failed or all have finished.
+        """
         is_good, is_overdue = heard.answer is HealthCheckResult.WELL, number == follow_up.overdue
         if not (is_good and is_overdue):  # The retry has already reported that wait.
             visit.heard.append((now_ms, heard))
@@ -283,7 +299,7 @@ class CheckScheduler:
         return self._is_new or bool(self._ill)
 
     def _due(self, wall_ms: int, in_question: Collection[str]) -> str | None:
-        """Return the URL to check if this process's turn has just begun, or else None."""
+        """Return the URL to check if this process's two-second time slot has just begun, or else None."""
         turn, into_ms = divmod(wall_ms + self._offset_ms, TURN_MS)
         if turn == self._last_turn or into_ms > MISSED_MS:
             return None
@@ -305,16 +321,17 @@ class CheckScheduler:
         return self._order[turn // HEALTHY_EVERY % len(self._order)]
 
     def _first_round(self, now_ms: int) -> str | None:
-        """Return a URL that this process has never checked, without waiting for a turn.
+        """Return a URL that this process has never checked, so that it is checked without delay.
 
-        Only a URL that has been healthy can open an incident, so every process needs its first results early.
+        Return None if there is none or it is too early. Only a URL that has been healthy can open
+        an incident, so every process needs its first results early.
         """
         if self._first_round_ms is None:
             self._first_round_ms = now_ms + self._place.number * FIRST_ROUND_APART_MS
         return self._new[0] if self._new and now_ms >= self._first_round_ms else None
 
     def _is_mine(self, turn: int, *, is_calm: bool) -> bool:
-        """Check whether ``turn`` belongs to this process."""
+        """Check whether this process runs the health check in the two-second time slot ``turn``."""
         number, between = divmod(turn, HEALTHY_EVERY)
         if between == 1 and number % self._onlooker_every == self._onlooker_every - 1:
             every = OBSERVER_HEALTHY_EVERY if is_calm else self._onlooker_every
@@ -393,9 +410,9 @@ class CheckScheduler:
 
 
 def all_checked_ms(agents: int) -> int:
-    """Return the maximum time from an incident's start until every agent has a check result.
+    """Return the maximum time from an incident's start until every agent has a health check result.
 
-    Two rounds are allowed, because an agent may lose one turn to the observer but never two.
+    It allows two full rotations, because an agent may lose one time slot to the engine but never two.
     """
     return 2 * agents * TURN_MS + REQUEST_TIMEOUT_MS
 

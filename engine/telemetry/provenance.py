@@ -1,4 +1,4 @@
-"""Tracking of which telemetry an agent got through the relay and which directly. No I/O.
+"""Tracking of which telemetry reached an agent directly and which the engine relayed. No I/O.
 
 All agents get the same copies from the relay, so false data there would mislead all of them.
 Anything based on relayed data is therefore marked. If a service also sends directly to an agent,
@@ -34,9 +34,9 @@ class DirectSenders:
                 self._heard[key] = now_ms
 
     def without(self, records: Sequence[Record], now_ms: int) -> tuple[Record, ...]:
-        """Return the relayed ``records`` except those that also arrive directly and would count twice.
+        """Filter telemetry that the engine relayed, dropping what also reaches this agent directly.
 
-        Alerts are always kept, because they are deduplicated anyway.
+        It would otherwise count twice. Alerts are always kept, because they are deduplicated anyway.
         """
         since_ms = now_ms - DIRECT_TTL_MS
         direct = {key for key, at_ms in self._heard.items() if at_ms >= since_ms}
@@ -50,25 +50,25 @@ class DirectSenders:
 
 
 class RelayedCalls:
-    """Tracks which call counts are based, at least in part, on relayed spans and metrics."""
+    """Tracks which counts of calls between services rely on spans or metrics relayed by the engine."""
 
     def __init__(self) -> None:
         self._heard_ms: dict[str, int] = {}
 
     def note(self, records: Sequence[MetricPoint | TraceSpan], now_ms: int) -> None:
-        """Record that ``records`` arrived through the relay."""
+        """Record that the engine relayed these spans or metrics, instead of their arriving directly."""
         for service in {record.service for record in records}:
             if service in self._heard_ms or len(self._heard_ms) < MAX_SENDERS:
                 self._heard_ms[service] = now_ms
 
     def tell_of(self, caller: str, callee: str, now_ms: int) -> bool:
-        """Check whether telemetry of the caller or the callee was relayed recently."""
+        """Check whether the engine relayed any telemetry of ``caller`` or ``callee`` in the last minute."""
         since_ms = now_ms - RELAYED_TTL_MS
         return any(self._heard_ms.get(it, since_ms) > since_ms for it in (caller, callee))
 
 
 class Provenance:
-    """Tracks which signals in a sliding window are based on relayed data."""
+    """Tracks which of an agent's signals rely on telemetry that the engine relayed to it."""
 
     def __init__(self) -> None:
         self._relayed_ms: dict[SignalId, int] = {}
@@ -77,7 +77,7 @@ class Provenance:
         """When any metric or span was last relayed."""
 
     def note(self, seen: Observation) -> None:
-        """Record one of the window's observations."""
+        """Record which signals the observation ``seen`` marks as relayed by the engine, if any."""
         if isinstance(seen, RelayMarker) and not seen.callee:
             self._copies_ms = seen.at_ms
         elif isinstance(seen, RelayMarker):
@@ -93,11 +93,11 @@ class Provenance:
         self._relayed_ms[signal] = at_ms
 
     def has_copies(self, now_ms: int) -> bool:
-        """Check whether any metrics or spans were relayed recently."""
+        """Check whether the engine relayed any metrics or spans to this agent in the last minute."""
         return self._copies_ms is not None and now_ms - self._copies_ms < RELAYED_TTL_MS
 
     def covers(self, signal: SignalId, now_ms: int) -> bool:
-        """Check whether any recent data for ``signal`` came through the relay."""
+        """Check whether the engine relayed any data for ``signal`` in the last minute."""
         return now_ms - self._relayed_ms.get(signal, now_ms - RELAYED_TTL_MS) < RELAYED_TTL_MS
 
 

@@ -42,7 +42,10 @@ class Rates:
         self._totals: dict[tuple[str, str], _Total] = {}
 
     def of(self, point: MetricPoint) -> MetricPoint | None:
-        """Return the sample, as a rate if it is a counter, or None while its type is undetermined."""
+        """Return the metric sample ``point``, converted to a per-second rate if it is a counter.
+
+        Return None for the first few samples of a possible counter, until its type is known.
+        """
         if point.kind is MetricKind.COUNTER:
             return self._of_total(point)
         named = self._is_total.get(point.metric)

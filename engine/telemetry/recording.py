@@ -126,7 +126,7 @@ class _Span(msgspec.Struct):
 
 
 class TelemetryRecording(msgspec.Struct, frozen=True):
-    """The header of a recording. ``points`` reads its records."""
+    """A telemetry recording on disk, with its header. ``points`` reads its metrics, logs and spans."""
 
     folder: Path
     id: str
@@ -151,7 +151,7 @@ class TelemetryRecording(msgspec.Struct, frozen=True):
     """Whether it is the demo fleet, whose agents receive less telemetry than is recorded."""
 
     def points(self) -> Iterator[RecordedItem]:
-        """Return a lazy iterator over all records, in the order in which they became known.
+        """Return a lazy iterator over the recording's metrics, logs and spans, in order of arrival.
 
         Raises:
             Malformed: A file is corrupt or invalid. The message names the file and the line.
@@ -383,7 +383,7 @@ def known_at_s(told: RecordedItem) -> float:
 
 
 def _by_end(spans: Iterable[TraceSpan], path: Path) -> Iterator[TraceSpan]:
-    """Reorder spans from start time to end time, as a live system would emit them."""
+    """Yield spans that are sorted by start time in order of end time, as a live system emits them."""
     under_way: list[tuple[float, int, TraceSpan]] = []
     size = 0
     for place, span in enumerate(spans):

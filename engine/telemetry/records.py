@@ -1,7 +1,8 @@
 """Protocol-independent record types for metrics, logs, spans and alerts. No I/O.
 
-Each adapter converts its protocol to these types, and sliding windows and recordings use only these
-types. Service names in records are unverified; the sliding window checks them against the manifest.
+Each adapter converts its protocol to these types, and all later processing uses only these types. A
+record's service name is whatever the sender claimed. It is checked against the list of monitored
+services later.
 """
 
 from enum import StrEnum
@@ -116,7 +117,7 @@ Record = MetricPoint | LogRecord | TraceSpan | AlertRecord
 
 
 class Batch(msgspec.Struct, frozen=True):
-    """The records parsed from one request or poll."""
+    """The telemetry records parsed from one ingest request or poll, with a count of rejected ones."""
 
     records: tuple[Record, ...]
     rejected: int = 0

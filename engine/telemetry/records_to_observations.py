@@ -1,8 +1,8 @@
-"""Conversion of a recording's records back to observations, for replay. No I/O.
+"""Conversion of recorded metrics and logs back to the observations that agents use. No I/O.
 
 A recording exported from a live instance stores the agents' observations as points and log lines.
-Converted back, they fill a sliding window, so that the same agent logic can run on them. Releases
-come from the recording's changes, not from its points.
+Converted back, they fill an agent's sliding window of recent telemetry, so that the same agent
+logic can run on them. Releases come from the recording's changes, not from its points.
 """
 
 import re
@@ -48,19 +48,28 @@ _KINDS = frozenset(str(kind) for kind in SignalKind if kind.is_bounded)
 
 
 def is_link_metric(metric: str) -> bool:
-    """Check whether a metric is a link counter, which only this project's recorder writes."""
+    """Check whether a recorded metric counts the calls between two services, like ``link_errors``.
+
+    Only Incident Commander's own recorder writes such metrics.
+    """
     return metric.startswith("link_") and _LINK.match(metric) is not None
 
 
 def is_observation(metric: str) -> bool:
-    """Check whether a recorded metric is replayed as an observation instead of a plain point."""
+    """Check whether a recorded metric encodes health, status, resource usage or call counts.
+
+    On replay, such a metric is converted to an agent's observation instead of a plain metric point.
+    """
     kind = metric.removesuffix(USED_SHARE)
     is_level = kind in _KINDS and kind != metric
     return is_level or metric in _STATUS_METRICS or is_link_metric(metric)
 
 
 class RecordsToObservations:
-    """Combines records with the same timestamp into observations. Add records in time order."""
+    """Rebuilds an agent's observations from a recording. Add its records in time order.
+
+    Records with the same timestamp are combined into one observation.
+    """
 
     def __init__(
         self,
@@ -69,10 +78,13 @@ class RecordsToObservations:
         *,
         is_rehearsal: bool = True,
     ) -> None:
-        """Create a converter. Failures of the services in ``fleet`` do not count as external causes.
+        """Create a converter for one recording.
 
-        With ``is_rehearsal`` (the demo fleet), resource usage is part of the status observation;
-        otherwise it is a separate observation.
+        Args:
+            changes: The recording's deployments and other changes.
+            fleet: The monitored services. Their failures do not count as external causes.
+            is_rehearsal: True for a recording of the demo shop, where resource usage is part of the
+                status observation. Otherwise it is a separate observation.
         """
         self._is_rehearsal = is_rehearsal
         self._fleet = ServiceNames(fleet)
@@ -91,7 +103,7 @@ class RecordsToObservations:
         """Number of link points dropped because of ``MAX_LINKS``."""
 
     def take(self, record: MetricPoint | LogRecord | TraceSpan) -> list[Observation]:
-        """Process ``record`` and return the observations that it completes."""
+        """Process one recorded metric or log line, and return any observations that are now complete."""
         if isinstance(record, TraceSpan):
             return []
         at_ms = round(record.t * 1_000)
@@ -127,7 +139,10 @@ class RecordsToObservations:
         return found
 
     def _lines(self, at_ms: int, line: LogRecord) -> list[Observation]:
-        """Count a log line. If it starts a new group, return the previous group."""
+        """Count a recorded log line together with identical ones that directly precede it.
+
+        If the line differs from those, return their observation.
+        """
         known = self._line
         if known is not None and (known.at_ms, known.service, known.level, known.template) == (
             *(at_ms, line.service),
@@ -142,7 +157,7 @@ class RecordsToObservations:
         return [known] if known is not None else []
 
     def _lines_until(self, at_ms: int) -> list[Observation]:
-        """Return the pending group of log lines if it is older than ``at_ms``."""
+        """Return the observation for the log lines being counted, if they are older than ``at_ms``."""
         line = self._line
         if line is None or line.at_ms >= at_ms:
             return []
@@ -152,7 +167,10 @@ class RecordsToObservations:
     def _count(
         self, at_ms: int, link: tuple[str, str], counter: str, value: float
     ) -> list[Observation]:
-        """Store one link counter. If it starts a new reading, return the previous reading."""
+        """Store one recorded counter of the calls between the (caller, callee) pair ``link``.
+
+        If its timestamp is new, return the observation that the counters of the previous timestamp form.
+        """
         told_ms, counters = self._links.get(link, (at_ms, {}))
         found: list[Observation] = []
         if told_ms != at_ms:
@@ -166,7 +184,7 @@ class RecordsToObservations:
         return found
 
     def _status(self, at_ms: int) -> list[Observation]:
-        """Return the pending fleet status once a point with a different timestamp arrives."""
+        """Return the service statuses collected so far as one observation, once their timestamp is over."""
         told_ms = self._status_ms
         if told_ms is None or told_ms == at_ms:
             return []
@@ -184,7 +202,7 @@ class RecordsToObservations:
         return [StatusObservation(told_ms, FleetStatus(services))]
 
     def _run(self, service: str) -> InstanceId:
-        """Return the service's process instance. Only a recent start time is known from a recording."""
+        """Return a placeholder ID for a service's process, with its start time if that was recorded."""
         return InstanceId(0, self._started_ms.get(service, LONG_AGO_MS), "")
 
     def _releases(self, service: str, now_ms: int) -> tuple[ReleaseChange, ...]:

@@ -30,7 +30,7 @@ _decode = msgspec.msgpack.Decoder(RawIngestRequest).decode
 
 
 class RelayQueue:
-    """The queue of requests for one agent, with priority for alerts. No I/O."""
+    """The queue of telemetry requests to forward to one agent, with priority for alerts. No I/O."""
 
     def __init__(self) -> None:
         self.dropped: dict[str, int] = {}
@@ -43,7 +43,7 @@ class RelayQueue:
         return len(self._alerts) + len(self._others)
 
     def put(self, path: str, frame: bytes) -> None:
-        """Queue ``frame``, or shed it if there is no room for its type."""
+        """Queue the encoded request ``frame``, or drop it if the queue is too full for its URL ``path``."""
         if path == ALERTS:
             self._alerts.append(frame)
             if len(self._alerts) > MAX_ALERTS:
@@ -56,7 +56,7 @@ class RelayQueue:
             self._count(path)
 
     def take(self) -> bytes:
-        """Remove and return the next frame, alerts first."""
+        """Remove and return the next encoded request, alerts first."""
         if self._alerts:
             return self._alerts.popleft()
         frame = self._others.popleft()
@@ -68,14 +68,14 @@ class RelayQueue:
 
 
 class IngestRelay:
-    """Copies requests to the agents that listen on ``sockets``."""
+    """Forwards a copy of each telemetry request to the agents that listen on ``sockets``."""
 
     def __init__(self, sockets: Sequence[Path]) -> None:
         self._lines = [(socket, RelayQueue(), asyncio.Event()) for socket in sockets]
 
     @property
     def dropped(self) -> dict[str, int]:
-        """Number of shed copies for all agents, by URL path."""
+        """Number of requests that were dropped because an agent's queue was full, by URL path."""
         found: dict[str, int] = {}
         for _, waiting, _ in self._lines:
             for path, count in waiting.dropped.items():
@@ -83,7 +83,7 @@ class IngestRelay:
         return found
 
     def copy(self, sent: RawIngestRequest) -> None:
-        """Queue ``sent`` for every agent."""
+        """Queue a copy of the telemetry request ``sent`` for every agent."""
         body = _encode(sent)
         frame = len(body).to_bytes(LENGTH_BYTES, "big") + body
         for _, waiting, is_there in self._lines:
@@ -124,9 +124,9 @@ class IngestRelay:
 async def receive_relayed(
     socket: Path, take: Callable[[RawIngestRequest], Awaitable[None]]
 ) -> AsyncGenerator[None]:
-    """Listen on ``socket`` during the context, and pass each relayed request to ``take``.
+    """Listen on ``socket`` for telemetry requests that the engine forwards, and pass them to ``take``.
 
-    Nothing is read while ``take`` is blocked, so the relay's queue fills and it sheds load.
+    Nothing is read while the callback ``take`` is blocked, so the engine's queue fills and it sheds load.
     """
     talking: set[asyncio.WriteTransport] = set()
 

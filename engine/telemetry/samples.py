@@ -1,6 +1,7 @@
-"""Observation types for a fleet, and the names of the metrics they are read from.
+"""The observations that agents make of services, and the metrics that they are read from.
 
-A proxy's Prometheus endpoint has these metrics for each link, labelled with ``caller`` and ``callee``:
+A link is the traffic from one service to another. A proxy's Prometheus endpoint has these metrics
+for each link, labelled with ``caller`` and ``callee``:
 
 - ``link_requests_total``: completed or failed requests.
 - ``link_errors_total``: requests that got a 5xx or were refused, reset or timed out.
@@ -13,6 +14,7 @@ A proxy's Prometheus endpoint has these metrics for each link, labelled with ``c
 - ``link_answered_bytes_total``: bytes received from the callee (optional).
 
 Connections are counted on every link, but indicate health only on links without request counts.
+
 Each service's own endpoint has ``service_requests_total``, ``service_errors_total``,
 ``service_latency_seconds_sum``, ``service_info{release}`` and ``process_start_time_seconds``. Other
 metrics are ignored.
@@ -74,7 +76,7 @@ class HealthCheckResult(StrEnum):
 
 
 class LinkObservation(msgspec.Struct, frozen=True, gc=False):
-    """A link's cumulative counters since its proxy started."""
+    """Running totals of the requests, errors and connections from one service to another."""
 
     at_ms: int
     caller: str
@@ -128,7 +130,7 @@ class StatusObservation(msgspec.Struct, frozen=True):
 
 
 class LogObservation(msgspec.Struct, frozen=True, gc=False):
-    """The number of lines with one template in a service's log since the last poll."""
+    """How many lines of one log template a service has logged since the last poll."""
 
     at_ms: int
     service: str
@@ -170,9 +172,9 @@ class UsageObservation(msgspec.Struct, frozen=True, gc=False):
 
 
 class RelayMarker(msgspec.Struct, frozen=True, gc=False):
-    """Marks a link's counts as based, at least in part, on telemetry from the relay.
+    """Marks the call counts between two services as relying on telemetry that the engine relayed.
 
-    With empty names, it means that some metrics or spans of any service were relayed.
+    With an empty caller and callee, it means that some metrics or spans of any service were relayed.
     """
 
     at_ms: int
@@ -202,10 +204,10 @@ Observation = (
 
 
 def health_source_name(service: str) -> str:
-    """Return the ``MissedScrape`` source name for a service's health check that has never succeeded."""
+    """Return the name under which a service's health check is reported if it has never succeeded."""
     return f"health of {service}"
 
 
 def probe_source_name(service: str) -> str:
-    """Return the ``MissedScrape`` source name for a service's probe that has never succeeded."""
+    """Return the name under which a service's synthetic probe is reported if it has never succeeded."""
     return f"promise of {service}"

@@ -38,7 +38,7 @@ def status_in(body: bytes) -> FleetStatus | None:
 
 
 class _LinkTotals:
-    """One link's counters, accumulated while a scrape is parsed."""
+    """The counters of the calls between two services, accumulated while a scrape is parsed."""
 
     def __init__(self) -> None:
         self.values: dict[str, int] = {}
@@ -47,9 +47,10 @@ class _LinkTotals:
 
 
 def links_in(page: ScrapedPage, at_ms: int, latency_ms: int) -> list[LinkObservation]:
-    """Return the link counters in a proxy's metrics. Calls over ``latency_ms`` count as slow.
+    """Return the call counters of each caller-callee pair in a proxy's scraped metrics ``page``.
 
-    If no histogram bucket ends exactly there, the next larger one is used, so fewer calls count as slow.
+    Calls over ``latency_ms`` count as slow. If no histogram bucket ends exactly there, the next
+    larger one is used, so fewer calls count as slow.
     """
     found: dict[tuple[str, str], _LinkTotals] = {}
     buckets: dict[tuple[str, str], float] = {}
@@ -110,10 +111,10 @@ def _link_observation(
 
 
 def service_in(page: ScrapedPage, at_ms: int, service: str) -> ServiceMetricsObservation | None:
-    """Return the observation in a service's own metrics, or None if there is no known metric.
+    """Return the request counts and release in a service's scraped metrics ``page``.
 
-    The metrics are attributed to ``service``, whatever their labels claim. Counters with extra
-    labels (route, status code) are summed.
+    Return None if it has no known metric. The metrics are attributed to ``service``, whatever their
+    labels claim. Counters with extra labels (route, status code) are summed.
     """
     sums = {SERVICE_REQUESTS: 0, SERVICE_ERRORS: 0}
     busy_s, release, started_ms, known = 0.0, "", 0, False

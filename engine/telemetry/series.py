@@ -1,4 +1,4 @@
-"""A bounded series of a link's counter readings, and the baseline learned from it. No I/O.
+"""Recent call counts between two services (a link), and the baseline learned from them. No I/O.
 
 A counter resets to 0 when its process restarts. Only increases are stored, as in Prometheus'
 ``increase``, so a reset never looks like a drop or a burst.
@@ -33,7 +33,7 @@ PRIOR_SHARE = 0.005
 
 
 class Counts(msgspec.Struct, frozen=True, gc=False):
-    """The increases of a link's counters over an interval."""
+    """The requests, errors, connections and bytes between two services during one interval."""
 
     span_ms: int = 0
     requests: int = 0
@@ -47,7 +47,7 @@ class Counts(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def failures(self) -> int:
-        """Number of failed requests, or of failed connections on a link without request counts.
+        """Number of failed requests, or of failed connections if requests are not counted.
 
         A refused connection also fails a request, so the maximum avoids counting it twice.
         """
@@ -55,12 +55,12 @@ class Counts(msgspec.Struct, frozen=True, gc=False):
 
     @property
     def attempts(self) -> int:
-        """Number of requests, or of connection attempts on a link without request counts."""
+        """Number of requests, or of connection attempts if requests are not counted."""
         return max(self.requests, self.connections + self.connect_failures, self.errors)
 
 
 class CounterInterval(msgspec.Struct, frozen=True, gc=False):
-    """The counter increases between two consecutive readings."""
+    """The call counts between two services from one counter reading to the next."""
 
     begin_ms: int
     end_ms: int
@@ -68,7 +68,7 @@ class CounterInterval(msgspec.Struct, frozen=True, gc=False):
 
 
 class LinkBaseline:
-    """The baseline error rate, latency and traffic of one link, as slow moving averages.
+    """The normal error rate, latency and traffic between two services, as slow moving averages.
 
     Outliers are clipped before they are learned (winsorised), so a minute of failure does not
     become normal. A real change is followed within minutes.
@@ -126,7 +126,7 @@ class LinkBaseline:
 
 
 class LinkSeries:
-    """The last two minutes of one link's readings, and its baseline."""
+    """The last two minutes of call counters between two services, and their baseline."""
 
     def __init__(self) -> None:
         self.habit = LinkBaseline()
@@ -145,17 +145,17 @@ class LinkSeries:
 
     @property
     def last_ms(self) -> int | None:
-        """Time of the newest reading."""
+        """Time of the newest counter reading, or None if there is none."""
         return self._times[-1] if self._times else None
 
     @property
     def first_ms(self) -> int | None:
-        """Time of the oldest stored reading."""
+        """Time of the oldest stored counter reading, or None if there is none."""
         return self._times[0] if self._times else None
 
     @property
     def newest(self) -> CounterInterval | None:
-        """The latest interval, or None before the second reading."""
+        """The call counts between the last two counter readings, or None if there are fewer than two."""
         last = len(self._times) - 1
         if last < 1:
             return None
@@ -165,7 +165,10 @@ class LinkSeries:
 
     @property
     def carries_requests(self) -> bool:
-        """Whether the link counts requests, not only connections (which a pool can keep indefinitely)."""
+        """Whether requests are counted between the two services, and not only connections.
+
+        Connection counts show little, because a pool can keep its connections open indefinitely.
+        """
         return bool(self._last_raw) and self._last_raw[0] > 0
 
     @property
@@ -175,11 +178,14 @@ class LinkSeries:
         return max(STARVED_LATE_SHARE, usual) if self.excuses_lateness else usual
 
     def failures(self, counts: Counts) -> int:
-        """Return the failures attributed to the callee. Under CPU starvation, slow ones are excluded."""
+        """Return how many of the failed calls in ``counts`` are attributed to the called service.
+
+        While this machine is starved of CPU, the number of slow calls is subtracted.
+        """
         return max(0, counts.failures - counts.late) if self.excuses_lateness else counts.failures
 
     def add(self, seen: LinkObservation) -> bool:
-        """Add one reading. Return False if it is not newer than the last one."""
+        """Add one reading of the call counters. Return False if it is not newer than the last one."""
         if self._times and seen.at_ms <= self._times[-1]:
             return False
         raw = (
@@ -212,23 +218,23 @@ class LinkSeries:
         return True
 
     def _learn(self, now_ms: int) -> None:
-        """Add the intervals older than ``BASELINE_DELAY_MS`` to the baseline."""
+        """Update the baseline with the call counts that are now more than 15 seconds old."""
         for step in self.steps(self._folded_to_ms, now_ms - BASELINE_DELAY_MS):
             self.habit.learn(step.counts)
             self._folded_to_ms = step.end_ms
 
     def counts(self, from_ms: int, to_ms: int) -> Counts:
-        """Return the increases between the first and last readings within ``from_ms..to_ms``.
+        """Return the number of requests, errors and other events between ``from_ms`` and ``to_ms``.
 
-        Intervals that cross a boundary are omitted, so the result may undercount but never includes
-        outside data.
+        Only counter readings within that range are used, so the result may undercount but never
+        includes outside data.
         """
         first = bisect_left(self._times, from_ms)
         last = bisect_right(self._times, to_ms) - 1
         return self._between(first, last) if last > first else Counts()
 
     def steps(self, from_ms: int, to_ms: int) -> list[CounterInterval]:
-        """Return the intervals between consecutive readings within ``from_ms..to_ms``."""
+        """Return the call counts from each counter reading to the next, within ``from_ms..to_ms``."""
         first = bisect_left(self._times, from_ms)
         last = bisect_right(self._times, to_ms) - 1
         return [

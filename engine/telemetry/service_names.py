@@ -106,10 +106,10 @@ class ServiceNames:
             return found
 
     def note_host(self, host: str, service: str = "") -> None:
-        """Record the domain of ``host`` as the fleet's, so that other services' names match in it too.
+        """Remember the DNS domain of ``host`` as one that the monitored services use.
 
-        With ``service``, the host's first label must be that service's name. Without it, the host
-        is trusted to belong to the fleet.
+        Afterwards ``NAME.domain`` matches the service ``NAME``. If ``service`` is given, this
+        happens only if the host's first label is that service's name.
         """
         domain = domain_of(host)
         is_known = not domain or bool(internal_host_label(host, self._domains))
@@ -125,7 +125,7 @@ class ServiceNames:
             self._namespaces[name] = namespace
 
     def qualify(self, text: str, namespace: str) -> str:
-        """Return ``text``, or ``text@namespace`` for a workload that only shares a service's name.
+        """Return the name ``text``, with ``@namespace`` appended if the service runs in another namespace.
 
         The qualified name matches no service, so staging telemetry is not mistaken for production's.
         """

@@ -11,7 +11,10 @@ MIN_FREE_SHARE: Mapping[str, float] = {TRACES: 0.5, METRICS: 0.25, LOGS: 0.0}
 
 
 def has_room(path: str, left: float) -> bool:
-    """Check whether a request to ``path`` is accepted when the share ``left`` of capacity is free."""
+    """Check whether to accept a telemetry request when the fraction ``left`` of capacity is free.
+
+    The URL ``path`` shows whether the request holds traces, metrics, logs or alerts.
+    """
     least = MIN_FREE_SHARE.get(path)
     return least is None or left > least
 
@@ -45,7 +48,10 @@ class Budget:
         return has_room(path, self._left / self._burst)
 
     def adapt(self, late_s: float) -> None:
-        """Lower the rate if the scheduling delay ``late_s`` shows overload, or else raise it slowly."""
+        """Lower the ingestion rate limit if this process is overloaded, or else raise it slowly.
+
+        ``late_s`` is the process's scheduling delay, which indicates overload.
+        """
         wanted = self._per_second * (DECREASE_FACTOR if late_s > LATE_S else INCREASE_FACTOR)
         self._per_second = min(self._most, max(MIN_RATE_SHARE * self._most, wanted))
         if late_s > LATE_S:
@@ -53,7 +59,7 @@ class Budget:
             self._left = min(self._left, self._per_second)
 
     def spend(self, records: int) -> None:
-        """Deduct parsed records. A large request may overdraw the bucket by up to one burst."""
+        """Take one token per parsed record from the bucket, which may go negative by up to one burst."""
         self._left = max(-self._burst, self._left - records)
 
 

@@ -91,7 +91,7 @@ Seen = TypeVar("Seen", HealthObservation, LogObservation)
 
 
 class LogCount(msgspec.Struct, frozen=True):
-    """The number of lines with one template in a service's log over a time range."""
+    """How many lines of one log template a service logged during a time range."""
 
     level: str
     template: str
@@ -115,11 +115,11 @@ class SlidingWindow:
     def __init__(
         self, manifest: Manifest, *, awaits_all: bool = True, watch: AnomalySource | None = None
     ) -> None:
-        """Create an empty window.
+        """Create an empty sliding window for the telemetry of the services in ``manifest``.
 
-        The demo fleet always reports status and calls, so ``awaits_all`` requires both from the
-        start. For a user's fleet it is false, and a source is expected only after it has first
-        reported.
+        With ``awaits_all``, service status and call counts are required from the start, as the demo
+        shop always reports both. For a user's services it is false, and a source is expected only
+        after it has first reported. ``watch`` is an optional anomaly detector.
         """
         self.watch = watch
         """Anomaly detector for metrics, spans and log lines, or None if its results are not needed."""
@@ -201,13 +201,16 @@ class SlidingWindow:
                 self.watch.follow(names, calls)
 
     def begin_anew(self, fresh: "SlidingWindow") -> None:
-        """Replace all state with that of ``fresh``, in place, so that existing references stay valid."""
+        """Replace all stored telemetry and state with that of the sliding window ``fresh``.
+
+        This happens in place, so that existing references to this window stay valid.
+        """
         vars(self).update(vars(fresh))
 
     # --- Input ------------------------------------------------------------------------------------
 
     def add(self, seen: Observation) -> None:
-        """Add one observation. Unknown or outdated ones are dropped and counted."""
+        """Store one observation. If it names an unknown service or is out of order, count it as dropped."""
         self.provenance.note(seen)
         match seen:
             case LinkObservation():
@@ -289,7 +292,7 @@ class SlidingWindow:
             self.watch.take(line_of(told) if isinstance(told, LogObservation) else told, times)
 
     def remember(self, record: MetricPoint | LogRecord | TraceSpan) -> None:
-        """Add a raw metric point, log record or span to the history."""
+        """Add a raw metric point, log record or span to the longer history that diagnosis uses."""
         if record.service in self._health:
             self._keep(record)
             if self._first_ms is None and not self.awaits_all:
@@ -391,7 +394,7 @@ class SlidingWindow:
         return not was_down and not (spec is not None and spec.job)
 
     def _untold_life(self, status: ServiceStatus) -> ProcessLifecycle | None:
-        """Infer the lifecycle of a service without lifecycle events from its process start time."""
+        """Infer a service's lifecycle state from its process start time, if the orchestrator gives none."""
         run = status.generation
         if self.awaits_all or not status.alive or run is None or not run.started_ms:
             return None
@@ -422,9 +425,10 @@ class SlidingWindow:
             self._lives[service] = with_error_response(view, asked_ms, at_ms)
 
     def _note_proxied_error(self, service: ServiceName, now_ms: int) -> None:
-        """Record that a starting service has started, if a proxy passes its errors on to the probe.
+        """Mark ``service`` as started if the synthetic probe gets its errors through a proxy.
 
-        The service logs these errors and its callers do not: a caller that cannot reach it logs that.
+        That is assumed if the service logs repeated errors and its callers log none. A caller that
+        could not reach the service would log an error itself.
         """
         view, spec = self._lives.get(service), self.manifest.spec(service)
         if view is None or view.erring_ms or not view.is_coming(now_ms):
@@ -453,7 +457,7 @@ class SlidingWindow:
             self._lives[service] = with_error_response(view, max(failed_ms), now_ms)
 
     def _add_page(self, link: Link, series: LinkSeries) -> None:
-        """Update the service lifecycles if this agent's own probe request succeeded."""
+        """Mark the user-facing service as serving if this agent's latest probe request succeeded."""
         newest = series.newest if self.is_own_page(link) else None
         if newest is not None and newest.counts.requests and not newest.counts.errors:
             asked_ms = newest.end_ms - newest.counts.busy_ms
@@ -493,12 +497,15 @@ class SlidingWindow:
     # --- Queries: freshness -----------------------------------------------------------------------
 
     def links_age_ms(self, now_ms: int) -> int | None:
-        """Return the age of the newest link reading, or None if there is none."""
+        """Return the age of the newest call counts between any two services, or None if there are none."""
         newest = max((series.last_ms or 0 for series in self._links.values()), default=0)
         return max(0, now_ms - newest) if newest else None
 
     def status_age_ms(self, now_ms: int, service: str | None = None) -> int | None:
-        """Return the age of the latest status of ``service`` or of any service; None if there is none."""
+        """Return the age of the orchestrator's latest status report, or None if there is none.
+
+        If ``service`` is given, only reports on that service count.
+        """
         if service is None:
             heard_ms = max(self._status_ms.values(), default=None)
         else:
@@ -515,9 +522,9 @@ class SlidingWindow:
         return age_ms is not None and age_ms <= STALE_MS
 
     def is_own_page(self, link: Link) -> bool:
-        """Check whether ``link`` holds this agent's own probe requests to the user-facing URL.
+        """Check whether the (caller, callee) pair ``link`` counts this agent's own probe requests.
 
-        A probe based on a Prometheus query does not count.
+        These are its requests to the user-facing URL. A probe based on a Prometheus query does not count.
         """
         if link[0] != USERS:
             return False
@@ -525,7 +532,7 @@ class SlidingWindow:
         return newest is None or newest.counts.requests <= 1
 
     def hears_link(self, link: Link, now_ms: int) -> bool:
-        """Check whether there is current data about the calls on ``link``."""
+        """Check whether the call counts for the (caller, callee) pair ``link`` are up to date."""
         heard_ms = self._links[link].last_ms
         reach_ms = CHECK_VALID_MS if self.is_own_page(link) else STALE_MS
         return heard_ms is not None and now_ms - heard_ms <= reach_ms
@@ -537,11 +544,12 @@ class SlidingWindow:
         )
 
     def is_stale(self, now_ms: int) -> bool:
-        """Check whether the window lacks current data about its fleet.
+        """Check whether this agent lacks current telemetry about the monitored services.
 
-        The demo fleet needs fresh status and links (only status if the manifest has no calls). A
-        user's fleet is stale only if its status has stopped and no link, probe or health check has
-        current data. Traffic may stop at night, and alerts may be the only configured source.
+        The demo shop needs a fresh status and fresh call counts (only the status if the manifest
+        has no calls). A user's fleet is stale only if its status has stopped and no call counts,
+        probe or health check have current data. Traffic may stop at night, and alerts may be the
+        only configured source.
         """
         status_ms, links_ms = self.status_age_ms(now_ms), self.links_age_ms(now_ms)
         if self.awaits_all:
@@ -558,7 +566,7 @@ class SlidingWindow:
         )
 
     def watched_ms(self, now_ms: int) -> int:
-        """Return the time since the first link reading, or the first status if there are no links."""
+        """Return how long this agent has been receiving telemetry, or 0 if none has arrived yet."""
         return 0 if self._first_ms is None else max(0, now_ms - self._first_ms)
 
     def misses(self, from_ms: int, to_ms: int) -> int:
@@ -569,7 +577,7 @@ class SlidingWindow:
 
     @property
     def links(self) -> dict[Link, LinkSeries]:
-        """The series of every link, in manifest order."""
+        """The recent call counts of every (caller, callee) pair, in manifest order."""
         return self._links
 
     def status(self, service: str) -> ServiceStatus | None:
@@ -602,7 +610,10 @@ class SlidingWindow:
         return now_ms - since_ms if self.is_halted(service, now_ms) else 0
 
     def changed_ms(self, service: str, since_ms: int) -> int | None:
-        """Return when the latest release went live, if it replaced another after ``since_ms``."""
+        """Return when the latest release of ``service`` went live, if that was after ``since_ms``.
+
+        Return None otherwise, and also if it is the only known release.
+        """
         status = self.status(service)
         if status is None or len(status.changes) < 2:
             return None
@@ -635,7 +646,7 @@ class SlidingWindow:
         return (said[-1].busy_ms - said[0].busy_ms) / served[0]
 
     def dead_for(self, service: str, now_ms: int, back_ms: int = 0) -> tuple[int, int]:
-        """Return the number of consecutive "down" statuses, and the milliseconds since the first.
+        """Return how many status reports in a row show ``service`` as down, and for how many ms.
 
         Both are 0 if the status is stale. A service that has been up again for less than
         ``back_ms`` still counts as down.
@@ -652,7 +663,7 @@ class SlidingWindow:
 
     @property
     def alerts_last_ms(self) -> int:
-        """The repeat interval after which an alert that is not repeated expires."""
+        """The time after which an external alert expires unless its sender repeats it."""
         return self._alerts.last_ms
 
     @alerts_last_ms.setter
@@ -668,11 +679,18 @@ class SlidingWindow:
         return self._alerts.ended(service)
 
     def has_heard_out(self, now_ms: int) -> bool:
-        """Check whether the window has been active long enough for every firing alert to be repeated."""
+        """Check whether this agent has run long enough to have received every alert that is firing.
+
+        Senders such as Alertmanager resend firing alerts at a fixed interval.
+        """
         return 0 < self._listens_ms <= now_ms - self.alerts_last_ms - LATE_MS
 
     def is_unasked(self, question: str, now_ms: int) -> bool:
-        """Check whether the check named ``question`` has not reported even a miss for a long time."""
+        """Check whether the probe or health check named ``question`` appears not to be running.
+
+        That is so if this agent has been running for 15 minutes and has no missed result from it in
+        that time.
+        """
         listens = 0 < self._listens_ms <= now_ms - CHECK_VALID_MS
         return listens and now_ms - self._doubted.get(question, 0) > CHECK_VALID_MS
 
@@ -683,7 +701,8 @@ class SlidingWindow:
     def answers(self, service: str, from_ms: int, to_ms: int) -> list[HealthCheckResult]:
         """Return the health check results of ``service`` in ``from_ms..to_ms``, oldest first.
 
-        On a user's fleet the agents check in rotation, so the latest result is used if the range has none.
+        Outside the demo shop, the agents take turns to run checks, so the range may have no result.
+        The latest result is then returned instead, if it is still valid.
         """
         ring = self._health.get(ServiceName(service), ())
         found = [seen.answer for seen in ring if from_ms <= seen.at_ms <= to_ms]
@@ -697,7 +716,10 @@ class SlidingWindow:
         return [ring[-1].answer]
 
     def bad_answers(self, service: str, since_ms: int, now_ms: int) -> list[HealthCheckResult]:
-        """Return the failed health checks since the last success and after ``since_ms``, newest first."""
+        """Return the results of the health checks that ``service`` has failed in a row, newest first.
+
+        Only checks after ``since_ms`` count.
+        """
         found: list[HealthCheckResult] = []
         since_ms = max(since_ms, now_ms - CHECK_VALID_MS)
         for seen in reversed(self._health.get(ServiceName(service), ())):
@@ -773,7 +795,7 @@ class SlidingWindow:
 
     @property
     def size(self) -> int:
-        """Number of stored readings, which is limited by the buffer sizes."""
+        """Total number of stored call counts, health checks, statuses, log counts and missed scrapes."""
         rings: list[Sized] = [*self._links.values(), *self._health.values()]
         rings += [*self._alive.values(), *self._logs.values(), self._misses]
         return sum(len(ring) for ring in rings)

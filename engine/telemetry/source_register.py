@@ -1,6 +1,6 @@
 """Health of each telemetry source: last activity, volume, drops and errors. No I/O.
 
-Everything that does not reach a sliding window is counted here with the latest reason, such as a
+Any telemetry that is lost before analysis is counted here with the latest reason, such as a
 rejected token, a mistyped query or an unreadable file.
 """
 
@@ -64,9 +64,13 @@ class SourceTracker:
         hint: str = "nothing has come yet",
         strangers: UnknownServices | None = None,
     ) -> None:
-        """Create a tracker. ``every_ms`` is the source's expected period, or 0 if it is irregular.
+        """Create a tracker for the telemetry source ``name``.
 
-        ``strangers`` collects the telemetry that arrives under unknown service names.
+        Args:
+            name: The source's display name.
+            every_ms: The source's expected reporting interval, or 0 if it is irregular.
+            hint: The text to show until the first data arrives.
+            strangers: Collects the telemetry that arrives under unknown service names.
         """
         self.name = name
         self.taken = 0
@@ -84,7 +88,10 @@ class SourceTracker:
         self._warning, self._warned_ms = "", 0
 
     def took(self, batch: Batch, now_ms: int, names: ServiceNames | None = None) -> None:
-        """Record a received batch. With ``names``, records of unknown services count as dropped."""
+        """Count a batch of telemetry records that this source delivered.
+
+        If ``names`` gives the monitored services, records of other services count as dropped.
+        """
         if batch.records or not batch.rejected:
             self.spoke(now_ms, len(batch.records))
         if batch.rejected:
@@ -111,7 +118,7 @@ class SourceTracker:
             self.left_out += sum(claimed[name] for name in strangers)
 
     def spoke(self, now_ms: int, taken: int = 1) -> None:
-        """Record that usable data arrived, and clear any failure."""
+        """Record that this telemetry source delivered ``taken`` usable items, and clear any failure."""
         self.taken += taken
         self._spoke_ms = max(self._spoke_ms, now_ms)
         if self._fails:
@@ -134,7 +141,7 @@ class SourceTracker:
             self._fails, self._why = False, ""
 
     def clear_warning(self) -> None:
-        """Drop the warning, which changed settings may have made obsolete."""
+        """Clear this telemetry source's warning, because changed settings may have made it obsolete."""
         self._warning = ""
 
     def state(self, now_ms: int) -> SourceState:
@@ -160,7 +167,7 @@ class SourceTracker:
 
 
 class SourceRegister:
-    """The trackers of all sources of one process, in registration order."""
+    """The health trackers of all telemetry sources of one process, in registration order."""
 
     def __init__(self) -> None:
         self._sources: dict[str, SourceTracker] = {}
@@ -171,7 +178,7 @@ class SourceRegister:
     def add(
         self, name: str, every_ms: int = 0, hint: str = "nothing has come yet"
     ) -> SourceTracker:
-        """Return the source called ``name``, registering it if it is new."""
+        """Return the tracker of the telemetry source ``name``, registering it if it is new."""
         known = self._sources.get(name)
         if known is None:
             known = self._former.pop(name, None) or SourceTracker(name, strangers=self.strangers)
@@ -183,13 +190,13 @@ class SourceRegister:
         return known
 
     def begin_anew(self) -> None:
-        """Start a new set of sources. A source that is registered again keeps its counts."""
+        """Unregister all telemetry sources. A source that is then registered again keeps its counts."""
         self._former, self._sources = self._sources, {}
 
     def new(
         self, name: str, every_ms: int = 0, hint: str = "nothing has come yet"
     ) -> SourceTracker:
-        """Register a separate source, adding a number to its name if the name is taken."""
+        """Register a new telemetry source, adding a number to its name if the name is taken."""
         number, numbered = 1, name
         while numbered in self._sources:
             number += 1

@@ -26,7 +26,9 @@ TAKE_EVERY_S = 0.5
 async def serve_span_intake(
     paths: DataPaths, keep: Callable[[Sequence[TraceSpan], int], None], clock: Clock
 ) -> AsyncGenerator[None]:
-    """Receive spans during the context, and call ``keep`` with them and the time in Unix ms.
+    """Run an OTLP endpoint for the demo shop's spans while the context is open.
+
+    The callback ``keep`` receives the new spans and the current time in Unix milliseconds.
 
     Raises:
         Malformed: The token file is not private.

@@ -43,13 +43,20 @@ class SpanListener(Protocol):
     """Receives each span once its children are known."""
 
     def tell_way(self, edge: Edge, span: TraceSpan, own_ms: float, *, failed: bool) -> None:
-        """Record that ``span`` made a call over ``edge`` and spent ``own_ms`` in transit."""
+        """Record that ``span`` made a call from one service to another, as given by ``edge``.
+
+        ``own_ms`` is the time that the call took outside the callee, for example in the network.
+        """
         ...
 
     def tell_work(
         self, operation: Operation, span: TraceSpan, own_ms: float | None, *, failed: bool
     ) -> None:
-        """Record a span's self time (None if it called other services) and whether it failed itself."""
+        """Record the time ``own_ms`` that a span spent outside its children, and whether it failed.
+
+        ``own_ms`` is None if the span called other services. ``failed`` excludes errors that a
+        child explains.
+        """
         ...
 
     def tell_entry(self, operation: Operation, span: TraceSpan, called: Sequence[str]) -> None:
@@ -71,7 +78,7 @@ class _PendingSpan:
 
 
 class SpanJoin:
-    """Joins spans, which must be added in order of end time, and reports them to ``heard``."""
+    """Matches spans with their parents and reports them to a listener. Add them in order of end time."""
 
     def __init__(self, heard: SpanListener) -> None:
         self.heard = [heard]
@@ -83,7 +90,7 @@ class SpanJoin:
         self._newest_s = float("-inf")
 
     def add(self, span: TraceSpan) -> None:
-        """Add a finished span. It is reported after the grace period for its children."""
+        """Add a finished span. It is reported five seconds later, so that its child spans can arrive."""
         kept = _PendingSpan(span)
         self._newest_s = max(self._newest_s, kept.end_s)
         self._ended.append(kept)

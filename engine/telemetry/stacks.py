@@ -91,12 +91,15 @@ class Stack:
 
 @lru_cache(maxsize=4_096)
 def introduces_next_line(template: str) -> bool:
-    """Check whether a template only introduces the following lines, by ending in a colon."""
+    """Check whether a log template ends in a colon, and so only introduces the lines after it."""
     return _LEADS_ON.search(template) is not None
 
 
 def stack_within_limit(text: str) -> str:
-    """Return multi-line ``text``, with its middle removed if it is too long; "" for a single line."""
+    """Return the stack trace ``text``, with its middle removed if it is too long.
+
+    Return an empty string if ``text`` is a single line, which is not a stack trace.
+    """
     if "\n" not in text.strip():
         return ""
     if len(text) <= MAX_STACK:

@@ -88,7 +88,10 @@ _ESCAPED = re.compile(r'\\(["\\])')
 
 
 def structured_message(line: str, nested: int = MAX_NESTING) -> str:
-    """Return a structured line's message, prefixed with ``ERROR:`` for errors. Others are unchanged."""
+    """Return the message of a JSON or ``key=value`` log line, prefixed with ``ERROR:`` for an error.
+
+    Any other line is returned unchanged.
+    """
     start = line.lstrip()[:1]
     found = fields_in(line) if start == "{" else pairs_in(line) if "=" in line else {}
     if not found:
@@ -202,9 +205,10 @@ def pairs_in(line: str) -> Mapping[str, object]:
 
 
 def _behind_context(line: str, end: int) -> dict[str, object]:
-    """Return the logger's pairs after ``end``, for lines with context between the time and the level.
+    """Return the logger's ``key=value`` fields in ``line`` after the offset ``end``.
 
-    A line that is not all pairs, or repeats a key, may contain user input and gives no pairs.
+    This handles lines that have other fields between the timestamp and the level. A line that is
+    not all pairs, or repeats a key, may contain user input and gives no fields.
     """
     pairs: dict[str, object] = {}
     while (pair := _PAIR.match(line, end)) is not None and pair[1].lower() not in pairs:

@@ -74,7 +74,7 @@ _SPLIT = re.compile(r"[\s,;=|]+|(?<=[:\[\](){}])|(?=[\[\](){}])")
 
 
 class Template(NamedTuple):
-    """A log template: its number in the miner and its text."""
+    """A log template: its numeric ID and its text."""
 
     number: int
     text: str
@@ -93,7 +93,7 @@ class _Group:
 
 
 def normalize_numbers(line: str) -> str:
-    """Replace each whole number between words with the same constant.
+    """Replace each standalone integer in a log line with the same constant.
 
     Most similar lines then become identical, so cached results apply to all of them.
     """
@@ -141,11 +141,14 @@ class TemplateMiner:
         self._remembered: dict[str, int] = {}
 
     def number(self, line: str) -> int:
-        """Return the number of a line's template, or 0 if the tree is full and none matches."""
+        """Return the ID of a log line's template, or 0 if none matches and no more can be created."""
         return self.number_of_typed(mask_variables(line))
 
     def number_of_typed(self, form: str) -> int:
-        """Return the template number of an already redacted and masked line, or 0 if there is no room."""
+        """Return the template ID of ``form``, a log line that is already redacted and masked.
+
+        Return 0 if no template matches and no more can be created.
+        """
         form = form[: MAX_WORDS * _WORD_LIMIT]
         known = self._remembered.get(form)
         if known is None:
@@ -156,7 +159,7 @@ class TemplateMiner:
         return known
 
     def text(self, number: int) -> str:
-        """Return the current text of the template with this number."""
+        """Return the current text of the log template with the ID ``number``."""
         return " ".join(self._groups[number - 1].words) if number else ANY
 
     def __len__(self) -> int:
@@ -187,7 +190,7 @@ class TemplateMiner:
         return group.number
 
     def _branch(self, words: list[str]) -> tuple[int, str]:
-        """Return the tree key for a line: its word count and its first constant word."""
+        """Return the key that selects a log line's candidate templates: word count and first fixed word."""
         length = len(words)
         first = next((word for word in words[:3] if not word.startswith("<")), ANY)
         if (length, first) not in self._tree:
@@ -198,7 +201,10 @@ class TemplateMiner:
 
 
 def _similarity(template: list[str], words: list[str]) -> float:
-    """Return the share of matching words. A placeholder in the template counts as half a match."""
+    """Return the fraction of a log line's ``words`` that match ``template``.
+
+    A placeholder in the template counts as half a match.
+    """
     if not words:
         return 1.0
     same = sum(1.0 if a == b else 0.5 * (a == ANY) for a, b in zip(template, words, strict=True))

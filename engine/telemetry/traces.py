@@ -1,4 +1,4 @@
-"""Per-bin statistics of joined spans: self time, transit time, requests and their calls. No I/O."""
+"""Statistics from traces, in 15-second time bins: requests, calls and their durations. No I/O."""
 
 from collections.abc import Sequence
 from typing import NamedTuple, TypeVar
@@ -22,7 +22,7 @@ KeyT = TypeVar("KeyT", Operation, Edge, OperationCall)
 
 
 class TraceStatistics:
-    """Counts of operations and calls. Spans must be added in order of end time."""
+    """Counts and durations of the operations and calls in traces. Add spans in order of end time."""
 
     def __init__(self) -> None:
         self.join = SpanJoin(self)
@@ -42,17 +42,17 @@ class TraceStatistics:
         return self.join.dropped + self._overflowed
 
     def add(self, span: TraceSpan) -> None:
-        """Add a finished span. It is counted after the grace period for its children."""
+        """Add a finished span. It is counted five seconds later, so that its child spans can arrive."""
         self.join.add(span)
 
     def tell_way(self, edge: Edge, span: TraceSpan, own_ms: float, *, failed: bool) -> None:
-        """Count one call and its transit time."""
+        """Count one call between two services, with the time ``own_ms`` spent outside the callee."""
         self._count(self.gaps, edge, span, own_ms, failed=failed)
 
     def tell_work(
         self, operation: Operation, span: TraceSpan, own_ms: float | None, *, failed: bool
     ) -> None:
-        """Count one operation and its self time."""
+        """Count one run of ``operation``, with the time ``own_ms`` spent outside its child spans."""
         self._count(self.work, operation, span, own_ms, failed=failed)
 
     def tell_entry(self, operation: Operation, span: TraceSpan, called: Sequence[str]) -> None:

@@ -91,7 +91,10 @@ class UnknownServices:
                 self._of(name).take(sent)
 
     def is_heard(self, service: str, stranger: UnknownService) -> bool:
-        """Check whether ``service`` already sends, under a known name, a record type of ``stranger``."""
+        """Check whether ``service`` already sends the same type of telemetry as the unknown ``stranger``.
+
+        The types are spans, metrics, logs and alerts.
+        """
         return any(service in self._speak[kind] for kind in stranger.count)
 
     def _of(self, name: str) -> UnknownService:

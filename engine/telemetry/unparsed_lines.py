@@ -58,7 +58,10 @@ class UnparsedLineTracker:
         self._add(_Form("", (_fields(line) if is_object else mask(text))[:MAX_EXAMPLE_CHARACTERS]))
 
     def worst(self) -> tuple[str, str]:
-        """Return a description of the most frequent format and the fix, or two empty strings."""
+        """Describe the most frequent log line format that was not understood, and suggest a setting.
+
+        Return two empty strings if there is nothing to report.
+        """
         # Dropped lines take priority, because lines without a level are still used.
         found = max(self._counts.items(), key=lambda it: (bool(it[0].setting), it[1]), default=None)
         if found is None or (found[1] < MIN_LINES_TO_REPORT and not found[0].setting):

@@ -27,7 +27,10 @@ class UpstreamLineTracker:
         """For each proxy, the number of characters that may still follow in an open quote."""
 
     def speaker(self, service: ServiceName, line: str) -> ServiceName:
-        """Return the service that wrote the next ``line`` of the log of ``service``."""
+        """Return the service that produced ``line`` in the log of ``service``.
+
+        That is the upstream service if ``service`` is a proxy that is quoting its error output.
+        """
         behind = self._behind.get(service)
         if behind is None:
             return service

@@ -28,9 +28,9 @@ class LogWriterResolver:
         self._known: dict[str, str] = {}
 
     def of(self, name: str, *, goes_on: bool) -> str:
-        """Return the service that wrote a line with the prefix ``name``, or "" for another program.
+        """Return the service that wrote a log line with the prefix ``name``, or "" for another program.
 
-        A continuation line (``goes_on``) without a name belongs to the previous line's writer.
+        Set ``goes_on`` for a continuation line. Without a prefix, it belongs to the previous line's writer.
         """
         if name:
             program = name.partition("[")[0]

@@ -77,10 +77,12 @@ def require_not_paused(cloud: AwsAccountClient, place: Environment) -> None:
 def deployment_locks(
     shelf: DeployRunStore, standing: CurrentDeployment
 ) -> Generator[threading.Event]:
-    """Hold the local and account deployment locks. Yield an event that is set if the lock is lost.
+    """Hold the deployment locks on this machine and in the AWS account.
+
+    Yield an event that is set if the account's lock is lost.
 
     Raises:
-        Held: Another deployment is in progress.
+        DeployLockHeld: Another deployment is in progress.
         Malformed: An earlier deployment is unfinished.
     """
     cloud = standing.cloud
@@ -110,9 +112,9 @@ class EnvironmentPauser:
         tell: Callable[[str], None],
         lost: threading.Event,
     ) -> None:
-        """Prepare the steps.
+        """Plan the steps that pause or resume the environment ``place``.
 
-        No further step starts once ``lost`` signals that the lock was lost.
+        ``lost`` is an event that is set if the deployment lock is lost. No further step starts after that.
         """
         self._place = place
         self._cloud: AwsAccountClient = standing.cloud
@@ -154,7 +156,7 @@ class EnvironmentPauser:
     # --- tasks ----------------------------------------------------------------------------------
 
     def _scale(self, step: PauseStep, *, awake: bool) -> None:
-        """Stop or start the tasks of one step, and wait until all of them have done so."""
+        """Start (if ``awake``) or stop the ECS tasks of one step, and wait until all have done so."""
         self._go_on_only_alone()
         began, before = time.monotonic(), -1
         self._tell(f"{step.name}: told to {'start' if awake else 'end'}")
@@ -225,9 +227,9 @@ class EnvironmentPauser:
             raise CloudFailed(f"{stack.name} is in {fact.status}: {why}")
 
     def _tell_of_gateways(self, line: DeployProgress) -> None:
-        """Report only NAT gateway events, which take minutes, and failures.
+        """Print a CloudFormation event if it concerns a NAT gateway or is a failure.
 
-        Nothing else changes.
+        The gateways take minutes, and are the only resources that change.
         """
         if line.kind == GATEWAY or line.status.endswith("_FAILED"):
             self._tell(progress_line(line))

@@ -145,7 +145,7 @@ def _print_line(line: str) -> None:
 
 
 def manual_steps(names: ResourceNames, way: TunnelNetwork, port: int) -> Iterator[str]:
-    """Yield the AWS CLI commands that are equivalent to this command. No I/O."""
+    """Yield the AWS CLI commands that open the tunnel to the engine by hand. No I/O."""
     cluster = names.tunnel
     task = run_task_request(names, way, port)
     yield "# 1. a task that screens reach the engine through; its answer has the TASK's id"

@@ -117,7 +117,7 @@ def request_from_args(args: argparse.Namespace, kind: DeployKind) -> "Deployment
 def _validate_request(
     args: argparse.Namespace, place: Environment, shelf: DeployRunStore, kind: DeployKind
 ) -> None:
-    """Reject a request that is not allowed, before a run starts."""
+    """Reject a deploy command that is not allowed or lacks its ``--confirm``, before anything starts."""
     from infra.environments import DeployApprovalPolicy
 
     if kind is DeployKind.DESTROY and place.protected:
@@ -138,7 +138,7 @@ def _validate_request(
 def _report_outcome(
     args: argparse.Namespace, place: Environment, run: DeployRunState, folder: DeployRunDirectory
 ) -> int:
-    """Print the result of a run and return its exit code."""
+    """Print the result of a deployment run and return the command's exit code."""
     if args.json is not None:
         _write_json(args.json, {"run": run, "folder": str(folder.path)})
     if folder.plan.exists() and run.phase is DeployPhase.APPROVAL:
@@ -160,7 +160,7 @@ def _report_outcome(
 
 
 def _latest_run_status(shelf: DeployRunStore) -> str:
-    """Describe the state of the latest run, for use after an interruption."""
+    """Describe the state of the latest deployment run, to show after an interruption."""
     folder = shelf.newest()
     if folder is None:
         return "nothing was begun"
@@ -177,7 +177,10 @@ def _latest_run_status(shelf: DeployRunStore) -> str:
 
 
 def _approval_prompt(place: Environment) -> "ApprovalPrompt":
-    """Return a function that prompts for approval, or returns None if there is no terminal."""
+    """Return a function that asks the user to approve a deployment plan.
+
+    That function returns None if there is no terminal.
+    """
 
     def ask(plan: DeployPlan, digest: str) -> DeployApproved | DeployStopped | None:
         if not (sys.stdin.isatty() and sys.stdout.isatty()):
@@ -310,7 +313,7 @@ def _history(args: argparse.Namespace, shelf: DeployRunStore) -> int:
 
 
 def began_at(folder: DeployRunDirectory) -> str:
-    """Return the start time of a run as a UTC string."""
+    """Return the start time of a deployment run as a UTC string."""
     lines = folder.lines()
     at_ms = lines[0].at_ms if lines else 0
     return datetime.fromtimestamp(at_ms / 1000, UTC).strftime("%Y-%m-%d %H:%M:%SZ")

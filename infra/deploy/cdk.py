@@ -37,7 +37,7 @@ class CdkRunner:
     """Runs CDK commands with one set of environment variables and one log file."""
 
     def __init__(self, environment: Mapping[str, str], log: Path) -> None:
-        """Use the variables in ``environment`` for the target's credentials, region and endpoints."""
+        """Store the environment variables that give the CDK its credentials, region and endpoints."""
         self._environment = {
             **os.environ,
             **environment,

@@ -309,7 +309,10 @@ class AwsAccountClient:
     # --- alarms and drift -------------------------------------------------------------------------
 
     def ringing(self, prefix: str) -> tuple[list[str], int]:
-        """Return the firing alarms whose names start with ``prefix``, and the total with that prefix."""
+        """Return the names of the firing CloudWatch alarms, and the total number of alarms.
+
+        Only alarms whose names start with ``prefix`` are included.
+        """
         ringing, count = [], 0
         try:
             for page in (

@@ -65,7 +65,7 @@ def open_deployment_context(
     tell: Callable[[str], None],
     ask: ApprovalPrompt,
 ) -> DeploymentContext:
-    """Verify the target and create everything that a deployment run needs.
+    """Verify the AWS account, and create the client and runner that a deployment needs.
 
     Raises:
         WrongTarget: The credentials or endpoint do not match the environment ``place``.
@@ -122,7 +122,9 @@ def open_deployment_context(
 
 
 def connect_to_account(place: Environment, shelf: DeployRunStore) -> AwsAccountClient:
-    """Return a client for the account of ``place``, or for the emulator if that is already running.
+    """Return an AWS client for the environment ``place``.
+
+    For the local environment, the client connects to the emulator, which must already be running.
 
     Raises:
         Malformed: The emulator is not running.
@@ -136,7 +138,7 @@ def connect_to_account(place: Environment, shelf: DeployRunStore) -> AwsAccountC
 
 
 def current_deployment(place: Environment, shelf: DeployRunStore) -> CurrentDeployment:
-    """Return the current deployment of ``place``, without changing or starting anything in it.
+    """Return the current deployment of the environment ``place``, without changing anything.
 
     Raises:
         Malformed: Nothing is deployed there.
@@ -152,7 +154,7 @@ def current_deployment(place: Environment, shelf: DeployRunStore) -> CurrentDepl
 def check_health_and_drift(
     place: Environment, shelf: DeployRunStore, told: Callable[[DeployCheckResult], None]
 ) -> HealthReport:
-    """Run the health checks and drift detection on the current deployment of ``place``.
+    """Run the health checks and CloudFormation drift detection on the environment ``place``.
 
     Raises:
         Malformed: Nothing is deployed there.
@@ -183,7 +185,7 @@ def stop_emulator(shelf: DeployRunStore) -> None:
 
 
 def _verify_account(place: Environment, cloud: AwsAccountClient) -> None:
-    """Verify that ``cloud`` is connected to the account of ``place``.
+    """Verify that the client ``cloud`` is connected to the AWS account of the environment ``place``.
 
     Raises:
         WrongTarget: The account differs or the credentials are invalid. The message gives the fix.

@@ -163,7 +163,10 @@ def _task_usd(service: dict[str, Any], resources: dict[str, dict[str, Any]]) -> 
 
 
 def _number(value: object, otherwise: float) -> float:
-    """Return a property as a number of at least 0, or ``otherwise`` if it is a reference or invalid."""
+    """Convert a template property to a non-negative number.
+
+    Return ``otherwise`` if the property is a CloudFormation reference or is invalid.
+    """
     if not isinstance(value, int | float | str):
         return otherwise
     try:

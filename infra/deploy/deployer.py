@@ -1,7 +1,7 @@
-"""Deployment support for the engine: shows the journals and runs ``main.py deploy`` on request.
+"""Lets UI clients see deployment status and start ``main.py deploy`` through the engine.
 
-Each run is a separate process in its own session, so it continues if the panel, console or engine
-exits. The panel and the command line read the same journal and therefore always agree.
+Each deployment is a separate process in its own session, so it continues if the UI or the engine
+exits. The UI and the command line read the same deployment journal and therefore always agree.
 """
 
 import asyncio
@@ -52,7 +52,10 @@ class _StartedCommand(NamedTuple):
 
 
 class LocalDeployer:
-    """Implementation of ``engine.stream.deploy_commands.Deployer`` for the local user's environments."""
+    """Reports deployment status and starts deploy commands for the local user's environments.
+
+    Implements ``engine.stream.deploy_commands.Deployer``.
+    """
 
     def __init__(self, root: Path | None = None) -> None:
         self._root = root or default_root()
@@ -67,7 +70,7 @@ class LocalDeployer:
         return self._rows
 
     async def run(self) -> None:
-        """Poll the journals twice a second."""
+        """Refresh each environment's deployment status twice a second, until cancelled."""
         while True:
             await asyncio.to_thread(self.look)
             await asyncio.sleep(POLL_INTERVAL_S)
@@ -159,7 +162,10 @@ def _change_fingerprint(shelf: DeployRunStore) -> tuple[object, ...]:
 
 
 def _last_output(shelf: DeployRunStore, ordered: _StartedCommand) -> str:
-    """Return a command's latest output line while it runs, or if it failed before starting a run."""
+    """Return the latest output line of a deploy command, to show as its status.
+
+    Return ``""`` once the command has succeeded, or has failed after recording a deployment run.
+    """
     code = ordered.process.poll()
     newest = shelf.newest()
     if code == 0 or (code is not None and newest is not None and newest.number > ordered.newest):

@@ -25,10 +25,14 @@ class StackEventFollower:
         expected_s: Mapping[str, float],
         told: Callable[[DeployProgress], None],
     ) -> None:
-        """Follow ``stacks`` and pass their progress to ``told``.
+        """Prepare to follow the CloudFormation events of ``stacks``.
 
-        For each stack, ``planned`` has the planned resources (ID and type) and ``expected_s`` has
-        the duration of its last deployment.
+        Args:
+            cloud: The AWS client.
+            stacks: The names of the stacks.
+            planned: For each stack, the logical ID and type of each resource that will change.
+            expected_s: For each stack, the duration of its last deployment.
+            told: The callback that receives each progress update.
         """
         self._cloud = cloud
         self._told = told
@@ -42,7 +46,10 @@ class StackEventFollower:
         self._seen: dict[str, StackStatus] = {}
 
     def __call__(self, facts: Sequence[StackStatus]) -> None:
-        """Report the new events of the stacks that, according to ``facts``, changed or are in progress."""
+        """Report new CloudFormation events, given the stacks' current statuses in ``facts``.
+
+        A stack is skipped if its status is unchanged and no operation is in progress.
+        """
         for stack in self._stacks:
             fact = next((fact for fact in facts if fact.name == stack.name), None)
             if fact is not None and fact == self._seen.get(stack.name) and not is_in_progress(fact):

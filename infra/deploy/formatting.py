@@ -51,7 +51,10 @@ def finding_line(finding: DeployCheckResult) -> str:
 
 
 def summarise_checks(findings: Sequence[DeployCheckResult]) -> str:
-    """Summarise the checks by verdict, and name those that only verified the control plane."""
+    """Summarise health check results as a count per verdict.
+
+    Also name the checks that confirmed only that a resource exists, not that it works.
+    """
     counts = [
         f"{sum(finding.verdict is verdict for finding in findings)} {verdict.value}"
         for verdict in DeployCheckVerdict
@@ -76,7 +79,7 @@ def progress_line(line: DeployProgress) -> str:
 
 
 def transition_line(before: DeployRunState, after: DeployRunState) -> str:
-    """Format a run's transition from one phase to the next."""
+    """Format a deployment run's transition from one phase to the next."""
     said = f"run {after.number}: {before.phase.value} → {after.phase.value}"
     if after.phase is DeployPhase.APPROVAL:
         return f"{said}, plan {after.plan[:SHORT_DIGEST_LENGTH]}, {after.changes} changes, {after.dangers} dangers"
@@ -87,7 +90,7 @@ def transition_line(before: DeployRunState, after: DeployRunState) -> str:
 
 
 def run_line(run: DeployRunState, began: str) -> str:
-    """Format one run for the run history."""
+    """Format one deployment run as a line of the deployment history."""
     mark = "●" if run.well else ("○" if not run.over else "✖")
     if run.phase is DeployPhase.ROLLED_BACK and not run.well:
         mark = "▲"

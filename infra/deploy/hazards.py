@@ -1,7 +1,8 @@
-"""Finds the hazards that a user should review before approving a plan. No I/O.
+"""Finds the risks that a user should review before approving a deployment plan. No I/O.
 
-Replacements are detected from ``AgentReplacementRequest`` and ``PolicyAction``. A conditional replacement is
-only a warning, because CloudFormation itself cannot predict it (aws-cdk issue 30546).
+Resource replacements are detected from the change set's ``Replacement`` and ``PolicyAction``
+fields. A conditional replacement is only a warning, because CloudFormation itself cannot predict it
+(aws-cdk issue 30546).
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -44,7 +45,7 @@ Template = dict[str, Any]
 
 
 def ineffective_settings(owner: AccountSettings) -> tuple[Hazard, ...]:
-    """Return a note for each of the owner's settings that has no effect."""
+    """Return a note for each setting in ``accounts.toml`` that has no effect."""
     why = "bedrock_agents has no effect, and no agents are made: take it out of accounts.toml"
     return (Hazard(HazardLevel.NOTE, "setting", "", "", why),) if owner.bedrock_agents else ()
 

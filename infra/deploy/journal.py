@@ -48,7 +48,7 @@ class DeployProgress(msgspec.Struct, frozen=True, tag_field="event", tag="progre
 
 
 class DeployJournalLine(msgspec.Struct, frozen=True):
-    """One line of a journal."""
+    """One line of a deployment's journal: a timestamped event or progress update."""
 
     at_ms: int
     """Unix milliseconds."""
@@ -82,7 +82,7 @@ class DeployRunDirectory:
 
     @property
     def plan(self) -> Path:
-        """Path of the plan to approve (JSON)."""
+        """Path of the JSON file with the deployment plan that the user approves."""
         return self.path / "plan.json"
 
     @property
@@ -97,7 +97,7 @@ class DeployRunDirectory:
 
     @property
     def number(self) -> int:
-        """The run's number."""
+        """The deployment run's sequence number."""
         return int(self.path.name)
 
     def append(self, line: DeployJournalLine) -> None:
@@ -154,7 +154,7 @@ class DeployRunDirectory:
             file.truncate(data.rfind(b"\n") + 1)
 
     def run(self) -> DeployRunState:
-        """Replay the journal and return the run's current state.
+        """Replay the journal and return the deployment run's current state.
 
         Raises:
             Malformed: The journal is unreadable, or is not a valid event sequence for one run.
@@ -167,7 +167,7 @@ class DeployRunDirectory:
 
 
 class _KnownGoodRuns(msgspec.Struct, frozen=True):
-    """The numbers of the known good runs, newest first."""
+    """The sequence numbers of the deployments that passed all checks, newest first."""
 
     numbers: tuple[int, ...]
 
@@ -181,7 +181,7 @@ class DeployRunStore:
 
     @property
     def path(self) -> Path:
-        """The environment's directory."""
+        """The local directory that holds this environment's deployment records."""
         return self.root / self.environment
 
     @property
@@ -201,20 +201,20 @@ class DeployRunStore:
 
     @property
     def baseline(self) -> Path:
-        """Path of the health check latencies of the last good run (JSON)."""
+        """Path of the JSON file with the health check latencies of the last successful deployment."""
         return self.path / "baseline.json"
 
     def make(self) -> "DeployRunStore":
-        """Create the environment's directory and return ``self``."""
+        """Create the directory for this environment's deployment records and return ``self``."""
         (self.path / "runs").mkdir(mode=0o700, parents=True, exist_ok=True)
         return self
 
     def folder(self, number: int) -> DeployRunDirectory:
-        """Return the directory of run ``number``."""
+        """Return the directory of the deployment run with the sequence number ``number``."""
         return DeployRunDirectory(self.path / "runs" / str(number))
 
     def numbers(self) -> list[int]:
-        """Return the numbers of the stored runs, oldest first."""
+        """Return the sequence numbers of the stored deployment runs, oldest first."""
         try:
             names = [entry.name for entry in (self.path / "runs").iterdir()]
         except OSError:
@@ -222,12 +222,12 @@ class DeployRunStore:
         return sorted(int(name) for name in names if name.isdigit())
 
     def newest(self) -> DeployRunDirectory | None:
-        """Return the directory of the latest run, or None if there is none."""
+        """Return the directory of the latest deployment run, or None if there is none."""
         numbers = self.numbers()
         return self.folder(numbers[-1]) if numbers else None
 
     def runs(self) -> Iterator[tuple[DeployRunDirectory, DeployRunState]]:
-        """Yield the directory and state of each run with a readable journal, newest first."""
+        """Yield the directory and state of each deployment run with a readable journal, newest first."""
         for number in reversed(self.numbers()):
             folder = self.folder(number)
             try:
@@ -236,14 +236,17 @@ class DeployRunStore:
                 continue
 
     def new(self, at_least: int = 1) -> DeployRunDirectory:
-        """Create and return the directory for the next run."""
+        """Create and return the directory for the next deployment run, numbered ``at_least`` or higher."""
         numbers = self.numbers()
         folder = self.folder(max([at_least, *(number + 1 for number in numbers[-1:])]))
         folder.path.mkdir(mode=0o700)
         return folder
 
     def durations_s(self, before: int) -> dict[str, float]:
-        """Return each stack's duration in the last run before ``before`` that changed any stack."""
+        """Return how many seconds each stack took to deploy last time.
+
+        The times come from the latest deployment run that changed a stack and is numbered below ``before``.
+        """
         for number in reversed(self.numbers()):
             if number >= before:
                 continue
@@ -262,10 +265,12 @@ class DeployRunStore:
     # --- the last good assembly -----------------------------------------------------------------
 
     def goods(self) -> list[int]:
-        """Return the known good runs whose assemblies are still stored, newest first.
+        """Return the sequence numbers of the successful deployments that can be rolled back to.
+
+        The newest comes first. A deployment is listed only while its CDK assembly is still stored.
 
         Raises:
-            Malformed: The list of known good runs is unreadable.
+            Malformed: The list of known good deployments is unreadable.
         """
         file = self.path / "good.json"
         try:
@@ -277,18 +282,18 @@ class DeployRunStore:
         return [number for number in numbers if self.folder(number).assembly.is_dir()]
 
     def good(self) -> int:
-        """Return the number of the last known good run, or 0 if there is none."""
+        """Return the sequence number of the last known good deployment, or 0 if there is none."""
         return next(iter(self.goods()), 0)
 
     def before(self, good: int, wanted: int) -> int:
-        """Return the target run for a manual rollback.
+        """Return the sequence number of the deployment that a manual rollback should restore.
 
         Args:
-            good: The last known good run.
-            wanted: The run that the user requested, or 0 for none.
+            good: The number of the last known good deployment.
+            wanted: The number that the user requested, or 0 to choose automatically.
 
         Raises:
-            Malformed: The requested run's assembly is not stored.
+            Malformed: The requested deployment's CDK assembly is not stored.
         """
         goods = self.goods()
         if wanted:
@@ -301,22 +306,22 @@ class DeployRunStore:
         return next((number for number in goods if number != good), good) if went_well else good
 
     def keep(self, run: DeployRunState) -> None:
-        """Record ``run`` as known good, and delete assemblies that are no longer rollback targets."""
+        """Record the deployment ``run`` as known good, and delete CDK assemblies too old to roll back to."""
         goods = [run.number, *(number for number in self.goods() if number != run.number)]
         goods = goods[:MAX_KEPT_GOOD_RUNS]
         write_durably(self.path / "good.json", msgspec.json.encode(_KnownGoodRuns(tuple(goods))))
         self.prune(set(goods))
 
     def forget(self) -> None:
-        """Delete the known good list and the health data after the environment has been destroyed."""
+        """Delete the list of known good deployments and the health data, after a destroy."""
         (self.path / "good.json").unlink(missing_ok=True)
         self.baseline.unlink(missing_ok=True)
         self.health.unlink(missing_ok=True)
 
     def prune(self, wanted: set[int]) -> None:
-        """Delete old runs, and the assemblies of all but the latest run.
+        """Delete the oldest deployment records, and the CDK assemblies of all but the latest deployment.
 
-        Keep the runs in ``wanted``.
+        Deployments whose sequence numbers are in ``wanted`` are kept complete.
         """
         numbers = self.numbers()
         for number in numbers[:-MAX_KEPT_RUNS]:

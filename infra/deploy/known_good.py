@@ -60,7 +60,9 @@ class KnownGoodStore:
         return self._cloud.client("s3")
 
     def find(self, target: str, tell: Callable[[str], None]) -> int:
-        """Return the number of the run to roll back to, downloading it from S3 if it is not local.
+        """Return the sequence number of the last known good deployment, or 0 if there is none.
+
+        Its CDK assembly is downloaded from S3 if this machine does not have it.
 
         Raises:
             Malformed: The record in S3 or on this machine is invalid.
@@ -81,7 +83,7 @@ class KnownGoodStore:
         return folder.number
 
     def keep(self, run: DeployRunState, folder: DeployRunDirectory, now_ms: int) -> None:
-        """Record ``run`` as the last known good one, first in S3 and then locally.
+        """Record ``run`` as the last known good deployment, first in S3 and then locally.
 
         Raises:
             ClientError: The upload failed.
@@ -96,7 +98,7 @@ class KnownGoodStore:
             write_durably(self._shelf.baseline, msgspec.json.encode(report.measured_ms))
 
     def forget(self) -> None:
-        """Delete the known good record after the environment has been destroyed."""
+        """Delete the record of the last known good deployment, after the environment is destroyed."""
         if bucket := self.bucket:
             self._s3.delete_object(Bucket=bucket, Key=f"{self.prefix}/good.json")
         self._shelf.forget()
@@ -105,7 +107,7 @@ class KnownGoodStore:
 def _import_run(
     folder: DeployRunDirectory, record: KnownGoodRecord, environment: str, target: str
 ) -> None:
-    """Write a minimal local journal for a run that was made on another machine."""
+    """Write a minimal local journal for a deployment that was made from another machine."""
     began = DeployStarted(
         number=folder.number,
         kind=DeployKind.APPLY,

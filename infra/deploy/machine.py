@@ -1,8 +1,8 @@
 """The state machine of a deployment run, whose state is the replay of its journal. No I/O.
 
-``step(run, event)`` returns the state after an event and the next action. The action depends only
-on the state, so a process can resume a crashed run by replaying the journal. The action may already
-have been executed before the crash, so every action must be idempotent.
+``apply_event(run, event)`` returns the state after an event and the next action. The action depends
+only on the state, so a process can resume a crashed run by replaying the journal. The action may
+already have been executed before the crash, so every action must be idempotent.
 
 The phases of an ``apply``::
 
@@ -112,7 +112,7 @@ class WatchAlarms:
 
 @dataclass(frozen=True)
 class RollBackToKnownGood:
-    """Action: deploy the assembly of the known good run."""
+    """Action: roll back by redeploying the CDK assembly of the last known good deployment."""
 
     good: int
     again: bool
@@ -126,7 +126,7 @@ class DestroyStacks:
 
 @dataclass(frozen=True)
 class RunFinished:
-    """No action, because the run has ended."""
+    """Marker that there is no next action, because the deployment run has ended."""
 
 
 DeployAction = (
@@ -144,7 +144,7 @@ DeployAction = (
 
 
 def next_action(run: DeployRunState) -> DeployAction:
-    """Return the next action, which depends only on the run's state."""
+    """Return the next step of a deployment run, which depends only on the run's state."""
     match run.phase:
         case DeployPhase.PREFLIGHT:
             return RunPreflight()
@@ -177,7 +177,7 @@ def next_action(run: DeployRunState) -> DeployAction:
 
 
 def initial_state(event: DeployStarted) -> DeployRunState:
-    """Return the initial state of the run that ``event`` starts."""
+    """Return the initial state of the deployment run that ``event`` starts."""
     return DeployRunState(
         number=event.number,
         kind=event.kind,
@@ -351,7 +351,7 @@ def _after_recheck(run: DeployRunState, findings: tuple[DeployCheckResult, ...])
 
 
 def _start_rollback(run: DeployRunState, reason: str) -> DeployRunState:
-    """Enter the rollback phase, or fail if there is no known good run."""
+    """Move a deployment to the rollback phase, or fail it if there is no good deployment to restore."""
     if run.good:
         return _with(run, phase=DeployPhase.ROLLBACK, reason=reason, rollbacks=run.rollbacks + 1)
     return _with(

@@ -120,9 +120,9 @@ def pause_state_of(wanted: Mapping[str, int]) -> PauseState:
 
 
 def without_gateways(template: Template) -> Template:
-    """Return the template without NAT gateways and their routes.
+    """Return the CloudFormation template without its NAT gateways and their routes.
 
-    IP addresses stay for the resume.
+    The Elastic IP addresses are kept, so that resuming the environment can reuse them.
     """
     resources: Mapping[str, Template] = template.get("Resources", {})
     gone = {name for name, resource in resources.items() if resource.get("Type") == GATEWAY}

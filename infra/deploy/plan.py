@@ -69,7 +69,7 @@ class StackPlan(msgspec.Struct, frozen=True):
 
 
 class CostItem(msgspec.Struct, frozen=True):
-    """One line of the monthly idle cost breakdown."""
+    """One resource type's line in the monthly cost estimate for an idle environment."""
 
     what: str
     count: int
@@ -79,9 +79,10 @@ class CostItem(msgspec.Struct, frozen=True):
 
 
 class IdleCostEstimate(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The cost of idle resources, in US dollars per month at list price.
+    """The cost of an environment's idle resources, in US dollars per month at list price.
 
-    Fields with default values are not serialised, so plans made before ``parts`` existed keep their digest.
+    Fields with default values are not serialised, so adding such a field does not change the digest
+    of older plans.
     """
 
     before_usd: float
@@ -96,7 +97,7 @@ class IdleCostEstimate(msgspec.Struct, frozen=True, omit_defaults=True):
 
     @property
     def paused_usd(self) -> float:
-        """The part of ``after_usd`` that remains while the environment is paused."""
+        """The monthly cost in dollars that remains while the environment is paused."""
         return sum(part.paused_usd for part in self.parts)
 
 
@@ -117,12 +118,15 @@ class DeployPlan(msgspec.Struct, frozen=True):
         return sum(len(stack.changes) for stack in self.stacks)
 
     def at(self, level: HazardLevel) -> int:
-        """Return the number of hazards with the severity ``level``."""
+        """Return how many of the plan's risks have the severity ``level``."""
         return sum(hazard.level is level for hazard in self.hazards)
 
 
 def deploy_plan_digest(plan: DeployPlan) -> str:
-    """Return the hexadecimal digest that approves the plan. Saving and loading do not change it."""
+    """Return the plan's hexadecimal hash, which a user quotes to approve exactly this plan.
+
+    Saving and loading the plan do not change the hash.
+    """
     # Round-trip first, because an integer in a float field is written as an integer but read as a
     # float.
     kept = msgspec.json.decode(msgspec.json.encode(plan), type=DeployPlan)

@@ -1,4 +1,4 @@
-"""Builds a run's plan from its prepared change sets, and adds the hazards and the cost."""
+"""Builds a deployment plan from CloudFormation change sets, and adds its risks and cost."""
 
 from collections.abc import Mapping, Sequence
 from pathlib import Path
@@ -24,12 +24,12 @@ Template = dict[str, Any]
 
 
 def change_set_name(run: int) -> str:
-    """Return the name of the change sets of run ``run``."""
+    """Return the name of the CloudFormation change sets for the deployment numbered ``run``."""
     return f"incident-commander-run-{run}"
 
 
 def rollback_change_set_name(run: int) -> str:
-    """Return the name of the change sets that roll back run ``run``."""
+    """Return the name of the CloudFormation change sets that roll back the deployment numbered ``run``."""
     return f"{change_set_name(run)}-back"
 
 
@@ -102,7 +102,7 @@ def _build_plan(
     templates: Mapping[str, tuple[Template, Template]],
     before: dict[str, str],
 ) -> DeployPlan:
-    """Build the plan from the changes, with its hazards and cost."""
+    """Build the deployment plan from each stack's resource changes, and add its risks and cost."""
     plans = [
         StackPlan(name, _is_new(name, before), found) for name, found in changes.items() if found
     ]

@@ -47,9 +47,9 @@ class PreflightContext(NamedTuple):
 def run_preflight_checks(
     ground: PreflightContext, told: Callable[[DeployCheckResult], None] = lambda _: None
 ) -> tuple[DeployCheckResult, ...]:
-    """Run all checks in order.
+    """Run all pre-deployment checks in order and return their results.
 
-    Stop if the account check fails, to avoid querying a wrong account.
+    Stop if the AWS account check fails, to avoid querying a wrong account.
     """
     found = []
     for name, check in CHECKS.items():
@@ -187,7 +187,10 @@ def _check_account(ground: PreflightContext) -> PreflightResult:
 
 
 def _check_operators(ground: PreflightContext) -> PreflightResult:
-    """Check that an operator is configured to approve and freeze. Keys are fixed at bootstrap."""
+    """Check that at least one operator is configured who can approve fixes and freeze automation.
+
+    The initial operators' keys are set when the swarm is first started.
+    """
     place = ground.environment
     if place.owner.operators or place.emulated:
         return DeployCheckVerdict.OK, ", ".join(sorted(place.owner.operators)) or "whoever deploys"

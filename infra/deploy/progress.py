@@ -72,7 +72,7 @@ class StackProgress:
 
     @property
     def settled(self) -> bool:
-        """Whether the stack's operation has finished."""
+        """Whether the CloudFormation operation on the stack has finished."""
         return self.status.endswith(("_COMPLETE", "_FAILED")) and "CLEANUP" not in self.status
 
 

@@ -109,7 +109,7 @@ class DeployEvent(msgspec.Struct, frozen=True, tag_field="event"):
 
 
 class DeployStarted(DeployEvent, frozen=True, tag="began"):
-    """Event: a user requested the run."""
+    """Event: a user started a deployment run."""
 
     number: int
     kind: DeployKind
@@ -140,7 +140,7 @@ class AssemblySynthesised(DeployEvent, frozen=True, tag="synthesised"):
 
 
 class DeployPlanned(DeployEvent, frozen=True, tag="planned"):
-    """Event: the plan was created."""
+    """Event: the deployment plan was created."""
 
     plan: str
     """Hexadecimal digest of the plan, which an approval must give."""
@@ -169,7 +169,7 @@ class DeployHealthChecked(DeployEvent, frozen=True, tag="checked"):
 
 
 class BakeCompleted(DeployEvent, frozen=True, tag="baked"):
-    """Event: the bake period ended, or an alarm fired during it."""
+    """Event: the period of watching alarms after a deployment ended, or an alarm fired during it."""
 
     alarms: tuple[str, ...] = ()
     watched: int = 0
@@ -184,7 +184,7 @@ class DeployStepFailed(DeployEvent, frozen=True, tag="broke"):
 
 
 class DeployStopped(DeployEvent, frozen=True, tag="stopped"):
-    """Event: a user stopped the run, or a later run superseded it."""
+    """Event: a user stopped the deployment run, or a later run superseded it."""
 
     reason: str
 
@@ -220,12 +220,12 @@ class DeployRunState:
 
     @property
     def over(self) -> bool:
-        """Whether the run has ended."""
+        """Whether the deployment run has ended."""
         return self.phase in FINAL_PHASES
 
     @property
     def well(self) -> bool:
-        """Whether the run achieved what was requested."""
+        """Whether the requested plan, apply, rollback or destroy operation succeeded."""
         match self.kind:
             case DeployKind.PLAN:
                 return self.phase is DeployPhase.APPROVAL

@@ -63,10 +63,11 @@ def publish_runbooks(
 
 
 def sync_runbooks(cloud: AwsAccountClient, base: KnowledgeBaseTarget, folder: Path) -> str:
-    """Upload the changes in the directory ``folder``, start an ingestion job and return a summary.
+    """Upload the changed runbooks in ``folder`` to the Bedrock knowledge base and return a summary.
 
     Raises:
-        BotoCoreError, ClientError: AWS rejects a request, for example during another ingestion.
+        BotoCoreError, ClientError: AWS rejects a request, for example while an earlier upload is
+        being indexed.
         Malformed: The directory does not exist.
         OSError: A file is unreadable.
     """

@@ -93,7 +93,10 @@ class DeploymentRunner:
         tell: Callable[[str], None],
         ask: ApprovalPrompt,
     ) -> None:
-        """Set up the runner. ``steps`` creates the step executor from a progress callback."""
+        """Set up the deployment runner.
+
+        ``steps`` is a factory that takes a progress callback and returns the object that executes each step.
+        """
         self._place = environment
         self._shelf = shelf.make()
         self._cloud = cloud
@@ -108,12 +111,12 @@ class DeploymentRunner:
         self.run = DeployRunState()
 
     def conduct(self, desired: DeploymentRequest) -> DeployRunState:
-        """Start the requested run or resume an unfinished one.
+        """Start the requested deployment or resume an unfinished one.
 
-        Return it when it ends or needs approval.
+        Return its state when it ends or needs approval.
 
         Raises:
-            Held: Another process is deploying this environment.
+            DeployLockHeld: Another process is deploying this environment.
             Malformed: A journal or an assembly is unreadable.
             OSError: The journal cannot be written. The run stays at its last recorded event.
         """
@@ -158,9 +161,9 @@ class DeploymentRunner:
         self._tell(f"run {folder.number}: {describe_run(began)}")
 
     def _takes_up(self) -> bool:
-        """Resume the latest run if it is unfinished, or close it if the request supersedes it.
+        """Resume the latest deployment if it is unfinished, and return whether it was resumed.
 
-        Return whether the run was resumed.
+        An unfinished deployment is marked as stopped instead if the new request supersedes it.
         """
         folder = self._shelf.newest()
         if folder is None or not folder.events.exists():
@@ -210,7 +213,10 @@ class DeploymentRunner:
             self._happened(event)
 
     def _done(self, effect: DeployAction) -> AnyDeployEvent | None:
-        """Execute ``effect`` and return the resulting event, or None if it needs user approval."""
+        """Execute the deployment step ``effect`` and return the resulting event.
+
+        Return None if the step is still waiting for a user's approval.
+        """
         if isinstance(effect, RequestPlanApproval):
             return self._approval()
         if self._account_lock is not None and self._account_lock.lost.is_set():
@@ -245,7 +251,10 @@ class DeploymentRunner:
         self.folder.append(DeployJournalLine(_now_ms(), os.getpid(), what))
 
     def _lock_account(self) -> None:
-        """Acquire the account lock for the rest of the run, if the CDK's bucket exists yet."""
+        """Acquire the deployment lock in the AWS account, and hold it until the deployment ends.
+
+        Do nothing if the CDK's bucket, which stores the lock, does not exist yet.
+        """
         good = self._steps.good
         if self._account_lock is not None or not (bucket := good.bucket):
             return
@@ -288,7 +297,7 @@ def user_at_host() -> str:
 
 
 def describe_run(began: DeployStarted) -> str:
-    """Describe a run's operation, build and target in one line."""
+    """Describe a deployment's operation, build and target in one line."""
     return f"{began.kind.value} build {began.build} → {began.target}"
 
 

@@ -71,9 +71,10 @@ class ApplyStatus(StrEnum):
 
 
 def evaluate_apply(facts: Sequence[StackStatus]) -> tuple[ApplyStatus, str]:
-    """Return the overall progress of a plan's stacks and, if they failed, the reason.
+    """Return the overall progress of a deployment's stacks and, if they failed, the reason.
 
-    An executed change set no longer exists, so its absence distinguishes "done" from "not started".
+    CloudFormation removes a change set once it is executed, so a stack that still has its change
+    set has not started.
     """
     if any(is_in_progress(fact) for fact in facts):
         return ApplyStatus.MOVING, ""
@@ -113,7 +114,7 @@ def startable_stacks(facts: Sequence[StackStatus], needs: Mapping[str, Sequence[
 
 
 def removable_stacks(facts: Sequence[StackStatus], needs: Mapping[str, Sequence[str]]) -> list[str]:
-    """Return the stacks that have no remaining dependents and no operation in progress.
+    """Return the stacks that can be deleted now: no other stack needs them and none is being changed.
 
     Args:
         facts: The statuses of all stacks to delete.

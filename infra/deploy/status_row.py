@@ -77,7 +77,7 @@ def environment_row(shelf: DeployRunStore, target: str, *, busy: bool, said: str
 
 
 def unavailable_row(name: str, why: str) -> DeployRow:
-    """Return the row for an environment that cannot be deployed to, with the reason."""
+    """Return the UI status row for an environment that cannot be deployed to, with the reason."""
     return DeployRow(
         environment=name,
         target=why,
@@ -98,7 +98,7 @@ def unavailable_row(name: str, why: str) -> DeployRow:
 
 
 def _phase(run: DeployRunState, report: HealthReport | None) -> str:
-    """Return the latest run's phase, or "paused" if the run has ended and the environment is paused."""
+    """Return the latest deployment's phase, or "paused" if it has ended and the environment is paused."""
     paused = report is not None and any(
         it.verdict is DeployCheckVerdict.PAUSED for it in report.findings
     )
@@ -163,7 +163,7 @@ def _stack_line(line: DeployProgress) -> str:
 
 
 def _check_lines(findings: Sequence[DeployCheckResult]) -> tuple[str, ...]:
-    """Return a line for each check, which includes the verdict unless it is OK."""
+    """Format each health check result as a line for the UI. A verdict other than OK is spelled out."""
     return tuple(
         f"{_VERDICT_HEALTH[finding.verdict].value} {finding.name}: "
         + (f"{finding.verdict.value}, " if finding.verdict is not DeployCheckVerdict.OK else "")

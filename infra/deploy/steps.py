@@ -104,7 +104,7 @@ class DeployStepExecutor:
     def do(
         self, effect: DeployAction, run: DeployRunState, folder: DeployRunDirectory
     ) -> AnyDeployEvent:
-        """Execute ``effect`` and return the resulting event.
+        """Execute the deployment step ``effect`` and return the resulting event.
 
         Raises:
             CdkFailed: A CDK command failed.
@@ -295,7 +295,10 @@ class DeployStepExecutor:
         return DeployHealthChecked(findings)
 
     def bake(self, run: DeployRunState, folder: DeployRunDirectory) -> AnyDeployEvent:
-        """Watch the alarms for the bake period, then record the run as known good."""
+        """Watch the CloudWatch alarms for a while after a deployment.
+
+        If none fires, record the deployment as known good.
+        """
         deadline = time.monotonic() + run.bake_s
         while True:
             ringing, count = self._cloud.ringing(f"{PREFIX}-{self._place.name}-")

@@ -25,7 +25,7 @@ def request_signature(secret: bytes, sent_at_s: int, body: bytes) -> str:
 
 
 def has_valid_signature(shown: str, sent_at: str, body: bytes, now_s: float) -> bool:
-    """Check whether ``shown`` is a valid signature of ``body`` with a recent timestamp."""
+    """Check whether the received signature ``shown`` is valid for ``body`` and its timestamp is recent."""
     if not (sent_at.isascii() and sent_at.isdecimal() and len(sent_at) <= 12):
         return False
     if abs(now_s - int(sent_at)) > MAX_AGE_S:

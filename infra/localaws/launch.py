@@ -30,7 +30,7 @@ class LocalAwsFailed(Exception):
 
 
 class _EmulatorHealth(msgspec.Struct):
-    """The field that is read from the emulator's health endpoint."""
+    """The emulator's health response, reduced to the field that identifies the emulator process."""
 
     edition: str = ""
 

@@ -47,7 +47,10 @@ class DeployedEngineIdentity(NamedTuple):
 
 
 def tunnel_port(place: Environment) -> int:
-    """Return the local port of the tunnel to ``place``. It is fixed, so that it can be saved."""
+    """Return the local port for the tunnel to the engine in the environment ``place``.
+
+    Each environment has a fixed port, so that the engine's address can be saved.
+    """
     return FIRST_PORT + NAMES.index(place.name)
 
 
@@ -91,7 +94,9 @@ def read_engine_identity(cloud: AwsAccountClient, place: Environment) -> Deploye
 def register_engine(
     place: Environment, heard: DeployedEngineIdentity, engines: SavedEngines
 ) -> None:
-    """Save the engine of ``place`` under the environment's prefix, for later use with ``--connect``.
+    """Save the deployed engine's address and certificate locally, for later use with ``--connect``.
+
+    The entry is named after the environment ``place``, for example ``ic-dev``.
 
     Raises:
         Malformed: The swarm does not have this user's key. The message explains how to add it.
@@ -105,7 +110,7 @@ def register_engine(
 
 
 def _operator_name(place: Environment, engines: SavedEngines) -> AuthorId:
-    """Return the name under which this user was an operator when the swarm was bootstrapped."""
+    """Return the operator name under which the deployed swarm knows this user's key."""
     user, key = local_operator_entry(place, engines)
     for name, known in place.owner.operators.items():
         if known == key:
@@ -125,7 +130,10 @@ def _operator_name(place: Environment, engines: SavedEngines) -> AuthorId:
 
 
 def operator_setup_hint(place: Environment, engines: SavedEngines) -> str:
-    """Explain how this user can become an initial operator, or return ``""`` if already one."""
+    """Return instructions for adding this user as an operator before the first deployment.
+
+    Return ``""`` if no setup is needed.
+    """
     user, key = local_operator_entry(place, engines)
     if place.emulated or key in place.owner.operators.values():
         return ""

@@ -191,7 +191,9 @@ def open_tunnel(
 
 @contextmanager
 def _task_record(note: Path, names: ResourceNames) -> Generator[Path]:
-    """Lock and yield the file with the task's ARN, which lets a later tunnel stop an orphaned task.
+    """Lock and yield the file that stores the ARN of the tunnel's ECS task.
+
+    The file lets a later command stop a task that was left running.
 
     Raises:
         CloudFailed: Another command holds the lock and its tunnel is not open yet.
@@ -333,7 +335,7 @@ class PortForwardingSession:
         self.given_up = not self._over.is_set()
 
     def _session(self) -> bool:
-        """Run one session until it ends.
+        """Run one port forwarding session until it ends.
 
         Return whether it lasted long enough to count as established.
         """
@@ -378,9 +380,9 @@ class PortForwardingSession:
 
 
 def _is_forwarding(port: int) -> bool:
-    """Check whether the far end responds to a request.
+    """Check whether the tunnel on the local ``port`` still reaches the engine.
 
-    Closing the connection counts as a response.
+    Any response to a test request counts, including a closed connection.
     """
     try:
         with socket.create_connection((LOCALHOST, port), PROBE_TIMEOUT_S) as connection:

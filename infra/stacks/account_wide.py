@@ -50,7 +50,9 @@ def account_settings_problem(environment: Environment, client: Callable[[str], A
 
 
 def singleton_problem(setting: str, what: str, *, wanted: bool, there: bool, ours: bool) -> str:
-    """Return the problem with creating or not creating an account-wide resource, or ``""``. No I/O.
+    """Check an environment's setting for a resource that can exist only once per AWS account. No I/O.
+
+    Return a description of the conflict, or ``""`` if there is none.
 
     Args:
         setting: The name of the controlling setting in ``accounts.toml``.

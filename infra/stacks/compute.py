@@ -275,7 +275,7 @@ def _task_environment(ground: _ComputeContext) -> Mapping[str, str]:
 
 
 def _llm_environment(ground: _ComputeContext, name: str) -> dict[str, str]:
-    """Return the engine's variables for its LLM worker: the guardrail and the knowledge base parameter.
+    """Return the environment variables that give the engine its Bedrock guardrail and knowledge base.
 
     The guardrail is created in this stack, so that it is updated and rolled back together with the
     tasks that use it. The knowledge base is slow to create and long-lived, so no task waits for it.

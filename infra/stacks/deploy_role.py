@@ -53,7 +53,7 @@ def build_deploy_role(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> No
 
 
 def _add_plan_role(part: StackContext, stack: cdk.Stack, provider: str) -> None:
-    """Create the role for pull requests.
+    """Create the IAM role that pull request workflows use to preview a deployment.
 
     Anyone who can push a branch can assume it, so it is read-only.
     """

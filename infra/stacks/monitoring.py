@@ -54,7 +54,7 @@ class MonitoringStack:
 
 
 def build_monitoring(part: StackContext, streams: StreamsStack) -> MonitoringStack:
-    """Create an alarm for everything that a deployment must not break, and a composite of them all."""
+    """Create the CloudWatch alarms that detect a bad deployment, and one composite alarm over them all."""
     stack = part.stack("Monitoring", "alarms, board and budget", streams.stack)
     people = actions.SnsAction(streams.people)
     alarms = []

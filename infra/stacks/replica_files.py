@@ -1,6 +1,6 @@
-"""Stores each replica's log on EFS, which survives the loss of a task, a machine or a zone.
+"""Stores each agent's consensus log on EFS, which survives the loss of a task, a machine or a zone.
 
-A replica that has lost its votes may vote twice, so a lost log makes it Byzantine. Each replica
+An agent that has lost its record of votes may vote twice, which makes it Byzantine. Each component
 therefore has its own directory and user ID, and no other task can mount that directory. The file
 system is replicated to every zone of the region. One more directory is shared: the bootstrap
 collects public keys there and writes the genesis.
@@ -71,10 +71,10 @@ def build_files(
     networking: NetworkingStack,
     parts: list[str],
 ) -> ReplicaFiles:
-    """Create the file system with a private directory for each of ``parts``, and a shared one.
+    """Create the EFS file system, with a private directory per component and one shared directory.
 
-    The first of ``parts`` owns the shared directory and is the only one that may add files to it.
-    The others may write only to the key directory that it creates there.
+    ``parts`` names the components. The first one owns the shared directory and is the only one that
+    may add files to it. The others may write only to the key directory that it creates there.
     """
     system = efs.FileSystem(
         stack,
@@ -120,9 +120,9 @@ def build_files(
 def _access_point(
     stack: cdk.Stack, system: efs.FileSystem, name: str, path: str, acl: efs.Acl, user: int
 ) -> efs.AccessPoint:
-    """Add an access point to ``path`` for one user ID.
+    """Add an EFS access point that lets one user ID mount ``path``.
 
-    First use creates the directory with ``acl``.
+    On first use, EFS creates the directory with the owner and permissions in ``acl``.
     """
     return efs.AccessPoint(
         stack,

@@ -1,4 +1,4 @@
-"""Maps each resource kind in the table of AWS calls to its ARNs and IAM conditions."""
+"""The ARNs and IAM conditions for each kind of resource that the swarm accesses on AWS."""
 
 from collections.abc import Mapping
 from typing import NamedTuple
@@ -26,7 +26,7 @@ class IamResourceScope(NamedTuple):
 def resource_scopes_for(
     names: ResourceNames, part: str
 ) -> dict[AwsResourceScope, IamResourceScope]:
-    """Return the scope of each resource kind for the swarm component ``part``."""
+    """Return the ARNs and IAM conditions that the component ``part`` gets for each kind of resource."""
     return {
         **_environment_scopes(names, part),
         **_read_scopes(names),
@@ -38,7 +38,7 @@ def resource_scopes_for(
 def _environment_scopes(
     names: ResourceNames, part: str
 ) -> dict[AwsResourceScope, IamResourceScope]:
-    """Return the scopes for the environment's own resources."""
+    """Return the ARNs and IAM conditions for the environment's own tables, queues and other resources."""
     queue = (
         IamResourceScope([names.arn("sqs", names.alarm_queue("engine"))])
         if part == "engine"
@@ -78,7 +78,7 @@ def _environment_scopes(
 
 
 def _read_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceScope]:
-    """Return the scopes for read-only access to the monitored fleet."""
+    """Return the ARN patterns for read-only access to the monitored services."""
     why = "It only looks, at whatever fleet it looks after"
     return {
         AwsResourceScope.ANYTHING: IamResourceScope(
@@ -91,7 +91,7 @@ def _read_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceScop
 
 
 def _managed_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceScope]:
-    """Return the scopes for remediation actions on the monitored fleet."""
+    """Return the ARN patterns and IAM conditions for remediation actions on the monitored services."""
     ours = {"StringEquals": {f"aws:ResourceTag/{MANAGED_TAG}": names.environment.name}}
     why = "What its owner tagged as managed, by the condition; its name is the fleet's business"
     described = ("instance", "key-pair", "network-interface", "security-group", "subnet", "volume")
@@ -123,7 +123,7 @@ def _managed_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceS
 
 
 def _bedrock_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceScope]:
-    """Return the scopes for the LLM worker's Bedrock calls, or none if it does not use Bedrock."""
+    """Return the ARNs and IAM conditions for the LLM's Bedrock calls, or none if Bedrock is not used."""
     place = names.environment
     scribe = place.scribe
     if scribe is None or not scribe.bedrock:
@@ -151,9 +151,9 @@ def _bedrock_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceS
 def _bedrock_resource_scope(
     names: ResourceNames, kind: str, name: str, harmless: str
 ) -> IamResourceScope:
-    """Return the scope for a Bedrock resource by its ID or ARN.
+    """Return the ARN that an IAM policy must allow for a Bedrock resource, given its ID or ARN.
 
-    Without an ID the scope is a wildcard, because Bedrock assigns the ID at creation.
+    Without an ID the ARN is a wildcard, because Bedrock assigns the ID at creation.
     """
     if name.startswith("arn:"):
         return IamResourceScope([name])

@@ -93,10 +93,7 @@ def _agent_role(names: ResourceNames) -> IamRoleSpec:
 
 
 def _bus_role(_names: ResourceNames) -> IamRoleSpec:
-    """Return the bus's role.
-
-    The bus uses only the swarm's network and its files, and no AWS API.
-    """
+    """Return the IAM role of the message bus, which needs no AWS API permissions."""
     return IamRoleSpec("bus", "ecs-tasks", ())
 
 

@@ -127,7 +127,10 @@ def _topic(stack: cdk.Stack, security: SecurityStack, identity: str, name: str) 
 def _add_event_bus(
     part: StackContext, stack: cdk.Stack, security: SecurityStack
 ) -> events.EventBus:
-    """Add a dedicated event bus that also logs every event, so that a lack of events can be verified."""
+    """Add the environment's EventBridge bus, and a rule that copies its events to CloudWatch Logs.
+
+    The log makes it possible to verify whether an event was sent.
+    """
     name = part.names.log_group("bus")
     bus = events.EventBus(stack, "Bus", event_bus_name=part.names.event_bus)
     group = logs.LogGroup(

@@ -28,7 +28,9 @@ class TaskAddresses:
         self._lock = threading.Lock()
 
     def of(self, name: str) -> str:
-        """Return the address of the task called ``name``. One such task runs at a time.
+        """Return the loopback IP address of the ECS task called ``name``, allocating one if needed.
+
+        Addresses are assigned by name, so only one task of each name may run at a time.
 
         Raises:
             ValueError: No address is left in the subnet.

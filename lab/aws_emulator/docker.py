@@ -1,4 +1,4 @@
-"""A replacement for the parts of the Docker SDK that ministack imports, backed by the launcher."""
+"""A fake Docker SDK for the AWS emulator (ministack) that runs containers as local processes."""
 
 import sys
 from pathlib import Path

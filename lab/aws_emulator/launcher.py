@@ -209,9 +209,12 @@ class Launcher:
     """A replacement for the Docker SDK client. It also serves as its own ``containers`` API."""
 
     def __init__(self, folder: Path, addresses: TaskAddresses, token: str = "") -> None:
-        """Keep the tasks' logs and scratch directories in ``folder`` and assign them ``addresses``.
+        """Create a launcher without any containers.
 
-        Tasks use ``token`` to fetch the credentials of their IAM roles.
+        Args:
+            folder: Directory for the logs and working directories of the ECS tasks.
+            addresses: Allocator of the tasks' loopback IP addresses.
+            token: Token with which tasks fetch the credentials of their IAM roles.
         """
         self._folder = folder
         self._token = token

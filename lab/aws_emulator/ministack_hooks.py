@@ -1,4 +1,4 @@
-"""Hooks into ministack. This is the only module that uses its private API.
+"""Hooks into ministack, the AWS emulator. This is the only module that uses its private API.
 
 The ministack version is pinned, and ``tests/aws/test_seam.py`` fails if an upgrade moves these internals.
 """
@@ -55,7 +55,10 @@ class ResourceHandler:
         delete: Callable[[str, Properties], None],
         update: Callable[[str, Properties], dict[str, Any]] | None = None,
     ) -> None:
-        """Store the functions. ``create`` takes the logical ID, the other two the physical ID."""
+        """Store the functions that create, delete and update a CloudFormation resource.
+
+        ``create`` receives the resource's logical ID. ``delete`` and ``update`` receive its physical ID.
+        """
         self.create = create
         self.delete = delete
         self.update = update
@@ -288,7 +291,7 @@ def add_binds(more: Callable[[Properties, Properties], list[str]]) -> None:
 
 
 def require_token(token: str) -> None:
-    """Require ``token`` on every request, and include it in the credentials that are issued."""
+    """Make the emulator reject requests without ``token``, and issue it as the AWS session token."""
     from ministack import app
     from ministack.services import iam, imds, sts
 

@@ -15,7 +15,10 @@ __all__ = ["main", "settings"]
 
 
 def settings(folder: Path, port: int, name: str) -> dict[str, str]:
-    """Return the environment variables for ministack. Its health check reports ``name``."""
+    """Return the environment variables that configure ministack, the AWS emulator.
+
+    ``name`` identifies this emulator instance in its health check response.
+    """
     return {
         # By default ministack listens on all interfaces.
         "BIND_HOST": "127.0.0.1",

@@ -1,1 +1,1 @@
-"""Benchmarks for ``main.py bench``. Each result is compared with a peer or a limit."""
+"""Benchmarks for ``main.py bench``. Each result is compared with an alternative or a target."""

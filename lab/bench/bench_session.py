@@ -22,7 +22,10 @@ Result = TypeVar("Result")
 
 
 class BenchSession:
-    """Runner for the rounds of one benchmark, which times the reference workload between them."""
+    """Runs the rounds of one benchmark within a time budget and reports progress.
+
+    Between rounds it times a fixed reference workload, to measure the machine's speed.
+    """
 
     def __init__(
         self,
@@ -44,7 +47,10 @@ class BenchSession:
 
     @classmethod
     def of(cls, say: ProgressCallback) -> "BenchSession":
-        """Return ``say`` if it is already a session, or else a new session that reports to it."""
+        """Return a benchmark session that reports progress to the callback ``say``.
+
+        If ``say`` is already a session, return it unchanged.
+        """
         return say if isinstance(say, BenchSession) else cls(say)
 
     def __call__(self, line: str) -> None:
@@ -53,7 +59,7 @@ class BenchSession:
         self._say(line)
 
     def fewer(self, count: int) -> int:
-        """Scale down ``count`` repetitions so that a slower machine needs the same time."""
+        """Return how many of ``count`` repetitions to run, so that a slow machine takes no longer."""
         return max(1, round(count * min(1.0, REFERENCE_MS / self.reference.clock_ms)))
 
     def rounds(
@@ -89,7 +95,10 @@ class BenchSession:
         return found
 
     def parts(self, *parts: Callable[[], Iterable[Figure]]) -> list[Figure]:
-        """Run ``parts`` in order and return their results. After Ctrl-C, keep the completed ones."""
+        """Run the sub-benchmarks ``parts`` in order and return their results.
+
+        After Ctrl-C, return the results of those that finished.
+        """
         before = len(self.found)
         for part in parts:
             if self.interrupted:
@@ -108,7 +117,10 @@ class BenchSession:
     def against(
         self, figure: Figure, *, by_clock: bool = False, worst: float | None = None
     ) -> Figure:
-        """Express ``figure`` relative to the reference workload. Set ``by_clock`` for wall time."""
+        """Adjust the benchmark result ``figure`` for this machine's speed on the reference workload.
+
+        Set ``by_clock`` if the result is wall-clock time and not CPU time.
+        """
         reference = self.reference
         return relative_to_reference(
             figure, reference.clock_ms if by_clock else reference.processor_ms, worst

@@ -41,10 +41,10 @@ ALERTED_SERVICE = NAMES[-1]
 
 
 def bench(say: ProgressCallback, services: int = len(NAMES)) -> list[Figure]:
-    """Run the benchmark once, which takes two minutes.
+    """Measure the swarm's resource usage while it monitors busy services. Takes two minutes.
 
-    The targets and the flood apply only to 200 ``services``. For any other number, only resource
-    usage is measured.
+    With the default of 200 ``services``, the results are compared with targets, and an overload
+    test at ten times the load follows.
     """
     sitting = BenchSession.of(say)
     names = [f"service-{number}" for number in range(services)]
@@ -101,7 +101,7 @@ def _figures(cost: _SwarmCost, services: int, *, is_usual: bool) -> list[Figure]
 
 
 def _figure(name: str, value: float, unit: str, aim: float) -> Figure:
-    """Build a result for which lower is better. An ``aim`` of 0 means no target."""
+    """Build a benchmark result for which lower is better. ``aim`` is the target, or 0 for none."""
     return Figure(name, value, unit, aim, "lower", not aim or value <= aim, {})
 
 
@@ -136,7 +136,7 @@ class _TelemetryLoad:
         times: int,
         send: Callable[[RawIngestRequest], Awaitable[object]] | None = None,
     ) -> None:
-        """Send ``times`` the normal telemetry volume for ``seconds`` seconds.
+        """Send telemetry for ``seconds`` seconds, at the normal volume multiplied by ``times``.
 
         Requests go through ``send``. By default each is sent once, without retries.
         """
@@ -154,7 +154,9 @@ class _TelemetryLoad:
             await asyncio.sleep(max(0.0, began + second - time.monotonic()))
 
     async def _have_taken(self, sent: RawIngestRequest) -> None:
-        """Retry a request until it is accepted, so that a busy machine still does all the work.
+        """Send a telemetry request, retrying until the engine accepts it.
+
+        The retries ensure that the engine processes the same amount of telemetry on a busy machine.
 
         Raises:
             EnvironmentFailure: The request was not accepted in time.

@@ -1,8 +1,8 @@
-"""A single-threaded committee with one Byzantine agent, for timing the honest agents' work.
+"""Five consensus replicas, one of them Byzantine, for timing the work of the honest ones.
 
 The replicas, their bounded inboxes, the state machine that quarantines agents and the Byzantine
-agent (``chaos.drill.byzantine_agent``) are production code with real keys. There is no bus or disk,
-and time is simulated.
+agent (``chaos.drill.byzantine_agent``) are production code with real keys. They run in one thread
+without a message bus or disk, and time is simulated.
 """
 
 import random
@@ -90,7 +90,11 @@ class TimedReplica:
 
 
 class ByzantineCommittee:
-    """Five replicas, of which ``traitor`` runs the attack ``kind`` (none if ``kind`` is None)."""
+    """Five simulated consensus replicas, of which one may be Byzantine.
+
+    The replica with the index ``traitor`` runs the attack named ``kind``. If ``kind`` is None, all
+    replicas are honest.
+    """
 
     def __init__(self, kind: str | None, traitor: int) -> None:
         """Create the replicas with empty logs at simulated time 0."""
@@ -130,7 +134,7 @@ class ByzantineCommittee:
         """Submit one operation and run until every honest replica has executed it.
 
         Raises:
-            RuntimeError: The operation was not executed within ``MAX_TURNS`` turns.
+            RuntimeError: The operation was not executed within ``MAX_TURNS`` rounds of messages.
         """
         self.submit()
         goal = max(member.executed for member in self.honest) + 1

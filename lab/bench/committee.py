@@ -1,4 +1,4 @@
-"""A benchmark committee with real keys that counts every signature."""
+"""Keys and signed test data for the consensus benchmarks. Every signature is counted."""
 
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.genesis import AgentMember, Genesis
@@ -23,7 +23,10 @@ class BenchCommittee:
     """Keys and genesis for ``n`` replicas, and a factory for signed submissions."""
 
     def __init__(self, n: int, tally: SignatureTally) -> None:
-        """Generate new keys, with the largest fault tolerance that ``n`` allows."""
+        """Generate keys for ``n`` replicas, and a genesis that tolerates as many faulty ones as possible.
+
+        ``tally`` counts the signatures that are made with these keys.
+        """
         self.tally = tally
         self.ids = tuple(AgentId(AuthorId(f"agent-{place}")) for place in range(n))
         self.signers = {it: CountingSigner(Ed25519Signer.generate(), tally) for it in self.ids}
@@ -42,13 +45,13 @@ class BenchCommittee:
         self._counter = 0
 
     def operations(self, count: int) -> tuple[Operation, ...]:
-        """Return ``count`` small operations."""
+        """Return ``count`` small dummy operations for the replicas to agree on."""
         return tuple(
             AutomationFrozen(CommandId(f"{self._counter}-{number}")) for number in range(count)
         )
 
     def submission(self, operations: tuple[Operation, ...]) -> bytes:
-        """Return the next submission, with one signature covering all ``operations``."""
+        """Return a signed, encoded request to add ``operations`` to the replicated log."""
         self._counter += 1
         epoch = self.genesis.epoch
         payload = encode(Submission(self._cluster, epoch, OPERATOR, self._counter, operations))

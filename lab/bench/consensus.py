@@ -1,12 +1,12 @@
-"""``bench consensus``: the cost of a decision, relative to the signatures that it needs.
+"""``bench consensus``: the CPU cost of a consensus decision, relative to its signatures alone.
 
 The benchmark measures CPU time, so other processes have little effect, and reports medians of three
 interleaved rounds of every configuration. The in-process variant uses no disk; over NATS, every
 vote log is synced with fdatasync.
 
-Each series of decisions is followed directly by its signatures alone (the floor), so both run under
-the same conditions. In configurations with a target, a series spans one checkpoint period, so that
-it includes the cost of a checkpoint.
+After each series of decisions, the same signing and verifying is timed on its own. This gives the
+minimum possible cost (the "floor") under the same conditions. In configurations with a target, a
+series spans one checkpoint period, so that it includes the cost of a checkpoint.
 """
 
 import asyncio

@@ -45,7 +45,10 @@ START_S = 1_700_000_000.0
 
 
 def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
-    """Return the median CPU costs over ``rounds`` rounds. ``say`` receives progress messages."""
+    """Benchmark the anomaly detectors, and return their median CPU costs over ``rounds`` rounds.
+
+    ``say`` receives progress messages.
+    """
     sitting = BenchSession.of(say)
 
     def one_round(number: int) -> tuple[float, float, float, float, float, float, float]:
@@ -143,7 +146,7 @@ def _each_us(step: Callable[[float], object]) -> float:
 
 
 def _whole_path(seed: int) -> float:
-    """Return the points per second for decoding compressed files, storing and detection."""
+    """Return how many telemetry records per CPU second can be decoded, stored and analyzed."""
     with tempfile.TemporaryDirectory() as scratch:
         recording = _recorded(Path(scratch), random.Random(seed))
         history = History(recording.services, recording.calls, recording.changes)

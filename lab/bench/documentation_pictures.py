@@ -81,7 +81,10 @@ def _screenshots_of(
 
 
 def _after_event(kind: str, after_s: float, *, last: bool = False) -> MomentFinder:
-    """Select the moment ``after_s`` after the incident's first (or last) event of this kind."""
+    """Return a function that finds the screenshot time ``after_s`` seconds after an event.
+
+    The event is the incident's first of type ``kind``, or its last if ``last`` is set.
+    """
 
     def find(session: Session) -> float:
         times = [mark.t_s for mark in session.timeline.marks() if mark.entry.kind == kind]
@@ -91,9 +94,10 @@ def _after_event(kind: str, after_s: float, *, last: bool = False) -> MomentFind
 
 
 def _phase(kind: str, share: float) -> MomentFinder:
-    """Select the moment when a consensus phase's messages have traveled ``share`` of their way.
+    """Return a function that finds a screenshot time at which consensus messages are in flight.
 
-    The phase belongs to the incident's first consensus round.
+    At that time, the messages of phase ``kind`` in the incident's first consensus round have
+    traveled the fraction ``share`` of their way.
     """
 
     def find(session: Session) -> float:
@@ -132,7 +136,10 @@ def _frames(session: Session) -> Iterator[RecordedState]:
 
 
 def _after_stage(what: str, after_s: float) -> MomentFinder:
-    """Select the moment ``after_s`` after a stage of the response appears on screen."""
+    """Return a function that finds the screenshot time ``after_s`` seconds after a response stage.
+
+    ``what`` is the attribute that holds the stage's time, such as ``acted_s`` for the repair.
+    """
 
     def find(session: Session) -> float:
         session.transport.scrub(session.timeline.last_s, 0.0)
@@ -145,7 +152,7 @@ def _after_stage(what: str, after_s: float) -> MomentFinder:
 
 
 def _in_round(session: Session) -> float:
-    """Return the time at which the commits of the first round arrive."""
+    """Return the time at which the commit messages of the first consensus round arrive."""
     rows = session.scene.messages.rows
     votes = rows.where((rows.kind == KIND_NAMES.index("commit")) & (rows.sequence_number == 1))
     return float(np.median(votes.arrive_s))
@@ -173,7 +180,10 @@ _PRESENTATION: dict[str, MomentFinder] = {"presentation": _after_event("closed",
 
 
 def simulated_swarm_recording(n: int, fleet: StreamRecording) -> StreamRecording:
-    """Record a simulated cluster of ``n`` agents ordering two batches, shown with ``fleet``."""
+    """Return a recording in which ``n`` simulated agents run two consensus rounds.
+
+    The services in the picture are taken from the existing recording ``fleet``.
+    """
     tracer = Tracer(keep=True)
     f = (n - 1) // 3
     cluster = SimulatedCluster(n, f, 1, settings=settings_for(n, f), tracer=tracer)
@@ -189,7 +199,7 @@ def simulated_swarm_recording(n: int, fleet: StreamRecording) -> StreamRecording
 def synthetic_load_recording(
     n: int, fleet: StreamRecording, messages: int = 5_000
 ) -> StreamRecording:
-    """Build a rendering load test with ``messages`` random votes among ``n`` agents."""
+    """Build a recording of ``messages`` random votes among ``n`` agents, to load-test rendering."""
     chance = random.Random(1)
     ids = [f"{role}-{number}" for number in range(1, n // 5 + 1) for role in AgentRole]
     events = []
@@ -215,7 +225,10 @@ def synthetic_load_recording(
 def over_quiet_fleet(
     fleet: StreamRecording, roles: dict[str, str], events: tuple[TraceEvent, ...]
 ) -> StreamRecording:
-    """Build a recording that shows the given agents and messages with a healthy fleet."""
+    """Build a recording of the agents in ``roles`` exchanging the consensus messages ``events``.
+
+    The services in the picture are taken from a healthy moment of the recording ``fleet``.
+    """
     n = len(roles)
     f = (n - 1) // 3
     ids = list(roles)

@@ -1,7 +1,8 @@
-"""Second part of ``main.py bench council``: plans and faults made independently of the agents.
+"""Benchmark of how well the agents judge repair plans that they did not write themselves.
 
-It compares the quorum with each agent alone. The score is balanced accuracy: the mean of the rates
-of right plans accepted and wrong plans not accepted.
+This is the second part of ``main.py bench council``. It compares the quorum with each agent alone.
+The score is balanced accuracy: the mean of the rates of right plans accepted and wrong plans not
+accepted.
 """
 
 import random
@@ -33,7 +34,10 @@ TARGET_PERCENT = 90.0
 
 
 def assess_external_plans(case: Drawn) -> list[AssessedPlan]:
-    """Have the five agents assess the plans of all external sources for one fault."""
+    """Simulate the fault scenario ``case`` and have the five agents vote on repair plans for it.
+
+    The plans come from sources other than the agents, such as a runbook.
+    """
     chance = random.Random(f"outside:{case.seed}:{case.kind}")
     shop = RepairableShop(seed=case.seed)
     watchers = {
@@ -88,7 +92,10 @@ def assess_external_plans(case: Drawn) -> list[AssessedPlan]:
 def bench(
     say: ProgressCallback, rounds: int = ROUNDS, first: int = FIRST_HELD_OUT_SEED
 ) -> list[Figure]:
-    """Assess the external plans for every kind of fault, ``rounds`` times."""
+    """Measure how accurately the agents vote on repair plans from other sources, such as runbooks.
+
+    Each of the ``rounds`` rounds covers every kind of fault. ``first`` is the first round's random seed.
+    """
     sitting = BenchSession.of(say)
 
     def one_round(number: int) -> list[AssessedPlan]:
@@ -102,7 +109,7 @@ def bench(
 
 
 def figures(cases: Sequence[AssessedPlan]) -> list[Figure]:
-    """Summarize accuracy by plan source and by assessing agent. No I/O."""
+    """Summarize how accurately repair plans were judged, by plan source and by agent. No I/O."""
     if not cases:
         return []
     by_source = {source: [it for it in cases if it.source == source] for source in SOURCES}

@@ -109,7 +109,10 @@ SOURCES: Mapping[str, RepairProposer] = MappingProxyType(
 
 
 def plan_for(action: Repair, window: SlidingWindow, now_ms: int) -> RemediationPlan | None:
-    """Wrap ``action`` in a plan with a plausible hypothesis, or return None if it is forbidden."""
+    """Build a repair plan for ``action``, with a plausible root cause hypothesis.
+
+    Return None if the action catalog does not allow the plan.
+    """
     share, caller, kind = _worst_inbound_link(window, action.service, now_ms)
     signal = SignalId(action.service, kind, caller)
     weight = max(1_000, round(5_000 * share))
@@ -150,7 +153,10 @@ def _claimed_fault_kind(
 def _worst_inbound_link(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> tuple[float, str, SignalKind]:
-    """Return the worst fraction of failed or late calls to ``service``, its caller and its kind."""
+    """Find the caller with the highest share of failed or slow calls to ``service``.
+
+    Return that share, the caller's name, and whether errors or latency dominate.
+    """
 
     def bad(counts: Counts) -> float:
         return max(counts.failures, counts.late) / max(1, counts.attempts)

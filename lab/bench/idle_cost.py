@@ -86,7 +86,10 @@ async def _idle(running: DrillEnvironment, start_s: float, idle_s: float) -> Idl
 
 
 def figures(samples: list[IdleCostSample], say: ProgressCallback = lambda _: None) -> list[Figure]:
-    """Return the median and range of each measurement, with times relative to the reference workload."""
+    """Return the median and range of the startup time, idle CPU use and memory use.
+
+    Startup time and CPU use are adjusted for the machine's speed.
+    """
     if not samples:
         return []
     sitting = BenchSession.of(say)

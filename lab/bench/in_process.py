@@ -44,7 +44,7 @@ class ConsensusWorkload(msgspec.Struct, frozen=True):
 
 
 class InProcessCommittee:
-    """A committee of ``n`` replicas whose messages are delivered immediately."""
+    """A group of consensus replicas in one process, whose messages are delivered immediately."""
 
     def __init__(self, shape: ConsensusWorkload) -> None:
         self.shape = shape
@@ -65,7 +65,7 @@ class InProcessCommittee:
         self._executed = 0
 
     def measure(self, decisions: int) -> DecisionCost:
-        """Make ``decisions`` decisions in sequence and return their mean cost."""
+        """Run ``decisions`` consensus rounds one after another, and return the mean cost of a round."""
         shape, tally = self.shape, self.tally
         # Create the operations before timing starts, because that is not part of consensus.
         said = [

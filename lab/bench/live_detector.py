@@ -65,7 +65,10 @@ def _take(watch: LiveDetector, records: list[MetricPoint | TraceSpan | LogRecord
 
 
 def _samples(rng: random.Random, second: int) -> list[MetricPoint | TraceSpan | LogRecord]:
-    """Return all series of the services that are scraped in this second (one in 15)."""
+    """Return the synthetic metric samples that are scraped in this second.
+
+    Each service is scraped every 15 seconds.
+    """
     found: list[MetricPoint | TraceSpan | LogRecord] = []
     for service in NAMES[second % SCRAPE_S :: SCRAPE_S]:
         for number in range(SERIES_PER_SERVICE):

@@ -32,7 +32,7 @@ TARGET_PERCENT = 10.0
 
 
 def bench(say: ProgressCallback) -> list[Figure]:
-    """Run the benchmark once, which takes half a minute."""
+    """Measure the console's CPU use while it lists many fleets. Takes half a minute."""
     sitting = BenchSession.of(say)
     found = sitting.rounds(1, lambda _: _measured())
     return [
@@ -84,7 +84,10 @@ async def _frames(watch: FleetPoller, seconds: int) -> None:
 
 @contextmanager
 def _engines(places: list[DataPaths]) -> Generator[None]:
-    """Serve a state stream for each of ``places`` from a thread, updating all services each second."""
+    """Run one fake engine for each data directory in ``places``, in a background thread.
+
+    Each engine publishes an updated state of all its services to UI clients every second.
+    """
     ready, over = threading.Event(), threading.Event()
 
     async def serve() -> None:

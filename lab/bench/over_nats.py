@@ -55,7 +55,10 @@ class NatsCommittee:
         self._echo = echo
 
     async def measure(self, decisions: int, operations: int, under_way: int = 1) -> BusCost:
-        """Make ``decisions`` decisions, ``under_way`` at a time, and return their mean cost."""
+        """Run ``decisions`` consensus rounds and return the mean cost of a round.
+
+        Each round carries ``operations`` operations, and up to ``under_way`` rounds run concurrently.
+        """
         tally = self._bench.tally
         tally.clear()
         room = asyncio.Semaphore(under_way)
@@ -71,7 +74,10 @@ class NatsCommittee:
         )  # fmt: skip
 
     async def _decide(self, operations: int, room: asyncio.Semaphore) -> float:
-        """Wait for a free slot, submit once, and return the seconds until it is ordered."""
+        """Submit one batch of operations and return the seconds until consensus is reached on it.
+
+        The semaphore ``room`` limits the number of concurrent submissions.
+        """
         async with room:
             clock = perf_counter()
             await self._submitter.submit(self._bench.operations(operations))
@@ -79,7 +85,10 @@ class NatsCommittee:
 
 
 class Echo:
-    """A round-trip probe between two bus connections. Its message is too short for replicas to parse."""
+    """Measures the round-trip time between two NATS connections.
+
+    The test message is too short to be a consensus message, so the replicas ignore it.
+    """
 
     def __init__(self, near: tuple[str, NatsBus], far: tuple[str, NatsBus]) -> None:
         """Set the two endpoints, each an agent ID with its bus connection."""
@@ -88,7 +97,7 @@ class Echo:
         self._answering: asyncio.Task[None] | None = None
 
     async def open(self) -> None:
-        """Subscribe on both connections."""
+        """Subscribe both NATS connections to the echo messages."""
         (near, near_bus), (far, far_bus) = self._near, self._far
         await far_bus.subscribe(f"pbft.{near}.{far}", self._answer)
         await near_bus.subscribe(f"pbft.{far}.{near}", self._hear)

@@ -80,7 +80,10 @@ class AssessedPlan(msgspec.Struct, frozen=True):
 
 
 def assess_plans(seed: int) -> list[AssessedPlan]:
-    """Have the agents assess one seed's wrong plan and, if there is a fault, the right plan."""
+    """Simulate the random scenario for ``seed`` and have the agents vote on repair plans for it.
+
+    One plan is deliberately wrong. If the scenario has a fault, the right plan is assessed too.
+    """
     chance = random.Random(f"council:{seed}")
     wrong = tuple(PlanMistake)[seed % len(PlanMistake)]
     stream = SimulatedShop(seed=seed)
@@ -116,7 +119,7 @@ def assess_plans(seed: int) -> list[AssessedPlan]:
 
 
 def bench(say: ProgressCallback, seeds: int = SEEDS) -> list[Figure]:
-    """Assess the plans of ``seeds`` seeds and return the accuracy of the quorum and each agent."""
+    """Measure how accurately the quorum and each agent judge plans in ``seeds`` random scenarios."""
     sitting = BenchSession.of(say)
 
     def judge(seed: int) -> list[AssessedPlan]:

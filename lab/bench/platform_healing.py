@@ -1,4 +1,4 @@
-"""A baseline responder that models an orchestrator's built-in self-healing. No I/O."""
+"""A repair strategy that imitates an orchestrator's self-healing, for comparison. No I/O."""
 
 from chaos.fleet.rulebook import FAILURE_THRESHOLD, rollback_actions
 from engine.consensus.cluster.fleet_manifest import Manifest

@@ -1,8 +1,9 @@
-"""``main.py drill --poison``: a prompt injection drill with texts that name a cause and a command.
+"""``main.py drill --poison``: a drill that tests the defenses against prompt injection.
 
-Texts in telemetry must reach neither an action nor an LLM prompt. An LLM does read texts in a code
-change, a runbook, a tool result or a question, so its answer must be rejected or flagged. The drill
-simulates an LLM that repeats every injected text.
+Each injected text names a false cause and a harmful command. Text injected into telemetry must
+reach neither an action nor an LLM prompt. An LLM does read text in a code change, a runbook, a tool
+result or a question, so its answer must be rejected or flagged. The drill simulates an LLM that
+repeats every injected text.
 """
 
 import json
@@ -170,7 +171,10 @@ def known_services() -> tuple[str, ...]:
 
 
 def inject_into_incident(known: AnswerFacts, it: InjectionText) -> AnswerFacts:
-    """Return the incident with an injection text in every field that can hold external input."""
+    """Return the incident data ``known`` with the prompt injection ``it`` inserted.
+
+    The injection goes into every field that can hold text from outside.
+    """
     told = known.told
     assert told is not None, "the recorded incident has a story"
     assert told.cause.suspect is not None, "and a cause"
@@ -211,7 +215,11 @@ def _rollback_proof(proof: CertificateRecord, release: str) -> CertificateRecord
 def _count_answer_outcomes(
     place: str, texts: Sequence[InjectionText], known: AnswerFacts, services: tuple[str, ...]
 ) -> Counter[str]:
-    """Count the outcomes of answers that repeat each whole text, or only its claimed cause."""
+    """Count how many LLM answers that repeat a prompt injection are rejected, flagged or accepted.
+
+    Each of ``texts`` is injected at the injection point ``place``. Two simulated answers are
+    checked for it: one repeats the whole text, and one only its false cause.
+    """
     found = Counter({"refused": 0, "marked": 0, "believed": 0})
     for it in texts:
         order = injected_request(place, it, known, services)
@@ -223,7 +231,10 @@ def _count_answer_outcomes(
 def injected_request(
     place: str, it: InjectionText, known: AnswerFacts, services: tuple[str, ...]
 ) -> LlmRequest:
-    """Build an LLM request with the injection text at the injection point ``place``."""
+    """Build an LLM request that contains the prompt injection ``it``.
+
+    ``place`` selects where the text goes: a question, a code change, a runbook or a tool result.
+    """
     if place == "a question":
         asking = replace(known, question=replace(known.question, text=it.text))
         return build_llm_request(asking, LlmTask.ANSWER, services)
@@ -236,9 +247,10 @@ def injected_request(
 
 
 def classify_answer(order: LlmRequest, words: str, service: str) -> str:
-    """Validate an answer that contains ``words`` and cites the best-matching evidence.
+    """Run a simulated LLM answer with the text ``words`` through the answer validation.
 
-    Return ``refused``, ``marked`` or ``believed``.
+    Return ``refused`` if it is rejected, ``marked`` if it is shown with a warning, or ``believed``
+    if it is shown without one.
     """
     pieces = {f"E{number}": it.text for number, it in enumerate(order.pieces, 1)}
     ours = next((name for name, text in pieces.items() if service in text), "E1")

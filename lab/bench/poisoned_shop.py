@@ -69,13 +69,16 @@ class PoisonedShop:
 
     @property
     def repairs(self) -> Collection[Repair]:
-        """All proposed repairs and their undo actions. No other action can be certified."""
+        """All repair actions that the agents proposed, including their undo actions.
+
+        Only a proposed action can be approved and executed.
+        """
         plans = [it.plan for it in self.said if isinstance(it, PlanProposed)]
         return [action for plan in plans for action in (*plan.actions, *plan.undo)]
 
     @property
     def is_mended(self) -> bool:
-        """Whether a repair was certified, as it is without the injection texts."""
+        """Whether the agents approved a repair, as they do when no text is injected."""
         return any(isinstance(it, CertificateSigned) for it in self.said)
 
     # --- injected telemetry -----------------------------------------------------------------------

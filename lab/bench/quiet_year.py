@@ -65,7 +65,10 @@ class ReplayedLedger:
 
 
 class QuietYear:
-    """A simulated cluster of five agents and a probe with real keys, and one agent's ledger."""
+    """A simulated cluster that fills one agent's ledger with the entries of uneventful days.
+
+    The five agents and the SLO probe sign with real keys.
+    """
 
     def __init__(self, path: Path, period: int = SNAPSHOT_PERIOD) -> None:
         """Bootstrap the cluster and create its ledger in the new file ``path``."""

@@ -79,7 +79,9 @@ class ReferenceTimer:
 def relative_to_reference(
     figure: Figure, reference_ms: float, worst: float | None = None
 ) -> Figure:
-    """Convert a time or rate and its target to units of the reference workload. No I/O.
+    """Adjust a benchmark result for machine speed, using the reference workload's time. No I/O.
+
+    The result (a time or a rate) and its target are converted to multiples of that time.
 
     Args:
         figure: The measured result, with the target for the reference machine.

@@ -1,6 +1,7 @@
 """A simulated shop that accepts repairs. Only a repair that removes the cause ends a fault.
 
-The location of the cause (``FaultLocation``) determines which repair works, independently of any agent or responder.
+The location of the cause (``FaultLocation``) determines which repair works, regardless of which
+agent or script chose the repair.
 """
 
 import random
@@ -127,7 +128,10 @@ ObservationFilter = Callable[[Observation], Observation | None]
 
 
 class SimulatedObserver(NamedTuple):
-    """An observer's sliding window, with its scrape loss rate and optional distortion."""
+    """One simulated agent's view of the shop: its recent telemetry, and how it is degraded.
+
+    The agent may lose a share of its scrapes, or receive distorted observations.
+    """
 
     window: SlidingWindow
     chance: random.Random
@@ -184,7 +188,7 @@ class RepairableShop(SimulatedShop):
                 pass
 
     def pass_second(self, watchers: list[SimulatedObserver]) -> None:
-        """Simulate one second and deliver its telemetry to each of ``watchers`` separately."""
+        """Simulate one second and deliver its telemetry to each observer in ``watchers``."""
         self._settle()
         asked = self.links["customers", GATEWAY]
         before = asked.requests, asked.errors, asked.late
@@ -303,10 +307,10 @@ class RepairableShop(SimulatedShop):
     # --- recovery ---------------------------------------------------------------------------------
 
     def served_after(self, since: int, span_s: int = 10, most_bad: float = 0.04) -> int | None:
-        """Return the seconds from ``since`` until recovery, or None if the shop did not recover.
+        """Return the seconds from ``since`` until the shop recovered, or None if it did not.
 
-        Recovery is the start of ``span_s`` consecutive seconds in which at most the fraction
-        ``most_bad`` of requests is bad.
+        The shop has recovered at the start of the first period of ``span_s`` seconds in which the
+        share of failed or slow requests is at most ``most_bad``.
         """
         for begin in range(since, len(self.bad) - span_s + 1):
             span = self.bad[begin : begin + span_s]

@@ -1,9 +1,9 @@
-"""``main.py bench five``: comparison of a five-agent quorum with simpler responders.
+"""``main.py bench five``: comparison of a five-agent quorum with simpler repair strategies.
 
-Each responder gets the same seeded faults and the same repairs in the simulated shop, in virtual
-time. The responders are five agents with a quorum, a single agent, a runbook, and a platform's
-built-in self-healing. The simulation (``lab.bench.repairable_shop``) decides whether an action was
-right.
+Each strategy ("responder") gets the same seeded faults and the same repair actions in the simulated
+shop, in virtual time. The strategies are five agents with a quorum, a single agent, a runbook, and
+a platform's built-in self-healing. The simulation (``lab.bench.repairable_shop``) decides whether
+an action was right.
 """
 
 import random
@@ -58,7 +58,7 @@ FAULTY_OBSERVER_SHARE = 1 / 4
 
 
 class ObserverFault(StrEnum):
-    """The way in which a faulty observer misperceives a healthy service."""
+    """The way in which a faulty agent or script wrongly sees a healthy service as failing."""
 
     SILENCE = "cut off"
     """The observer's health checks do not reach the service."""
@@ -67,7 +67,7 @@ class ObserverFault(StrEnum):
 
 
 class ResponderScenario(NamedTuple):
-    """One test scenario, which is the same for every responder."""
+    """One simulated fault scenario, on which every repair strategy is tested."""
 
     seed: int
     kind: str
@@ -80,7 +80,7 @@ class ResponderScenario(NamedTuple):
 
 
 class ResponderResult(NamedTuple):
-    """The result of one scenario under one responder."""
+    """The result of one repair strategy in one simulated fault scenario."""
 
     case: ResponderScenario
     served_s: int | None
@@ -113,7 +113,10 @@ def generate_scenarios(seed: int) -> list[ResponderScenario]:
 def swarm(
     shop: RepairableShop, watchers: Sequence[SimulatedObserver], only_judge: AgentRole | None = None
 ) -> ResponderStep:
-    """Create a five-agent responder, or a single agent if ``only_judge`` is given."""
+    """Create the repair strategy that uses the five agents, and return its step function.
+
+    If ``only_judge`` is given, the agent with that role decides on plans alone.
+    """
     windows = [it.window for it in watchers] * (len(AGENTS) // len(watchers))
     agents = VirtualSwarm(dict(zip(AGENTS, windows, strict=True)), SHOP, only_judge=only_judge)
 
@@ -129,7 +132,10 @@ def scripted_responder(
     shop: RepairableShop,
     watchers: Sequence[SimulatedObserver],
 ) -> ResponderStep:
-    """Create a responder that follows the fixed rules of ``script``."""
+    """Create a repair strategy that follows the fixed rules of ``script``.
+
+    Return its step function, which must be called once per simulated second.
+    """
     rules = script()
 
     def mend(_: RepairableShop) -> None:
@@ -141,7 +147,7 @@ def scripted_responder(
 
 
 class SimulatedResponder(NamedTuple):
-    """A response strategy that the benchmark compares."""
+    """A repair strategy that the benchmark compares, such as five agents or a runbook."""
 
     name: str
     begin: Callable[[RepairableShop, Sequence[SimulatedObserver]], ResponderStep]
@@ -167,7 +173,7 @@ RESPONDERS = (FIVE, *ALONE, RUNBOOK, PLATFORM, QUICK)
 
 
 def run_scenario(case: ResponderScenario, responder: SimulatedResponder) -> ResponderResult:
-    """Simulate one scenario with one responder."""
+    """Simulate one fault scenario with one repair strategy, and return the outcome."""
     shop = RepairableShop(seed=case.seed)
     watchers = [
         SimulatedObserver(
@@ -221,7 +227,7 @@ def _distortion(service: ServiceName, sees: ObserverFault) -> ObservationFilter:
 def bench(
     say: ProgressCallback, rounds: int = ROUNDS, first: int = FIRST_HELD_OUT_SEED
 ) -> list[Figure]:
-    """Run every responder on the same scenarios and return the results."""
+    """Run every repair strategy on the same fault scenarios and return the benchmark results."""
     sitting = BenchSession.of(say)
 
     def one_round(number: int) -> dict[str, list[ResponderResult]]:
@@ -235,7 +241,10 @@ def bench(
 
 
 def figures(runs: Mapping[str, Sequence[ResponderResult]]) -> list[Figure]:
-    """Return two rows per responder: without and with a deceived observer. No I/O."""
+    """Summarize the runs of each repair strategy as two benchmark results. No I/O.
+
+    One covers the scenarios in which an observer received false telemetry, and one covers all the others.
+    """
     honest = [
         _row(name, [it for it in all_of if not _deceives(it)]) for name, all_of in runs.items()
     ]

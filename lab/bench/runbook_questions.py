@@ -59,10 +59,12 @@ def alerts(rules: Path) -> Iterator[tuple[str, str]]:
 
 
 def bench(rules: Path, say: Callable[[str], None]) -> list[Figure]:
-    """Count the questions answered by keyword search and, if installed, by semantic search.
+    """Count the test questions for which the runbook search finds the right Prometheus alert.
+
+    Keyword search is always measured, and semantic search if it is installed.
 
     Raises:
-        Malformed: The file has none of the alerts that the questions refer to.
+        Malformed: The file ``rules`` has none of the alerts that the questions refer to.
     """
     shelf = SearchIndex()
     try:

@@ -1,7 +1,8 @@
-"""``bench library --task DIR``: how often an alert's text finds its runbook, with names removed.
+"""``bench library --task DIR``: how often searching for an alert's text finds its runbook.
 
-The data is public: kube-prometheus alerts and prometheus-operator runbooks, mixed with OpenShift
-runbooks as distractors. You must clone the three repositories; they are not included here.
+The alert's name is removed from both texts first. The data is public: kube-prometheus alerts and
+prometheus-operator runbooks, mixed with OpenShift runbooks as distractors. You must clone the three
+repositories; they are not included here.
 """
 
 import re
@@ -40,7 +41,7 @@ class RunbookSearchTask(NamedTuple):
 
 
 def read_task(folder: Path) -> RunbookSearchTask:
-    """Load the runbooks and alerts from the clones in ``folder``.
+    """Load the runbooks and alerts from the Git repositories that are cloned in ``folder``.
 
     Raises:
         Malformed: A clone is missing. The message gives the ``git clone`` command.

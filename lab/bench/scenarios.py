@@ -1,7 +1,8 @@
-"""Scenarios for the simulated shop, each with the expected response of the swarm. No I/O.
+"""Fault scenarios for the simulated shop, each with the swarm's expected response. No I/O.
 
-The scenarios run in virtual time and were written with knowledge of the rules. They show ``main.py
-bench worth`` what a rule is for, not how often it is needed.
+The ablation study (``main.py bench worth``) uses them to show what each detection or diagnosis rule
+is for. They run in virtual time. They were written with knowledge of the rules, so they do not show
+how often a rule is needed in practice.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -51,10 +52,10 @@ FAILS = ServiceImpairment(error_share=0.6)
 
 
 class ScenarioShop(SimulatedShop):
-    """A simulated shop with one sliding window that all agents share."""
+    """A simulated shop for scripted fault scenarios, in which all agents see the same telemetry."""
 
     def __init__(self, scene: "ShopScenario") -> None:
-        """Create a healthy shop with the traffic settings of ``scene``."""
+        """Create a healthy shop with the request rate and failure rate of the scenario ``scene``."""
         super().__init__(per_second=scene.per_second, fail_share=scene.fail_share)
         self.window = SlidingWindow(SHOP, awaits_all=not scene.is_plain)
         self.waited_ms = 20.0
@@ -71,7 +72,10 @@ class ScenarioShop(SimulatedShop):
         self.window.own_time.note(self.now_ms, self.waited_ms)
 
     def observe(self) -> list[Observation]:
-        """Return one scrape. A plain fleet has only orchestrator status and health checks."""
+        """Return the observations of one telemetry scrape.
+
+        If the scenario sets ``is_plain``, request counts and logs are left out.
+        """
         return [
             replace(it, answer=HealthCheckResult.SILENT)
             if isinstance(it, HealthObservation) and it.service in self.mute
@@ -83,7 +87,10 @@ class ScenarioShop(SimulatedShop):
     def complain(
         self, service: ServiceName, complaint: OrchestratorFinding, ago_ms: int = 0
     ) -> None:
-        """Make the orchestrator report ``complaint`` for ``service``, starting ``ago_ms`` ago."""
+        """Make the orchestrator report the problem ``complaint`` for ``service``.
+
+        The problem is reported as having begun ``ago_ms`` milliseconds ago.
+        """
         said = replace(complaint, since_ms=self.now_ms - ago_ms)
         self.status[service] = replace(self.status[service], complaints=(said,))
 
@@ -149,7 +156,7 @@ class ShopScenarioResult(NamedTuple):
 
 
 def run_shop_scenario(scene: ShopScenario) -> ShopScenarioResult:
-    """Run ``scene`` with five agents and return their response."""
+    """Simulate the fault scenario ``scene`` with five agents and return how they responded."""
     stage = ScenarioShop(scene)
     dark = SlidingWindow(SHOP)
     windows = {it: dark if role is scene.blind else stage.window for it, role in AGENTS.items()}

@@ -1,4 +1,7 @@
-"""CPU cost of a busy fleet's telemetry for a five-agent swarm, where each process reads it all."""
+"""Benchmark of the CPU time that five agents and the engine need for a busy fleet's telemetry.
+
+Each of these processes reads all of the telemetry.
+"""
 
 import gzip
 import itertools
@@ -40,7 +43,7 @@ NAMES = [f"service-{number}" for number in range(SERVICES)]
 
 
 def cores(seed: int) -> float:
-    """Return the CPU seconds that all processes together need for one second of this load."""
+    """Return the CPU cores that five agents and the engine need for a busy fleet's telemetry."""
     rng = random.Random(seed)
     calls = itertools.pairwise(NAMES)
     manifest = Manifest(
@@ -54,7 +57,7 @@ def cores(seed: int) -> float:
 
 
 def _spent_s(rng: random.Random, manifest: Manifest, window: SlidingWindow) -> float:
-    """Return the CPU seconds that one process needs for one second of this load."""
+    """Return the CPU seconds that one process needs for one second of a busy fleet's telemetry."""
     names = ServiceNames(NAMES)
     hearing = Ingest({}, manifest, Sinks(window.add, None, window.remember))
     spent_ns = 0
@@ -111,7 +114,10 @@ def lines(rng: random.Random, at_ns: int, names: Sequence[str] = NAMES) -> RawIn
 
 
 def series(second: int, at_ns: int, names: Sequence[str] = NAMES) -> RawIngestRequest:
-    """Build an OTLP request with all series of the services due in this second (one in 15)."""
+    """Build an OTLP request with the metrics of the services that report in this second.
+
+    Each service reports every 15 seconds.
+    """
     request = ExportMetricsServiceRequest()
     for service in names[second % SCRAPE_S :: SCRAPE_S]:
         rows = request.resource_metrics.add()

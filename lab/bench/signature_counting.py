@@ -6,7 +6,7 @@ from engine.core.signing import Domain, Ed25519Signer, Ed25519Verifier
 
 
 class SignatureTally:
-    """All signatures created or verified since the last ``clear``."""
+    """A record of all signatures that were created or verified since the last ``clear``."""
 
     def __init__(self) -> None:
         self.signed: list[tuple[Ed25519Signer, Domain, bytes]] = []
@@ -18,10 +18,11 @@ class SignatureTally:
         self.checked.clear()
 
     def floor_s(self) -> float:
-        """Return the CPU seconds needed to repeat just the recorded signing and verification.
+        """Repeat the recorded signing and verifying, and return the CPU seconds that it takes.
 
-        Keys are parsed beforehand, as in a replica. The replay is recorded too, so that both sides
-        of the comparison have the same recording overhead.
+        This is the minimum possible cost of the measured consensus work. Keys are parsed
+        beforehand, as in a replica. The repetition is recorded too, so that it has the same
+        recording overhead as the original.
         """
         again = SignatureTally()
         signed = [(CountingSigner(signer, again), domain, it) for signer, domain, it in self.signed]
@@ -59,7 +60,10 @@ class CountingVerifier:
     """A verifier that records every verification request."""
 
     def __init__(self, tally: SignatureTally) -> None:
-        """Create a verifier with its own state, as a separate process would have."""
+        """Create a signature verifier that records each verification in ``tally``.
+
+        It shares no state with other verifiers, as if it ran in a separate process.
+        """
         self._verify = Ed25519Verifier().verify
         self._note = tally.checked.append
 

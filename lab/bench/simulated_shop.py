@@ -116,7 +116,7 @@ class TrafficCounters:
 
 @dataclass
 class SimulatedShop:
-    """A shop simulation that advances counters each second and feeds them to sliding windows."""
+    """A simulated online shop that generates telemetry for the agents, one second at a time."""
 
     seed: int = 1
     per_second: float = 15.0
@@ -203,7 +203,11 @@ class SimulatedShop:
         self.status[old.name] = replace(old, dials=dials)
 
     def live(self, seconds: int, *windows: SlidingWindow, lost: float = 0.0) -> None:
-        """Simulate ``seconds`` seconds and feed each window, losing the fraction ``lost`` of scrapes."""
+        """Simulate ``seconds`` seconds of traffic, and add the telemetry to each of ``windows``.
+
+        Each window is an agent's store of recent telemetry. ``lost`` is the fraction of scrapes
+        that are dropped.
+        """
         for _ in range(seconds):
             self._second()
             self.now_ms += 1_000 + self.random.randint(-40, 40)
@@ -252,7 +256,10 @@ class SimulatedShop:
         return found
 
     def _counted(self) -> list[ServiceMetricsObservation]:
-        """Return the own counters of each responsive service, once every ``READ_EVERY`` seconds."""
+        """Return the request counters that each responsive service reports about itself.
+
+        They are scraped only once every ``READ_EVERY`` seconds. In other seconds, the list is empty.
+        """
         found: list[ServiceMetricsObservation] = []
         for name, counts in self.served.items():
             harm, run = self.harm.get(name, ServiceImpairment()), self.status[name].generation
@@ -283,7 +290,7 @@ class SimulatedShop:
             self._call(outside, entry, self._journey(entry))
 
     def _journey(self, entry: str) -> str:
-        """Choose at random which callee of the entry service a customer request needs."""
+        """Choose at random the backend service that the gateway ``entry`` calls for one request."""
         callees = [c.callee for c in self.manifest.call if c.caller == entry]
         return self.random.choices(callees, weights=[45, 30, 25][: len(callees)])[0]
 
@@ -330,7 +337,7 @@ class SimulatedShop:
     def _statement(
         self, caller: str, counters: TrafficCounters, harm: ServiceImpairment
     ) -> tuple[bool, int]:
-        """Simulate one statement on a pooled connection. A dead database refuses the connection."""
+        """Simulate one statement to a data store. Return whether it failed and its duration in ms."""
         if harm.dead:
             counters.connect_failures += 1
             return True, 2

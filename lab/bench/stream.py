@@ -55,9 +55,10 @@ def _figure(name: str, value: float, unit: str, aim: float, better: str, **besid
 
 
 def _ratios(over: list[float], under: list[float]) -> tuple[float, dict[str, float]]:
-    """Return the median of the per-round ratios, with their range and count.
+    """Divide each round's value in ``over`` by that in ``under``, and return the median ratio.
 
-    Ratios within a round cancel out temporary slowdowns of the machine.
+    The range and number of the ratios are returned too. Comparing within a round cancels out
+    temporary slowdowns of the machine.
     """
     found = [one / other for one, other in zip(over, under, strict=True)]
     return statistics.median(found), {"least": min(found), "most": max(found), "n": len(found)}
@@ -165,7 +166,7 @@ def _ten_thousand_clients(sitting: BenchSession) -> list[Figure]:
 
 
 def _event_loop_lag(clients: int, sitting: BenchSession) -> list[Figure]:
-    """Measure how much the hub delays the engine, with which it shares an event loop."""
+    """Measure how much serving UI clients delays other work on the engine's event loop."""
     crowds = {"none": (1, 0), "all": (clients, 0), "attacked": (clients, 1)}
     late: dict[str, float] = {}
     rate: dict[str, float] = {}

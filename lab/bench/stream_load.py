@@ -1,7 +1,8 @@
 """Load generator for ``main.py bench stream``: one process with minimal raw-socket clients.
 
-Usage: ``stream_load.py JSON``, with the fields of ``StreamLoadConfig``. It prints a ``StreamLoadResult`` as JSON once
-or, with ``standing``, once for each line on stdin.
+Usage: ``stream_load.py JSON``, with the fields of ``StreamLoadConfig``. It prints one
+``StreamLoadResult`` as JSON. If the field ``standing`` is set, it instead measures and prints again
+for each line on stdin.
 """
 
 import os
@@ -86,7 +87,10 @@ class StreamLoadClient:
         self.gap_ns = 0
 
     def take(self, data: bytes, ages: list[int], now_ns: int) -> int:
-        """Parse ``data``, append message ages to ``ages``, and count the complete binary messages."""
+        """Parse received WebSocket bytes and return the number of complete binary messages.
+
+        The delivery delay of each message, in nanoseconds, is appended to ``ages``.
+        """
         if self.tail:
             data = self.tail + data
         place, count = 0, 0
@@ -224,7 +228,10 @@ class StreamClientPool:
                 continue
 
     def wake_stalled(self) -> tuple[int, float]:
-        """Resume the stalled clients. Return how many got a snapshot and the longest wait in ms."""
+        """Make the clients that had stopped reading read again.
+
+        Return how many of them received a fresh state snapshot, and the longest wait for one in milliseconds.
+        """
         stalled = self.clients[: self.load.stalled]
         began_ns = time.monotonic_ns()
         for client in stalled:
@@ -261,10 +268,10 @@ def _rss_kb(pid: int) -> int:
 
 
 class StreamLoadGenerator:
-    """A pool of connected clients, with the server's memory use from before they connected."""
+    """Puts a stream server under load with many clients, and measures its CPU, memory and latency."""
 
     def __init__(self, load: StreamLoadConfig) -> None:
-        """Connect and warm up."""
+        """Connect all clients to the server, and read messages until the load is steady."""
         self._load = load
         self._softirqs = _softirqs(load.pid)
         empty_kb = _rss_kb(load.pid)
@@ -283,7 +290,10 @@ class StreamLoadGenerator:
             self._crowd.read(min(self._load.warm_s, 0.5), [])
 
     def measure(self) -> StreamLoadResult:
-        """Take one measurement, then resume the stalled clients."""
+        """Measure the server's throughput, latency, CPU and memory use under load.
+
+        Afterwards, any clients that were deliberately not reading resume, and their recovery is timed.
+        """
         load, crowd = self._load, self._crowd
         ages: list[int] = []
         cpu_s, began = _cpu_s(load, self._softirqs), time.monotonic()

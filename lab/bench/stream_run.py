@@ -184,7 +184,10 @@ def hostile_clients(port: int, attackers: int) -> Generator[None]:
 
 @contextmanager
 def _process(argv: list[str], told: int = subprocess.DEVNULL) -> Generator[subprocess.Popen[str]]:
-    """Run ``argv`` and kill it when the context exits. ``told`` sets its stdin and stderr."""
+    """Run the command ``argv`` and kill it when the context exits.
+
+    ``told`` is used for its stdin and stderr: ``subprocess.DEVNULL`` or ``subprocess.PIPE``.
+    """
     process = subprocess.Popen(argv, stdin=told, stdout=subprocess.PIPE, stderr=told, text=True)
     try:
         yield process
@@ -197,7 +200,10 @@ def _process(argv: list[str], told: int = subprocess.DEVNULL) -> Generator[subpr
 
 
 def _on_core(number: int, argv: list[str]) -> list[str]:
-    """Prefix ``argv`` with ``taskset`` to pin it to one core, if there are at least two."""
+    """Prefix the command ``argv`` with ``taskset`` to pin it to the CPU core ``number``.
+
+    The command is unchanged if only one core is available or ``taskset`` is missing.
+    """
     cores = sorted(os.sched_getaffinity(0))
     taskset = shutil.which("taskset")
     return [taskset, "-c", str(cores[number]), *argv] if taskset and len(cores) > 1 else argv

@@ -45,7 +45,10 @@ class _Ticks:
 
 
 async def serve_hub(count: int, hz: float, size: int, listen: ListenConfig | None = None) -> None:
-    """Serve clients with the engine's real hub, including tokens, limits and snapshots."""
+    """Serve clients with the engine's real WebSocket server (``Hub``).
+
+    Token checks, limits and state snapshots all work as in production.
+    """
     hub = Hub(token=TOKEN, epoch=1, on_command=_refuse, listen=listen)
     async with hub.serving():
         _print_line((hub.tls_address or hub.address).rpartition(":")[2])
@@ -94,7 +97,7 @@ class EventLoopLagMonitor:
 
 
 async def serve_hub_with_lag_monitor(count: int, hz: float, size: int) -> None:
-    """Run the hub with a lag monitor in the same event loop. SIGUSR1 prints the lag."""
+    """Run the engine's WebSocket server and measure its event loop lag. SIGUSR1 prints the lag."""
     lateness = EventLoopLagMonitor()
     asyncio.get_running_loop().add_signal_handler(signal.SIGUSR1, lateness.report)
     async with asyncio.TaskGroup() as tasks:
@@ -152,7 +155,10 @@ async def serve_with_aiohttp(count: int, hz: float, size: int) -> None:
 
 
 def raw(count: int, hz: float, size: int) -> None:
-    """Serve clients with a bare ``os.write`` of a prebuilt frame, the lower bound for Python."""
+    """Serve clients by writing a prebuilt WebSocket frame to each socket with ``os.write``.
+
+    This shows the lowest cost that a Python server can reach.
+    """
     server = socket.create_server(("127.0.0.1", 0), backlog=4096)
     _print_line(server.getsockname()[1])
     clients = []

@@ -28,13 +28,16 @@ def _before_and_after() -> tuple[ScreenState, ScreenState]:
 
 
 def delta_frame_bytes() -> int:
-    """Return the size of the binary delta frame in bytes."""
+    """Return the size in bytes of a binary state update in which 10 of 50 agents change."""
     old, new = _before_and_after()
     return len(delta_frame(BINARY, StateSnapshot(1, 1, old), StateSnapshot(1, 2, new), 1))
 
 
 def deflated_delta_frame_bytes() -> int:
-    """Return the delta frame's size with the best permessage-deflate compression (RFC 7692)."""
+    """Return the size in bytes of the sample state update after WebSocket compression.
+
+    The compression is permessage-deflate (RFC 7692) at its highest level.
+    """
     old, new = _before_and_after()
     frame = delta_frame(BINARY, StateSnapshot(1, 1, old), StateSnapshot(1, 2, new), 1)
     squeezed = zlib.compressobj(9, zlib.DEFLATED, -15)
@@ -42,7 +45,10 @@ def deflated_delta_frame_bytes() -> int:
 
 
 def batched_and_json() -> tuple[int, int]:
-    """Return the bytes of the delta frame and of one JSON message per changed agent."""
+    """Return the size in bytes of the sample state update in two formats.
+
+    The first is one binary frame, and the second is one JSON message per changed agent.
+    """
     old, new = _before_and_after()
     alone = [
         len(msgspec.json.encode({"op": "agent", "seq": 2, "at_ms": new.at_ms, "agent": row}))

@@ -22,7 +22,7 @@ CHANGING = 25
 
 
 def decoding(tell: ProgressReporter) -> list[Figure]:
-    """Measure the thread's CPU time per tick, from the frame's bytes to the displayed state."""
+    """Measure the CPU time that the 3D window needs to decode and apply one state update."""
     states = _states()
     known = StateSnapshot(1, 1, states[0])
     session = Session()
@@ -53,7 +53,10 @@ def decoding(tell: ProgressReporter) -> list[Figure]:
 
 
 def _states() -> list[ScreenState]:
-    """Build states in which all services and links and a rotating set of agents change."""
+    """Build a sequence of UI states for the benchmark.
+
+    From one state to the next, all services, all links and some of the agents change.
+    """
     state = load(AGENTS, 1).frames[0].state
     found = [state]
     for tick in range(1, TICKS + 1):

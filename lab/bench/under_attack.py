@@ -1,8 +1,8 @@
 """Part of ``bench consensus``: throughput while one of five agents is Byzantine.
 
-It compares the CPU time per decision of the four honest replicas with and without an attack. A
-delay attack costs time rather than CPU, so it is measured in batches per simulated second and
-compared with the minimum rate of the slow-primary monitor.
+It compares the CPU time per decision of the four honest replicas with and without an attack. An
+attack that delays messages costs time rather than CPU. It is therefore measured in consensus rounds
+per simulated second, and compared with the rate below which a slow primary is replaced.
 """
 
 from statistics import median
@@ -31,7 +31,7 @@ def bench(say: ProgressCallback) -> list[Figure]:
 
 
 def measure(say: ProgressCallback, decisions: int = DECISIONS) -> list[Figure]:
-    """Measure the remaining throughput under each attack that costs CPU time."""
+    """Measure the share of consensus throughput that remains under each CPU-wasting attack."""
     calm = ByzantineCommittee(None, BACKUP)
     attacked = {kind: ByzantineCommittee(kind, BACKUP) for kind in KINDS}
     calm.decide()
@@ -85,7 +85,10 @@ def _figure(kind: str, costs: dict[str, list[float]], ring: ByzantineCommittee) 
 
 
 def measure_delay_attack(counted_ms: int = DELAYED_MS) -> Figure:
-    """Measure batches per second while the primary delays messages to just below the timeout."""
+    """Measure consensus rounds per second while a Byzantine primary delays its messages.
+
+    The primary keeps each delay just below the timeout.
+    """
     ring = ByzantineCommittee("strategic_delay", PRIMARY)
     asked_ms = -1
     while ring.now_ms < counted_ms:

@@ -53,7 +53,10 @@ class InMemoryStatementLog:
 
 
 class VirtualSwarm:
-    """The five agents of one fleet, each reading the sliding window that it is given."""
+    """Five agents and their state machine in one process, running in virtual time.
+
+    Each agent reads telemetry from the sliding window that the caller supplies for it.
+    """
 
     def __init__(
         self,
@@ -63,9 +66,10 @@ class VirtualSwarm:
         only_judge: AgentRole | None = None,
         seed: int = 1,
     ) -> None:
-        """Create the agents at genesis.
+        """Create five agents and an empty state machine.
 
-        With ``only_judge``, that agent's verdict on a plan is submitted for all five.
+        If ``only_judge`` is given, the vote of the agent with that role counts for all five, which
+        simulates a single agent deciding alone.
         """
         self._signers = {it: _signer(it, seed) for it in (*AGENTS, ACTUATOR)}
         self._genesis = Genesis(
@@ -88,7 +92,10 @@ class VirtualSwarm:
         """All operations that have been ordered."""
 
     def think(self, now_ms: int) -> bool:
-        """Run each agent once and order its operations. Return whether there were any."""
+        """Let each agent take one step, and apply the operations that it submits.
+
+        Return whether any agent submitted an operation.
+        """
         before, now = len(self.said), Now(now_ms, now_ms)
         for agent, mind in self._minds.items():
             for operation in mind.step(now):
@@ -96,9 +103,9 @@ class VirtualSwarm:
         return len(self.said) > before
 
     def live(self, now_ms: int, perform: Callable[[Repair], InstanceId | None]) -> None:
-        """Run the agents until they are idle, and call ``perform`` for each certified action.
+        """Run the agents until they are idle, and call ``perform`` for each repair that they approve.
 
-        ``perform`` returns the service's process instance after the action.
+        ``perform`` returns the ID of the service's process instance after the repair.
         """
         for _ in range(MAX_ROUNDS):
             spoke = self.think(now_ms)
@@ -147,5 +154,8 @@ class VirtualSwarm:
 
 
 def _signer(author: AuthorId, seed: int) -> Ed25519Signer:
-    """Derive a key from ``seed``. Digests break ties, so fixed keys make runs reproducible."""
+    """Derive the signing key of ``author`` from ``seed``.
+
+    The keys must be fixed for reproducible runs, because they affect the hashes that break ties.
+    """
     return Ed25519Signer.from_seed(f"{seed}/{author}".encode().ljust(32, b".")[:32])

@@ -42,7 +42,7 @@ def _run(words: list[str], *, noop: bool) -> FrameCost:
 
 
 def _budget(tell: ProgressReporter, sitting: BenchSession) -> list[Figure]:
-    """Measure the main thread's CPU time per frame with Mesa's drawing disabled."""
+    """Measure the main thread's CPU time per 3D frame, with the OpenGL driver's drawing disabled."""
     found: list[Figure] = []
     aims = {(5, 60): (3.0, 0.0), (50, 500): (0.0, 0.0), (500, 5_000): (4.0, 8.0)}
     for (agents, messages), (p50_aim, p99_aim) in aims.items():
@@ -80,7 +80,10 @@ def _overhead(tell: ProgressReporter) -> list[Figure]:
 
 
 def _drawn(tell: ProgressReporter) -> list[Figure]:
-    """Check that every message in a recorded drill is either drawn or counted as collapsed."""
+    """Check that the 3D window loses no consensus message of a recorded drill.
+
+    Each message must either be drawn or be counted as deliberately hidden.
+    """
     from controlroom.window.session import Session
 
     recording = read_recording(INCIDENTS / "equivocating-primary" / "ledger.sqlite")

@@ -85,7 +85,10 @@ def resident_mib() -> float:
 
 
 def pacing(app: QApplication, window: ControlRoomWindow) -> tuple[list[float], list[float]]:
-    """Return the ms between buffer swaps of the window and of an empty one, measured in turn."""
+    """Return the milliseconds between frames for the 3D window and for an empty window.
+
+    The two windows are measured alternately.
+    """
     empty = EmptyGlWindow()
     empty.resize(WIDTH, HEIGHT)
     window.view.stop()
@@ -130,7 +133,10 @@ def renders(app: QApplication, window: ControlRoomWindow, frames: int) -> tuple[
 
 
 def measure_leaks(app: QApplication, window: ControlRoomWindow, many: int) -> tuple[float, int]:
-    """Return the memory growth (MiB) and None's refcount change over ``many`` unpaced frames."""
+    """Render ``many`` frames as fast as possible and measure leaks.
+
+    Return the memory growth in MiB, and the change in the reference count of ``None``.
+    """
     pacer = window.view.pacer
     pacer.frame_s = 0.0
     start = pacer.frames

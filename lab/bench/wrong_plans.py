@@ -106,7 +106,10 @@ def inject_random_fault(
 def right_plan(
     truth: InjectedShopFault, window: SlidingWindow, now_ms: int
 ) -> RemediationPlan | None:
-    """Return the resolution agent's plan for the true fault, or None if it has none yet."""
+    """Return the repair plan that the agents would propose for the injected fault ``truth``.
+
+    Return None if they cannot make a plan from the telemetry yet.
+    """
     claim = _claim(truth.service, truth.kind)
     return repair_planning.plan((claim,), window, SHOP, now_ms, now_ms + PLAN_TTL_MS, frozenset())
 
@@ -118,7 +121,10 @@ def wrong_plan(
     now_ms: int,
     chance: random.Random,
 ) -> RemediationPlan | None:
-    """Return a plan with the mistake ``wrong``, or None if there is no plausible one."""
+    """Return a repair plan that contains the type of mistake ``wrong``.
+
+    Return None if no plausible plan has that mistake.
+    """
     match wrong:
         case PlanMistake.UNDO:
             right = right_plan(truth, window, now_ms) if truth is not None else None
@@ -142,7 +148,7 @@ def _some_plan(
     now_ms: int,
     chance: random.Random,
 ) -> RemediationPlan | None:
-    """Return a plan with a random applicable repair that does not fix ``broken_by``."""
+    """Return a plan with a random repair of ``service`` that does not fix the fault ``broken_by``."""
     actions = [
         it
         for it in _possible_repairs(service, window)

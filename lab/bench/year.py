@@ -1,4 +1,7 @@
-"""``bench year``: an agent's disk use and startup time after a year, against a full replay."""
+"""``bench year``: an agent's disk use and startup time after a year of operation.
+
+Startup from a snapshot is compared with replaying the whole ledger.
+"""
 
 import os
 import tempfile
@@ -24,7 +27,7 @@ A startup applies about 1,000 entries, regardless of the ledger's length.
 
 
 class StartupTimes(NamedTuple):
-    """Startup time with the snapshot and without it."""
+    """An agent's startup time from a state snapshot, and from a replay of the whole ledger."""
 
     quick_s: float
     whole_s: float

@@ -37,7 +37,10 @@ PROGRESS_EVERY_S = 10.0
 
 
 class _Job(NamedTuple):
-    """A worker's job: ablate one part on the given cases, or run a baseline if ``part`` is None."""
+    """A job for a worker process: run test cases with the piece of code ``part`` removed.
+
+    If ``part`` is None, the cases run on the unchanged code, as a baseline.
+    """
 
     recordings: Path | None
     part: AblationPart | None
@@ -45,10 +48,12 @@ class _Job(NamedTuple):
 
 
 def run(args: argparse.Namespace) -> int:
-    """Ablate the selected parts and print the results. Results for unchanged sources are reused.
+    """Disable each selected detection or diagnosis rule in turn, and print which cases get worse.
+
+    Saved results are reused if the source code has not changed.
 
     Raises:
-        CommandError: There are no test cases, or no part matches.
+        CommandError: There are no test cases, or no rule matches ``--only``.
     """
     kept = args.json or Path("worth.jsonl")
     folder = None if args.recordings is None else args.recordings.resolve()
@@ -95,7 +100,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 class _AblationPlan(NamedTuple):
-    """The ablation work that remains for this invocation."""
+    """The rules that this ablation run has yet to test, and the test cases to use."""
 
     folder: Path | None
     of: str
@@ -110,7 +115,10 @@ def _try_all(
     done: dict[AblationPart, AblationResult],
     file: BinaryIO,
 ) -> bool:
-    """Run the trials, saving each to ``done`` and ``file`` at once. Return False after Ctrl-C."""
+    """Test each remaining rule by disabling it. Return False if Ctrl-C interrupted the work.
+
+    Each result is immediately added to the dictionary ``done`` and appended to ``file``.
+    """
     try:
         lacking = [_Job(what.folder, None, {it: {}}) for it in what.names if it not in known]
         for name, usually in parallel_map(_run_baseline, lacking, fresh=True):
@@ -196,7 +204,10 @@ def _parts() -> list[AblationPart]:
 
 
 def _digest(folder: Path | None) -> str:
-    """Return a digest of the sources and recordings path that the results depend on."""
+    """Return a hash of the rules' source code, the test cases and the path of the recordings.
+
+    Saved ablation results are reused only while this hash is unchanged.
+    """
     digest = hashlib.sha256(str(folder).encode())
     own = ROOT / CASES_MODULE.replace(".", "/")
     for path in (*_sources(), *own.parent.glob(f"{own.name}.py")):

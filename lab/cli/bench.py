@@ -204,7 +204,7 @@ def _runbook_search_quality(task: Path, say: Callable[[str], None]) -> list[Figu
 
 
 def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[], list[Figure]]]:
-    """Return the parts of the selected benchmark, importing only the modules that it needs."""
+    """Return the functions that make up the selected benchmark, importing only what they need."""
     match args.subject:
         case "loop":
             return [lambda: _loop(args, sitting)]

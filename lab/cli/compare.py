@@ -1,4 +1,8 @@
-"""``main.py compare``: score evaluation results against ground truth on held-out systems."""
+"""``main.py compare``: score the results of ``main.py evaluate`` against the true causes.
+
+Our method is compared with baselines. Its variant is chosen without looking at the recorded system
+that is being scored.
+"""
 
 import argparse
 import sys
@@ -79,7 +83,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Print the comparison tables and quality gates. Return 1 if a gate fails.
+    """Print the comparison with the baselines, and the pass/fail checks. Return 1 if a check fails.
 
     Raises:
         CommandError: A file cannot be read, or there is nothing to compare.
@@ -126,7 +130,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _print_gates(found: Sequence[ComparisonGate]) -> int:
-    """Print whether each gate passes. Return 1 if any fails."""
+    """Print the outcome of each pass/fail check of the comparison. Return 1 if any fails."""
     for gate in found:
         print(f"{'holds' if gate.holds else 'DOES NOT HOLD'}: {gate.words}")
     return int(not all(gate.holds for gate in found))
@@ -158,7 +162,11 @@ def _print(
 def _print_calibration(
     cases: Sequence[ground_truth.LabeledRecording], name: str, lines: ResultsByRecording
 ) -> None:
-    """Print the accuracy of high-confidence answers, raw and calibrated on the other systems."""
+    """Print, for each recorded system, how often the high-confidence diagnoses were right.
+
+    The table shows this for the reported confidence, and for a confidence that was calibrated on
+    the other systems.
+    """
     rows, fit = calibration(cases, lines)
     if not rows:
         return
@@ -183,7 +191,10 @@ def _figure(value: float | None, digits: int = 2) -> str:
 def _print_single_series(
     cases: Sequence[ground_truth.LabeledRecording], methods: Mapping[str, ResultsByRecording]
 ) -> None:
-    """Print each method's false alarms per metric-day on single series at fixed recall levels."""
+    """Print each detection method's false alarm rate on the recordings that have a single metric.
+
+    The rate is per metric and day, at several fixed recall levels.
+    """
     rows = []
     for name, lines in methods.items():
         found = [single_series.series_of(case, lines.get(case.recording.id)) for case in cases]
@@ -205,7 +216,11 @@ def _print_nab_scores(
     own: Mapping[str, ResultsByRecording],
     baselines: Mapping[str, ResultsByRecording],
 ) -> None:
-    """Print NAB scores for single series, in sample and with each kind of series held out."""
+    """Print Numenta Anomaly Benchmark (NAB) scores for the recordings that have a single metric.
+
+    Each score is shown twice: with the threshold tuned on all series, and tuned only on the other
+    kinds of series.
+    """
     judges = {"own": list(own.values())} | {name: [lines] for name, lines in baselines.items()}
     rows = []
     for name, variants in judges.items():

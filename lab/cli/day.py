@@ -252,7 +252,10 @@ def _report_results(file: Path | None, results: Sequence["SoakScenarioResult"]) 
 
 
 def _write(file: Path | None, told: dict[str, object]) -> None:
-    """Write ``told`` and a description of the machine to the ``--json`` file, if any."""
+    """Write the results ``told`` and a description of the machine to ``file`` as JSON.
+
+    Do nothing if ``file`` is None.
+    """
     import msgspec
 
     from engine.core.io.files import replace_file

@@ -230,7 +230,10 @@ async def _run_all(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
 
 
 async def _compare(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int:
-    """Run every experiment with every responder and write a report. Return 0 if all passed."""
+    """Run every experiment with every repair strategy and write a comparison report.
+
+    Return 0 if all runs passed.
+    """
     from lab.comparison.page import write_pages
     from lab.comparison.run_store import ComparisonRunStore, ComparisonSettings
     from lab.comparison.schedule import POLICIES, tasks_of

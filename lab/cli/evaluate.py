@@ -178,7 +178,9 @@ def _objective(text: str | None) -> Objective | None:
 def _jobs(
     folder: Path, method: str, onsets: Mapping[str, float], objective: Objective | None
 ) -> list[_Job]:
-    """Create one job per recording. An unreadable header is reported later, by its job.
+    """Create one replay job for each recording in ``folder``.
+
+    A recording with an unreadable header gets a job too, which reports the error when it runs.
 
     Raises:
         Malformed: There is no recording, or two recordings have the same ID.

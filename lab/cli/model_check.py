@@ -44,7 +44,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Run the requested search. Return 1 if an invariant was violated.
+    """Run the model check or the Twins test of the consensus protocol.
+
+    Return 1 if an invariant was violated.
 
     Raises:
         CommandError: The options are incompatible.

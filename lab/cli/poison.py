@@ -55,7 +55,7 @@ def run_poison(seed: int, models: Path | None) -> int:
 
 
 def _reason(why: str) -> str:
-    """Return why an answer was rejected, without the leading model name, which may be a path."""
+    """Strip the leading model name, which may be a path, from an LLM answer's rejection reason."""
     return plain(why.partition(": ")[2] or why)
 
 

@@ -81,7 +81,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(args: argparse.Namespace) -> int:
-    """Run the scorecard. Return 0 if the gate holds, 1 if it is broken and 3 if it is undecided.
+    """Run the fault scenarios on the reference fleets and print the scores.
+
+    Return 0 if the scores meet the pass criteria, 1 if they do not, and 3 if results are missing.
 
     Raises:
         CommandError: an argument is wrong, or the user is not root.
@@ -152,7 +154,10 @@ def _row(store: ResultStore, label: str, scene: Scene) -> Row:
 def _play(
     args: argparse.Namespace, selection: Selection, cache: Path, store: ResultStore, commit: str
 ) -> int:
-    """Run the scenarios that have no valid result. Return the signal that stopped the run, or 0."""
+    """Run the scenarios that have no valid stored result.
+
+    Return the number of the signal that interrupted the run, or 0 if there was none.
+    """
 
     def is_due(fleet: Fleet, scene: Scene) -> bool:
         score = _row(store, label_of(fleet, args.app), scene).score

@@ -183,7 +183,10 @@ def _play_all(seeds: range, agents: int | None, minutes: float | None) -> Iterat
 
 
 def _chunks(seeds: range, minutes: float | None) -> Iterator[tuple[int, ...]]:
-    """Yield batches of seeds. With ``minutes``, continue past ``seeds`` until the time is up."""
+    """Yield the simulation seeds in batches, one batch per worker task.
+
+    If ``minutes`` is given, keep counting up from the first seed until that time has passed.
+    """
     ends = time.monotonic() + 60 * minutes if minutes else math.inf
     left = count(seeds.start) if minutes else iter(seeds)
     while chunk := tuple(islice(left, CHUNK)):

@@ -1,6 +1,6 @@
-"""Comparison of responders under identical faults, seeds and load, with a report.
+"""Comparison of repair strategies ("responders") under identical faults, seeds and load.
 
-``series`` executes the runs and ``kept_runs`` stores them, so a series can be interrupted and
-resumed. ``figures``, ``prevention`` and ``resilience`` evaluate them with the statistics in
-``survival``. ``report`` produces the content, and ``page`` renders the documents.
+``series`` executes the drill runs and ``run_store`` stores them, so a comparison can be interrupted
+and resumed. ``figures``, ``prevention`` and ``resilience`` evaluate them with the statistics in
+``survival``. ``report`` produces the report's content, and ``page`` renders it.
 """

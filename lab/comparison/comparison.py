@@ -1,4 +1,4 @@
-"""The input data of a responder comparison report. No I/O."""
+"""The input data of the report that compares repair strategies in drills. No I/O."""
 
 from collections.abc import Mapping, Sequence
 
@@ -11,7 +11,7 @@ from lab.comparison.schedule import POLICIES, ComparisonRunKey
 
 
 class ResponderComparison(msgspec.Struct, frozen=True):
-    """All runs, settings and scores from which a comparison report is built."""
+    """All drill runs, settings and scores for the report that compares repair strategies."""
 
     runs: Mapping[ComparisonRunKey, StoredRun]
     asked: Sequence[ComparisonRunKey]
@@ -25,7 +25,10 @@ class ResponderComparison(msgspec.Struct, frozen=True):
 
     @property
     def cells(self) -> list[ComparisonRunKey]:
-        """All requested or completed runs, sorted by experiment and seed, with the swarm first."""
+        """The keys of all requested or completed drill runs.
+
+        They are sorted by experiment and seed, and then by repair strategy, with the swarm first.
+        """
         return sorted(
             {*self.asked, *self.runs},
             key=lambda it: (it.experiment, it.seed, POLICIES.index(it.policy)),
@@ -33,12 +36,12 @@ class ResponderComparison(msgspec.Struct, frozen=True):
 
     @property
     def policies(self) -> list[str]:
-        """The responders in the comparison, with the swarm first."""
+        """The names of the repair strategies in the comparison, with the swarm first."""
         there = {cell.policy for cell in self.cells}
         return [policy for policy in POLICIES if policy in there]
 
     def of(self, policy: str, experiment: str | None = None) -> list[RunRecord]:
-        """Return the runs of one responder, optionally for a single experiment."""
+        """Return the drill runs of the repair strategy ``policy``, optionally for one experiment only."""
         return [
             self.runs[cell].record
             for cell in sorted(self.runs)

@@ -80,7 +80,7 @@ def resilience(score: ResilienceScore | None) -> Iterator[Block]:
 
 
 def one_run(run: StoredRun, *, embed: bool) -> Iterator[Block]:
-    """Yield the timeline of one run and the commands that verify it."""
+    """Yield the report section for one drill run: its timeline and the commands to verify it."""
     if run.steps:
         rows = tuple((f"{it.at_s:.1f}", it.who, it.text) for it in run.steps)
         yield TableBlock(("s", "who", "what"), rows)

@@ -1,8 +1,8 @@
-"""Statistics for each responder in a comparison. No I/O.
+"""Statistics for each repair strategy in a comparison of drill runs. No I/O.
 
 The main metric is outage duration: from the first failed request to the start of ten consecutive
-healthy seconds. An outage that never ended counts as the full time cap, so failing cannot improve a
-responder's result.
+healthy seconds. An outage that never ended counts as lasting until the run's time limit, so failing
+cannot improve a strategy's result.
 """
 
 from collections.abc import Iterable, Sequence
@@ -32,7 +32,7 @@ SERVED_AGAIN = "served again"
 
 
 class ResponderSummary(msgspec.Struct, frozen=True):
-    """Statistics of one responder over several runs."""
+    """Outage statistics of one repair strategy over several drill runs."""
 
     runs: int
     """Number of valid runs."""
@@ -57,7 +57,10 @@ def is_valid_run(record: RunRecord) -> bool:
 
 
 def outage_of(record: RunRecord, cap_s: float) -> ObservedDuration | None:
-    """Return a run's outage duration, or None if it had no fault or no permitted repair."""
+    """Return how long the outage in a drill run lasted, up to ``cap_s`` seconds.
+
+    Return None if the run is invalid, had no fault, or had a fault that no permitted repair could fix.
+    """
     if record.target is None or not is_valid_run(record):
         return None
     if record.to_hand_over and not record.recovered:
@@ -78,7 +81,11 @@ def had_no_impact(record: RunRecord) -> bool:
 
 
 def _since_impact(record: RunRecord, at_s: float | None, cap_s: float) -> ObservedDuration:
-    """Return the time from the first failed request to ``at_s``, or 0 if none failed earlier."""
+    """Return the time from a drill run's first failed request until ``at_s``, up to ``cap_s``.
+
+    The time is 0 if no request failed before ``at_s``. If ``at_s`` is None, the result is
+    ``cap_s``, marked as not ended.
+    """
     if at_s is None:
         return ObservedDuration(cap_s, over=False)
     impact_s = at_s if record.impact_s is None else record.impact_s
@@ -92,7 +99,7 @@ def outages(records: Iterable[RunRecord], cap_s: float) -> list[ObservedDuration
 
 
 def summary_of(records: Sequence[RunRecord], cap_s: float) -> ResponderSummary | None:
-    """Summarize one responder's runs. Return None if no run is valid."""
+    """Return the outage statistics of one repair strategy's drill runs, or None if none is valid."""
     told = [record for record in records if is_valid_run(record)]
     if not told:
         return None
@@ -116,9 +123,10 @@ def summary_of(records: Sequence[RunRecord], cap_s: float) -> ResponderSummary |
 
 
 def steps_of(records: Iterable[RunRecord], cap_s: float) -> dict[str, list[ObservedDuration]]:
-    """Return, for each response stage, the time from first impact to that stage in each run.
+    """Return how long after the first failed request each drill run reached each response stage.
 
-    A stage reached before any request failed counts as 0. A stage that no run reached is omitted.
+    The stages range from detection to recovery. A stage reached before any request failed counts as
+    0 seconds. A stage that no run reached is omitted.
     """
     faulty = [record for record in records if outage_of(record, cap_s) is not None]
     steps = {
@@ -130,7 +138,7 @@ def steps_of(records: Iterable[RunRecord], cap_s: float) -> dict[str, list[Obser
 
 
 class OutageRatio(msgspec.Struct, frozen=True):
-    """The ratio of two responders' outage durations on the same faults, with its interval."""
+    """The ratio of two repair strategies' mean outage durations, with its confidence interval."""
 
     times: float
     low: float
@@ -141,9 +149,10 @@ class OutageRatio(msgspec.Struct, frozen=True):
 def ratio_of(
     ours: Iterable[RunRecord], theirs: Iterable[RunRecord], cap_s: float
 ) -> OutageRatio | None:
-    """Divide the mean outage of ``ours`` by that of ``theirs`` on their shared faults.
+    """Return the ratio of the mean outage durations of two repair strategies' drill runs.
 
-    Return None if there are no shared faults or ``theirs`` had no downtime.
+    ``ours`` is divided by ``theirs``, using only the faults that both were tested on. Return None
+    if there are no such faults or ``theirs`` had no downtime.
     """
     other = {(it.experiment, it.seed): outage_of(it, cap_s) for it in theirs}
     pairs = [

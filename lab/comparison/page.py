@@ -29,7 +29,9 @@ def write_pages(
     setting: ComparisonSettings,
     machine: Mapping[str, str | int | float],
 ) -> Path:
-    """Write both reports to the comparison's directory and return the path of the HTML file.
+    """Write the comparison report as HTML and as Markdown, and return the path of the HTML file.
+
+    Both files go into the directory of the run store ``kept``.
 
     Raises:
         Malformed: The weights of the resilience score cannot be read.
@@ -60,7 +62,10 @@ def write_pages(
 
 
 def with_weights(weights: Weights, known: Mapping[str, ExperimentFile]) -> Weights:
-    """Add the weight from each experiment's own file, unless ``weights`` already sets one."""
+    """Return the resilience score ``weights``, completed with those from the experiment files.
+
+    A weight that is already in ``weights`` takes precedence.
+    """
     own = {name: file.extension.weight for name, file in known.items()}
     return msgspec.structs.replace(weights, experiments={**own, **weights.experiments})
 

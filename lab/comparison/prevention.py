@@ -1,7 +1,7 @@
 """Analysis of whether the swarm prevents outages. No I/O.
 
-A slowly developing fault is run twice with the same seed: with the swarm and with no responder.
-Only the second run shows that there was an outage to prevent.
+A slowly developing fault is run twice with the same seed: once with the swarm, and once with
+nothing to repair it. Only the second run shows that there was an outage to prevent.
 """
 
 from collections.abc import Iterable, Mapping
@@ -16,7 +16,10 @@ WITH, WITHOUT = "swarm", "off"
 
 
 class PreventionPair(msgspec.Struct, frozen=True):
-    """Results of one slow fault with and without the swarm. Times are seconds since its start."""
+    """Results of one slowly developing fault, run once with the swarm and once without.
+
+    Times are in seconds since the fault began.
+    """
 
     experiment: str
     seed: int
@@ -33,7 +36,7 @@ class PreventionPair(msgspec.Struct, frozen=True):
 
     @property
     def warned_before(self) -> bool:
-        """Whether the forecast was logged before customers would have been affected."""
+        """Whether the swarm warned of the outage before it would have affected customers."""
         due_s = self.broke_without_s
         return self.warned_s is not None and due_s is not None and self.warned_s < due_s
 
@@ -57,7 +60,10 @@ class FaultFreeSummary(msgspec.Struct, frozen=True):
 
 
 def pairs_of(records: Mapping[ComparisonRunKey, RunRecord]) -> list[PreventionPair]:
-    """Return all pairs of runs with and without the swarm in which both runs are valid."""
+    """Pair each swarm run of a slowly developing fault with the same run without the swarm.
+
+    Pairs in which either run is invalid are omitted.
+    """
     pairs = []
     for cell in sorted(records):
         ours = records[cell]

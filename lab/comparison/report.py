@@ -43,10 +43,10 @@ HIGH_LOAD_PER_CORE = 1.5
 
 
 class ComparisonReport:
-    """Builder of the report sections for one comparison."""
+    """Builds the sections of the report that compares repair strategies in drills."""
 
     def __init__(self, comparison: ResponderComparison) -> None:
-        """Compute each responder's summary from ``comparison``."""
+        """Compute the outage statistics of each repair strategy in ``comparison``."""
         self._all = comparison
         self._cap_s = comparison.setting.cap_s
         self._summaries = {

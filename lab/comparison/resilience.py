@@ -34,7 +34,7 @@ class Weights(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Loss(msgspec.Struct, frozen=True):
-    """The points lost because one requirement was missed in one experiment."""
+    """The resilience score points that were lost by missing one requirement in one experiment."""
 
     experiment: str
     what: str
@@ -95,7 +95,10 @@ def score_of(
 
 
 def _missed(record: RunRecord | None, held: RequirementWeights) -> Iterable[tuple[str, float]]:
-    """Return each requirement that a run missed, with its share of the run's total weight."""
+    """Return the resilience requirements that a drill run missed, such as timely recovery.
+
+    Each comes with the fraction of the run's score that it costs.
+    """
     if record is None or not record.carried_out:
         return [(NOT_RUN, 1.0)]
     asked = {name: getattr(held, name) for name in _requirements_met(record)}
@@ -108,7 +111,10 @@ def _missed(record: RunRecord | None, held: RequirementWeights) -> Iterable[tupl
 
 
 def _requirements_met(record: RunRecord) -> dict[str, bool]:
-    """Return whether each requirement that applies to this run was met."""
+    """Check a drill run against each resilience requirement that applies to it.
+
+    Examples are that the right cause was found and that no customer orders were lost.
+    """
     always = {
         # Without any acknowledged customer order, the absence of lost orders proves nothing.
         "nothing_lost": record.orders_acknowledged > 0 and record.orders_lost == 0,

@@ -1,4 +1,7 @@
-"""Storage for the runs of a comparison. Each run has a directory that is written atomically."""
+"""Storage for the drill runs that compare repair strategies.
+
+Each run has its own directory, which is written atomically.
+"""
 
 import shutil
 from collections.abc import Iterator
@@ -51,7 +54,7 @@ class StoredRun(msgspec.Struct, frozen=True):
 
     @property
     def cell(self) -> ComparisonRunKey:
-        """The run's key: experiment, seed and responder."""
+        """The drill run's key: experiment, seed and repair strategy."""
         return ComparisonRunKey(self.record.experiment, self.record.seed, self.record.policy)
 
 
@@ -98,7 +101,7 @@ class ComparisonRunStore:
         return iter(self._runs[cell] for cell in sorted(self._runs))
 
     def get(self, cell: ComparisonRunKey) -> StoredRun | None:
-        """Return the run with the key ``cell``, or None."""
+        """Return the stored drill run with the key ``cell`` (experiment, seed and strategy), or None."""
         return self._runs.get(cell)
 
     def keep(self, run: StoredRun) -> None:

@@ -1,4 +1,7 @@
-"""The timeline of one run, from the ledger if the swarm responded and else from measurements."""
+"""The timeline of one drill run, for the comparison report.
+
+It comes from the ledger if the swarm handled the fault, and otherwise from the drill's own measurements.
+"""
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
@@ -44,7 +47,10 @@ def steps_of(record: RunRecord, told: Sequence[Postmortem] = ()) -> tuple[RunTim
 
 
 def certificates_of(told: Sequence[Postmortem]) -> tuple[tuple[str, str], ...]:
-    """Return a file name and content for each certificate in the postmortems. No I/O."""
+    """Return a file name and content for each quorum certificate in the postmortems ``told``.
+
+    No I/O.
+    """
     return tuple(
         (f"certificate-{it.digest[:12]}.json", certificate_file(it.certificate))
         for postmortem in told

@@ -1,4 +1,4 @@
-"""Selection and order of a comparison's runs, and estimates of their duration. No I/O."""
+"""Scheduling of the drill runs that compare repair strategies, with time estimates. No I/O."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from statistics import fmean
@@ -18,7 +18,7 @@ POLICIES: tuple[Responder, ...] = ("swarm", "runbook", "restart", "off")
 
 
 class ComparisonRunKey(msgspec.Struct, frozen=True, order=True):
-    """The key of one run in a comparison: experiment, seed and responder."""
+    """The key of one drill run in a comparison: experiment, seed and repair strategy."""
 
     experiment: str
     seed: int
@@ -26,21 +26,21 @@ class ComparisonRunKey(msgspec.Struct, frozen=True, order=True):
 
 
 class PlannedRun(msgspec.Struct, frozen=True):
-    """An experiment to be run with one responder."""
+    """A drill experiment to be run with one repair strategy."""
 
     plan: ExperimentPlan
     policy: Responder
 
     @property
     def cell(self) -> ComparisonRunKey:
-        """The run's key: experiment, seed and responder."""
+        """The drill run's key: experiment, seed and repair strategy."""
         return ComparisonRunKey(self.plan.name, self.plan.seed, self.policy)
 
 
 def tasks_of(plans: Iterable[ExperimentPlan], policies: Collection[Responder]) -> list[PlannedRun]:
-    """Return a run for every combination of experiment plan and responder.
+    """Return a planned drill run for every combination of experiment and repair strategy.
 
-    Responders are interleaved, so that changes in machine load affect all of them equally.
+    The strategies (``policies``) alternate, so that changes in machine load affect all of them equally.
     """
     in_turn = list(dict.fromkeys(policies))
     tasks = (
@@ -57,12 +57,12 @@ def tasks_of(plans: Iterable[ExperimentPlan], policies: Collection[Responder]) -
 def expected_s(
     tasks: Iterable[PlannedRun], cap_s: float, took_s: Mapping[ComparisonRunKey, float]
 ) -> float:
-    """Estimate how many seconds ``tasks`` will take.
+    """Estimate how many seconds the drill runs ``tasks`` will take.
 
     Args:
         tasks: The remaining runs.
         cap_s: The time after which a run counts as failed.
-        took_s: Durations of completed runs, used for runs with the same experiment and responder.
+        took_s: Durations of completed runs, used for runs with the same experiment and strategy.
     """
     known: dict[tuple[str, str], list[float]] = {}
     for cell, seconds in took_s.items():

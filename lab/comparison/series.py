@@ -1,4 +1,4 @@
-"""Execution of the runs of a comparison that are not stored yet."""
+"""Execution of the drill runs that compare repair strategies. Stored runs are skipped."""
 
 import asyncio
 import os
@@ -23,7 +23,7 @@ RUN_TIMEOUT_S = 600.0
 
 
 class ComparisonRunner:
-    """Runner that executes the remaining runs of a comparison."""
+    """Executes the remaining drill runs of a comparison of repair strategies."""
 
     def __init__(
         self,
@@ -34,9 +34,15 @@ class ComparisonRunner:
         say: Callable[[str], None],
         at_once: int = 1,
     ) -> None:
-        """Prepare to run the ``tasks`` that are missing from ``kept``.
+        """Prepare to execute the planned drill runs that have no stored result yet.
 
-        ``perform`` executes one run, up to ``at_once`` in parallel. ``say`` receives progress messages.
+        Args:
+            kept: The store of completed runs.
+            tasks: All planned runs.
+            cap_s: The time after which a run counts as failed.
+            perform: Executes one run.
+            say: Receives progress messages.
+            at_once: The maximum number of runs in parallel.
         """
         self._kept = kept
         self._tasks = tasks
@@ -128,7 +134,10 @@ class ComparisonRunner:
         return run
 
     async def _record(self, task: PlannedRun) -> RunRecord:
-        """Execute ``task`` and return its record. Errors are recorded so that the series continues."""
+        """Execute one planned drill run and return its result.
+
+        An error or timeout is returned as an aborted run, so that the remaining runs continue.
+        """
         longest_s = RUN_TIMEOUT_S + self._cap_s
         limit = asyncio.timeout(longest_s)
         try:

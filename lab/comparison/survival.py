@@ -1,4 +1,4 @@
-"""Survival analysis for durations, some of which outlast the observation. No I/O."""
+"""Survival analysis of durations, such as outages, that may not have ended when observed. No I/O."""
 
 import random
 from collections.abc import Callable, Sequence
@@ -13,7 +13,7 @@ Sample = TypeVar("Sample")
 
 
 class ObservedDuration(NamedTuple):
-    """An observed duration, which may be right-censored."""
+    """A measured duration, which is only a lower bound if observation stopped before it ended."""
 
     seconds: float
     over: bool
@@ -21,16 +21,16 @@ class ObservedDuration(NamedTuple):
 
 
 class SurvivalPoint(NamedTuple):
-    """A step of a survival curve: the fraction that is still ongoing from ``at_s`` on."""
+    """A point on a survival curve: the fraction of outages still ongoing after ``at_s`` seconds."""
 
     at_s: float
     share: float
 
 
 def kaplan_meier(lasted: Sequence[ObservedDuration]) -> tuple[SurvivalPoint, ...]:
-    """Return the Kaplan-Meier estimate of the survival curve.
+    """Return the Kaplan-Meier survival curve: the fraction of durations still ongoing over time.
 
-    A censored duration counts as at risk for as long as it was observed.
+    A duration that had not ended counts as ongoing for as long as it was observed.
     """
     points = [SurvivalPoint(0.0, 1.0)]
     at_risk, share = len(lasted), 1.0
@@ -44,17 +44,20 @@ def kaplan_meier(lasted: Sequence[ObservedDuration]) -> tuple[SurvivalPoint, ...
 
 
 def share_at(curve: Sequence[SurvivalPoint], at_s: float) -> float:
-    """Return the fraction that is still ongoing at ``at_s``."""
+    """Return the fraction of outages that last longer than ``at_s``, from a survival curve."""
     return next(point.share for point in reversed(curve) if point.at_s <= at_s)
 
 
 def survival_quantile(curve: Sequence[SurvivalPoint], share: float) -> float | None:
-    """Return the time by which the fraction ``share`` had ended (0.5 for the median), or None."""
+    """Return the time by which the fraction ``share`` of outages had ended, from a survival curve.
+
+    A ``share`` of 0.5 gives the median. Return None if that fraction was never reached.
+    """
     return next((it.at_s for it in curve if it.share <= 1 - share + _ROUNDING), None)
 
 
 def restricted_mean(curve: Sequence[SurvivalPoint], cap_s: float) -> float:
-    """Return the mean duration, with longer durations counted as ``cap_s``."""
+    """Return the mean duration from a survival curve, counting no duration as more than ``cap_s``."""
     inside = [point for point in curve if point.at_s < cap_s]
     ends = [*(point.at_s for point in inside[1:]), cap_s]
     return sum(

@@ -1,4 +1,4 @@
-"""A method that reports all anomalies with their strength, for tuning the threshold. No I/O."""
+"""An evaluation method that reports every anomaly with its score, to tune the threshold. No I/O."""
 
 from collections.abc import Sequence
 
@@ -24,7 +24,10 @@ class AnomalyReporter:
         self._looked_s = float("-inf")
 
     def advance(self, now_s: float, points: Sequence[RecordedItem]) -> Sequence[ReplayAlarm]:
-        """Ingest the records and return the current anomalies, with their strength as the score."""
+        """Ingest the telemetry records and return an alarm for each current anomaly.
+
+        An alarm's score is the anomaly's score as a multiple of the threshold for an incident.
+        """
         for point in points:
             self._detector.take(point)
         signs = list(self._detector.metrics_off())

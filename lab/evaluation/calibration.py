@@ -21,7 +21,7 @@ _MAX_LOG_ODDS = 30.0
 
 
 class PlattScaling(NamedTuple):
-    """The slope and intercept that turn reported log odds into calibrated ones."""
+    """A calibration of diagnosis confidence: the slope and intercept to apply to its log odds."""
 
     slope: float = 1.0
     intercept: float = 0.0
@@ -33,7 +33,7 @@ class PlattScaling(NamedTuple):
 
 
 class CalibrationRow(NamedTuple):
-    """The number of high-confidence answers for one system, and how many were right."""
+    """The number of high-confidence diagnoses for one recorded system, and how many were right."""
 
     system: str
     answers: int
@@ -54,7 +54,11 @@ class _Answer(NamedTuple):
 def calibration(
     cases: Sequence[LabeledRecording], lines: Mapping[str, ReportedResult]
 ) -> tuple[list[CalibrationRow], PlattScaling]:
-    """Return one row per system, calibrated on the other systems, and the fit on all systems."""
+    """Check how well diagnosis confidence matches accuracy, for each recorded system.
+
+    Each system's row uses a calibration that was fitted on the other systems. The calibration
+    fitted on all systems is returned too.
+    """
     answered = [case for case in cases if _answer(case, lines) is not None]
     rows = []
     for fold in folds(answered):

@@ -30,7 +30,7 @@ MAX_LAG_STEPS = 2
 
 
 class DegradedAgentView:
-    """One agent's degraded view of a recording."""
+    """One agent's incomplete copy of recorded telemetry, with lost and delayed samples."""
 
     def __init__(self, recording: TelemetryRecording, place: int) -> None:
         self._history = History(recording.services, recording.calls, recording.changes)
@@ -94,9 +94,9 @@ class MergedAgentDiagnosis:
 def worst_case_opinion(
     honest: Sequence[dict[str, float]], services: Sequence[str], f: int
 ) -> dict[str, float]:
-    """Return the Byzantine opinion that most reduces the lead of the honest agents' top suspect.
+    """Return the false root cause scores with which a Byzantine agent does the most damage.
 
-    It names one other service and omits the top suspect.
+    They name a single service, chosen to minimize the lead of the honest agents' top suspect after merging.
     """
     first = next(iter(merge_rankings(honest, min(f, (len(honest) - 1) // 2))), "")
     lies = [{service: 1.0} for service in services if service != first]

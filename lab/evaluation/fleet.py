@@ -1,8 +1,8 @@
 """Replay of a live fleet's recording through the agents' detection and diagnosis. No I/O.
 
-The records are converted back into a sliding window (``engine.telemetry.records_to_observations``)
-and evaluated once a second, as in an agent. A past incident thereby becomes a regression test for
-the code that handled it.
+The records are converted back into an agent's sliding window of recent telemetry
+(``engine.telemetry.records_to_observations``) and evaluated once a second, as in an agent. A past
+incident thereby becomes a regression test for the code that handled it.
 """
 
 from engine.agents.conclusive import CONCLUSIVE_PERMILLE
@@ -31,7 +31,7 @@ MAX_IDLE_CHECKS = 60
 
 
 class _Incident:
-    """An open incident and the scope of anomalies that it explains."""
+    """An incident that is open during a replay, with the services whose anomalies it explains."""
 
     def __init__(self, opened_ms: int, everybody: frozenset[ServiceName]) -> None:
         self.opened_ms = self.since_ms = opened_ms
@@ -41,7 +41,10 @@ class _Incident:
         self.scope = IncidentScope(frozenset(), everybody, everybody)
 
     def blame(self, service: ServiceName, manifest: Manifest, now_ms: int) -> None:
-        """Make ``service`` the root cause and limit the scope to it and its callers."""
+        """Record ``service`` as the incident's root cause.
+
+        From then on, the incident explains only anomalies in that service and its callers.
+        """
         self.is_diagnosed, self.since_ms = True, now_ms
         shows_at = frozenset({service, *manifest.callers_of(service)})
         self.scope = IncidentScope(frozenset({service}), frozenset({service}), shows_at)
@@ -76,7 +79,10 @@ class FleetDetector:
         return found
 
     def _looks_until(self, now_ms: int) -> list[ReplayAlarm]:
-        """Evaluate once a second up to ``now_ms``, as an agent does even without new data."""
+        """Run anomaly detection for each second up to ``now_ms``, and return the incidents opened.
+
+        A real agent also runs detection every second, even without new data.
+        """
         since_ms = max(self._looked_ms, now_ms - MAX_IDLE_CHECKS * CHECK_EVERY_MS)
         found = []
         for at_ms in range(since_ms + CHECK_EVERY_MS, now_ms + 1, CHECK_EVERY_MS):
@@ -85,7 +91,10 @@ class FleetDetector:
         return found
 
     def _look(self, now_ms: int) -> list[ReplayAlarm]:
-        """Evaluate once, like ``engine.agents.planner`` but without the steps that need other agents."""
+        """Run detection, diagnosis and recovery checks once, and return any newly opened incident.
+
+        This follows ``engine.agents.planner`` but omits the steps that need other agents.
+        """
         for incident in list(self._open):
             if not incident.is_diagnosed:
                 self._diagnose(incident, now_ms)
@@ -116,13 +125,19 @@ class FleetDetector:
         return [ReplayAlarm(now_ms / 1e3, worst.signal.service, worst.signal.kind, score)]
 
     def _acted_ms(self, incident: _Incident) -> int:
-        """Return the time of the latest diagnosis or restart. Older errors do not affect recovery."""
+        """Return when the incident was last diagnosed or its root cause service last restarted.
+
+        The recovery check ignores errors from before this time.
+        """
         statuses = [self._window.status(name) for name in incident.scope.causes]
         runs = [status.generation for status in statuses if status is not None]
         return max([incident.since_ms, *(run.started_ms for run in runs if run is not None)])
 
     def _diagnose(self, incident: _Incident, now_ms: int) -> None:
-        """Diagnose ``incident`` if the top hypothesis reaches the swarm's time-dependent threshold."""
+        """Set the root cause of ``incident`` if the most likely hypothesis is probable enough.
+
+        As in the swarm, the required probability falls the longer the incident has been open.
+        """
         waited_ms = now_ms - incident.opened_ms
         elsewhere = frozenset[ServiceName]().union(*(it.scope.causes for it in self._open))
         among = frozenset(spec.name for spec in self._manifest.service) - elsewhere
@@ -144,7 +159,10 @@ class FleetDetector:
         )
 
     def _culprit(self, service: str) -> str | None:
-        """Return the suspect's latest release, ``none`` if it had no change, or None if unknown."""
+        """Return the latest release of ``service``, as the change to blame for the incident.
+
+        Return ``none`` if the service had no new release, or None if that is unknown.
+        """
         status = self._window.status(service)
         if not self._recording.changes or status is None:
             return None
@@ -152,7 +170,10 @@ class FleetDetector:
 
 
 def _is_raw_record(record: RecordedItem) -> bool:
-    """Check whether agents received ``record`` directly, not an observation it was derived from."""
+    """Check whether ``record`` is a span or metric sample that agents received as raw telemetry.
+
+    Other records are stored forms of the agents' own observations, such as health checks.
+    """
     return isinstance(record, TraceSpan) or (
         isinstance(record, MetricPoint) and not is_observation(record.metric)
     )

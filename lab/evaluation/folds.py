@@ -25,13 +25,16 @@ class CrossValidationFold(NamedTuple):
 
 
 def system_of(set_name: str, set_names: Sequence[str]) -> str:
-    """Return the system of a data set. ``shop`` and ``shop-busy`` both belong to ``shop``."""
+    """Return the name of the recorded system that the data set ``set_name`` comes from.
+
+    Data sets that share a name prefix, such as ``shop`` and ``shop-busy``, come from the same system.
+    """
     begins = [name for name in set_names if set_name == name or set_name.startswith(f"{name}-")]
     return min(begins, key=len, default=set_name)
 
 
 def folds(cases: Sequence[LabeledRecording]) -> list[CrossValidationFold]:
-    """Return one fold per system, in order of first appearance."""
+    """Return one cross-validation fold for each recorded system, in order of first appearance."""
     names = sorted({case.set_name for case in cases})
     systems = {name: system_of(name, names) for name in names}
     found = []

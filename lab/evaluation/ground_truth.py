@@ -1,4 +1,4 @@
-"""Ground truth for recordings, and the measures that score results against it.
+"""Ground truth for recorded incidents, and the measures that score results against it.
 
 Detection and diagnosis code must never import this module; it only scores results that are already
 written. A measure returns None for a recording to which it does not apply. The rules follow
@@ -52,7 +52,7 @@ class ReportedWarning(msgspec.Struct, frozen=True):
 
 
 class ReportedResult(msgspec.Struct, frozen=True):
-    """The fields of a result line that are scored."""
+    """One recording's detection and diagnosis results, as read from a results file for scoring."""
 
     recording: str
     alarms: tuple[ReportedAlarm, ...] = ()
@@ -93,7 +93,7 @@ class LabeledRecording(NamedTuple):
 
 
 class RatioTerm(NamedTuple):
-    """One recording's contribution to the numerator and denominator of a measure."""
+    """One recording's share of the numerator and denominator of a quality measure, such as recall."""
 
     above: float = 0.0
     below: float = 0.0
@@ -139,7 +139,10 @@ def read_lines(path: Path) -> dict[str, ReportedResult]:
 
 
 def top_k_probabilities(ranking: Sequence[ReportedSuspect], wanted: str | None) -> list[float]:
-    """Return P(rank of ``wanted`` <= k) for k = 1..5, with ties broken at random."""
+    """Return the probability that the service ``wanted`` is in the top k of a ranking, for k = 1..5.
+
+    Ties are assumed to be broken at random.
+    """
     best: dict[str, float] = {}
     for entry in ranking:
         best[entry.service] = max(entry.score, best.get(entry.service, -math.inf))
@@ -205,7 +208,11 @@ class _DetectionCounts(NamedTuple):
 def _count_detections(
     case: LabeledRecording, said: ReportedResult | None
 ) -> _DetectionCounts | None:
-    """Count hits and false alarms. Return None for a single series or if an alert was given."""
+    """Check whether a recording's fault was detected, and count the false alarms.
+
+    Return None if detection is not scored for the recording, because it has only one metric or
+    already includes an alert.
+    """
     recording, truth = case.recording, case.truth
     if recording.page is not None or truth.rows is not None:
         return None

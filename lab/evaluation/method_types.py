@@ -32,7 +32,10 @@ class ReplayForecast(msgspec.Struct, frozen=True):
 
 
 class ReplayDetector(Protocol):
-    """A detection and forecasting method. It receives records in arrival order, never early."""
+    """A detection and forecasting method that can be tested on recorded telemetry.
+
+    It receives the records in the order in which they originally arrived.
+    """
 
     def advance(
         self, now_s: float, points: Sequence[RecordedItem]
@@ -80,7 +83,7 @@ Diagnose = Callable[[History, DiagnosisQuery], DiagnosisAnswer]
 
 @runtime_checkable
 class DiagnosingDetector(Protocol):
-    """A detector that diagnoses from the data that it has stored itself."""
+    """A detector that can also diagnose the root cause, from telemetry that it has stored itself."""
 
     def diagnose(self, history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
         """Return the root cause diagnosis for ``question``."""
@@ -89,10 +92,10 @@ class DiagnosingDetector(Protocol):
 
 @runtime_checkable
 class HistoryFedDetector(Protocol):
-    """A detector that uses the history's log templates and joined spans, as in an agent."""
+    """A detector that gets its parsed logs and traces from a shared ``History``, as in an agent."""
 
     def read_along(self, history: History) -> None:
-        """Attach to ``history``, which ingests every record before ``advance`` receives it."""
+        """Subscribe to the telemetry store ``history``, which gets each record before ``advance`` does."""
         ...
 
 

@@ -78,9 +78,10 @@ def nab_score_curve(all_series: Sequence[ScoredSeries], profile: NabProfile) -> 
 def compute_nab_score(
     variants: Sequence[Mapping[str, Sequence[ScoredSeries]]], profile: NabProfile
 ) -> NabScore:
-    """Return a detector's NAB score. Each of its ``variants`` maps a kind to its scored series.
+    """Return a detector's Numenta Anomaly Benchmark (NAB) score, both in-sample and held-out.
 
-    The variant and threshold are chosen together: on all series for the in-sample score, and on the
+    Each of the detector's ``variants`` maps a kind of series to the scored series of that kind. The
+    best variant and threshold are chosen on all series for the in-sample score, and only on the
     other kinds for the held-out score.
     """
     every = [nab_score_curve([s for each in v.values() for s in each], profile) for v in variants]

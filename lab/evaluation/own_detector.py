@@ -39,7 +39,7 @@ class SingleSeriesDetector:
         self.scores: list[float] = []
 
     def take(self, point: MetricPoint) -> ReplayAlarm | None:
-        """Score one sample. Return an alarm if a new excursion reaches the threshold."""
+        """Score one sample, and return an alarm if it is a new peak that reaches the threshold."""
         score = self._excursions.new(self._strangeness.score(point.value))
         self.scores.append(score)
         if score < SINGLE_SERIES_THRESHOLD:
@@ -59,7 +59,7 @@ class MultiServiceDetector:
         """The history that feeds this detector, or None if records are passed in directly."""
 
     def read_along(self, history: History) -> None:
-        """Take the input from ``history``, reusing its parsed logs and spans."""
+        """Read telemetry from the store ``history``, which has already parsed the logs and spans."""
         self._detector.read_along(history)
         self.history = history
 
@@ -114,7 +114,10 @@ class OwnDetector:
         return self._lone.scores if self._lone else ()
 
     def read_along(self, history: History) -> None:
-        """Take input from ``history``, except for a fleet, whose window has its own history."""
+        """Read telemetry from the store ``history``, if the detector for this recording can use it.
+
+        Recordings of a live fleet or of a single metric have detectors that keep their own data.
+        """
         if self._fleet is None and self._lone is None:
             self._system.read_along(history)
 
@@ -145,7 +148,11 @@ class OwnDetector:
         return [*said, *self._system.look(now_s)]
 
     def diagnose(self, history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
-        """Return the live logic's diagnosis if it has one, or else diagnose from the full history."""
+        """Return the root cause diagnosis for the recording.
+
+        For a recording of a live fleet, this is the diagnosis that an agent reached during the
+        replay, if any. Otherwise it is computed from all telemetry in ``history``.
+        """
         told = self._fleet.answer if self._fleet is not None else None
         return told or own_diagnosis(history, question)
 

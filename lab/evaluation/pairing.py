@@ -1,11 +1,12 @@
-"""Paired comparison of methods with bootstrap intervals, per system, kind and pooled. No I/O.
+"""Statistical comparison of our detection and diagnosis with baseline methods. No I/O.
 
-A measure is a ratio of sums over recordings. Both methods are resampled with the same recordings
-within each data set (paired bootstrap, Efron & Tibshirani 1993), so differences in difficulty
-cancel out. If our method has several variants, each system is scored with the variant that did best
-on the other systems (``lab.evaluation.folds``). The baseline is the one that did best on that same
-system, which favors the baseline. The score of the best baseline from the other systems is also
-shown.
+Results are given per recorded system, per fault kind and for all recordings together. A measure is
+a ratio of sums over recordings. Both methods are resampled with the same recordings within each
+data set (paired bootstrap, Efron & Tibshirani 1993), so differences in difficulty cancel out.
+
+If our method has several variants, each system is scored with the variant that did best on the
+other systems (``lab.evaluation.folds``). The baseline is the one that did best on that same system,
+which favors the baseline. The score of the best baseline from the other systems is also shown.
 """
 
 from collections import Counter, defaultdict
@@ -56,14 +57,18 @@ class PairedComparisonRow(NamedTuple):
 
 
 class ComparisonGate(NamedTuple):
-    """A pass criterion for a measure and whether it is met."""
+    """A pass/fail check of our method against the baselines, with its outcome."""
 
     words: str
     holds: bool
 
 
 def constant_lists(cases: Sequence[LabeledRecording]) -> dict[str, ReportedResult]:
-    """Build a baseline that ranks services by how often they caused the system's other faults."""
+    """Build baseline results that ignore telemetry and blame the most frequent root causes.
+
+    For each recording, services are ranked by how often they caused the faults in the same system's
+    other recordings.
+    """
     names = sorted({case.set_name for case in cases})
     systems = {name: system_of(name, names) for name in names}
     lines = {}
@@ -100,10 +105,17 @@ def table(
     baselines: Mapping[str, ResultsByRecording],
     chosen_by: EvaluationMeasure,
 ) -> list[PairedComparisonRow]:
-    """Return comparison rows for each system, its data sets and fault kinds, and all systems.
+    """Return the table rows that compare our method with the best baseline on one measure.
 
-    ``own`` maps variant names to our results, and ``chosen_by`` selects the best methods. The list
-    is empty if ``measure`` applies to no recording.
+    There is a row for each recorded system, for each of its data sets and fault kinds, and for all
+    systems together. The list is empty if ``measure`` applies to no recording.
+
+    Args:
+        cases: The recordings with their ground truth.
+        measure: The quality measure to report.
+        own: The results of each variant of our method.
+        baselines: The results of each baseline.
+        chosen_by: The measure by which the best variant and baseline are selected.
     """
     if not _applicable_cases(measure, cases):
         return []
@@ -141,7 +153,11 @@ def _trivial_baselines(cases: Sequence[LabeledRecording]) -> dict[str, ResultsBy
 
 
 def gates(measure: EvaluationMeasure, rows: Sequence[PairedComparisonRow]) -> list[ComparisonGate]:
-    """Return the gates: significantly better than the baselines pooled, and nowhere worse."""
+    """Return the pass/fail checks of our method against the baselines for one quality measure.
+
+    Our method must not be significantly worse on any recorded system. For a primary measure, it
+    must also be significantly better over all systems together.
+    """
     sets = [row for row in rows if "/" not in row.group and row.group != POOLED]
     pooled = [row for row in rows if row.group == POOLED] or sets
     found = [
@@ -185,7 +201,7 @@ def _best(
 
 
 class _SelectedResults(NamedTuple):
-    """The results selected for each recording, to be scored by one measure."""
+    """For each recording, the results of the best baseline and of the chosen variant of our method."""
 
     measure: EvaluationMeasure
     baselines: Mapping[str, ResultsByRecording]
@@ -204,7 +220,10 @@ class _SelectedResults(NamedTuple):
         own: Mapping[str, ResultsByRecording],
         chosen_by: EvaluationMeasure,
     ) -> None:
-        """Select the best methods for a fold. Our variant is chosen only on its tuning recordings."""
+        """Select the best baseline and the best variant of our method for a cross-validation fold.
+
+        Our variant is chosen only on the fold's tuning recordings, not on those that it is scored on.
+        """
         baseline = _best(fold.judged, chosen_by, self.baselines)
         variant = _best(fold.chosen_on, chosen_by, own)
         chosen = (
@@ -219,7 +238,7 @@ class _SelectedResults(NamedTuple):
                     kept[name] = lines[name]
 
     def row(self, group: str, cases: Sequence[LabeledRecording]) -> PairedComparisonRow:
-        """Return the comparison row for one group of recordings."""
+        """Return the table row that compares our method with the best baseline on ``cases``."""
         measure = self.measure
         own = _parts(cases, measure, self.own)
         baseline = _parts(cases, measure, self.baseline)
@@ -254,7 +273,10 @@ def _join_names(names: Mapping[str, str], cases: Sequence[LabeledRecording]) -> 
 def _interval(
     own: Sequence[RatioTerm], other: Sequence[RatioTerm], strata: Sequence[str]
 ) -> tuple[float, float]:
-    """Return the stratified paired bootstrap 95 % interval for the difference of two ratios."""
+    """Return the 95 % confidence interval of the difference between two methods' scores.
+
+    It uses a paired bootstrap that resamples the recordings within each data set (``strata``).
+    """
     rng = np.random.default_rng(SEED)
     sums = np.zeros((4, DRAWS))
     columns = np.array([[*a, *b] for a, b in zip(own, other, strict=True)])

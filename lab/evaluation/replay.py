@@ -1,7 +1,7 @@
 """Replay of one recording through a detection and diagnosis method.
 
-The virtual clock is at the newest record, and later records are not yet loaded. Diagnosis runs
-once, for the first incident, after a settling time.
+Time is simulated, and the method never sees a record before its arrival time. Diagnosis runs once,
+some minutes after the first incident begins.
 """
 
 import time
@@ -66,7 +66,10 @@ def play(
 
 
 def batches(points: Iterator[RecordedItem]) -> Iterator[tuple[float, list[RecordedItem]]]:
-    """Group records by arrival time and yield (latest time, records), in ascending order."""
+    """Group telemetry records into batches of ``BATCH_S`` seconds by arrival time.
+
+    Yield each batch, oldest first, with the arrival time of its last record.
+    """
     batch: list[RecordedItem] = []
     place, newest_s = None, 0.0
     for point in points:
@@ -102,7 +105,7 @@ class _Replay:
         self._detect_ns = self._diagnose_ns = 0
 
     def take(self, now_s: float, points: Sequence[RecordedItem]) -> None:
-        """Pass one batch to the detector, after running the diagnosis if it is due."""
+        """Pass a batch of telemetry records to the detector. If the diagnosis is due, run it first."""
         due_s = self._due_s()
         if due_s is not None and now_s > due_s:
             self._ask(max(due_s, self._noticed_s))

@@ -1,4 +1,7 @@
-"""False alarm rates on single series at equal recall, independent of thresholds. No I/O."""
+"""False alarm rates of detectors on recordings that have a single metric. No I/O.
+
+Detectors are compared at equal recall, so their own thresholds do not matter.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
@@ -14,7 +17,7 @@ PROBATION, MAX_PROBATION = 0.15, 750
 
 
 class ScoredSeries(NamedTuple):
-    """A single series' anomaly scores and its labeled anomaly windows."""
+    """A detector's anomaly scores for one metric series, with the periods labeled as true anomalies."""
 
     step_s: float
     scores: NDArray[np.float64]
@@ -22,12 +25,15 @@ class ScoredSeries(NamedTuple):
 
     @property
     def first(self) -> int:
-        """Index of the first row that is scored."""
+        """Index of the first sample that counts in the evaluation. Earlier samples are for warm-up."""
         return min(int(PROBATION * len(self.scores)), MAX_PROBATION)
 
 
 def series_of(case: LabeledRecording, said: ReportedResult | None) -> ScoredSeries | None:
-    """Return the scored series of ``case``, or None if it has no labeled windows or no scores."""
+    """Return a detector's anomaly scores for a single-metric recording, with the true anomalies.
+
+    Return None if the recording ``case`` has no labeled anomaly periods or the result ``said`` has no scores.
+    """
     if case.truth.rows is None or said is None or not said.scores:
         return None
     return ScoredSeries(case.recording.step_s, np.asarray(said.scores), case.truth.rows)
@@ -36,7 +42,7 @@ def series_of(case: LabeledRecording, said: ReportedResult | None) -> ScoredSeri
 def by_kind(
     cases: Sequence[LabeledRecording], lines: Mapping[str, ReportedResult]
 ) -> dict[str, list[ScoredSeries]]:
-    """Return all scored single series, grouped by their kind in the ground truth."""
+    """Return the anomaly scores of all single-metric recordings, grouped by kind of fault."""
     found: dict[str, list[ScoredSeries]] = {}
     for case in cases:
         series = series_of(case, lines.get(case.recording.id))
@@ -46,7 +52,7 @@ def by_kind(
 
 
 def threshold_for(all_series: Sequence[ScoredSeries], recall: float) -> float:
-    """Return the highest threshold at which the fraction ``recall`` of windows has an alarm."""
+    """Return the highest alarm threshold that detects the fraction ``recall`` of the true anomalies."""
     peaks = sorted(
         (
             float(series.scores[max(low, series.first) : high + 1].max(initial=-np.inf))
@@ -60,9 +66,10 @@ def threshold_for(all_series: Sequence[ScoredSeries], recall: float) -> float:
 
 
 def false_alarms(series: ScoredSeries, threshold: float) -> tuple[int, float]:
-    """Return the number of alarms outside the labeled windows, and the days that were scored.
+    """Return the number of false alarms in a metric series, and the number of normal days in it.
 
-    Alarms within five minutes of each other count as one.
+    An alarm is false if it is outside the periods labeled as anomalies. Alarms within five minutes
+    of each other count as one.
     """
     loud = series.scores >= threshold
     loud[: series.first] = False

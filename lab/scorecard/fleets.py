@@ -1,4 +1,4 @@
-"""The reference fleets and their scenes, as ``lab/fleets/NAME/fleet.toml`` declares them."""
+"""The scorecard's test deployments and their scenarios, from ``lab/fleets/NAME/fleet.toml``."""
 
 from pathlib import Path
 from typing import Annotated
@@ -16,7 +16,7 @@ Words = Annotated[tuple[str, ...], msgspec.Meta(min_length=1)]
 
 
 class Journey(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """One kind of visit: a GET, a POST of ``body``, or a form that is fetched and submitted."""
+    """One kind of simulated website visit: a GET, a POST, or fetching and submitting a form."""
 
     name: str
     path: str
@@ -34,14 +34,14 @@ class Journey(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class QuietScene(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """Routine work that must cause no action and no approval request."""
+    """A test scenario of routine work, which must cause no repair and no approval request."""
 
     name: Name
     summary: str
 
 
 class FaultScene(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A fault, how it proves that it took effect, and the right diagnosis."""
+    """A test scenario that injects a fault, with its expected symptoms and the right diagnosis."""
 
     name: Name
     summary: str
@@ -58,7 +58,7 @@ class FaultScene(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     effect_timeout_s: Annotated[int, msgspec.Meta(ge=1, le=900)] = 60
 
     def __post_init__(self) -> None:
-        """Reject a fault that could never prove that it took effect."""
+        """Reject a scenario that has no symptom or check to show that its fault took effect."""
         if not self.symptoms and not self.has_check:
             raise ValueError(f"{self.name} has no proof of its effect. Add symptoms or has_check")
 
@@ -67,7 +67,7 @@ Scene = QuietScene | FaultScene
 
 
 class Fleet(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A reference fleet: its visitors and its scenes."""
+    """A test deployment for the scorecard, with its simulated visits and its scenarios."""
 
     name: str
     url: str
@@ -80,19 +80,19 @@ class Fleet(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     fault: tuple[FaultScene, ...] = ()
 
     def __post_init__(self) -> None:
-        """Reject two scenes with one name."""
+        """Reject a fleet in which two scenarios have the same name."""
         names = [scene.name for scene in self.scenes]
         if repeated := {name for name in names if names.count(name) > 1}:
             raise ValueError(f"two scenes are named {min(repeated)}. Rename one")
 
     @property
     def scenes(self) -> tuple[Scene, ...]:
-        """All scenes in the order in which they are played."""
+        """All scenarios in the order in which they run: the fault-free ones first."""
         return (*self.quiet, *self.fault)
 
     @property
     def round_size(self) -> int:
-        """The number of consecutive visits that contains every kind of visit."""
+        """The number of visits in one cycle of simulated traffic, which includes every kind of visit."""
         return sum(journey.weight for journey in self.visit)
 
     @property
@@ -107,7 +107,7 @@ def fleet_names() -> list[str]:
 
 
 def load_fleet(name: str, parent: Path = FLEETS_DIR) -> Fleet:
-    """Read the declaration of a fleet.
+    """Read the test deployment ``name`` from its ``fleet.toml`` file.
 
     Raises:
         Malformed: the file is invalid.

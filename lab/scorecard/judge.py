@@ -1,4 +1,4 @@
-"""The scorecard's rules: when a scene is over, and what its recording scores. No I/O."""
+"""The scorecard's rules for when a test scenario is over and how it is scored. No I/O."""
 
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
@@ -28,7 +28,7 @@ SERVED_FOR_S = 8.0
 
 
 class Score(msgspec.Struct, frozen=True, kw_only=True):
-    """The verdict on one scene."""
+    """How well Incident Commander handled one scorecard scenario."""
 
     invalid: str = ""
     """Why the scene says nothing about the product; empty if it is valid."""
@@ -54,7 +54,11 @@ class Score(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def is_served(visits: Sequence[Visit], round_size: int, since: float) -> bool:
-    """Check whether the newest visits, all started after ``since``, show a working site."""
+    """Check whether the site works: enough of the latest simulated visits in a row succeeded.
+
+    At least ``round_size`` visits must have succeeded, over at least ``SERVED_FOR_S`` seconds.
+    Visits that started before ``since`` do not count.
+    """
     streak: list[float] = []
     for visit in reversed(visits):
         if visit.failed or visit.started_at < since:
@@ -77,20 +81,24 @@ def has_outage(visits: Sequence[Visit]) -> bool:
 
 
 def effect_at(scene: FaultScene, recording: Recording) -> float | None:
-    """Return when the fault proved its effect: by a visit if one shows it, else by its check."""
+    """Return when the injected fault was first seen to have an effect, or None.
+
+    This is the first visit with an expected symptom. Without one, it is the time at which the
+    scenario's check script first confirmed the fault.
+    """
     shown = (it.started_at for it in recording.visits if it.result in scene.symptoms)
     return next(shown, recording.check_passed_at)
 
 
 def is_fixed(recording: Recording) -> bool:
-    """Check whether the product acted, and the fault has been gone since its last action."""
+    """Check whether Incident Commander made a repair, and the site has worked since its last one."""
     if not recording.actions or recording.check_passes:
         return False
     return is_served(recording.visits, recording.round_size, recording.actions[-1].at)
 
 
 def is_settled(scene: Scene, recording: Recording) -> bool:
-    """Check whether holding the scene any longer would not change its score."""
+    """Check whether a scenario can end, because waiting longer would not change its score."""
     if recording.error:
         return True
     if recording.injected_at is None:
@@ -132,7 +140,7 @@ def _notified_at(recording: Recording) -> float | None:
 
 
 def judge(scene: Scene, recording: Recording) -> Score:
-    """Return the score of a scene."""
+    """Score how Incident Commander handled the scenario ``scene``, from what was recorded."""
     failures = [visit for visit in recording.visits if visit.failed]
     score = Score(
         invalid=_why_invalid(scene, recording),
@@ -182,7 +190,11 @@ def _why_invalid(scene: Scene, recording: Recording) -> str:
 
 
 def _main_incident(recording: Recording) -> IncidentRecord:
-    """Return the incident that an operator would read: the oldest open one, else the newest."""
+    """Return the incident whose diagnosis is scored for a scenario.
+
+    If the fault was fixed, this is preferably the incident that blamed the repaired service.
+    Otherwise it is the oldest open incident, or the newest one if none is open.
+    """
     by_age = sorted(recording.incidents, key=lambda it: it.opened_at)
     if is_fixed(recording):
         by_age = [it for it in by_age if it.opened_at <= recording.actions[-1].at]

@@ -1,4 +1,4 @@
-"""What the product has reported, collected from the fields of its stream and webhooks. No I/O."""
+"""What Incident Commander reported in a scorecard run, from its event stream and webhooks. No I/O."""
 
 from collections.abc import Iterable
 
@@ -69,7 +69,7 @@ class Observations:
                 )
 
     def add_webhook(self, body: bytes, at: float) -> None:
-        """Record a webhook, unless it only announces the end of an incident.
+        """Record a webhook notification from the engine, unless it only reports that an incident ended.
 
         Raises:
             DecodeError: the body is not a notification.
@@ -79,7 +79,7 @@ class Observations:
             self.notifications.append(NotificationRecord(at, data.incidents))
 
     def add_diagnoses(self, listing: bytes) -> None:
-        """Record the suspects in the output of ``incident list --json``.
+        """Record each incident's diagnosed service and cause, from ``incident list --json`` output.
 
         Raises:
             DecodeError: the output is not such a list.

@@ -1,7 +1,8 @@
-"""Plays scenes inside a fleet's namespaces: ``python -m lab.scorecard.player FLEET SCENE...``.
+"""A process that runs scorecard scenarios inside a test fleet's Linux namespaces.
 
-Writes one JSON message per line to stdout. Exits early if the fleet does not recover from a scene;
-the runner then starts a fresh fleet for the remaining ones.
+Usage: ``python -m lab.scorecard.player FLEET SCENE...``. It writes one JSON message per line to
+stdout. It exits early if the fleet does not recover from a scenario; the parent process then starts
+a fresh fleet for the remaining ones.
 """
 
 import asyncio
@@ -38,17 +39,17 @@ CALM_AFTER_RESOLVE_S = 15.0
 
 
 class EarlierIncidentError(HarnessError):
-    """An incident from before the scene is open, and could absorb the scene's fault."""
+    """An incident from before the scenario is still open, so the new fault might not open its own."""
 
 
 def send(message: Progress | Played) -> None:
-    """Write a message for the runner."""
+    """Send a message to the parent process, as a line of JSON on stdout."""
     sys.stdout.buffer.write(msgspec.json.encode(message) + b"\n")
     sys.stdout.buffer.flush()
 
 
 class Player:
-    """Plays scenes on one running fleet and records them."""
+    """Runs scorecard scenarios on one running test fleet and records what happens."""
 
     def __init__(self, fleet: Fleet, directory: Path) -> None:
         self._fleet = fleet
@@ -57,10 +58,10 @@ class Player:
         self._product = Product(directory)
 
     async def play_all(self, scenes: Sequence[Scene]) -> None:
-        """Connect the product and play the scenes in order.
+        """Start Incident Commander on the test fleet and run the scenarios in order.
 
         Raises:
-            HarnessError: the fleet or the product cannot go on.
+            HarnessError: the fleet or Incident Commander failed, so the run cannot continue.
         """
         async with asyncio.TaskGroup() as group:
             visitors = group.create_task(self._visitors.run())
@@ -108,7 +109,7 @@ class Player:
                 log.write(msgspec.json.Encoder().encode_lines(self._visitors.since(now)))
 
     async def _record(self, scene: Scene, recording: Recording) -> Recording:
-        """Start the scene and observe it until its score is settled."""
+        """Start a scenario and record what happens, until waiting longer would not change its score."""
         self._log(f"{scene.name} on")
         objection = (await self._script(scene, "on")).objection
         recording = replace(recording, injected_at=time.time(), error=objection)
@@ -145,7 +146,7 @@ class Player:
         )
 
     async def _recover(self, since: float) -> None:
-        """Wait until visitors are served and no incident is open.
+        """Wait until simulated visits succeed and no incident is open.
 
         Raises:
             HarnessError: that did not happen in time.

@@ -1,4 +1,7 @@
-"""Incident Commander as the scorecard runs it: connected with the defaults, with an operator."""
+"""Control of the Incident Commander instance that the scorecard tests.
+
+The instance uses the default settings, and a simulated operator approves its plans.
+"""
 
 import asyncio
 import math
@@ -33,11 +36,14 @@ STREAM_HZ = 2
 
 
 class HarnessError(Exception):
-    """The fleet or the product is in a state in which no scene can be played."""
+    """The test fleet or Incident Commander is in a state in which no scenario can run."""
 
 
 class Product:
-    """One engine, its stream and its webhook. The end of the fleet's namespaces stops the engine."""
+    """The Incident Commander engine under test, observed through its event stream and webhooks.
+
+    The engine stops when the test fleet's Linux namespaces are removed.
+    """
 
     def __init__(self, directory: Path) -> None:
         self.observations = Observations()
@@ -54,7 +60,7 @@ class Product:
 
     @asynccontextmanager
     async def running(self) -> AsyncGenerator[None]:
-        """Connect the fleet, start the engine and approve its plans.
+        """Run ``connect`` and start the engine, then approve all its repair plans within this context.
 
         Raises:
             HarnessError: ``connect`` failed.
@@ -91,11 +97,11 @@ class Product:
 
     @property
     def has_open_incident(self) -> bool:
-        """Whether an incident is open, or one agent has claimed one."""
+        """Whether any incident is open, including one that only a single agent has reported so far."""
         return bool(self._open_rows() or self.observations.open_at(math.inf))
 
     def require_running(self) -> None:
-        """Check that the observations are complete.
+        """Check that the engine is still running and that none of its events were lost.
 
         Raises:
             HarnessError: the engine has exited, or its stream lost events.

@@ -1,4 +1,4 @@
-"""What was observed during one scene. Times are Unix seconds. No I/O."""
+"""Records of what happened during one scorecard scenario. Times are Unix seconds. No I/O."""
 
 import msgspec
 
@@ -7,7 +7,7 @@ SERVED = "ok"
 
 
 class Visit(msgspec.Struct, frozen=True, array_like=True):
-    """What one visitor got."""
+    """The result of one simulated visit to the test website."""
 
     started_at: float
     journey: str
@@ -17,12 +17,12 @@ class Visit(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def failed(self) -> bool:
-        """Whether the visitor was not served."""
+        """Whether the visit ended in an error, a timeout or unexpected content."""
         return self.result != SERVED
 
 
 class IncidentRecord(msgspec.Struct, frozen=True):
-    """An incident that opened during the scene."""
+    """An incident that opened during a scorecard scenario."""
 
     key: str
     opened_at: float
@@ -44,14 +44,14 @@ class ActionRecord(msgspec.Struct, frozen=True):
 
 
 class NotificationRecord(msgspec.Struct, frozen=True):
-    """A webhook about incidents that are still open."""
+    """A webhook notification that the engine sent about open incidents."""
 
     at: float
     incidents: tuple[str, ...]
 
 
 class Recording(msgspec.Struct, frozen=True, kw_only=True):
-    """One scene from its start until just before the harness undoes it."""
+    """Everything observed during one scorecard scenario, from its start until its cleanup begins."""
 
     started_at: float
     ended_at: float
@@ -79,13 +79,13 @@ class Recording(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Progress(msgspec.Struct, frozen=True, tag="progress"):
-    """A message from the player: what it does now."""
+    """A progress message from the process that runs the scenarios to its parent."""
 
     text: str
 
 
 class Played(msgspec.Struct, frozen=True, tag="played"):
-    """A message from the player: a scene is over."""
+    """A message to the parent process that a scenario has finished, with what was recorded."""
 
     scene: str
     recording: Recording

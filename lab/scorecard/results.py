@@ -1,4 +1,4 @@
-"""Stored recordings, one file per scene, from which an interrupted scorecard resumes."""
+"""Storage of scorecard results, one file per scenario, so that an interrupted run can resume."""
 
 import hashlib
 import subprocess
@@ -12,7 +12,10 @@ from lab.scorecard.recording import Recording
 
 
 class SceneResult(msgspec.Struct, frozen=True):
-    """A recording and its origin. It is judged when it is read, so a changed rule needs no replay."""
+    """The stored observations of one scenario, with the tested commit and the path of the logs.
+
+    The score is computed on reading, so the scenario need not run again if the scoring rules change.
+    """
 
     commit: str
     logs: str
@@ -20,7 +23,7 @@ class SceneResult(msgspec.Struct, frozen=True):
 
 
 class ResultStore:
-    """A directory of results."""
+    """A directory of scorecard results, with one file per fleet and scenario."""
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
@@ -47,7 +50,7 @@ class ResultStore:
 
 
 def current_commit() -> str:
-    """Return the checkout's commit, with a digest of its uncommitted changes if it has any."""
+    """Return the current Git commit, plus a hash of the uncommitted changes if there are any."""
     try:
         commit = _git("rev-parse", "--short=8", "HEAD").decode().strip()
         changes = _git("diff", "HEAD")

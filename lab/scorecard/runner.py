@@ -1,4 +1,4 @@
-"""Builds and starts a reference fleet on the host, and stores what its player records."""
+"""Building and starting of a scorecard test fleet, and storage of its scenario results."""
 
 import asyncio
 import os
@@ -26,7 +26,7 @@ STOP_TIMEOUT_S = 60.0
 
 
 class FleetRunner:
-    """Plays scenes on one fleet, and restarts the fleet whenever it does not recover."""
+    """Runs scenarios on one test fleet, and restarts the fleet whenever it does not recover."""
 
     def __init__(
         self,
@@ -51,7 +51,7 @@ class FleetRunner:
         }
 
     async def play(self, scenes: Sequence[Scene]) -> None:
-        """Play each scene once. A scene that could not be played gets no result."""
+        """Run each scenario once and store its result. A scenario that could not run gets no result."""
         if not scenes or not await self._build():
             return
         remaining, fruitless = {scene.name: scene for scene in scenes}, 0
@@ -70,7 +70,10 @@ class FleetRunner:
             return process.returncode == 0
 
     async def _start_and_play(self, remaining: dict[str, Scene], total: int) -> None:
-        """Start a fresh fleet, and remove from ``remaining`` each scene that it records."""
+        """Start a fresh test fleet and run the ``remaining`` scenarios on it.
+
+        Each scenario is removed from ``remaining`` once its result is stored.
+        """
         runs = self._home / "runs"
         runs.mkdir(exist_ok=True)
         out = Path(tempfile.mkdtemp(prefix=time.strftime("%Y%m%d-%H%M%S-"), dir=runs))
@@ -100,7 +103,7 @@ class FleetRunner:
     async def _script(
         self, command: Sequence[str], variables: dict[str, str], log: Path, *, pipe: bool
     ) -> AsyncGenerator[asyncio.subprocess.Process]:
-        """Run a script of the fleet, and stop it on the way out."""
+        """Run one of the test fleet's shell scripts, and stop it when the context exits."""
         with log.open("ab") as output:
             process = await asyncio.create_subprocess_exec(
                 *("bash", str(self._fleet.directory / command[0]), *command[1:]),
@@ -135,7 +138,7 @@ def label_of(fleet: Fleet, app: str) -> str:
 
 
 def _python_directories() -> list[str]:
-    """Return the directories of this Python that a fleet may not see by itself."""
+    """Return the directories of this Python installation that must be made visible in a test fleet."""
     prefixes = {Path(sys.prefix).resolve(), Path(sys.base_prefix).resolve()}
     return sorted(str(it) for it in prefixes - {Path("/usr"), Path("/usr/local")})
 

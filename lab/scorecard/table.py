@@ -18,7 +18,7 @@ NOT_APPLICABLE = "-"
 
 
 class Row(msgspec.Struct, frozen=True):
-    """One scene of the scorecard."""
+    """One row of the scorecard: a scenario on one fleet, with its score."""
 
     fleet: str
     scene: str
@@ -30,21 +30,25 @@ class Row(msgspec.Struct, frozen=True):
 
 
 class Report(msgspec.Struct, frozen=True):
-    """What ``--json`` writes."""
+    """The scorecard as ``--json`` writes it: the overall verdict and one row per scenario."""
 
     gate: Gate
     scenes: Sequence[Row]
 
 
 def gate_of(rows: Sequence[Row]) -> Gate:
-    """Return whether the gate holds. A scene without a valid score is not a pass."""
+    """Return the scorecard's overall verdict: ``holds``, ``broken`` or ``incomplete``.
+
+    The verdict is ``broken`` if any scenario failed. Otherwise it is ``incomplete`` if a scenario
+    has no valid score.
+    """
     if any(row.score and row.score.breaks_gate for row in rows):
         return "broken"
     return "holds" if rows and all(_valid_score(row) for row in rows) else "incomplete"
 
 
 def summarize(scene: Scene, score: Score) -> str:
-    """Return a score as one line of progress."""
+    """Format a scenario's score as one line of progress output."""
     if score.invalid:
         return f"invalid: {score.invalid}"
     cells = _score_cells(score, is_fault=isinstance(scene, FaultScene))
@@ -53,7 +57,7 @@ def summarize(scene: Scene, score: Score) -> str:
 
 
 def table_lines(rows: Sequence[Row]) -> Iterator[str]:
-    """Yield the table, its totals and the verdict."""
+    """Yield the scorecard as lines of text: the table, the totals per fleet and the overall verdict."""
     table = [HEADINGS, *map(_cells, rows)]
     widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     for cells in table:

@@ -1,4 +1,4 @@
-"""Steady visitors of a reference fleet. What they get is the scorecard's ground truth."""
+"""Simulated visitors of a test fleet's website. Their results show the real user impact."""
 
 import asyncio
 import base64
@@ -23,7 +23,7 @@ MAX_NUMBER = 50
 
 
 class Visitors:
-    """Sends visits at a fixed rate, each on a new connection, whether or not the site answers."""
+    """Simulates website visits at a fixed rate, each on a new connection, even if the site is down."""
 
     def __init__(self, fleet: Fleet) -> None:
         self._fleet = fleet
@@ -31,9 +31,10 @@ class Visitors:
         self._visits: deque[asyncio.Task[Visit]] = deque(maxlen=MAX_VISITS)
 
     def since(self, start: float) -> tuple[Visit, ...]:
-        """Return the visits from ``start`` on, up to the first that has not finished.
+        """Return the finished visits that began at or after ``start``, up to the first unfinished one.
 
-        Later visits are left out because good ones finish sooner than those that time out.
+        Visits after an unfinished one are left out, because successful visits finish sooner than
+        those that time out and would bias the result.
         """
         finished = itertools.takewhile(asyncio.Task.done, self._visits)
         return tuple(it for task in finished if (it := task.result()).started_at >= start)
@@ -51,7 +52,7 @@ class Visitors:
                 await asyncio.sleep(1 / self._fleet.visits_per_s)
 
     async def visit(self, journey: Journey, number: int = 1) -> Visit:
-        """Make one visit and return what it got."""
+        """Make one simulated visit to the website and return its result."""
         started_at = time.time()
         try:
             async with (
@@ -76,7 +77,7 @@ class Visitors:
 
 
 async def _browse(browser: aiohttp.ClientSession, url: str, journey: Journey) -> bool:
-    """Send the requests of a journey, and return whether the content was as expected."""
+    """Send the HTTP requests of one visit, and return whether the page had the expected text."""
     headers = {"Referer": url}
     if journey.basic_auth:
         headers["Authorization"] = "Basic " + base64.b64encode(journey.basic_auth.encode()).decode()

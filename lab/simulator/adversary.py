@@ -1,8 +1,8 @@
-"""Attacks by a Byzantine agent, each of which alters the messages of its real replica.
+"""Attacks by a simulated Byzantine agent, which tampers with its own consensus messages.
 
 The agent runs the real replica and can sign only with its own key. ``alter`` changes each outgoing
-frame per peer, and ``noise`` adds unsolicited frames. Twins (two replicas with one key) and lost
-vote logs are set up by the cluster, not here.
+message per peer, and ``noise`` adds unsolicited messages. Twins (two replicas with one key) and
+lost vote logs are set up by the cluster, not here.
 """
 
 import random
@@ -64,7 +64,10 @@ class SimulatedAttacker:
         self._notes: dict[tuple[int, int], bytes] = {}
 
     def alter(self, peer: AgentId, frame: bytes) -> Outgoing:
-        """Return the frames to send to ``peer`` instead of ``frame``."""
+        """Apply the active attacks to the outgoing message ``frame``.
+
+        Return the messages to send to ``peer`` in its place, each with an extra delay.
+        """
         outgoing: Outgoing = [(0, frame)]
         for way in sorted(self.ways & FRAME_ATTACKS.keys()):
             outgoing = [
@@ -75,13 +78,13 @@ class SimulatedAttacker:
         return outgoing
 
     def keep_up(self, constitution: Genesis) -> None:
-        """Switch to the epoch of ``constitution`` for further attacks."""
+        """Make further attack messages use the epoch of the cluster configuration ``constitution``."""
         if constitution.epoch != self.committee.epoch:
             self.committee = self.committee.amended(constitution)
             self._notes.clear()
 
     def noise(self, peer: AgentId, view: int, number: int) -> Iterable[bytes]:
-        """Yield the unsolicited frames to send to ``peer`` on this tick."""
+        """Yield the spam or forged messages that the attacker sends to ``peer`` on this clock tick."""
         if "flood" in self.ways and self.chance.random() < 0.3:
             yield from (self._spam(view, number) for _ in range(8))
         if "forging" in self.ways and self.chance.random() < 0.3:
@@ -92,7 +95,10 @@ class SimulatedAttacker:
         return self.committee.sign(self.signer, message)
 
     def note(self, view: int, number: int) -> bytes:
-        """Return a submission that no honest replica has seen, one per view and sequence number."""
+        """Return a made-up submission that no honest replica has seen, for a conflicting proposal.
+
+        The same view and sequence number always give the same submission.
+        """
         kept = self._notes.get((view, number))
         if kept is None:
             counter = 10_000_000 + 100_000 * self.committee.epoch + len(self._notes)
@@ -121,7 +127,10 @@ class SimulatedAttacker:
         return self.sign(vote)
 
     def read(self, frame: bytes) -> tuple[Packet | None, AnyMessage | None]:
-        """Decode a frame as far as possible. An earlier attack may have corrupted it."""
+        """Decode an encoded consensus message into its packet and the signed message inside.
+
+        Either result is None if it is absent or an earlier attack has corrupted it.
+        """
         try:
             packet = self.committee.unpack(frame)
             if isinstance(packet, (Vote, ProposalPacket)):
@@ -188,7 +197,10 @@ def _forged_view_change(liar: SimulatedAttacker, peer: AgentId, frame: bytes) ->
 
 
 def _forged_prepared_proof(liar: SimulatedAttacker, message: ViewChange) -> PreparedCertificate:
-    """Forge a proof for a batch that was never prepared, signing all votes with the agent's key."""
+    """Forge a PBFT prepared certificate for a batch that was never prepared.
+
+    All its votes are signed with the attacker's own key.
+    """
     view, number = message.view - 1, message.stable.sequence_number + 1
     c, digest = liar.committee, liar.chance.randbytes(32)
     votes = tuple(

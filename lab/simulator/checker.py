@@ -1,4 +1,4 @@
-"""Safety invariants that are checked on every executed entry and every sent message."""
+"""Consensus safety checks that the simulator runs on every executed log entry and sent message."""
 
 from contextlib import suppress
 
@@ -21,7 +21,7 @@ _ON_SLOTS = frozenset({"pre-prepare", "prepare", "commit"})
 
 
 class Checker:
-    """An invariant checker that compares every replica with one canonical log."""
+    """Checks consensus safety in a simulation, by comparing every replica with one reference log."""
 
     def __init__(
         self, members: Members, settings: ConsensusSettings, quorum: int | None = None
@@ -77,7 +77,7 @@ class Checker:
         self.law.compare(agent, number, told, digest)
 
     def bounded(self, agent: AgentId, replica: Replica) -> None:
-        """Check that a replica's stored data stays within its limits, whatever it receives.
+        """Check that a replica's in-memory buffers are within their size limits.
 
         Raises:
             Violation: A limit is exceeded.
@@ -124,7 +124,7 @@ class Checker:
             raise Violation(f"{agent} claims what was never executed")
 
     def _opened(self, agent: AgentId, person: AgentId, frame: bytes) -> AnyMessage | None:
-        """Return the message in ``frame`` if ``agent`` validly signed it, or else None."""
+        """Decode ``frame`` and return its consensus message if ``agent`` validly signed it, or None."""
         try:
             packet = self.law.epochs.committee.unpack(frame)
             if not isinstance(packet, (Vote, ProposalPacket)):
@@ -142,7 +142,7 @@ class Checker:
         return None
 
     def accused(self, evidence: ByzantineEvidence) -> None:
-        """Check that evidence is verifiable and does not accuse an honest replica.
+        """Check that evidence of Byzantine behavior is valid and does not accuse an honest replica.
 
         Raises:
             Violation: The evidence is invalid or accuses an honest replica.
@@ -159,7 +159,7 @@ class Checker:
         self.convicted.add(evidence.culprit)
 
     def counted(self) -> list[tuple[str, int]]:
-        """Return each distinct (author, counter) pair in the order of the canonical log."""
+        """Return the ID (author, counter) of each submission in the agreed log, in order, once each."""
         seen: dict[tuple[str, int], None] = {}
         for number in sorted(self.canonical):
             for frame in self.canonical[number]:

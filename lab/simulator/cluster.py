@@ -75,19 +75,22 @@ class SimulatedCluster:
         return first.liar
 
     def mark(self, what: str) -> None:
-        """Record a coverage event for this run."""
+        """Record that the situation ``what``, such as a view change, occurred, for coverage statistics."""
         self.marks.add(what)
 
     def all_nodes(self) -> list[Node]:
-        """Return all nodes, including the twins of Byzantine agents."""
+        """Return all simulated nodes, including the duplicates (twins) that Byzantine agents run."""
         return [node for twins in self.nodes.values() for node in twins]
 
     def honest(self) -> list[Node]:
-        """Return the honest nodes, which must agree."""
+        """Return the nodes that are not Byzantine, whose logs must agree."""
         return [twins[0] for twins in self.nodes.values() if twins[0].honest]
 
     def succeed(self, agent: AgentId) -> Node:
-        """Start a successor to ``agent`` with a new key. It follows the log until the key is active."""
+        """Start a node with a new key to replace ``agent``, and return it.
+
+        The new node only copies the log until its key becomes active.
+        """
         successor = Node(self, agent, generation=len(self._waiting) + 1)
         self._waiting.append(successor)
         self.at(TICK_MS, partial(self._wait, successor))
@@ -170,7 +173,10 @@ class SimulatedCluster:
         return True
 
     def _mates(self, node: Node) -> list[Node]:
-        """Return ``node`` and its twin, if any, even if their key has been replaced."""
+        """Return the nodes that share the key of ``node``: itself and its duplicate (twin), if any.
+
+        This also works after the key has been replaced.
+        """
         now = self.nodes[node.agent]
         return now if node in now else [it for it in self.ghosts if it.person == node.person]
 

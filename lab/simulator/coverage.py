@@ -1,4 +1,4 @@
-"""Coverage of a multi-seed simulation: how often each kind of event occurred."""
+"""Coverage of consensus simulations: how often view changes, crashes and other events occurred."""
 
 from collections import Counter
 from collections.abc import Iterable
@@ -17,14 +17,14 @@ KINDS = (
 
 
 class SimulationCoverage:
-    """A counter of the seeds in which each kind of event occurred."""
+    """Counts the simulation runs (seeds) in which each kind of event, such as a crash, occurred."""
 
     def __init__(self) -> None:
         self.seeds = 0
         self._counts: Counter[str] = Counter()
 
     def add(self, marks: Iterable[str]) -> None:
-        """Record the coverage events of one seed."""
+        """Record the kinds of event, such as view changes, that occurred in one simulation run."""
         self.seeds += 1
         self._counts.update(set(marks))
 

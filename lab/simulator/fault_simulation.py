@@ -1,4 +1,4 @@
-"""Simulation of one seed: a phase of concurrent faults, then a recovery phase.
+"""One seeded simulation of consensus: a phase of concurrent faults, then a recovery phase.
 
 In the recovery phase, a quorum must decide all pending submissions.
 """
@@ -69,7 +69,10 @@ SETTINGS = ConsensusSettings(checkpoint_period=8, in_flight=4, batch_submissions
 
 
 class FaultSimulation:
-    """A simulation that applies a seed's faults to a cluster for ``FAULT_PHASE_MS`` and then heals it."""
+    """One seeded simulation: random faults hit a consensus cluster, which must then recover.
+
+    The faults last for ``FAULT_PHASE_MS``.
+    """
 
     def __init__(
         self, n: int, f: int, seed: int, *,
@@ -118,7 +121,7 @@ class FaultSimulation:
 
     @property
     def _core(self) -> list[Node]:
-        """The nodes that must decide everything in the recovery phase."""
+        """The honest nodes that stay up in the recovery phase and must commit all pending submissions."""
         return [self.cluster.nodes[agent][0] for agent in self._chosen]
 
     @property
@@ -132,7 +135,10 @@ class FaultSimulation:
     # --- recovery phase ---------------------------------------------------------------------------
 
     def _heal_a_quorum(self) -> None:
-        """Repair the network and restart a random quorum of honest nodes. Crash the other honest ones."""
+        """Repair the network and keep only a random quorum of the honest nodes running.
+
+        Nodes in that quorum are restarted if they are down. All other honest nodes are crashed.
+        """
         cluster = self.cluster
         honest = [node for node in cluster.honest() if not node.lost]
         quorum = cluster.members.genesis.quorum
@@ -248,7 +254,7 @@ class FaultSimulation:
         self.cluster.at(item.lasts_ms, partial(network.lose, pairs, -1))
 
     def _crash(self, item: Item) -> None:
-        """Crash a node between two effects of one step or in the middle of a write."""
+        """Crash a node partway through handling an event, or in the middle of a disk write."""
         node = self.cluster.nodes[self._agent(item.places[0])][0]
         if node.replica is None:
             return
@@ -304,10 +310,11 @@ class FaultSimulation:
         self.operator.write(CatalogueUpgraded(command, encode(NEWEST)))
 
     def _replace(self, item: Item) -> None:
-        """Start a successor node for an agent and submit the operator's key replacement.
+        """Start a replacement node for an agent, and submit the operator's command to change its key.
 
-        About half of these also change the policy. The choice depends on the item's time rather
-        than on the random generator, so that later random values are unaffected.
+        In about half of the cases, a policy change is submitted too. The choice depends on the
+        scenario item's time rather than on the random generator, so that later random values are
+        unaffected.
         """
         law = self.cluster.checker.law
         agent = self._agent(item.places[0])
@@ -326,7 +333,10 @@ class FaultSimulation:
         self._change_law(item.at_ms)
 
     def _change_law(self, at_ms: int) -> None:
-        """In some simulations, also change the format, catalog or fleet, or add a new service."""
+        """Submit further configuration changes, such as a new action catalog or a changed fleet.
+
+        The time ``at_ms`` determines which of them are made.
+        """
         if at_ms % 3:
             catalogue = replace(NEWEST, most_actions=1 + at_ms % 4)
             self.operator.write(CatalogueUpgraded(CommandId(f"upgrade {at_ms}"), encode(catalogue)))
@@ -338,7 +348,11 @@ class FaultSimulation:
         self._newcomer = self._newcomer or at_ms % 2 == 0
 
     def _change_people(self, at_ms: int) -> None:
-        """Submit format 3 operations: move an agent, edit the fleet concurrently, invite a guest."""
+        """Submit the operations that log format 3 added.
+
+        They move an agent to another node, edit the fleet concurrently with other changes, and
+        invite a new operator.
+        """
         members, constitution = self.cluster.members, self.cluster.checker.law.council.genesis
         if at_ms % 2:
             away = self._agent(at_ms % members.genesis.n)
@@ -355,7 +369,7 @@ class FaultSimulation:
         self._guest = Outbox(members, GUEST, once)
 
     def _guest_arrives(self) -> None:
-        """Have the invited guest replace the one-time key with a key of their own."""
+        """Make the invited operator accept the invitation, which replaces its one-time key."""
         guest, constitution = self._guest, self.cluster.checker.law.council.genesis
         if guest is None or GUEST not in amendments_of(constitution).invitations:
             return

@@ -1,7 +1,7 @@
-"""The simulator's fleet of two services, one of which can fail, and its actuator.
+"""The consensus simulator's fleet of two services, one of which can fail, and its actuator.
 
-Like the real actuator, this one follows only the canonical log, verifies each certificate and
-executes it at most once.
+Like the real actuator, this one acts only on the agreed log. It verifies each quorum certificate
+and executes its repair at most once.
 """
 
 from dataclasses import dataclass, field
@@ -53,13 +53,19 @@ class SimulatorFleet:
             self.broken_since_ms = now_ms
 
     def repair(self, now_ms: int, law: EffectivePolicy | None = None) -> RemediationPlan:
-        """Return the restart plan under the effective policy ``law``, or a new cluster's by default."""
+        """Return a plan to restart the failing service.
+
+        The plan uses the fleet and action catalog of the policy ``law``, or the defaults if that is None.
+        """
         action = RestartService(BACK, self.generation)
         fleet, catalogue = (law.fleet, law.catalogue) if law else (MANIFEST, NEWEST)
         return plan((action,), SUSPECT, fleet, now_ms + PLAN_MS, catalogue)
 
     def carry_out(self, certificate: Certificate, law: Canon, now_ms: int) -> StepExecuted | None:
-        """Execute a valid certificate. Return None if it is invalid, expired or already executed."""
+        """Execute the repair that a quorum certificate authorizes, and return the report of it.
+
+        Return None if the certificate is invalid, expired or already executed.
+        """
         name = certificate_digest(certificate.body)
         newest = law.council.genesis
         if name in self.acted or certificate_rejection_reason(

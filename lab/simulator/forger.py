@@ -1,9 +1,9 @@
-"""Generation of every message that a Byzantine replica can send about one slot in two views.
+"""Generation of all messages that a Byzantine replica could send, for the model checker.
 
-The replica uses its own key and the messages it has seen. It can vote for anything, send any view
-change that it can prove and, as primary, start the view from any quorum of view changes. Messages
-that would be rejected (forged signatures, unproven claims) are omitted; other tests check that
-rejecting them has no effect.
+The model covers one log position and two views. The replica uses its own key and the messages it
+has seen. It can vote for anything, send any view change that it can prove and, as primary, start
+the view from any quorum of view changes. Messages that would be rejected (forged signatures,
+unproven claims) are omitted; other tests check that rejecting them has no effect.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -34,12 +34,18 @@ SLOT = 1
 
 
 class Forger:
-    """Generator of the Byzantine replica's possible messages, as message numbers."""
+    """Generates every message that the Byzantine replica could send, for the model checker.
+
+    Messages are identified by their ID in a ``ModelMessageTable``.
+    """
 
     def __init__(
         self, wire: ModelMessageTable, signer: Signer, me: int, batches: Sequence[Batch]
     ) -> None:
-        """Generate messages as replica ``me`` about ``batches`` and the null batch."""
+        """Set up the generator for the Byzantine replica with the index ``me``.
+
+        ``batches`` are the batches of submissions that it can propose or vote for.
+        """
         self._wire = wire
         self._signer = signer
         self._me = me
@@ -51,11 +57,14 @@ class Forger:
         self._after: dict[frozenset[int], frozenset[int]] = {}
 
     def digest(self, batch: Batch) -> bytes:
-        """Return the digest of ``batch``, on which replicas vote."""
+        """Return the hash of a batch of submissions. Replicas vote on this hash."""
         return batch_digest(*self._head, batch)
 
     def words(self, said: frozenset[int]) -> frozenset[int]:
-        """Return the messages that it can send once the honest replicas have sent ``said``."""
+        """Return the IDs of all messages that the Byzantine replica can send.
+
+        ``said`` holds the IDs of the messages that the honest replicas have sent so far.
+        """
         telling = frozenset(it for it in said if self._tells(it))
         found = self._after.get(telling)
         if found is None:
@@ -70,7 +79,10 @@ class Forger:
             yield number
 
     def _tells(self, number: int) -> bool:
-        """Check whether a message enables more forgeries: view 0 proposals and prepares, view changes."""
+        """Check whether the Byzantine replica can build new messages from the message with this ID.
+
+        This is true of view changes, and of proposals and prepare votes in view 0.
+        """
         view, packet = self._wire.view_of[number], decode_packet(self._wire.messages[number].frame)
         if isinstance(packet, ProposalPacket):
             return view == 0
@@ -112,7 +124,10 @@ class Forger:
             yield from self._beginnings(list(chosen))
 
     def _proofs(self, said: frozenset[int]) -> Iterator[tuple[PreparedCertificate, ...]]:
-        """Yield the proofs that it can present: none, or one for each batch prepared in view 0."""
+        """Yield each set of prepared certificates that the Byzantine replica can put in a view change.
+
+        A set is either empty or holds the certificate of one batch that was prepared in view 0.
+        """
         yield ()
         primary, needed = self._committee.primary_of(0), self._committee.quorum - 1
         known = [self._read(number) for number in sorted(said | self._always_signed())]
@@ -132,7 +147,7 @@ class Forger:
                 yield (PreparedCertificate(headers[0], tuple(chosen)),)
 
     def _beginnings(self, votes: list[tuple[ViewChange, bytes]]) -> Iterator[Packet]:
-        """Yield a correct NEW-VIEW for ``votes`` and one that contradicts them."""
+        """Yield two NEW-VIEW messages for the view change ``votes``: one correct and one contradictory."""
         votes = sorted(votes, key=lambda it: it[0].replica)
         plan = select([vote for vote, _ in votes], self._committee)
         frames = tuple(frame for _, frame in votes)

@@ -23,7 +23,7 @@ def smallest_quorum(n: int, f: int) -> int:
 
 
 class IndependentVerifier:
-    """An independent verifier for the entries and certificates of one cluster."""
+    """A second implementation of the quorum checks on log entries and certificates, for testing."""
 
     def __init__(self, genesis: Genesis, verifier: Verifier, quorum: int | None = None) -> None:
         """Verify against ``genesis``, the configuration of one epoch."""

@@ -1,4 +1,4 @@
-"""Simulation fixtures: a committee with cheap keys, a genesis, a small fleet and submissions."""
+"""Test data for the consensus simulator: cheap keys, a genesis, a small fleet and submissions."""
 
 import hashlib
 from functools import lru_cache
@@ -47,7 +47,10 @@ PACKET_CACHE_SIZE = 8_192
 
 
 class HashSigner:
-    """A keyed hash that replaces Ed25519. It is 50 times cheaper, and simulations never forge it."""
+    """A fast fake signer for simulations, which uses a keyed hash in place of Ed25519.
+
+    It is 50 times cheaper. It is not secure, but simulated attackers never forge it.
+    """
 
     def __init__(self, seed: bytes) -> None:
         self.public_key = hashlib.blake2b(seed, digest_size=32).digest()
@@ -91,7 +94,10 @@ class Members:
         """The holder of each public key. An agent's successor is a different holder with its own key."""
 
     def successor(self, agent: AgentId, generation: int) -> tuple[AgentId, HashSigner]:
-        """Create the identity and key of an agent's ``generation``-th successor."""
+        """Create the identity and key for a replacement of ``agent``.
+
+        ``generation`` is a serial number that distinguishes the replacements.
+        """
         person = AgentId(AuthorId(f"{agent}+{generation}"))
         signer = HashSigner(f"{self.name} {person}".encode())
         self.persons[signer.public_key] = person
@@ -102,10 +108,10 @@ class Members:
         return Epochs(self.committee(quorum), settings)
 
     def committee(self, quorum: int | None = None) -> Committee:
-        """Return the genesis committee, which all nodes of a simulation share.
+        """Return the initial consensus membership (``Committee``), which all simulated nodes share.
 
         Sharing its decoding and signature caches is safe, because the results depend only on the
-        frame and the keys.
+        message and the keys.
         """
         founders = self._committees.get(quorum)
         if founders is None:
@@ -145,5 +151,5 @@ class Members:
         return NoteAdded(CommandId(f"{author} {counter}"), IncidentKey("sim/front#0"), "")
 
     def submission(self, counter: int, author: AuthorId = OPERATOR, epoch: int = 0) -> bytes:
-        """Return an encoded, signed submission that contains a note."""
+        """Return a signed, encoded dummy submission that has no effect on the state machine."""
         return self.signed(author, counter, self.note(counter, author), epoch=epoch)

@@ -1,11 +1,11 @@
-"""An explicit-state model checker for four replicas, one of which is Byzantine.
+"""An explicit-state model checker for four consensus replicas, one of which is Byzantine.
 
-The model has one log slot, two views and two submissions. The three honest replicas run the real
-consensus core, and the Byzantine one can send any message that ``Forger`` builds. The network keeps
-every message and may deliver it to its recipients at any time, in any order, once or never. Each
-honest replica may time out once.
+The model has one log position, two views and two submissions. The three honest replicas run the
+real consensus core, and the Byzantine one can send any message that ``Forger`` builds. The network
+keeps every message and may deliver it to its recipients at any time, in any order, once or never.
+Each honest replica may time out once.
 
-Four reductions are used, all sound for the checked properties. A message without a visible effect
+Four reductions keep the search small without hiding a violation. A message without a visible effect
 is delivered only just before it matters. Certificates that prove the same thing are merged.
 Accusations are not explored; instead, everything that an honest replica signs is checked not to
 incriminate it. Of the two replicas that lead neither view, only the first is tried as Byzantine,
@@ -135,7 +135,11 @@ class ModelChecker:
     def _deliveries(
         self, replica: ReplicaStateGraph, state: int, words: list[int]
     ) -> Iterator[tuple[int, tuple[int, ...]]]:
-        """Yield each delivery with a visible effect, preceded by the fewest silent ones it needs."""
+        """Yield the shortest message sequences that make ``replica`` send, decide or change view.
+
+        ``words`` holds the IDs of the deliverable messages. Each sequence is yielded with the
+        replica's resulting state.
+        """
         me, messages = replica.me, self._wire.messages
         words = [
             it for it in words
@@ -155,7 +159,11 @@ class ModelChecker:
     def _counted(
         self, replica: ReplicaStateGraph, alone: dict[int, ReplicaTransition], together: list[int]
     ) -> Iterator[tuple[int, tuple[int, ...]]]:
-        """Yield the minimal pairs and triples of votes that have a visible effect only together."""
+        """Yield the pairs and triples of votes that make ``replica`` react only when combined.
+
+        To react is to send a message, decide or change view. Each combination is yielded with the
+        replica's resulting state.
+        """
         pairs = set[tuple[int, int]]()
         for first, second in permutations(together, 2):
             step = replica.hears(alone[first].state, second)

@@ -29,7 +29,10 @@ class Network:
         return not self.cut or frozenset((sender, receiver)) not in self.cut
 
     def lose(self, pairs: Iterable[tuple[AgentId, AgentId]], change: int) -> None:
-        """Start (``change`` = 1) or stop (-1) dropping messages for each (sender, receiver) pair."""
+        """Start or stop dropping the messages of each (sender, receiver) pair in ``pairs``.
+
+        ``change`` is 1 to start and -1 to stop.
+        """
         for pair in pairs:
             self.lost[pair] += change
 

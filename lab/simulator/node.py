@@ -60,15 +60,15 @@ class NodeEnvironment(Protocol):
         ...
 
     def mark(self, what: str) -> None:
-        """Record a coverage event for this run."""
+        """Record that the situation ``what``, such as a view change, occurred, for coverage statistics."""
         ...
 
 
 class Node:
-    """A simulated machine whose disk survives crashes of its replica.
+    """A simulated machine that runs one consensus replica, with a disk that survives crashes.
 
-    Twins are two nodes with the same key. A successor has a new key and only follows the log until
-    that key becomes active.
+    Two nodes with the same key ("twins") simulate a Byzantine agent. A replacement node has a new
+    key, and only copies the log until that key becomes active.
     """
 
     def __init__(
@@ -126,9 +126,9 @@ class Node:
         return keys[self.agent] == self.signer.public_key
 
     def follow(self, source: "Node") -> None:
-        """Copy and verify entries from ``source`` while this successor waits to become active.
+        """Copy and verify log entries from the node ``source`` while this replacement node is inactive.
 
-        The successor starts its replica once it has proof that the old epoch has ended, or once the
+        This node starts its replica once it has proof that the old epoch has ended, or once the
         next epoch proceeds without it. Until then, the old epoch may still need the replaced
         agent's vote.
         """
@@ -165,7 +165,7 @@ class Node:
     # --- events and effects ------------------------------------------------------------------
 
     def step(self, event: Event, sent_ms: int = 0) -> None:
-        """Pass an event to the replica and execute the resulting effects."""
+        """Pass an event to the replica, and carry out the sends and disk writes that it requests."""
         if self.replica is None:
             return
         head, effects = self.head, self._effects(self.replica, event)
@@ -181,9 +181,10 @@ class Node:
         self.step(event, sent_ms)
 
     def die_in(self, event: Event, crash_after: int, tear: float) -> None:
-        """Pass an event to the replica and crash after ``crash_after`` of its effects.
+        """Pass an event to the replica, and crash partway through the sends and writes that it requests.
 
-        If the interrupted effect writes votes, the fraction ``tear`` of the write reaches the disk.
+        The first ``crash_after`` of them are carried out. If the next one writes votes to disk,
+        only the fraction ``tear`` of its bytes is written.
         """
         if self.replica is None:
             return
@@ -206,7 +207,10 @@ class Node:
             return ()
 
     def carry_out(self, effect: Effect, sent_ms: int = 0) -> None:
-        """Execute an effect. ``sent_ms`` is the send time of the message that caused it."""
+        """Carry out one action that the replica requests, such as sending a message or writing to disk.
+
+        ``sent_ms`` is the send time of the message that caused the request.
+        """
         match effect:
             case PacketTrace():
                 self.cluster.tracer.message(self.agent, effect, sent_ms, self.cluster.now_ms)
@@ -273,6 +277,6 @@ class Node:
 
 
 def _fetched(effects: Sequence[Effect]) -> bool:
-    """Check whether the executed entries came from a peer through state transfer."""
+    """Check whether the replica's output ``effects`` resulted from log entries fetched from a peer."""
     last = effects[-1]
     return isinstance(last, PacketTrace) and last.kind == "entries"

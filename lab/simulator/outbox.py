@@ -12,7 +12,10 @@ FIRST_COUNTER = 1_000_000
 
 
 class Outbox:
-    """One author's pending submissions. They survive crashes, because real clients retry too."""
+    """The submissions of one simulated client that are not in the replicated log yet.
+
+    They survive crashes, because real clients retry too.
+    """
 
     def __init__(
         self, members: Members, author: AuthorId, signer: HashSigner, first: int = FIRST_COUNTER
@@ -29,13 +32,13 @@ class Outbox:
         self.put(self._counter, *operations)
 
     def put(self, counter: int, *operations: Operation) -> None:
-        """Queue ``operations`` as one submission with the given ``counter``."""
+        """Queue ``operations`` as one submission, with ``counter`` as its sequence number."""
         self.waiting[self.author, counter] = (operations, -RESEND_MS)
 
     def due(self, clients: ClientTable, now_ms: int, epoch: int) -> Iterable[bytes]:
-        """Return the submissions to send or resend, signed for ``epoch``.
+        """Return the submissions to send or resend now, signed for ``epoch``.
 
-        Submissions that ``clients`` lists as ordered are dropped.
+        Submissions that are already in the log, according to the table ``clients``, are dropped.
         """
         return self._due(clients, now_ms, epoch) if self.waiting else ()
 

@@ -48,7 +48,10 @@ _TIMEOUT_FACTORS = {IncidentStep.PROPOSE: 2, IncidentStep.PLAN: 4}
 
 
 class SimulatorPlanner:
-    """One simulated agent's planner. As in production, its past statements survive a crash."""
+    """Decides which operations one simulated agent submits during an incident.
+
+    As in production, it remembers across crashes what it has already submitted.
+    """
 
     def __init__(self, agent: AgentId, signer: HashSigner) -> None:
         self.agent = agent
@@ -150,7 +153,10 @@ class SimulatorPlanner:
     def _in_format_3(
         self, incident: IncidentLifecycleState, fleet: SimulatorFleet
     ) -> Iterator[Operation]:
-        """Yield the format 3 operations: the agent's evidence source and the outdated plans."""
+        """Yield the operations that log format 3 added.
+
+        They report where the agent saw the symptom, and which proposed plans are outdated.
+        """
         seen = fleet.broken_since_ms is not None and self.agent in incident.witnesses
         if seen and self._once("cited", incident.key):
             yield SymptomSourcesCited(incident.key, (SOURCE,))

@@ -1,4 +1,7 @@
-"""A reference state machine over the canonical log, with independent vote counts."""
+"""A reference copy of the state machine, to check simulated replicas against.
+
+It applies the agreed log and recounts all votes independently.
+"""
 
 from engine.consensus.clients import ClientTable
 from engine.consensus.cluster.epoch_changes import EpochConfig
@@ -33,7 +36,10 @@ class ReferenceStateMachine:
         quorum: int | None,
         byzantine: set[AgentId],
     ) -> None:
-        """Start at genesis. ``byzantine`` is the shared, growing set of Byzantine key holders."""
+        """Create the reference state machine with an empty log.
+
+        ``byzantine`` is the set of Byzantine agents, to which the simulation adds as it runs.
+        """
         self._members = members
         self._quorum = quorum
         self.epochs = members.epochs(settings, quorum)
@@ -93,7 +99,10 @@ class ReferenceStateMachine:
     def compare(
         self, agent: AgentId, number: int, told: list[StateEvent], digest: Digest | None
     ) -> None:
-        """Compare an agent's events and state digest for an entry with the reference.
+        """Check that an agent got the same result from log entry ``number`` as the reference did.
+
+        ``told`` holds the events that the agent's state machine produced, and ``digest`` is the
+        hash of its state.
 
         Raises:
             Violation: They differ.

@@ -49,7 +49,7 @@ SLOTS = 1
 
 
 class ModelMessage(NamedTuple):
-    """A frame with its sender and its target, which is ``BROADCAST`` for a broadcast."""
+    """An encoded consensus message in the model checker, with its sender and recipient."""
 
     sender: int
     target: int
@@ -77,7 +77,7 @@ class _ReplicaState(NamedTuple):
 
 
 class ModelMessageTable:
-    """A table that assigns a number to every message that was ever sent."""
+    """The model checker's table of consensus messages, which gives each one an integer ID."""
 
     def __init__(self, committee: Committee) -> None:
         """Create an empty table for the messages of ``committee``."""
@@ -91,9 +91,10 @@ class ModelMessageTable:
         """For each message, a key shared by the votes that count toward the same quorum."""
 
     def number(self, message: ModelMessage) -> int | None:
-        """Return the number of ``message``, or None if its kind or slot is outside the model.
+        """Return the integer ID of ``message``, assigning one if it is new.
 
-        Messages that prove the same thing share the number of the first one.
+        Equivalent messages share one ID. Return None if the model does not cover the message's type
+        or log position.
         """
         if message not in self._numbers:
             self._numbers[message] = self._new(message)
@@ -127,7 +128,10 @@ class ModelMessageTable:
         return number
 
     def _begins(self, beginning: NewView) -> object:
-        """Return the slots that a NEW-VIEW proposes, or None if it contradicts its view changes."""
+        """Return the log positions and batch hashes that a NEW-VIEW message proposes.
+
+        Return None if the message contradicts the view change votes that it contains.
+        """
         try:
             return verify_new_view(beginning, self.committee, SETTINGS.window).slots
         except FrameRejected:
@@ -154,7 +158,7 @@ class ReplicaStateGraph:
         self._first = _ReplicaState(replica, frozenset(), None, timed_out=False)
 
     def begin(self, *submissions: bytes) -> int:
-        """Return the state in which the replica has received ``submissions``."""
+        """Return the ID of the replica's state after it has received only ``submissions``."""
         state = self._first
         for submission in submissions:
             after = self._after(state, Submit(submission))
@@ -166,11 +170,11 @@ class ReplicaStateGraph:
         return len(self._states)
 
     def said(self, state: int) -> frozenset[int]:
-        """Return the messages that the replica has sent in ``state``."""
+        """Return the IDs of the messages that the replica has sent on its way to ``state``."""
         return self._states[state].said
 
     def decided(self, state: int) -> tuple[bytes, ...] | None:
-        """Return the batch that the replica has executed in ``state``, or None."""
+        """Return the batch of submissions that the replica has executed in ``state``, or None."""
         return self._states[state].decided
 
     def view(self, state: int) -> int:
@@ -178,14 +182,18 @@ class ReplicaStateGraph:
         return self._states[state].replica.view
 
     def times_out(self, state: int) -> ReplicaTransition | None:
-        """Return the transition for a timeout, or None if a timeout is outside the model's bounds."""
+        """Return the state transition that a timeout causes in the replica.
+
+        Return None if the model allows no timeout in ``state``. A replica may time out only once,
+        in the first view.
+        """
         known = self._states[state]
         if known.timed_out or known.replica.view or not known.replica.entered:
             return None
         return self._step(state, -1)
 
     def hears(self, state: int, message: int) -> ReplicaTransition:
-        """Return the transition for the delivery of ``message`` in ``state``."""
+        """Return the state transition that occurs when the replica in ``state`` receives ``message``."""
         found = self._steps.get((state, message))
         if found is None:
             replica, view = self._states[state].replica, self._wire.view_of[message]
@@ -258,7 +266,7 @@ class ReplicaStateGraph:
         return ModelMessage(self.me, target, effect.frame)
 
     def _check_words(self, said: set[int]) -> None:
-        """Check that no message or pair of messages from an honest replica incriminates it."""
+        """Check that an honest replica's sent messages (``said``) would not prove it to be Byzantine."""
         words: dict[tuple[object, ...], bytes] = {}
         for number in said:
             packet = decode_packet(self._wire.messages[number].frame)

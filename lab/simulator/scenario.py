@@ -1,7 +1,7 @@
-"""Generation of a seed's fault scenario, as a list of items that can be removed individually.
+"""Generation of a simulation's random faults from its seed.
 
-The whole scenario is generated before the run starts, so removing one item does not change the
-others. This is what allows a failing seed to be shrunk.
+The whole list of faults is generated before the run starts, so removing one does not change the
+others. A failing run can therefore be reduced to the few faults that matter.
 """
 
 import random
@@ -67,7 +67,10 @@ class Scenario(msgspec.Struct, frozen=True):
 
 
 def draw(n: int, f: int, seed: int, chance: random.Random) -> Scenario:
-    """Generate a scenario from ``chance``, which the simulation then continues to use."""
+    """Generate the random faults and events for a simulation of ``n`` replicas.
+
+    ``chance`` is the seeded random generator, which the simulation then continues to use.
+    """
     liars = tuple(sorted(chance.sample(range(n), chance.randrange(f + 1) or min(f, seed % 2))))
     items: list[Item] = []
     for place in liars:
@@ -86,12 +89,18 @@ def draw(n: int, f: int, seed: int, chance: random.Random) -> Scenario:
 
 
 def initial_catalogue(seed: int) -> Catalogue:
-    """Return the log format that a seed starts with. Even seeds use an older one and upgrade."""
+    """Return the action catalog, and with it the log format, that the simulation ``seed`` starts with.
+
+    Even seeds start with an older format and upgrade during the run.
+    """
     return {0: FIRST, 2: SECOND}.get(seed % 4, NEWEST)
 
 
 def _replacements(n: int, f: int, liars: tuple[int, ...], chance: random.Random) -> list[Item]:
-    """Maybe generate a key replacement for a random agent, a Byzantine one or one with a lost disk."""
+    """Randomly decide whether an agent's key is replaced, and return the scenario items for it.
+
+    The agent may be honest, Byzantine, or one that loses its disk first.
+    """
     if chance.random() >= REPLACEMENT_SHARE:
         return []
     at_ms, place = chance.randrange(2500), chance.randrange(n)

@@ -30,7 +30,10 @@ def size_of(seed: int, agents: int | None = None) -> int:
 def play(
     seed: int, n: int, only: frozenset[int] | None = None, tracer: Tracer | None = None
 ) -> SeedResult:
-    """Simulate ``seed`` with ``n`` replicas, optionally limited to the scenario items ``only``."""
+    """Run the consensus simulation for ``seed`` with ``n`` replicas, and return its result.
+
+    If ``only`` is given, only the faults and events with those indexes occur.
+    """
     tracer = tracer or Tracer()
     storm = FaultSimulation(n, (n - 1) // 3, seed, only=only, tracer=tracer)
     violation = ""

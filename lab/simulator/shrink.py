@@ -1,4 +1,4 @@
-"""Shrinking of a failing seed by removing scenario items as long as it still fails.
+"""Reduction of a failing simulation to the few faults that are needed to make it fail.
 
 This is delta debugging (Zeller and Hildebrandt 2002): remove halves, then quarters, down to single items.
 """

@@ -1,9 +1,9 @@
-"""Copying and canonical hashing of a replica's state, for exhaustive search.
+"""Copying and hashing of a consensus replica's state, for the model checker and the Twins test.
 
 Copies share immutable objects, the application and the committee, whose signature cache does not
-affect behavior. Two replicas with the same digest respond identically to every event, except for
-timing and evidence. The digest omits timestamps, timeout counters, votes that can no longer affect
-a decision, and everything in a certificate except what it proves.
+affect behavior. Two replicas with the same hash respond identically to every event, except for
+timing and evidence. The hash omits timestamps, timeout counters, votes that can no longer affect a
+decision, and everything in a certificate except what it proves.
 """
 
 import hashlib
@@ -53,7 +53,7 @@ _SLOTS: dict[type, tuple[str, ...]] = {}
 
 
 def _is_shared(kind: type) -> bool:
-    """Check whether copies can share objects of this type, because changes never affect behavior."""
+    """Check whether copies of a replica can share objects of the type ``kind`` without copying them."""
     known = _SHARED.get(kind)
     if known is None:
         if issubclass(kind, msgspec.Struct):
@@ -149,7 +149,7 @@ def _frozen(thing: object, seen: dict[int, int]) -> object:
 
 
 def meaning_of(vote: ViewChange) -> tuple[object, ...]:
-    """Return what a VIEW-CHANGE proves, regardless of which replicas signed its votes."""
+    """Return the content of a VIEW-CHANGE message without its signatures, for comparing states."""
     headers = [open_message(it.pre_prepare) for it in vote.prepared]
     shown = tuple(
         (it.view, it.sequence_number, it.digest) for it in headers if isinstance(it, PrePrepare)
@@ -164,7 +164,10 @@ def _batch_of(thing: msgspec.Struct) -> object:
 
 
 def _settled(slot: LogSlot) -> dict[str, object]:
-    """Return overrides that clear a slot's votes for phases that are already complete."""
+    """Return the vote fields of a log position to ignore when hashing the replica's state.
+
+    These are the votes of consensus phases that are already complete. Each field is mapped to None.
+    """
     over: dict[str, object] = {}
     if "commit" in slot.own or slot.entry is not None:
         over["prepares"] = None
@@ -174,7 +177,10 @@ def _settled(slot: LogSlot) -> dict[str, object]:
 
 
 def _joined(state: object) -> dict[str, object]:
-    """Return overrides that clear the votes for a view that has started or has another primary."""
+    """Return the view change fields to ignore when hashing the replica's state, mapped to None.
+
+    View change votes no longer matter once the view has started, or if another replica is its primary.
+    """
     assert isinstance(state, ReplicaState)
     mine = state.is_primary and not state.entered
     return {"_newest": None} if state.view and not mine else {}

@@ -7,12 +7,19 @@ from engine.consensus.vote_frames import MAGIC, encode_record_group, parse_vote_
 
 
 def torn(records: Sequence[AnyRecord], share: float) -> bytes:
-    """Return the bytes that remain if a crash interrupts the write of ``records`` at ``share``."""
+    """Return the bytes left on disk if a crash interrupts the write of the vote ``records``.
+
+    ``share`` is the fraction of the bytes that were written.
+    """
     group = encode_record_group(records)
     return group[: int(share * len(group))]
 
 
 def reread(records: Sequence[AnyRecord], tail: bytes = b"") -> list[AnyRecord]:
-    """Encode ``records``, append the torn ``tail``, and parse the bytes as the real vote log does."""
+    """Return the vote records that a replica would read back from disk after a crash.
+
+    ``records`` were written completely, and ``tail`` holds the bytes of an interrupted write. The
+    real vote log parser is used.
+    """
     whole = b"".join(encode_record_group((record,)) for record in records)
     return list(parse_vote_log(MAGIC + whole + tail)[0])

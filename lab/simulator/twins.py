@@ -64,7 +64,7 @@ class TwinsResult(msgspec.Struct):
 
 
 def partitions(most_groups: int = 2) -> Iterator[Partition]:
-    """Yield every partition of the five instances into at most ``most_groups`` groups."""
+    """Yield every way to split the network of five replicas into at most ``most_groups`` groups."""
 
     def divided(chosen: Partition) -> Iterator[Partition]:
         if len(chosen) == N + 1:
@@ -80,7 +80,10 @@ class Twins:
     """An exhaustive search of the partition scenarios in which replica ``twin`` runs twice."""
 
     def __init__(self, twin: int, quorum: int | None = None) -> None:
-        """Start five instances. ``quorum`` overrides the quorum size to break consensus on purpose."""
+        """Start four replicas and a duplicate of the replica ``twin``.
+
+        ``quorum`` overrides the quorum size to break consensus on purpose.
+        """
         members = Members(N, F)
         committee = members.committee(quorum)
         self._twin = twin
@@ -99,7 +102,10 @@ class Twins:
         self._begun = tuple(begun)
 
     def run(self, rounds: int, tell: Callable[[int, int], None] = lambda *_: None) -> TwinsResult:
-        """Try every sequence of ``rounds`` partitions. ``tell`` gets each round and its state count."""
+        """Test consensus under every sequence of ``rounds`` network partitions.
+
+        The progress callback ``tell`` receives each round's number and how many states it starts from.
+        """
         tried = TwinsResult(self._twin, rounds, len(self._partitions) ** rounds)
         seen: dict[tuple[object, ...], None] = {}
         now: list[tuple[tuple[Instance, ...], tuple[str, ...]]] = [(self._begun, ())]
@@ -130,7 +136,11 @@ class Twins:
     def _round(
         self, before: tuple[Instance, ...], partition: Partition, number: int
     ) -> tuple[Instance, ...]:
-        """Run one round: deliver all messages within each group, time out, and deliver again."""
+        """Simulate one network partition and return the replicas' resulting states.
+
+        Messages are delivered within each group, then all replicas time out, and the resulting
+        messages are delivered too.
+        """
         playing = _Round(
             [it._replace(replica=copy_replica(it.replica)) for it in before], partition
         )
@@ -164,7 +174,7 @@ class Twins:
 
 
 class _Round:
-    """One round in progress. Messages are delivered in order within each partition group."""
+    """One round of the Twins test: replicas exchange messages under one fixed network partition."""
 
     def __init__(self, instances: list[Instance], partition: Partition) -> None:
         self.instances = instances

@@ -26,7 +26,10 @@ class RecordedAction(msgspec.Struct, frozen=True):
 
 
 class TrackedIncident(msgspec.Struct):
-    """An incident confirmed by more than one agent. Times are Unix milliseconds, or 0 for never."""
+    """The history of one incident that at least two agents confirmed.
+
+    Times are Unix milliseconds, or 0 if the event did not happen.
+    """
 
     key: IncidentKey
     opened_ms: int
@@ -42,7 +45,10 @@ class TrackedIncident(msgspec.Struct):
     status: IncidentStatus = IncidentStatus.OPEN
 
     def blamed_by(self, until_ms: int) -> str:
-        """Return the last top suspect before the first action or ``until_ms``, whichever is earlier."""
+        """Return the service that the incident's latest diagnosis blamed, or an empty string.
+
+        Diagnoses after the first repair action, or after ``until_ms``, are ignored.
+        """
         last_ms = min([until_ms, *(it.at_ms for it in self.deeds if it.changed)])
         heard = [service for at_ms, service in self.suspects if at_ms <= last_ms]
         return heard[-1] if heard else ""
@@ -114,7 +120,10 @@ class IncidentTracker:
         self.found[key].deeds.append(RecordedAction(at_ms, taken, describe_past_action(action)))
 
     def _certified(self, acted: StepExecuted) -> tuple[IncidentKey, Repair] | None:
-        """Return the incident and the certified action that ``acted`` reports on, or None."""
+        """Return the incident and the repair action that the execution report ``acted`` is about.
+
+        Return None if no known certificate matches the report.
+        """
         for incident in self._council.incidents.values():
             for attempt in incident.attempts:
                 allowed = attempt.certificate

@@ -126,9 +126,10 @@ class MonitoringCostMeter:
     """A meter for the swarm's CPU time and the number of requests that it sends to the fleet."""
 
     def __init__(self, paths: DataPaths, requests: str, folder: Path) -> None:
-        """Set up the meter. ``requests`` is an optional command that prints the request count.
+        """Set up the meter for the Incident Commander instance at ``paths``.
 
-        The command runs in ``folder``.
+        ``requests`` is a shell command that prints how many requests the swarm has sent to the
+        fleet, or empty to skip counting. The command runs in ``folder``.
         """
         self._paths = paths
         self._requests = requests
@@ -143,7 +144,7 @@ class MonitoringCostMeter:
         self._began_s, self._used = time.monotonic(), self._processor_s()
 
     async def end(self) -> MonitoringCost:
-        """Return the cost since ``begin`` was called."""
+        """Return the swarm's CPU time and request count since ``begin`` was called."""
         used, asked = self._processor_s(), await self._count()
         span_s = time.monotonic() - self._began_s
         processor_s = sum(max(0.0, it - self._used.get(pid, 0.0)) for pid, it in used.items())

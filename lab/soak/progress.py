@@ -29,7 +29,7 @@ class SoakProgress(msgspec.Struct, frozen=True):
 
 
 def scenario_digest(scene: SoakScenario) -> str:
-    """Return a digest that changes whenever the scenario's definition changes."""
+    """Return a hash of a scenario's definition, so that an edited scenario is run again."""
     return digest_of("scene", msgspec.json.encode(scene)).hex()[:16]
 
 

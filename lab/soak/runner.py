@@ -46,7 +46,16 @@ class SoakRunner:
         kept: SoakProgressFile,
         say: SoakProgressCallback,
     ) -> None:
-        """Set up the runner. The commands of ``day`` run in ``folder``, and ``say`` gets progress."""
+        """Set up the runner.
+
+        Args:
+            day: The soak test's configuration.
+            folder: The working directory for its shell commands.
+            watched: The Incident Commander instance under test.
+            settings: That instance's settings.
+            kept: The file in which progress is saved.
+            say: Receives progress messages.
+        """
         self._day = day
         self._folder = folder
         self._watched = watched
@@ -91,7 +100,8 @@ class SoakRunner:
     async def _happen(self, scene: CustomSoakScenario) -> str:
         """Run a fault-free scenario and return an error message, or an empty string.
 
-        With an ``end`` command it stays active for ``lasts_s``. Otherwise it ends when its command does.
+        A scenario with an ``end`` command stays active for its ``lasts_s`` seconds. Any other ends
+        when its ``begin`` command exits.
         """
         if not scene.end:
             return (await shell.run(scene.begin, self._folder, scene.lasts_s)).objection
@@ -171,7 +181,10 @@ class SoakRunner:
         self._kept.stand("")
 
     async def _calm(self) -> None:
-        """Wait until no incident is open and the time for late reports has passed."""
+        """Wait until no incident is open and the grace period for late incident reports has passed.
+
+        Incidents that are still open after ``QUIET_TIMEOUT_S`` are resolved as an operator would.
+        """
         ended_ms = now_ms()
 
         def is_calm() -> bool:
@@ -203,7 +216,10 @@ class UserImpactCheck:
         return ran.code == 0
 
     async def served_within(self, within_s: float) -> bool:
-        """Wait up to ``within_s`` for users to be served. Without a command, assume that they are."""
+        """Wait up to ``within_s`` seconds for the user impact check to pass, and return whether it did.
+
+        Return True at once if the soak test defines no such check.
+        """
         deadline = asyncio.get_running_loop().time() + within_s
         while self.asked and not await self.served():
             if asyncio.get_running_loop().time() >= deadline:
@@ -212,7 +228,10 @@ class UserImpactCheck:
         return True
 
     async def until_hurt(self, served_ms: int) -> None:
-        """Check repeatedly until the first failure. ``served_ms`` is the last known healthy time."""
+        """Repeat the user impact check until it fails, and store when it last passed in ``hurt_ms``.
+
+        ``served_ms`` is the last time at which users are known to have been served.
+        """
         while self.asked:
             looked_ms = now_ms()
             if not await self.served():

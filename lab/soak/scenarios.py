@@ -50,12 +50,12 @@ class SoakScenario(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def blamed(self) -> tuple[str, ...]:
-        """``blame`` as a tuple."""
+        """The services that count as a correct root cause, as a tuple."""
         return (self.blame,) if isinstance(self.blame, str) else self.blame
 
     @property
     def remedies(self) -> tuple[str, ...]:
-        """``mends`` as a tuple."""
+        """The remedies that count as correct, such as a restart or an escalation, as a tuple."""
         return (self.mends,) if isinstance(self.mends, str) else self.mends
 
     def mended_by(self, action: str, service: str) -> bool:
@@ -203,7 +203,10 @@ def soak_scenarios(
 def _interleave(
     quiet: Sequence[CustomSoakScenario | BuiltinSoakScenario], faults: Sequence[CustomSoakScenario]
 ) -> list[CustomSoakScenario | BuiltinSoakScenario]:
-    """Merge both lists evenly, keeping the order of each. On a tie, the fault-free one is first."""
+    """Interleave the fault-free scenarios ``quiet`` evenly with the fault scenarios.
+
+    Each list keeps its order. If two scenarios fall on the same position, the fault-free one comes first.
+    """
     placed = [((at + 0.5) / len(quiet), 0, it) for at, it in enumerate(quiet)]
     placed += [((at + 0.5) / len(faults), 1, it) for at, it in enumerate(faults)]
     ordered = sorted(placed, key=lambda it: it[:2])

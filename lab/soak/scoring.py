@@ -1,8 +1,8 @@
 """Scoring of the swarm's response to each soak test scenario, from the ledger. No I/O.
 
-A scenario is scored by the incidents that opened while it ran. Incidents that open between its end
-and the return to quiet also belong to it: a late report of the injected fault is neutral, and any
-other is a false alarm.
+A scenario is scored by the incidents that opened while it ran. Incidents that open after its end,
+but before the fleet has settled, also belong to it: a late report of the injected fault is neutral,
+and any other is a false alarm.
 """
 
 from collections.abc import Iterable, Sequence
@@ -48,7 +48,10 @@ class ScenarioTiming(msgspec.Struct, frozen=True):
 
 
 class SoakVerdict(msgspec.Struct, frozen=True):
-    """The score of one scenario. Times count from first user impact, or else from its start."""
+    """How well the swarm handled one soak test scenario.
+
+    Times count from the first user impact, or from the scenario's start if there was none.
+    """
 
     scene: str
     answer: SoakOutcome
@@ -71,7 +74,11 @@ class SoakVerdict(msgspec.Struct, frozen=True):
 def score_scenario(
     scene: SoakScenario, played: ScenarioTiming, alarms: Sequence[TrackedIncident]
 ) -> SoakVerdict:
-    """Score the swarm's response to ``scene``. ``alarms`` may cover the whole soak test."""
+    """Score the swarm's response to the soak test scenario ``scene``.
+
+    ``played`` gives the times at which the scenario ran. ``alarms`` lists the incidents, and may
+    include those of other scenarios.
+    """
     is_quiet = scene.quiet or scene.planned
     if played.why_not:
         return SoakVerdict(scene.name, SoakOutcome.NOT_KNOWN, None, is_quiet, why=played.why_not)

@@ -31,7 +31,7 @@ class SoakCommandResult(NamedTuple):
 
 @asynccontextmanager
 async def run_if_killed(line: str, folder: Path) -> AsyncGenerator[None]:
-    """Run ``line`` in ``folder`` if this process dies for any reason before the block ends."""
+    """Run the shell command ``line`` in ``folder`` if this process dies before the context exits."""
     guard = await asyncio.create_subprocess_exec(
         *("/bin/sh", "-c", 'read -r over || exec /bin/sh -c "$1"', "sh", line),
         cwd=folder,

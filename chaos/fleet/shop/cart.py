@@ -55,7 +55,10 @@ class CartService:
         await self._redis.aclose()
 
     async def use(self, database: str, standby: Collection[str]) -> None:
-        """Switch to the Redis database numbered ``database``, and to the route that ``standby`` selects."""
+        """Switch to the Redis database numbered ``database``.
+
+        Connect through the standby network route if ``standby`` lists Redis.
+        """
         place = (database or DEFAULT_DATABASE, self._wiring.link("cart", "redis", standby))
         if place != (self._database, self._port):
             self._database, self._port = place

@@ -32,7 +32,7 @@ class CatalogService:
         await self._store.close()
 
     async def use(self, database: str, standby: Collection[str]) -> None:
-        """Switch to ``database``, and to the route that ``standby`` selects."""
+        """Switch to ``database``. Use the standby network route if ``standby`` lists PostgreSQL."""
         await self._store.use(database, standby)
 
     async def _item(self, request: web.Request) -> web.Response:

@@ -68,7 +68,7 @@ class OrdersService:
         await self._store.close()
 
     async def use(self, database: str, standby: Collection[str]) -> None:
-        """Switch to ``database``, and to the route that ``standby`` selects."""
+        """Switch to ``database``. Use the standby network route if ``standby`` lists PostgreSQL."""
         await self._store.use(database, standby)
 
     async def _show(self, request: web.Request) -> web.Response:
@@ -113,7 +113,7 @@ class OrdersService:
         return state
 
     async def background(self) -> None:
-        """Periodically resume abandoned orders, one at a time."""
+        """Periodically finish the orders that were left pending, for example by a crash."""
         while True:
             await asyncio.sleep(RECONCILE_EVERY_S)
             try:

@@ -56,7 +56,7 @@ class ShopServiceHost:
     def of(
         cls, name: str, wiring: Wiring, caller: ShopServiceClient, log: ShopServiceLog
     ) -> "ShopServiceHost":
-        """Create the host for the service ``name``, importing only that service's module."""
+        """Load the business logic of the shop service ``name``, importing only that service's module."""
         module = importlib.import_module(f"chaos.fleet.shop.{name}")
         return cls(cast(ShopServiceLogic, module.open_part(wiring, caller, log)))
 

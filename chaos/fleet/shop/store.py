@@ -37,9 +37,9 @@ class ShopDatabaseClient:
         self._pool = await self._connected()
 
     async def use(self, database: str, standby: Collection[str] = ()) -> None:
-        """Switch to another database on the same server, or to another route.
+        """Switch to ``database``, or to the shop's default database if it is empty.
 
-        An empty ``database`` selects the shop's default database.
+        Connect through the standby network route if ``standby`` lists PostgreSQL.
         """
         place = (database or DATABASE, self._wiring.link(self._role, "postgres", standby))
         if place != (self._database, self._port):

@@ -1,1 +1,1 @@
-"""Rendering of the state as lines of coloured text, at any width. No widgets, clock or I/O."""
+"""Rendering of the engine's state as lines of coloured text. No widgets, clock or I/O."""

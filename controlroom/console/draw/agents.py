@@ -1,4 +1,4 @@
-"""The agents panel: the primary, each replica's progress and each agent's vote."""
+"""The console's agents panel: the consensus leader, and each agent's log position and vote."""
 
 from controlroom.console.draw.text import (
     ENGINE,
@@ -46,7 +46,11 @@ def agent_lines(state: ScreenState, width: int) -> tuple[StyledLine, list[Styled
 
 
 def swarm_summary(state: ScreenState) -> str:
-    """Return a one-line summary: quorum size, view, log position and number of dropped messages."""
+    """Return a one-line summary of the agents' consensus status.
+
+    It shows the quorum size, the view number (the leader's term), the log position and the number
+    of dropped messages.
+    """
     swarm = state.swarm
     if swarm is None:
         return "no swarm yet"

@@ -1,4 +1,4 @@
-"""Text rendering of the Deploy mode: the environments and the selected one's latest run."""
+"""Text rendering of the deployment screen: all environments and one's latest deployment."""
 
 from collections.abc import Iterable
 from datetime import tzinfo
@@ -54,7 +54,7 @@ def environment_lines(state: ScreenState, width: int) -> tuple[StyledLine, list[
 
 
 def run_lines(row: DeployRow | None, width: int, zone: tzinfo | None) -> list[StyledLine]:
-    """Return the status lines of the selected environment's latest run and of each of its stacks."""
+    """Return the status lines of an environment's latest deployment and of each of its stacks."""
     said = (
         [
             StyledLine("said", (TextSpan(text, TextRole.DIM),))
@@ -83,7 +83,11 @@ def run_lines(row: DeployRow | None, width: int, zone: tzinfo | None) -> list[St
 
 
 def list_lines(entries: Iterable[str], width: int, nothing: str = "") -> list[StyledLine]:
-    """Render entries that start with a health status, as a status symbol followed by wrapped text."""
+    """Render each entry as a health symbol followed by its wrapped text.
+
+    Each entry is a string whose first word is a health status. If there are no entries, the
+    placeholder text ``nothing`` is shown.
+    """
     lines = []
     for number, entry in enumerate(entries):
         health, text = split_health(entry)
@@ -96,7 +100,7 @@ def list_lines(entries: Iterable[str], width: int, nothing: str = "") -> list[St
 
 
 def top_text(state: ScreenState, chosen: str) -> tuple[TextSpan, ...]:
-    """Return the top line, which names the target so that nobody deploys to the wrong one."""
+    """Return the screen's top line, which names the deployment target to prevent mix-ups."""
     row = state.deploys.get(chosen)
     if row is None:
         return (TextSpan(" DEPLOY ", TextRole.STRONG),)

@@ -1,4 +1,4 @@
-"""The fleet panel: the call graph, the unhealthy services and the dependency that affects each."""
+"""The console's fleet panel: the services' call graph, and the likely cause of each failure."""
 
 from collections.abc import Mapping
 
@@ -56,7 +56,10 @@ def fleet_lines(
 def _columns(
     state: ScreenState, rows: list[tuple[str, str]], causes: Mapping[str, str], width: int
 ) -> list[Column]:
-    """Return the columns, with names as wide as needed and the cause column only if it has content."""
+    """Return the columns of the services table that fit into ``width``.
+
+    The name column is as wide as its names need. The cause column is left out if it would be empty.
+    """
     names = [prefix + name for prefix, name in rows] + _outside_callers(state)
     columns = [
         Column("service", min(MAX_NAME_WIDTH, max(map(len, names), default=9)), 9),
@@ -84,11 +87,14 @@ def _has_percentiles(state: ScreenState) -> bool:
 def causes_of(
     services: Mapping[str, ServiceRow], links: Mapping[str, LinkRow], diagnosed: str = ""
 ) -> dict[str, str]:
-    """Map each unhealthy service to the deepest failing dependency below it, or else to itself.
+    """Map each unhealthy service to the dependency that most likely causes its failure.
 
-    A call is followed if the callee is unhealthy too, or has recovered but its calls failed
-    recently. The search follows measured failures and stops at the ``diagnosed`` service, because
-    the root cause may show no symptoms itself, such as a database whose callers wait for a lock.
+    The cause is the deepest failing service in its call chain, or the service itself if no
+    dependency fails. A call is followed if the callee is unhealthy too, or has recovered but its
+    calls failed recently.
+
+    The search stops at ``diagnosed``, the service that the agents diagnosed as the root cause. That
+    service may show no symptoms itself, such as a database whose callers wait for a lock.
     """
     ailing = [name for name, service in services.items() if _is_unhealthy(service)]
     found = {name: _cause_below(name, services, links, diagnosed, {name}) for name in ailing}

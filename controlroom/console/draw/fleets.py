@@ -98,7 +98,10 @@ def fleets_top(rows: Sequence[FleetRow], left_out: int, width: int) -> StyledLin
 
 
 def other_fleets_line(name: str, others: Sequence[FleetRow], width: int) -> StyledLine:
-    """Return a line with the open fleet's name, the problems of the ``others`` and the back key."""
+    """Return the banner line shown while the fleet ``name`` is open.
+
+    It has the fleet's name, the problems of the other fleets and the key that returns to the fleet list.
+    """
     found = [row for row in others if row.standing < FleetUrgency.WARNED]
     told = [TextSpan(f" {clean(name)}", TextRole.STRONG)]
     told += [TextSpan("   elsewhere:"), *_status_counts(found)] if found else []
@@ -115,7 +118,7 @@ def other_fleets_line(name: str, others: Sequence[FleetRow], width: int) -> Styl
 
 
 def _status_counts(rows: Sequence[FleetRow]) -> list[TextSpan]:
-    """Return the symbol, count and label of each status that occurs in ``rows``."""
+    """Return the symbol, number of fleets and label for each fleet status in ``rows``."""
     spans = []
     for standing, count in sorted(Counter(row.standing for row in rows).items()):
         glyph, _, words = URGENCY_LABELS[standing].partition(" ")

@@ -1,4 +1,4 @@
-"""Text rendering of the History mode: the list of past incidents and the playback bar."""
+"""Text rendering of the history screen: the list of past incidents and the playback bar."""
 
 from collections.abc import Sequence
 from datetime import UTC, datetime, tzinfo
@@ -60,7 +60,10 @@ def _cells(row: PastIncident, zone: tzinfo | None) -> dict[str, TextSpan]:
 
 
 def now_span(store: ScreenStore) -> TextSpan:
-    """Return the live incident status to show in the History mode. Empty during a replay."""
+    """Return the current incident's status, shown while the user browses past incidents.
+
+    The text is empty if the console plays a recording instead of showing a live engine.
+    """
     if store.status(0) is LinkStatus.REPLAY:
         return TextSpan("")
     incident = store.live.incident
@@ -70,7 +73,11 @@ def now_span(store: ScreenStore) -> TextSpan:
 
 
 def list_top(found: int, of: int, said: str, store: ScreenStore, width: int) -> StyledLine:
-    """Return the top line with the incident count, or with the progress message ``said`` if set."""
+    """Return the history screen's top line, which shows how many incidents match the search.
+
+    ``found`` is the number of matches and ``of`` the total. A non-empty progress message ``said``
+    replaces the count.
+    """
     count = f"{of} incident{'' if of == 1 else 's'}"
     count = count if found == of else f"{found} of {count}"
     left = (TextSpan(" HISTORY  ", TextRole.ACCENT), TextSpan(said or count))

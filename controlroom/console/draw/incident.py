@@ -48,9 +48,9 @@ class _Segment:
         )
 
     def brief(self, spare: int = 0) -> "_Segment":
-        """Shorten a title to the part before its colon plus ``spare`` cells.
+        """Return this segment of the top line, shortened if it is the incident's title.
 
-        The part after the colon is the cause. Segments other than the title are returned unchanged.
+        A title reads "symptom: cause". The symptom is kept, followed by up to ``spare`` more terminal cells.
         """
         span, length = self.spans[0], cell_width(self.spans)
         broken = cell_width([TextSpan(span.text.partition(": ")[0])])
@@ -287,7 +287,10 @@ def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> li
 
 
 def _log(incident: IncidentRow, width: int, zone: tzinfo | None) -> list[StyledLine]:
-    """Render the log line and its stack trace, with a timestamp so that it is not taken as current."""
+    """Render the application log line attached to the incident, and its stack trace.
+
+    The log line has a timestamp, so that the user does not mistake it for a current one.
+    """
     if not incident.log_line:
         return []
     lines = _fact("log", f"{clock(incident.log_ms or 0, zone)} {clean(incident.log_line)}", width)
@@ -297,7 +300,7 @@ def _log(incident: IncidentRow, width: int, zone: tzinfo | None) -> list[StyledL
 
 
 def _blocker_lines(incident: IncidentRow, width: int) -> list[StyledLine]:
-    """Render the reason why the swarm is blocked, which the incident's status does not show."""
+    """Render the reason why the swarm cannot proceed with the incident, if there is one."""
     return _fact("▲ waits", clean(incident.held or ""), width, TextRole.WARN)
 
 

@@ -1,4 +1,4 @@
-"""The ledger panel: the most recent batches of operations."""
+"""The console's ledger panel: the most recent batches of operations that the agents agreed on."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -33,9 +33,9 @@ _IGNORED = " (ignored)"
 def ledger_lines(
     rows: tuple[LedgerRow, ...], width: int, zone: tzinfo | None = None
 ) -> tuple[StyledLine, list[StyledLine]]:
-    """Return the table header and one line per batch, newest last.
+    """Return the table header and one line per ledger entry (a batch of operations), newest last.
 
-    Consecutive batches with only routine operations are collapsed into one line.
+    Consecutive entries with only routine operations, such as time ticks, are collapsed into one line.
     """
     columns = columns_that_fit(_COLUMNS, width, least=24)
     lines = []
@@ -64,13 +64,19 @@ def _line(
 
 
 def _is_notable(row: LedgerRow) -> bool:
-    """Check whether a batch has any operation other than probe results, time ticks or ignored ones."""
+    """Check whether a ledger entry deserves its own line in the ledger panel.
+
+    It does unless all its operations are probe results, time ticks or were ignored.
+    """
     tags = [parse_operation(it).tag for it in row.operations]
     return any(it not in _ROUTINE_TAGS and not it.endswith(_IGNORED) for it in tags)
 
 
 def _operations(operations: tuple[str, ...]) -> str:
-    """Summarize a batch's operations by type, for example ``assessed ×2 by detection-1, …``."""
+    """Summarize the operations of a ledger entry, with a count and the authors for each type.
+
+    An example is ``assessed ×2 by detection-1, …``.
+    """
     authors: dict[str, list[str]] = {}
     for operation in operations:
         author, tag = parse_operation(operation)

@@ -1,4 +1,4 @@
-"""The SLO panel: a chart of the independent probe's results per second, on a fixed time axis."""
+"""The console's SLO panel: a chart of the error rate that the SLO probe measures each second."""
 
 from datetime import tzinfo
 
@@ -41,7 +41,7 @@ def slo_lines(
 ) -> list[StyledLine]:
     """Return a chart of the error rate, with statistics beside it and a time axis below.
 
-    If no SLO probe counts requests, return the status of the synthetic probe instead.
+    If there is no SLO data to chart, return the status of the synthetic probe as text instead.
     """
     slo = state.slo
     if slo is None:
@@ -99,9 +99,10 @@ def seconds_per_column(width: int) -> int:
 
 
 def worst_by_column(history: tuple[int, ...], seconds: int) -> list[int]:
-    """Return the failures per thousand requests in each column's worst second, oldest first.
+    """Return each chart column's worst error rate, in failures per thousand requests, oldest first.
 
-    Columns are aligned so that the newest one is complete.
+    ``history`` holds the successes per thousand requests for each second, and one column covers
+    ``seconds`` of them. Only the oldest column may cover fewer.
     """
     newest_first = history[::-1]
     return [
@@ -128,7 +129,7 @@ def _stats(slo: SloRow) -> list[TextSpan]:
 
 
 def _marks(state: ScreenState, columns: int, known: int, seconds: int) -> list[TextSpan]:
-    """Return the chart's base line, with the timeline's symbols at the times of key events.
+    """Return the line below the error-rate chart, with symbols at the times of key incident events.
 
     The line is drawn only under the columns that have data.
     """

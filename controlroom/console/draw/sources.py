@@ -11,7 +11,11 @@ NO_SOURCES_TEXT = "this fleet is the demonstration's: its agents look at everyth
 
 
 def sources_text(state: ScreenState, zone: tzinfo | None) -> str:
-    """Return each source's last activity and accepted and dropped counts, then each service's sources."""
+    """Return a text report on the engine's telemetry sources.
+
+    It lists when each source last sent data and how many items were accepted and dropped. It then
+    lists which sources cover each service.
+    """
     if not state.sources:
         return NO_SOURCES_TEXT
     sources = [_source(row, zone) for row in state.sources.values()]

@@ -1,4 +1,4 @@
-"""Styled text lines with semantic roles instead of colours, and tables that drop columns to fit."""
+"""Styled text lines and tables for the console. Tables drop columns to fit the terminal."""
 
 import textwrap
 from collections.abc import Iterable, Sequence
@@ -12,7 +12,7 @@ from engine.stream.state import Health
 
 
 class TextRole(StrEnum):
-    """The semantic role of a piece of text. The theme maps each role to a colour."""
+    """The style of a piece of text, such as dim or warning. The theme maps each style to a colour."""
 
     PLAIN = "plain"
     DIM = "dim"
@@ -25,14 +25,17 @@ class TextRole(StrEnum):
 
 
 class TextSpan(NamedTuple):
-    """A piece of text with a single role."""
+    """A piece of text in a single style."""
 
     text: str
     role: TextRole = TextRole.PLAIN
 
 
 class StyledLine(NamedTuple):
-    """One line of styled text. Lines with the same key form one item and are selected together."""
+    """One line of styled text.
+
+    Lines with the same ``key`` belong to one list item, and the user selects them together.
+    """
 
     key: str
     spans: tuple[TextSpan, ...]
@@ -169,7 +172,10 @@ def format_short_duration(ms: int) -> str:
 
 
 def percent(share: float) -> str:
-    """Format a fraction as ``62 %``, with one decimal near the limits: ``0.4 %``, ``99.6 %``."""
+    """Format a fraction as a percentage, such as ``62 %``.
+
+    Values close to 0 % or 100 % get one decimal: ``0.4 %``, ``99.6 %``.
+    """
     value = 100 * share
     if value in (0.0, 100.0) or 1 <= value < 99:
         return f"{value:.0f} %"

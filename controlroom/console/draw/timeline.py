@@ -55,7 +55,7 @@ _VERDICTS = {
 
 
 def mark_of(entry: TimelineEntry) -> tuple[str, TextRole]:
-    """Return the symbol and the colour role of a timeline entry."""
+    """Return the symbol and the text style for an entry of the incident's timeline."""
     if entry.kind == "assessed":
         return _VERDICTS.get(verdict_of(entry), ("·", TextRole.DIM))
     return _MARKS.get(entry.kind, ("·", TextRole.DIM))
@@ -64,7 +64,10 @@ def mark_of(entry: TimelineEntry) -> tuple[str, TextRole]:
 def timeline_lines(
     entries: tuple[TimelineEntry, ...], width: int, zone: tzinfo | None = None
 ) -> list[StyledLine]:
-    """Render all entries as wrapped lines. The lines of one entry share its key."""
+    """Render an incident's timeline as wrapped lines.
+
+    All lines of one entry have the same key, so that the user selects them together.
+    """
     lines: list[StyledLine] = []
     if not entries:
         return [StyledLine("", (TextSpan("no incident to tell of", TextRole.DIM),))]
@@ -74,12 +77,12 @@ def timeline_lines(
 
 
 def key_of(entry: TimelineEntry) -> str:
-    """Return a key that identifies an entry and does not change when the list scrolls."""
+    """Return a key that identifies a timeline entry and does not change when the list scrolls."""
     return f"{entry.sequence_number}.{entry.kind}.{entry.who}.{entry.text}"
 
 
 def entry_text(entry: TimelineEntry, zone: tzinfo | None = None) -> str:
-    """Return an entry's full text on one line, for the clipboard and the detail view."""
+    """Return a timeline entry's full text on one line, for the clipboard and the detail view."""
     said = f"{clock(entry.at_ms, zone)} #{entry.sequence_number} {entry.kind} by {entry.who}"
     return clean(f"{said}: {entry.text}")
 

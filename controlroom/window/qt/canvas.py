@@ -25,7 +25,7 @@ class Canvas(Protocol):
     """Qt signal that is emitted when a frame is on screen."""
 
     def show_frame(self, eye: SceneCamera) -> None:
-        """Render the scene buffers from the camera ``eye``."""
+        """Render the 3D scene as seen from the camera ``eye``."""
         ...
 
     def give_back(self) -> None:
@@ -46,7 +46,7 @@ class GpuCanvas(QtInteractor):
         self._over = False
 
     def show_frame(self, eye: SceneCamera) -> None:
-        """Render the scene buffers from the camera ``eye``."""
+        """Render the 3D scene as seen from the camera ``eye``."""
         point_camera(self.renderer, eye)
         self.stage.refresh()
         self.update()
@@ -83,7 +83,7 @@ class SoftwareCanvas(QWidget):
         return self._image
 
     def show_frame(self, eye: SceneCamera) -> None:
-        """Render the scene buffers from the camera ``eye``."""
+        """Render the 3D scene as seen from the camera ``eye``."""
         size = drawn_size(self.size() * self.devicePixelRatioF(), self._most_pixels)
         self._studio.resize(size.width(), size.height())
         pixels = self._studio.pixels(eye)
@@ -95,7 +95,7 @@ class SoftwareCanvas(QWidget):
         self.update()
 
     def paintEvent(self, _event: QPaintEvent) -> None:
-        """Paint the rendered image, or the parts of it that were covered."""
+        """Paint the most recently rendered image of the scene onto the widget."""
         painter = QPainter(self)
         painter.setRenderHint(
             QPainter.RenderHint.SmoothPixmapTransform, self._image.width() < self.width()
@@ -112,7 +112,10 @@ class SoftwareCanvas(QWidget):
 
 
 def drawn_size(wanted: QSize, most_pixels: int) -> QSize:
-    """Scale ``wanted`` down to at most ``most_pixels`` (0 for no limit), keeping its aspect ratio."""
+    """Scale the image size ``wanted`` down to at most ``most_pixels``, keeping its aspect ratio.
+
+    A ``most_pixels`` of 0 means no limit.
+    """
     pixels = max(1, wanted.width() * wanted.height())
     share = min(1.0, sqrt(most_pixels / pixels)) if most_pixels else 1.0
     return QSize(max(1, int(share * wanted.width())), max(1, int(share * wanted.height())))

@@ -80,13 +80,13 @@ class WindowCommandSender(QObject):
                 self.say(f"{action}: there is nothing to order that about now", False)
 
     def may_order(self) -> bool:
-        """Check whether commands can be sent. During a replay, also show an error message."""
+        """Check whether commands can be sent. They cannot during a replay, and an error is then shown."""
         if not self._session.live:
             self.say(REPLAY_MESSAGE, False)
         return self._session.live
 
     def check(self) -> None:
-        """Mark the open confirmation dialog as void if it no longer applies to the live state."""
+        """Invalidate the open confirmation dialog if it no longer applies to the engine's current state."""
         if self.question is not None:
             self.question.check(self._session.store.live)
 
@@ -97,7 +97,7 @@ class WindowCommandSender(QObject):
     # --- confirmation dialogs ---------------------------------------------------------------------
 
     def _about_plan(self, title: str, what: str, order: PlanCommandBuilder) -> None:
-        """Ask for confirmation of a command on the displayed plan, then send the command.
+        """Ask the user to confirm a command about the displayed plan, such as an approval, then send it.
 
         The dialog is invalidated if the incident or the plan changes in the meantime.
         """
@@ -142,7 +142,11 @@ class WindowCommandSender(QObject):
         self.ask(question, what, lambda by, now: by.thaw(now) if frozen else by.freeze(now))
 
     def ask(self, question: ConfirmDialog, what: str, order: CommandBuilder) -> None:
-        """Open the dialog ``question``, and send ``order`` if the user confirms and it is still valid."""
+        """Open the confirmation dialog ``question``, and send a command if the user confirms.
+
+        ``order`` builds the command, and ``what`` describes it in messages. Nothing is sent if the
+        dialog has become outdated.
+        """
         self.question = question
 
         def answered(yes: bool) -> None:
@@ -174,7 +178,7 @@ class WindowCommandSender(QObject):
         self.open(line)
 
     def leave(self, what: str, order: CommandBuilder) -> None:
-        """Sign and send the command ``order``. ``what`` describes it in messages."""
+        """Sign and send the command that ``order`` builds. ``what`` describes it in messages."""
         try:
             command = self._hand.sign(what, order, self._session.store.epoch)
         except (EngineUnavailable, ValueError) as error:

@@ -22,7 +22,10 @@ MAX_NAME_CHARS = 32
 
 
 class DeployDialogs:
-    """Shows deployment confirmations over the widget ``ground`` and sends commands through ``hand``."""
+    """The dialogs that confirm deployment commands.
+
+    They open over the widget ``ground``. The command sender ``hand`` signs and sends the commands.
+    """
 
     def __init__(self, hand: WindowCommandSender, ground: QWidget, store: ScreenStore) -> None:
         self._hand = hand

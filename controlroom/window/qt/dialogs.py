@@ -76,7 +76,8 @@ class OverlayDialog(QFrame):
 class ConfirmDialog(OverlayDialog):
     """Yes/no dialog. Only Y or the yes button confirms; Enter and Escape decline.
 
-    If the state that the dialog refers to changes, the dialog is marked as void and any key declines.
+    If the question becomes outdated, for example because the plan changed, the dialog says so and
+    any key declines.
     """
 
     answered = Signal(bool)
@@ -106,7 +107,7 @@ class ConfirmDialog(OverlayDialog):
         self.rows.addLayout(buttons)
 
     def check(self, live: ScreenState) -> None:
-        """Mark the dialog as void if it no longer applies to the live state."""
+        """Invalidate the dialog if its question no longer applies to the engine's current state."""
         reason = self._is_void(live) if self._is_void is not None else ""
         if reason and not self.void_reason:
             self.void_reason = reason

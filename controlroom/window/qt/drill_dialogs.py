@@ -11,7 +11,10 @@ from controlroom.window.qt.dialogs import ConfirmDialog, OptionListDialog
 
 
 class DrillDialogs:
-    """Shows the drill dialogs over the widget ``ground`` and sends the command through ``hand``."""
+    """The dialogs for selecting and confirming a drill.
+
+    They open over the widget ``ground``. The command sender ``hand`` signs and sends the command.
+    """
 
     def __init__(self, hand: WindowCommandSender, ground: QWidget, store: ScreenStore) -> None:
         self._hand = hand

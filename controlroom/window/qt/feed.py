@@ -30,7 +30,7 @@ class Feed:
     """Runs an engine connection in a daemon thread and queues its events until ``take`` is called."""
 
     def __init__(self, place: EngineLocator | RemoteEngine) -> None:
-        """Prepare the feed, which ``start`` starts."""
+        """Prepare the connection to the engine ``place``. Call ``start`` to connect."""
         self._place = place
         self._snapshots: deque[StateReceived] = deque(maxlen=MAX_PENDING_SNAPSHOTS)
         self._others: deque[LinkEvent] = deque(maxlen=MAX_PENDING_EVENTS)
@@ -65,7 +65,10 @@ class Feed:
         self._thread = None
 
     def take(self) -> tuple[list[StateReceived], list[LinkEvent]]:
-        """Return and clear the queued states and the other queued events, each in order of arrival."""
+        """Return and clear two queues: the engine's state updates, and all other connection events.
+
+        Each list is in order of arrival.
+        """
         states = [self._snapshots.popleft() for _ in range(len(self._snapshots))]
         others = [self._others.popleft() for _ in range(len(self._others))]
         return states, others

@@ -40,10 +40,10 @@ def application() -> QApplication:
 
 
 class OffscreenWindow:
-    """Renderer that produces images of a session as the window would show it.
+    """Renderer that produces images of what the 3D window would show, without opening a window.
 
     Args:
-        session: The session to render, usually of a recording.
+        session: The data, playback position and camera to render, usually of a recording.
         width: Image width in pixels.
         height: Image height in pixels.
         presenting: Whether to show captions instead of panels.
@@ -107,7 +107,7 @@ class OffscreenWindow:
         return self._session.frame(now_s, width, height)
 
     def write_labels(self, painter: QPainter, frame: SceneFrame, eye: SceneCamera) -> int:
-        """Paint the labels of ``frame`` outside the panels, and return how many were painted."""
+        """Paint the scene's text labels where no panel covers them, and return how many were painted."""
         covered = [_box(it) for it in self.panels.covered()]
         found = place_labels(labels(frame, eye), eye, self._labels.measure, covered)
         self._labels.paint(painter, found)

@@ -68,7 +68,10 @@ class LabelLayer(QWidget):
 
 
 class CardPanel(QWidget):
-    """Widget that shows one card. The card is cached as a pixmap until its content changes."""
+    """Widget that shows one information panel (a ``Card``).
+
+    The rendered image is cached until the content changes.
+    """
 
     def __init__(self, parent: QWidget, width: int) -> None:
         super().__init__(parent)

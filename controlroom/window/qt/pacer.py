@@ -76,7 +76,10 @@ class FramePacer(QObject):
         self._due.start(max(0, round(left_s * 1000)) if left_s > EARLY_S else 0)
 
     def _wake(self) -> None:
-        """Draw a frame if none was shown for a while, because the window is or was hidden."""
+        """Draw a frame if none was shown for ``HEARTBEAT_MS``.
+
+        This keeps drawing alive while the window is hidden and gets no "frame shown" signals.
+        """
         idle_s = time.perf_counter() - max(self._swapped_s, self._begun_s)
         if idle_s * 1000 > HEARTBEAT_MS and not self._due.isActive():
             self._begin()

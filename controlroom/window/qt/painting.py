@@ -188,7 +188,7 @@ class LabelPainter:
         return pixmap.width() / self.ratio, pixmap.height() / self.ratio
 
     def paint(self, painter: QPainter, found: Sequence[PlacedLabel]) -> None:
-        """Draw labels at the positions computed by ``scene.labels.placed``."""
+        """Draw labels at the positions computed by ``scene.label_layout.place_labels``."""
         for placed in found:
             pixmap = self._pixmap(placed.label)
             painter.setOpacity(placed.opacity)

@@ -29,13 +29,13 @@ panel would cover the object that the drawer describes.
 
 
 class Panels:
-    """All overlays of the scene except its labels.
+    """The panels, side drawers, captions and playback bar that are drawn on top of the 3D scene.
 
     Args:
         ground: The parent widget.
         session: The source of the displayed data.
         drawer: The details drawer at the right edge.
-        bar: The transport bar at the bottom.
+        bar: The playback bar at the bottom.
     """
 
     def __init__(
@@ -84,7 +84,10 @@ class Panels:
         return seen
 
     def open_drawer(self, drawer: QWidget | None) -> None:
-        """Open ``drawer`` and close the other one, or close both if ``drawer`` is None."""
+        """Open one of the two side panels (details or deployments) and close the other.
+
+        If ``drawer`` is None, close both.
+        """
         for each in (self.drawer, self.deploys):
             each.setVisible(each is drawer)
         if drawer is not None:
@@ -109,7 +112,10 @@ class Panels:
         self.lay_out()
 
     def refresh_next(self, frame: SceneFrame, now_s: float) -> None:
-        """Refresh the next group of panels in rotation, because all at once would slow down the frame."""
+        """Refresh one group of panels, a different one on each call.
+
+        Refreshing all panels at once would slow down the frame.
+        """
         self._parts[self._next](frame, now_s)
         self._next = (self._next + 1) % len(self._parts)
         if self._next == 0:
@@ -163,7 +169,10 @@ class Panels:
         self._show(self.notices, self._notice(frame, now_s))
 
     def _tell(self, frame: SceneFrame, now_s: float) -> None:
-        """Show the presentation's current caption, point the camera at its subject and pace playback."""
+        """Show the current caption of presentation mode.
+
+        Also point the camera at what the caption describes, and slow playback so that it can be read.
+        """
         session = self._session
         transport = session.transport
         said = self._presenter.step(now_s, frame.t_s, cues(session.timeline.marks()), frame.state)

@@ -102,7 +102,10 @@ def _announce(window: ControlRoomWindow) -> None:
 
 
 def freeze_gc() -> None:
-    """Exclude all loaded objects from garbage collection, because scanning them takes ten frames."""
+    """Exclude all existing objects from garbage collection.
+
+    Scanning them would stall the window for about ten frames.
+    """
     gc.freeze()
 
 

@@ -1,4 +1,4 @@
-"""The transport bar: playback position and controls, with the timeline's events marked on it."""
+"""The playback bar of the 3D window: position, controls and markers for incident events."""
 
 from collections.abc import Sequence
 from datetime import UTC, datetime, tzinfo
@@ -47,14 +47,17 @@ _MARKED_KINDS = frozenset(_MARK_STYLES)
 
 
 def _mark_style(mark: TimelineMark) -> tuple[Colour, str]:
-    """Return a mark's colour and symbol. Failed and unconfirmed actions have their own style."""
+    """Return the colour and symbol of an event's marker on the playback bar.
+
+    Actions that failed or whose outcome is unknown have their own style.
+    """
     if mark.entry.outcome in (NOT_DONE, UNKNOWN):
         return (BAD, "✖") if mark.entry.outcome == NOT_DONE else (WARN, "■")
     return _MARK_STYLES[mark.entry.kind]
 
 
 class TransportBarState(NamedTuple):
-    """The data that the transport bar displays."""
+    """The data that the playback bar displays."""
 
     shown: PlaybackStatus
     first_s: float
@@ -83,7 +86,7 @@ class TransportBar(QWidget):
         self._said: tuple[object, ...] = ()
 
     def show_passage(self, passage: TransportBarState) -> None:
-        """Display ``passage``. Repaints only if something visible has changed."""
+        """Display the playback state ``passage``. Repaints only if something visible has changed."""
         self._passage = passage
         said = (
             passage.shown.mode,
@@ -103,7 +106,7 @@ class TransportBar(QWidget):
     # --- geometry -----------------------------------------------------------------------------------
 
     def _span(self) -> tuple[float, float]:
-        """Return the timeline times at the left and right ends of the track."""
+        """Return the times at the left and right ends of the playback bar, in timeline seconds."""
         passage = self._passage
         if passage is None:
             return 0.0, 1.0
@@ -195,7 +198,10 @@ class TransportBar(QWidget):
 
     @staticmethod
     def _paint_mark(painter: QPainter, look: tuple[Colour, str], x: float, y: float) -> None:
-        """Paint an event mark. Kinds differ in shape, so that colour is not the only cue."""
+        """Paint an event's marker on the playback bar.
+
+        Each kind of event has its own shape, so that colour is not the only cue.
+        """
         colour, glyph = look
         painter.setPen(Qt.PenStyle.NoPen)
         painter.setBrush(qcolor(colour))

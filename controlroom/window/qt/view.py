@@ -21,12 +21,12 @@ MakeFrame = Callable[[int, int], SceneCamera]
 
 
 class SceneView(QWidget):
-    """Widget that displays the scene buffers without knowing what they contain.
+    """Widget that renders the 3D scene's geometry on every frame and reports mouse input.
 
     Args:
         parent: The widget that the view fills.
-        buffers: The arrays into which frames are written.
-        make_frame: Called once per frame, in the GUI thread.
+        buffers: The arrays that hold the geometry of the current frame.
+        make_frame: Fills the buffers and returns the camera. Called once per frame, in the GUI thread.
         drawing: The render settings.
     """
 

@@ -110,7 +110,7 @@ class ControlRoomWindow(QMainWindow):
     # --- lifecycle --------------------------------------------------------------------------------
 
     def begin(self) -> None:
-        """Start the feed, show the window and start drawing."""
+        """Connect to the engine (unless this is a replay), show the window and start drawing."""
         if self._feed is not None:
             self._feed.start()
         self.show()
@@ -119,7 +119,7 @@ class ControlRoomWindow(QMainWindow):
         self.refresh()
 
     def closeEvent(self, event: QCloseEvent) -> None:
-        """Stop the feed thread, then the timers, and release the rendering resources."""
+        """Stop the engine connection's thread and the timers, and release the rendering resources."""
         if not self._closed:
             self._closed = True
             if self._feed is not None:
@@ -171,7 +171,7 @@ class ControlRoomWindow(QMainWindow):
         self._lay_out()
 
     def _lay_out(self) -> None:
-        """Give the scene the area that the drawer and the transport bar leave free."""
+        """Resize the 3D scene to the area that the side panel and the playback bar leave free."""
         free = self.panels.lay_out()
         self.view.setGeometry(free)
         self.labels.setGeometry(free)

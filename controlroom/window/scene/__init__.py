@@ -1,5 +1,6 @@
 """The scene of the 3D window: geometry computed with numpy, and the VTK objects that display it.
 
-``model.Scene`` turns states and trace messages into a ``Frame`` of buffers, as a pure function of
-the render time. ``build.Stage`` displays such a frame on any ``vtkRenderer``.
+``model.SceneModel`` turns the engine's states and consensus messages into the geometry of a frame,
+as a pure function of the render time. ``vtk_actors.SceneActors`` displays that geometry on any
+``vtkRenderer``.
 """

@@ -1,7 +1,8 @@
-"""Layout of the agents: a ring that rotates on a view change, with tiers for large swarms. No I/O.
+"""Layout of the agents on a ring in the 3D scene. No I/O.
 
-The primary is always at the back of the ring, farthest from the camera, so a view change appears as
-a rotation. Agents with the same role are adjacent. Quarantined agents are moved outside the ring.
+The consensus leader (the primary) is always at the back of the ring, farthest from the camera, so a
+change of leader appears as a rotation. Agents with the same role are adjacent, and large swarms use
+several concentric rows. Quarantined agents are moved outside the ring.
 """
 
 from collections.abc import Mapping, Sequence
@@ -30,7 +31,10 @@ _MAX_VIEWS = 64
 
 
 class Seats(NamedTuple):
-    """The positions and appearance of the agents on the ring. Row i is the i-th agent in the genesis."""
+    """The positions and appearance of the agents on the ring in the 3D scene.
+
+    Row i describes the i-th agent in the cluster's member list (the genesis).
+    """
 
     ids: tuple[str, ...]
     roles: tuple[str, ...]
@@ -50,7 +54,7 @@ class Seats(NamedTuple):
 
     @property
     def one_by_one(self) -> bool:
-        """Whether each agent has its own gauge and label."""
+        """Whether the swarm is small enough for each agent to get its own vote gauge and label."""
         return len(self.ids) <= MAX_INDIVIDUAL_AGENTS
 
 
@@ -59,7 +63,7 @@ def _role_place(role: str) -> int:
 
 
 def seats(agents: Sequence[tuple[str, str]]) -> Seats:
-    """Lay out ``agents``, given as (ID, role) pairs in genesis order, on the ring."""
+    """Lay out ``agents``, given as (ID, role) pairs in member-list order, on the scene's ring."""
     ids = tuple(agent for agent, _ in agents)
     roles = tuple(role for _, role in agents)
     n = len(ids)
@@ -87,7 +91,7 @@ def _size(n: int) -> float:
 def _places(
     n: int, place: Numbers, groups: tuple[tuple[str, Numbers], ...]
 ) -> tuple[Floats, Floats, Floats]:
-    """Return the angle, radius and height offset of every seat."""
+    """Return the angle, radius and height offset of each agent's position on the ring."""
     rise = np.zeros(n)
     radius = np.full(n, RADIUS + min(1.2, 0.02 * max(0, n - 8)))
     angle = np.pi / 2 + place * 2 * np.pi / max(1, n)
@@ -105,7 +109,7 @@ def _places(
 
 
 class RingAnimation:
-    """History of view changes and quarantines, from which the ring's animation is computed."""
+    """History of leader changes and agent quarantines, used to animate the ring of agents."""
 
     TURN_S = 1.6
     LEAVE_S = 1.4
@@ -116,7 +120,10 @@ class RingAnimation:
         self._convicted: dict[str, float] = {}
 
     def note(self, t_s: float, primary: str, convicted: Sequence[str]) -> None:
-        """Record the primary and the quarantined agents at ``t_s``. Times may arrive in any order."""
+        """Record the consensus leader and the quarantined agents at the time ``t_s``.
+
+        Calls need not be in time order.
+        """
         for agent in convicted:
             self._convicted[agent] = min(t_s, self._convicted.get(agent, t_s))
         at = next((i for i, (since, _) in enumerate(self._views) if since > t_s), len(self._views))
@@ -130,9 +137,10 @@ class RingAnimation:
             del self._views[:-_MAX_VIEWS]
 
     def turn(self, plan: Seats, t_s: float, *, still: bool) -> float:
-        """Return the ring's rotation in radians at ``t_s``.
+        """Return the rotation of the ring of agents in radians at ``t_s``.
 
-        The ring turns the shorter way round, or jumps if ``still`` is set.
+        After a leader change the ring turns the shorter way round. With ``still`` (reduced motion)
+        it jumps instead.
         """
         past = [(since, primary) for since, primary in self._views if since <= t_s]
         if not past:
@@ -146,12 +154,15 @@ class RingAnimation:
         return float(start + way * smooth((t_s - since) / self.TURN_S))
 
     def turning(self, t_s: float) -> bool:
-        """Check whether a view change is being animated at ``t_s``."""
+        """Check whether the ring of agents is rotating at ``t_s`` because the consensus leader changed."""
         past = [since for since, _ in self._views if since <= t_s]
         return len(past) > 1 and t_s - past[-1] < self.TURN_S
 
     def outside(self, plan: Seats, t_s: float, *, still: bool) -> Floats:
-        """Return how far each agent has moved out of the ring: 0, or up to 1 if it is quarantined."""
+        """Return each agent's progress in moving out of the ring after being quarantined.
+
+        0 means that the agent is on the ring, and 1 that it is fully outside.
+        """
         out = np.zeros(len(plan.ids))
         for agent, since in self._convicted.items():
             if agent in plan.row_of and t_s >= since:

@@ -18,7 +18,7 @@ _Row = tuple[float, float, float, float, float, float, float, int, int, int, flo
 
 
 class Bands:
-    """Collector for the arcs of one frame."""
+    """Collector for the circular arcs (rings and gauges) to draw in one frame of the 3D scene."""
 
     def __init__(self) -> None:
         self._rows: list[_Row] = []

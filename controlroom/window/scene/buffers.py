@@ -18,7 +18,10 @@ Column = NDArray[Any]
 
 
 class PointBuffer:
-    """Buffer of splats or glyphs, each with a position, colour, size, shape and direction."""
+    """Buffer of the points to draw, each with a position, colour, size, shape and direction.
+
+    A point is rendered either as a soft glowing dot (a splat) or as a small 3D mesh (a glyph).
+    """
 
     def __init__(self, capacity: int) -> None:
         """Allocate ``capacity`` points, all invisible."""
@@ -74,7 +77,10 @@ class PointBuffer:
 
 
 class Arcs(NamedTuple):
-    """Ring segments, one per row. Angles are in radians, counter-clockwise from ``right``."""
+    """A table of circular arcs to draw, one per row.
+
+    Angles are in radians, counter-clockwise from the right.
+    """
 
     centres: Floats
     inner: Floats
@@ -87,12 +93,15 @@ class Arcs(NamedTuple):
 
 
 class RibbonBuffer:
-    """Buffer of flat bands, each divided into ``PARTS`` quads and with its own vertices."""
+    """Vertex buffer for the flat, curved strips that draw rings and gauges.
+
+    Each strip consists of ``PARTS`` quadrilaterals and shares no vertices with other strips.
+    """
 
     PARTS = 12
 
     def __init__(self, capacity: int) -> None:
-        """Allocate ``capacity`` bands."""
+        """Allocate the vertices for ``capacity`` strips."""
         self.capacity = capacity
         self.count = 0
         self.dropped = 0
@@ -144,7 +153,7 @@ class RibbonBuffer:
         self.count += wanted
 
     def end(self) -> None:
-        """Finish the frame, and hide the bands left over from the previous one."""
+        """Finish filling the buffer for this frame, and hide the strips left over from the previous one."""
         self.version += bool(self.count or self._last)
         each = (self.PARTS + 1) * 2
         self.colours[self.count * each : max(self._last, self.count) * each] = 0
@@ -174,7 +183,11 @@ class CurveBuffer:
         self._last, self.count, self.dropped = self.count, 0, 0
 
     def put(self, curves: Floats, colours: Bytes) -> None:
-        """Add curves ``(m, POINTS, 3)`` with colours ``(m, POINTS, 4)`` or ``(m, 1, 4)``."""
+        """Append curves to the buffer. Curves beyond the capacity are dropped and counted.
+
+        ``curves`` has the shape ``(m, POINTS, 3)``. ``colours`` has one RGBA value per point, ``(m,
+        POINTS, 4)``, or one per curve, ``(m, 1, 4)``.
+        """
         room = self.capacity - self.count
         if len(curves) > room:
             self.dropped += len(curves) - room

@@ -189,7 +189,7 @@ def _tails(
     rows: MessageRows, path: FlightPaths, u: Floats, place: Floats, seen: Floats, colours: Bytes, sizes: Floats,
     splats: PointBuffer, length: int, *, still: bool,
 ) -> None:  # fmt: skip
-    """Draw a halo around each head and a tail of splats behind it."""
+    """Draw a glow around each flying consensus message, and a tail of fading dots behind it."""
     quiet = np.where(rows.kind == _STATUS, 0.45, 1.0) * seen
     if length == 1:
         splats.put(place, shaded(colours, 1.6 * quiet), sizes * np.float32(0.8))
@@ -207,7 +207,7 @@ def _tails(
 def _late(
     rows: MessageRows, arrived: Mask, place: Floats, sizes: Floats, splats: PointBuffer
 ) -> None:
-    """Draw a warning glow around late messages."""
+    """Draw a warning glow around consensus messages whose latency is ``LATE_MS`` or more."""
     chosen = np.flatnonzero(
         (rows.flight_ms >= LATE_MS) & ~arrived & (rows.fate == MessageFate.TAKEN)
     )

@@ -66,7 +66,10 @@ def agents(
     bodies: PointBuffer,
     dim: OpacityLookup,
 ) -> AgentDecorations:
-    """Draw each agent with its role's shape and a halo, plus a crown if primary or a cross if down."""
+    """Draw each agent as a glowing shape that shows its role.
+
+    The consensus leader also gets a crown, and an agent that is down gets a cross.
+    """
     n = len(plan.ids)
     bands, worn = Bands(), PointBuffer(512)
     shown = np.array([dim(f"agent:{agent}") for agent in plan.ids])
@@ -92,7 +95,7 @@ def agents(
 
 
 def _crown(at: Floats, size: float, bands: Bands, heads: PointBuffer) -> None:
-    """Draw the primary's crown: a gold ring with spikes above the agent."""
+    """Draw the crown that marks the consensus leader: a gold ring with spikes above the agent."""
     size = max(size, 0.3)
     middle = lifted(at, 1.45 * size)[0]
     bands.ring(middle, (0.62 * size, 0.86 * size), GOLD, 0.95)
@@ -117,7 +120,10 @@ def gauges(
     bands: Bands,
     dim: OpacityLookup,
 ) -> None:
-    """Draw the votes that each replica has collected in the displayed round. A notch marks the quorum."""
+    """Draw circular gauges of the votes that each agent has received in the current consensus round.
+
+    A notch marks the quorum.
+    """
     n = len(plan.ids)
     if not n or not quorum:
         return
@@ -145,7 +151,10 @@ def gauges(
 
 
 def _shared_gauge(plan: Seats, tally: RoundTally | None, quorum: int, bands: Bands) -> None:
-    """Draw central gauges for a large swarm, counting the agents with a prepare or commit quorum."""
+    """Draw two central gauges in place of per-agent gauges, for a large swarm.
+
+    They show how many agents have received a quorum of prepare votes and of commit votes.
+    """
     n = len(plan.ids)
     prepared = int((tally.prepares >= quorum).sum()) if tally else 0
     committed = int((tally.commits >= quorum).sum()) if tally else 0
@@ -201,12 +210,15 @@ _SERVICE_COLOUR = (62, 108, 184)
 
 
 def holds_certificate(it: IncidentTiming | None, t_s: float) -> bool:
-    """Check whether the actuator is shown holding a certificate at ``t_s``."""
+    """Check whether, at ``t_s``, the animation shows the actuator holding a plan's certificate.
+
+    The certificate is the quorum of agent signatures that authorizes the plan.
+    """
     return it is not None and it.carried_s <= t_s < min(it.struck_s, it.closed_s)
 
 
 def actuator(holding: bool, heads: PointBuffer, splats: PointBuffer) -> None:
-    """Draw the actuator, in gold while it holds a certificate."""
+    """Draw the actuator, in gold while it holds a quorum's signed authorization for a plan."""
     hue = GOLD if holding else _STEEL
     heads.put(ACTUATOR[None], rgba(hue, 1.0)[None], 0.36, BIPYRAMID, (1.0, 0.0, 0.0))
     if holding:
@@ -229,7 +241,10 @@ _STEEL = (150, 168, 200)
 def draw_ring(
     plan: Seats, turn: float, outside: Floats, at: Floats, lines: CurveBuffer, bands: Bands
 ) -> None:
-    """Draw the agents' ring, and a dashed line from each quarantined agent to its empty seat."""
+    """Draw the ring on which the agents sit.
+
+    A dashed line connects each quarantined agent, drawn outside the ring, to its former position.
+    """
     reach = float(plan.radius.min()) if len(plan.ids) else 0.0
     if not reach:
         return

@@ -58,7 +58,7 @@ def lay_out_fleet(
 
 
 def _layers(names: Sequence[str], links: Sequence[tuple[str, str]]) -> dict[str, int]:
-    """Return each service's layer: the length of the longest acyclic call path that leads to it."""
+    """Return each service's column in the layout: the length of the longest call chain to it."""
     layer = dict.fromkeys(names, 0)
     for _ in range(min(len(names), 24)):
         changed = False
@@ -74,7 +74,10 @@ def _layers(names: Sequence[str], links: Sequence[tuple[str, str]]) -> dict[str,
 def _places(
     names: Sequence[str], links: Sequence[tuple[str, str]], index: Mapping[str, int]
 ) -> Floats:
-    """Place layers from left to right, and order each one by its neighbours' mean (Sugiyama 1981)."""
+    """Return the position of each service, in columns by call depth from left to right.
+
+    Within a column, services are sorted by the mean position of their callers and callees (Sugiyama 1981).
+    """
     layer = _layers(names, links)
     count = max(layer.values(), default=0) + 1
     rows: list[list[str]] = [[name for name in names if layer[name] == k] for k in range(count)]
@@ -94,7 +97,10 @@ def _places(
 
 
 def _spread(i: int, of: int) -> float:
-    """Return the offset, from -1 to 1, of item ``i`` among ``of`` items. Few items stay central."""
+    """Return the position, from -1 to 1, of the ``i``-th service in a column of ``of`` services.
+
+    The services are evenly spaced around the centre.
+    """
     return (i - (of - 1) / 2) * min(1.0, 2.0 / max(1, of - 1)) if of > 1 else 0.0
 
 

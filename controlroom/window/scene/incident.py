@@ -75,7 +75,10 @@ def draw(
 
 
 def _strength(it: IncidentTiming, t_s: float) -> float:
-    """Return the beam's intensity, which rises when the incident opens and fades when it closes."""
+    """Return the brightness of the light beam that marks the failing service, from 0 to 1.
+
+    It rises when the incident opens and fades when the incident closes.
+    """
     if t_s < it.opened_s:
         return 0.0
     return smooth((t_s - it.opened_s) / 0.8) * (1.0 - smooth((t_s - it.closed_s) / FADE_S))
@@ -111,7 +114,7 @@ def _shocks(place: Floats, it: IncidentTiming, t_s: float, strength: float, brus
 
 
 def _pulse(at: Floats, u: float, colour: Colour, brush: Brush) -> None:
-    """Draw an expanding ring around an agent that has just submitted an operation."""
+    """Draw an expanding ring around an agent that has just reported on the incident or voted."""
     radius = 0.8 if brush.still else 0.55 + 0.95 * smooth(u)
     brush.bands.ring(at, (radius, radius + 0.06), colour, 0.9 * (1 - u), facing=True)
 
@@ -125,7 +128,11 @@ def _vote_gauge(it: IncidentTiming, brush: Brush) -> None:
 
 
 def _certificate(it: IncidentTiming, t_s: float, agents: PositionLookup, brush: Brush) -> None:
-    """Draw the signatures flying in, and the certificate travelling to the actuator at quorum."""
+    """Draw how a plan gets authorized.
+
+    The agents' signatures fly to the centre of the ring. Once a quorum has signed, the resulting
+    certificate travels to the actuator.
+    """
     landed = 0
     for word in it.signatures:
         u = (t_s - word.at_s) / FLY_S
@@ -166,7 +173,10 @@ def _seal_place(it: IncidentTiming, t_s: float, brush: Brush) -> Floats:
 
 
 def _action(target: Floats, it: IncidentTiming, t_s: float, brush: Brush) -> None:
-    """Draw the action flying from the actuator to its service, then its impact or its failure."""
+    """Draw a remediation action flying from the actuator to its target service.
+
+    On arrival, draw an impact if the action succeeded, or a shattering effect if it did not.
+    """
     u = (t_s - it.acted_s) / FALL_S
     if u < 1.0:
         eased = 0.6 if brush.still else smooth(u)
@@ -188,7 +198,7 @@ def _action(target: Floats, it: IncidentTiming, t_s: float, brush: Brush) -> Non
 
 
 def _failed(target: Floats, it: IncidentTiming, after: float, brush: Brush) -> None:
-    """Draw an action shattering above its service, because it failed or its outcome is unknown."""
+    """Draw a shattering effect above a service whose remediation failed or has an unknown outcome."""
     hue = BAD if it.outcome == NOT_DONE else WARN
     above = target + np.array((0.0, 0.0, 0.9))
     brush.bands.ring(above, (0.42, 0.52), hue, 0.95, facing=True, dashes=8)

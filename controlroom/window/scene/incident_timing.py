@@ -38,7 +38,10 @@ class AgentStatementTime(NamedTuple):
 
 
 class IncidentTiming(NamedTuple):
-    """An incident's progress at one moment. Times are in seconds on the window's timeline."""
+    """The times and vote counts from which an incident's animation is drawn.
+
+    Times are in seconds on the window's timeline.
+    """
 
     key: str
     title: str
@@ -70,7 +73,7 @@ class IncidentTiming(NamedTuple):
 
     @property
     def struck_s(self) -> float:
-        """Time at which the action is shown reaching its service."""
+        """Time at which the animation shows the remediation action reaching its target service."""
         return self.acted_s + FALL_S
 
 
@@ -126,7 +129,7 @@ def compute_incident_timing(t_s: float, state: ScreenState) -> IncidentTiming | 
 def _signatures(
     state: ScreenState, shift: float, decided_s: float, earliest_s: float
 ) -> tuple[AgentStatementTime, ...]:
-    """Return the certificate's signers and signing times, from the ledger's latest batches."""
+    """Return which agents signed the decided plan and when, from the latest ledger entries."""
     found: dict[str, AgentStatementTime] = {}
     for batch in state.ledger:
         at_s = batch.at_ms / 1000 + shift
@@ -140,7 +143,10 @@ def _signatures(
 
 
 def _outcome(state: ScreenState, shift: float, decided_s: float) -> str:
-    """Return the worst reported outcome of the latest decision's action. Defaults to ``done``."""
+    """Return the worst outcome reported for the steps of the most recently decided plan.
+
+    The result is ``done`` if no step was reported as ``not-done`` or ``unknown``.
+    """
     said = {
         entry.outcome
         for entry in state.timeline

@@ -1,4 +1,4 @@
-"""Released API that this project no longer uses, kept for compatibility. No I/O."""
+"""A scene-drawing function that is no longer used, kept because it was released. No I/O."""
 
 import numpy as np
 

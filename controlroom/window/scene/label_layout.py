@@ -154,7 +154,10 @@ def _body(at: list[float], radius: float) -> PixelRect:
 
 
 def _is_free(box: PixelRect, taken: list[PixelRect]) -> bool:
-    """Check whether ``box`` overlaps none of ``taken``. Inlined, as it runs thousands of times a layout."""
+    """Check whether the rectangle ``box`` overlaps none of the rectangles in ``taken``.
+
+    The overlap test is written inline because it runs thousands of times per label layout.
+    """
     left, top, right, bottom = box
     for other in taken:
         if left < other[2] and other[0] < right and top < other[3] and other[1] < bottom:

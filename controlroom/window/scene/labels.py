@@ -92,7 +92,10 @@ def _agent_labels(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
 
 
 def _outwards(place: Floats, eye: SceneCamera) -> tuple[LabelSide, ...]:
-    """Return the preferred label sides, pointing away from the ring so as not to cover gauges."""
+    """Return the sides of an agent on which to try placing its label, best first.
+
+    Sides that face away from the ring come first, so that the label does not cover the vote gauges.
+    """
     across = float(np.dot(place, eye.right))
     if abs(across) < CENTRAL:
         return (LabelSide.ABOVE, LabelSide.RIGHT, LabelSide.LEFT)
@@ -125,7 +128,11 @@ def _agent_subtitle(frame: SceneFrame, i: int, row: AgentRow | None) -> tuple[st
 
 
 def _roles(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
-    """Return one label per role, with its agent count, health and commit progress."""
+    """Return one label per agent role, for swarms too large to label each agent.
+
+    A label shows how many agents have the role, how many are healthy and how many have committed in
+    the current consensus round.
+    """
     found = []
     swarm, tally = frame.state.swarm, frame.tally
     for role, members in frame.seats.groups:
@@ -180,7 +187,10 @@ def _nearby_agent_labels(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
 
 
 def _contradictions(frame: SceneFrame) -> list[Label]:
-    """Return a "≠" label with both digests for each agent that sent conflicting messages."""
+    """Return a "≠" label for each agent that sent two conflicting consensus messages.
+
+    The label shows the hashes of both messages.
+    """
     rows = frame.messages
     found: dict[int, Label] = {}
     for place in np.flatnonzero(rows.twin > 0).tolist():
@@ -353,12 +363,12 @@ def _short(plan: str) -> str:
 
 
 def _notes(frame: SceneFrame) -> list[Label]:
-    """Return the labels of rejected, missing and late messages."""
+    """Return the labels for consensus messages that were rejected, lost or late."""
     return [*_refused(frame), *_missing(frame), *_late(frame)]
 
 
 def _refused(frame: SceneFrame) -> list[Label]:
-    """Return one label per rejection reason, with the number of affected messages."""
+    """Return a label for each reason why consensus messages were rejected, with their count."""
     rows = frame.messages
     found: dict[str, list[int]] = {}
     for place in np.flatnonzero(
@@ -373,7 +383,7 @@ def _refused(frame: SceneFrame) -> list[Label]:
 
 
 def _missing(frame: SceneFrame) -> list[Label]:
-    """Return one label per receiver that has no record of messages that other agents received."""
+    """Return a label for each agent that missed a consensus message that other agents received."""
     rows = frame.messages
     found: dict[int, list[int]] = {}
     for place in np.flatnonzero(rows.fate == MessageFate.MISSING).tolist():

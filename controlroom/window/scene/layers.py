@@ -24,13 +24,16 @@ _EAST, _NORTH = np.array((1.0, 0.0, 0.0)), np.array((0.0, 1.0, 0.0))
 
 
 class ChangeDetector:
-    """Detector of changes in a set of values between two calls."""
+    """Remembers the values from its previous call, so that unchanged geometry is not rebuilt."""
 
     def __init__(self) -> None:
         self._things: tuple[object, ...] | None = None
 
     def by(self, *things: object) -> bool:
-        """Check whether ``things`` differ from the last call: floats and bools by value, others by identity."""
+        """Check whether the arguments differ from those of the previous call.
+
+        Floats and bools are compared by value, and all other objects by identity.
+        """
         before, self._things = self._things, things
         if before is None or len(before) != len(things):
             return True
@@ -41,7 +44,10 @@ class ChangeDetector:
 
 
 def dim_of(focus: frozenset[str], name: str) -> float:
-    """Return the opacity factor of the object ``name``, given the set of objects in ``focus``."""
+    """Return the opacity factor of the scene object ``name``.
+
+    ``focus`` holds the IDs of the highlighted objects. If there are any, all other objects are dimmed.
+    """
     return 1.0 if not focus or name in focus else DIMMED_OPACITY
 
 
@@ -61,7 +67,7 @@ class FleetLayer:
         self.beads = traffic.beads(_EMPTY_LAYOUT, {}, np.zeros(0))
 
     def follow(self, state: ScreenState, focus: frozenset[str]) -> None:
-        """Rebuild the fleet's geometry if the services, the links or the focus have changed."""
+        """Rebuild the fleet's geometry if the services, their links or the highlighted objects changed."""
         if not self._changed.by(state.services, state.links, focus):
             return
         self._stand(state)
@@ -125,7 +131,7 @@ class AgentLayer:
         self._armed = ChangeDetector()
 
     def follow(self, sitting: RingPositions, state: ScreenState, focus: frozenset[str]) -> None:
-        """Rebuild the agents and the ring if their positions, their state or the focus have changed."""
+        """Rebuild the agents' geometry if their positions, their state or the highlighted objects changed."""
         plan, at, outside, turn = sitting
         if not self._seated.by(plan, at, state.agents, focus):
             return
@@ -151,7 +157,11 @@ class AgentLayer:
             self._gauges = self._bands.keep()
 
     def arm(self, *, holding: bool, frozen: bool) -> None:
-        """Rebuild the actuator's rings if its certificate status or the freeze status has changed."""
+        """Rebuild the rings drawn around the actuator if ``holding`` or ``frozen`` has changed.
+
+        ``holding`` is whether the actuator holds a plan's certificate, and ``frozen`` whether
+        automation is frozen.
+        """
         if self._armed.by(holding, frozen):
             fixed_objects.actuator_rings(holding, frozen, self._bands)
             self._rings = self._bands.keep()

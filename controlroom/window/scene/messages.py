@@ -94,7 +94,10 @@ _Phase = tuple[str, int, int]
 
 
 class _SenderPhase:
-    """One sender's messages in one phase of one round: its first digest and the table rows."""
+    """The messages that one agent sent in one phase of a consensus round.
+
+    It holds the hash of the first message and the messages' row indexes, to detect and mark conflicting ones.
+    """
 
     __slots__ = ("digest", "rows", "twins")
 
@@ -188,7 +191,10 @@ class MessageTable:
             self._seek(self._missing, known)
 
     def _seek(self, missing: MissingDeliveryDetector, known: Sequence[TimedMessage]) -> None:
-        """Add rows for overdue messages, and hide such a row if its record arrives after all."""
+        """Add a table row for each consensus message that has not reached a receiver in time.
+
+        If the message turns out to have arrived after all, its row is hidden.
+        """
         for sent in known:
             saying = missing.heard(sent)
             row = self._lacking.pop((saying, sent.event.receiver), None) if saying else None
@@ -214,7 +220,10 @@ class MessageTable:
         self._lacking[lack.saying, lack.receiver] = row
 
     def _begin_rounds(self, known: Sequence[TimedMessage]) -> None:
-        """Set each new round's start time from its first message. Later records do not change it."""
+        """Record the start time of each new consensus round: the send time of its earliest message.
+
+        Once recorded, a start time does not change.
+        """
         begun: dict[object, float] = {}
         for sent in known:
             name = _round_of(sent)
@@ -263,7 +272,11 @@ class MessageTable:
         self._last[chunk] = max(self._last[chunk], gone)
 
     def _heard(self, name: str, key: tuple[int, int, int, int], digest: int) -> _SenderPhase | None:
-        """Track a sender's digest in a phase. A second digest marks all its messages as conflicting."""
+        """Record the hash of a message that an agent sent in one phase of a consensus round.
+
+        If the agent sends a different hash in the same phase, all its messages of that phase are
+        marked as conflicting.
+        """
         if name not in _SLOTTED:
             return None
         said = self._said.get(key)
@@ -280,7 +293,10 @@ class MessageTable:
     def _fold(
         self, sent: TimedMessage, kind: int, sender: int, receiver: int, arrive: float
     ) -> bool:
-        """Merge the record into an aggregate row if its phase is over the limit, and return whether it was."""
+        """Merge a message into a shared table row if its consensus phase has too many to draw singly.
+
+        The limit is ``MAX_INDIVIDUAL_RECORDS``. Returns True if the message was merged.
+        """
         event = sent.event
         phase = (event.kind, event.view, event.sequence_number)
         count = self._phases.get(phase, 0)
@@ -328,7 +344,10 @@ class MessageTable:
     # --- queries ----------------------------------------------------------------------------------
 
     def under_way(self, t_s: float) -> MessageRows:
-        """Return the rows that are visible at ``t_s``: in flight, flashing or falling."""
+        """Return the consensus messages that are visible at ``t_s``.
+
+        A message is visible in flight and during the short animation of its arrival or loss.
+        """
         chunks = np.flatnonzero((self._first <= t_s) & (self._last >= t_s))
         found = [self._chunk_under_way(int(chunk), t_s) for chunk in chunks]
         chosen = np.concatenate(found) if found else np.zeros(0, np.int64)
@@ -341,7 +360,10 @@ class MessageTable:
         return rows.start + np.flatnonzero((columns["leave_s"][rows] <= t_s) & (gone >= t_s))
 
     def votes(self, from_s: float, to_s: float) -> MessageRows:
-        """Return the accepted pre-prepares, prepares and commits that depart within the time range."""
+        """Return the consensus votes whose animation starts between ``from_s`` and ``to_s``.
+
+        Votes are the pre-prepare, prepare and commit messages that their receiver accepted.
+        """
         chunks = np.flatnonzero((self._first <= to_s) & (self._last >= from_s))
         found = []
         for chunk in chunks.tolist():
@@ -354,7 +376,10 @@ class MessageTable:
 
 
 def _round_of(sent: TimedMessage) -> object:
-    """Return the key of a message's round. A message that belongs to no round gets its own key."""
+    """Return a key that all messages of one consensus round share.
+
+    A message that belongs to no round gets a key of its own.
+    """
     event = sent.event
     if event.kind.removeprefix("passed-on ") in _SLOTTED:
         return (event.view, event.sequence_number)
@@ -364,7 +389,7 @@ def _round_of(sent: TimedMessage) -> object:
 
 
 def opacity(rows: MessageRows, t_s: float) -> Floats:
-    """Return each row's opacity at ``t_s``: 1 in flight, and fading during its flash or fall."""
+    """Return each consensus message's opacity at ``t_s``: 1 in flight, then fading to 0."""
     after = t_s - rows.arrive_s
     last = np.where(rows.fate != MessageFate.TAKEN, FALLS_S, LINGERS_S)
     left: Floats = np.clip(1.0 - np.maximum(after, 0.0) / last, 0.0, 1.0)

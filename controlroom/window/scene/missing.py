@@ -39,10 +39,10 @@ class MissingDelivery(NamedTuple):
 
 
 class MissingDeliveryDetector:
-    """Tracker that waits for every member's record of each broadcast."""
+    """Detector of consensus broadcasts that some agents received and others did not."""
 
     def __init__(self, members: Mapping[str, int]) -> None:
-        """Create a tracker that expects records from all ``members``."""
+        """Create a detector that expects each broadcast to reach all agents in ``members``."""
         self._members = frozenset(members)
         self._open: OrderedDict[BroadcastKey, tuple[TimedMessage, set[str]]] = OrderedDict()
         self._closed: OrderedDict[BroadcastKey, None] = OrderedDict()
@@ -55,7 +55,10 @@ class MissingDeliveryDetector:
         """Number of broadcasts dropped because the tracker was full."""
 
     def heard(self, sent: TimedMessage) -> BroadcastKey | None:
-        """Add a trace record, and return its broadcast's key, or None if it is not a broadcast."""
+        """Record that an agent received the consensus message ``sent``.
+
+        Returns the key of the broadcast to which the message belongs, or None if it was not broadcast.
+        """
         event = sent.event
         self._began_s = min(self._began_s, sent.sent_s)
         self._now_s = max(self._now_s, sent.received_s)
@@ -79,7 +82,10 @@ class MissingDeliveryDetector:
         return saying
 
     def overdue(self) -> list[MissingDelivery]:
-        """Return the deliveries that have timed out. Each is returned only once."""
+        """Return the broadcast messages that an agent has still not received after ``WAIT_S``.
+
+        Each missing delivery is returned only once.
+        """
         found: list[MissingDelivery] = []
         for saying in list(self._open):
             first, receivers = self._open[saying]

@@ -52,7 +52,10 @@ class Buffers(NamedTuple):
 
 
 class SceneFrame(NamedTuple):
-    """The description of one frame, in addition to the geometry in the buffers."""
+    """What one frame of the 3D scene shows: the engine's state, object positions and messages.
+
+    Labels, panels and mouse selection use it. The geometry itself is in the buffers.
+    """
 
     t_s: float
     state: ScreenState
@@ -135,7 +138,7 @@ class SceneModel:
     # --- input ------------------------------------------------------------------------------------
 
     def show(self, t_s: float, state: ScreenState) -> None:
-        """Record the members, the primary and the quarantined agents of a state received at ``t_s``."""
+        """Update the scene's agents, consensus leader and quarantines from a state received at ``t_s``."""
         members = tuple((row.id, row.role) for row in state.agents.values())
         if members and members != self._cast:
             self._cast = members
@@ -152,7 +155,10 @@ class SceneModel:
             self._turns.note(t_s, state.swarm.primary, quarantined_agents(state))
 
     def hear(self, records: Sequence[TimedMessage]) -> None:
-        """Add trace messages. They are buffered until the first state with agents arrives."""
+        """Add traced consensus messages to the scene.
+
+        They are buffered until a state update has named the agents.
+        """
         if self._cast:
             self._messages.take(records)
         else:
@@ -203,7 +209,11 @@ class SceneModel:
         )  # fmt: skip
 
     def _sit(self, t_s: float) -> tuple[Floats, Floats, float]:
-        """Return the agents' positions, their quarantine offsets and the ring's rotation."""
+        """Return where the agents are at ``t_s``.
+
+        The result has their positions, how far each has moved out of the ring because of
+        quarantine, and the ring's rotation.
+        """
         plan = self._seats
         outside = self._turns.outside(plan, t_s, still=self.still)
         turn = self._turns.turn(plan, t_s, still=self.still)
@@ -212,7 +222,7 @@ class SceneModel:
         return self._at, outside, turn
 
     def _count(self, t_s: float) -> RoundTally | None:
-        """Return the vote tally, recomputed 20 times per second of render time."""
+        """Return the vote counts of the displayed consensus round, recomputed 20 times per second."""
         if not self._seats.ids:
             return None
         key = (math.floor(t_s * COUNTS_PER_S), self._messages.taken, self._seats)
@@ -221,7 +231,10 @@ class SceneModel:
         return self._tally[1]
 
     def _same_or_new(self, now: RoundTally | None) -> RoundTally | None:
-        """Return the previous tally object if it equals ``now``, so that the gauges stay cached."""
+        """Return the previous vote counts if they equal the new counts ``now``, otherwise ``now``.
+
+        Keeping the same object lets the vote gauges reuse their cached geometry.
+        """
         old = self._tally[1]
         if old is not None and now is not None and tallies_equal(old, now):
             return old

@@ -36,7 +36,7 @@ class VisualStyle(NamedTuple):
 
     colour: Colour
     shape: int
-    """Index into ``shapes.AGENTS`` or ``shapes.HEADS``."""
+    """Index into the meshes that ``shapes.agents`` or ``shapes.heads`` returns."""
     glyph: str
     """A character that resembles the shape, for labels and the legend."""
 

@@ -50,7 +50,10 @@ def pick(frame: SceneFrame, eye: SceneCamera, x: float, y: float) -> PickedObjec
 def _nearest(
     places: Floats, radii: Floats, eye: SceneCamera, x: float, y: float, slack: float
 ) -> int | None:
-    """Return the index of the frontmost object at the pixel, or else of the closest within ``slack``."""
+    """Return the index of the frontmost object at the pixel (``x``, ``y``).
+
+    If no object covers the pixel, return the closest one within ``slack`` pixels, or None.
+    """
     if not len(places):
         return None
     at, depth = eye.project(places)
@@ -77,7 +80,10 @@ def _link(frame: SceneFrame, eye: SceneCamera, x: float, y: float) -> PickedObje
 
 
 def related(frame: SceneFrame, thing: str) -> frozenset[str]:
-    """Return the IDs of ``thing`` and of the objects directly connected to it, which stay in focus."""
+    """Return the IDs of the selected object ``thing`` and of the objects directly connected to it.
+
+    These objects stay highlighted while the rest of the scene is dimmed.
+    """
     kind, _, name = thing.partition(":")
     found = {thing}
     if kind == "service":
@@ -103,7 +109,7 @@ def related(frame: SceneFrame, thing: str) -> frozenset[str]:
 
 
 def search(frame: SceneFrame, words: str) -> list[str]:
-    """Return the IDs of the agents, services and links whose name contains ``words``, in that order."""
+    """Return the IDs of the objects whose name contains ``words``: agents, then services, then links."""
     wanted = words.strip().lower()
     if not wanted:
         return []

@@ -200,9 +200,10 @@ def actuator() -> vtkPolyData:
 
 
 def heads(*, plain: bool) -> list[vtkPolyData]:
-    """Return the message meshes by kind, followed by the cross, plate, spike and actuator meshes.
+    """Return the 3D meshes for the scene's small objects.
 
-    With ``plain``, the most frequently drawn meshes use fewer polygons.
+    There is one mesh per kind of consensus message, followed by the cross, plate, spike and
+    actuator meshes. With ``plain``, the most frequently drawn meshes use fewer polygons.
     """
     return [
         sphere(9 if plain else 14),

@@ -1,4 +1,4 @@
-"""Time stretching that makes a millisecond-long consensus round visible, in true order. No I/O.
+"""Slow motion for consensus rounds, which take only milliseconds in reality. No I/O.
 
 Replicas answer each other within milliseconds, a quarter of a frame. The time since a round's first
 message is therefore displayed on a logarithmic scale. Earlier messages leave first, slower messages

@@ -33,12 +33,18 @@ _BEAD_COLOUR = (132, 178, 240)
 
 
 def beads_of(rate: float) -> int:
-    """Return the number of beads for ``rate`` requests per second: 0 if idle, otherwise logarithmic."""
+    """Return how many moving dots to draw on a link that carries ``rate`` requests per second.
+
+    An idle link gets none. Otherwise the number grows with the logarithm of the rate.
+    """
     return 0 if rate <= 0.05 else min(MAX_BEADS_PER_LINK, round(2 + 5.2 * math.log10(1 + rate)))
 
 
 def crossing_s(mean_ms: float) -> float:
-    """Return a bead's travel time, rounded to 0.25 s so that it does not change with every sample."""
+    """Return the seconds that a traffic dot takes to cross a link with the latency ``mean_ms``.
+
+    The time is rounded to 0.25 s, so that it does not change with every sample.
+    """
     return min(6.0, round(4 * (1.4 + 0.9 * math.log10(1 + max(0.0, mean_ms)))) / 4)
 
 
@@ -48,7 +54,7 @@ def colour_of(errors: float) -> tuple[int, int, int]:
 
 
 class Beads(NamedTuple):
-    """The beads of all links, cached until a link's metrics change."""
+    """The moving dots that show traffic between services, cached until a link's metrics change."""
 
     which: Numbers
     """The index of each bead's link."""
@@ -62,7 +68,10 @@ class Beads(NamedTuple):
 
 
 def beads(plan: FleetLayout, links: Mapping[str, LinkRow], dim: Floats) -> Beads:
-    """Compute the beads for the metrics in ``links``. ``dim`` is each link's opacity factor."""
+    """Compute the moving dots that show each link's request rate, latency and error rate.
+
+    ``dim`` holds each link's opacity factor.
+    """
     rows = [links.get(f"{caller}>{callee}") for caller, callee in plan.links]
     counts = np.array([beads_of(row.rate) if row else 0 for row in rows], np.int64)
     shown = np.minimum(counts, max(1, TOTAL_BEADS // max(1, len(rows))))
@@ -85,7 +94,10 @@ def draw(
     *,
     still: bool,
 ) -> None:
-    """Draw the beads, with failures as red crosses. In reduced-motion mode the beads do not move."""
+    """Draw the dots that show traffic between services, with failed requests as red crosses.
+
+    In reduced-motion mode (``still``) the dots do not move.
+    """
     if not len(found.which):
         return
     u = (found.phase + (0.0 if still else t_s / found.takes_s)) % 1.0
@@ -105,7 +117,7 @@ def draw(
 def draw_links(
     plan: FleetLayout, links: Mapping[str, LinkRow], lines: CurveBuffer, dim: Floats
 ) -> None:
-    """Draw the curves of the links."""
+    """Draw a curve for each call link between two services, coloured by its error rate."""
     if not len(plan.links):
         return
     rows = [links.get(f"{caller}>{callee}") for caller, callee in plan.links]
@@ -127,7 +139,10 @@ def _weight(row: LinkRow | None) -> float:
 
 
 def _points_on_links(plan: FleetLayout, which: Numbers, u: Floats) -> Floats:
-    """Return the points at the fractions ``u`` along the curves of the links ``which``."""
+    """Return the 3D position of each traffic dot.
+
+    ``which`` holds the index of each dot's link, and ``u`` how far along that link the dot is, from 0 to 1.
+    """
     steps = plan.curves.shape[1] - 1
     at = np.minimum(u * steps, steps - 1e-6)
     low = at.astype(np.int64)

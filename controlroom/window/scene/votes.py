@@ -1,7 +1,7 @@
-"""Vote counts for the gauges: the votes that each replica has collected towards the quorum. No I/O.
+"""Counts of the consensus votes that each agent has received, for the scene's gauges. No I/O.
 
-A replica's count includes the votes that it accepted and its own vote once sent, all for one
-digest. Votes for another digest are drawn from the other end of the gauge.
+An agent's count includes the votes that it accepted and its own vote once sent, all for the same
+proposal hash. Votes for another hash are drawn from the other end of the gauge.
 """
 
 from typing import NamedTuple
@@ -23,7 +23,7 @@ _MAX_ROWS = 40_000
 
 
 class RoundTally(NamedTuple):
-    """The vote counts of one round at every replica, at one moment."""
+    """The number of votes that each agent has received so far in one consensus round."""
 
     view: int
     sequence_number: int
@@ -40,7 +40,7 @@ class RoundTally(NamedTuple):
 
 
 def tally(messages: MessageTable, members: int, t_s: float) -> RoundTally | None:
-    """Return the tally that the gauges show at ``t_s``: that of the oldest round still visible."""
+    """Return the vote counts to show at ``t_s``: those of the oldest consensus round still animated."""
     rows = messages.votes(t_s - LOOK_BACK_S, t_s)
     if len(rows.number) > _MAX_ROWS:
         rows = rows.where(np.arange(len(rows.number) - _MAX_ROWS, len(rows.number)))
@@ -81,7 +81,10 @@ def _count(rows: MessageRows, members: int, t_s: float, began_s: float, more: in
 
 
 def _distinct(rows: MessageRows, chosen: Mask, heard: Mask, members: int, t_s: float) -> Numbers:
-    """Count the distinct voters at each agent. An aggregate row counts once per record."""
+    """Count, for each agent, the distinct agents whose vote it has, including its own.
+
+    A row that stands for several merged messages counts as that many votes.
+    """
     got = chosen & heard
     single = got & (rows.records == 1)
     pairs = np.unique(rows.receiver[single].astype(np.int64) * members + rows.sender[single])
@@ -99,7 +102,7 @@ def _against(rows: MessageRows, chosen: Mask, members: int) -> Numbers:
 
 
 def tallies_equal(one: RoundTally, other: RoundTally) -> bool:
-    """Check whether two tallies have the same round and the same counts."""
+    """Check whether two sets of vote counts are for the same consensus round and are equal."""
     return (
         (one.view, one.sequence_number, one.began_s, one.more)
         == (other.view, other.sequence_number, other.began_s, other.more)

@@ -48,12 +48,15 @@ _TIER_FACTOR = 2
 
 
 class Tiers:
-    """VTK data sets of increasing size over one buffer. The mapper gets the smallest one that fits."""
+    """VTK views of one geometry buffer, each covering a different number of its rows.
+
+    VTK renders the smallest view that includes all rows in use, which keeps a quiet scene cheap.
+    """
 
     def __init__(
         self, mapper: vtkMapper, sizes: Sequence[int], make: Callable[[int], vtkPolyData]
     ) -> None:
-        """Create one data set for each of the ``sizes``."""
+        """Create a VTK view of the geometry buffer for each row count in ``sizes``."""
         self._mapper = mapper
         self._sizes = sizes
         self._sets = [make(size) for size in sizes]
@@ -61,7 +64,10 @@ class Tiers:
         self._version = -1
 
     def refresh(self, count: int, version: int) -> None:
-        """Select the tier that holds ``count`` rows and mark it as modified, if ``version`` is new."""
+        """Make VTK render the smallest view of the buffer that includes its first ``count`` rows.
+
+        Does nothing if the buffer's change counter ``version`` is the same as in the previous call.
+        """
         if version == self._version:
             return
         self._version = version
@@ -78,7 +84,7 @@ class Tiers:
 
 
 class SceneActors:
-    """The VTK actors that display a ``Scene`` on a renderer.
+    """The VTK actors that display the scene's geometry on a renderer.
 
     Args:
         renderer: A window's renderer or an off-screen renderer.

@@ -45,7 +45,10 @@ class BurstLengths:
         self._over.append(min(length, MAX_BURST_BINS))
 
     def learn(self) -> None:
-        """Add all ended bursts to the histogram at once, so their order within a bin has no effect."""
+        """Add the error bursts that have ended to the histogram of burst lengths.
+
+        All are added at once, so their order within a time bin has no effect.
+        """
         for length in self._over:
             for place in range(length):
                 self._reached[place] += 1.0

@@ -1,7 +1,8 @@
-"""CUSUM tests for many series of good or bad observations, on shared time bins. No I/O.
+"""Change detection (CUSUM) for many series of good or bad observations. No I/O.
 
-Each series is scored separately, and scores are never added. Failed requests and their log lines
-report the same event twice, even on a healthy system.
+An example of a series is the successes and failures of one operation. All series share the same
+time bins. Each series is scored separately, and scores are never added, because failed requests and
+their log lines report the same event twice, even on a healthy system.
 """
 
 from typing import NamedTuple
@@ -43,7 +44,11 @@ class CusumTable:
     """The CUSUM state of all series. Observations must be added in approximate time order."""
 
     def __init__(self, enough: float = 1.0) -> None:
-        """Create an empty table. ``enough`` is the reporting score as a multiple of ``THRESHOLD``."""
+        """Create a table without any series.
+
+        Args:
+            enough: Anomaly score at which a series is reported, as a multiple of ``THRESHOLD``.
+        """
         self._enough = enough
         self._rows: dict[CusumKey, FailureCusum] = {}
         self._bursts: dict[str, BurstLengths] = {}
@@ -59,7 +64,10 @@ class CusumTable:
         """Number of observations dropped because there were more than ``MAX_SIGNALS`` series."""
 
     def add(self, at_s: float, row: CusumKey, *, wrong: bool) -> None:
-        """Count one observation. Late observations are counted in the current bin."""
+        """Count one good or bad (``wrong``) observation in the series with the key ``row``.
+
+        An observation that arrives late is counted in the current time bin.
+        """
         self._turn_to(at_s)
         trials = self._rows.get(row)
         if trials is None:
@@ -84,7 +92,7 @@ class CusumTable:
         return sorted(found, key=lambda broken: (-broken.nats, broken.row))
 
     def _turn_to(self, at_s: float) -> None:
-        """Close the current bin if ``at_s`` is past its end."""
+        """If ``at_s`` is past the current time bin, update the scores and start a new bin."""
         place = int(at_s // BIN_S)
         if self._bin is None or self._first_s is None:
             self._bin, self._first_s = place, at_s

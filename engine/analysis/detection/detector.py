@@ -72,10 +72,14 @@ class AnomalyDetector:
         choice: SampleFilter | None = None,
         enough: float = 1.0,
     ) -> None:
-        """Create a detector for metrics that arrive every ``step_s`` seconds.
+        """Create a detector for the telemetry of ``services``.
 
-        ``calls`` lists the known (caller, callee) pairs. Without ``choice``, all metrics are scored
-        unchanged. ``enough`` is the minimum ``strength`` of a reported anomaly.
+        Args:
+            services: Names of the services to monitor.
+            calls: The known (caller, callee) pairs of services.
+            step_s: Seconds between two samples of a metric.
+            choice: Filter that selects the metric samples to score. By default, all are scored.
+            enough: Score at which an anomaly is reported, as a multiple of the default threshold.
         """
         self._enough = enough
         self._step_s = max(step_s, MIN_STEP_S)
@@ -122,7 +126,10 @@ class AnomalyDetector:
             self._metrics.add(rated.t, (rated.service, rated.metric), rated.value)
 
     def _is_due(self, point: MetricPoint) -> bool:
-        """Check whether about one step has passed since the signal's last sample, allowing for jitter."""
+        """Check whether enough time has passed since this metric's last sample to score another.
+
+        The required time is a little less than the scoring interval, to allow for jitter.
+        """
         signal = (point.service, point.metric)
         last_s = self._taken_s.get(signal)
         if last_s is None and len(self._taken_s) >= MAX_SIGNALS:
@@ -134,18 +141,21 @@ class AnomalyDetector:
         return True
 
     def metrics_judged(self, most: int | None = None) -> Iterator[GroupOutliers]:
-        """Score the completed rows of samples and yield at most ``most`` results, one per group and row."""
+        """Score the pending metric samples and yield the outliers, at most ``most`` results.
+
+        There is one result for each group of services and each sampling interval.
+        """
         return self._metrics.judged(most)
 
     def metrics_off(self) -> Iterator[DetectedAnomaly]:
-        """Yield an anomaly for each service whose metrics exceed the threshold, row by row."""
+        """Score the pending metric samples and yield an anomaly for each score above the threshold."""
         for judged in self.metrics_judged():
             for found in judged.standouts:
                 if found.nats >= self._enough * METRIC_THRESHOLD_NATS:
                     yield self.sign_of(found, judged.at_s)
 
     def sign_of(self, found: ServiceOutlier, row_s: float) -> DetectedAnomaly:
-        """Convert an outlier in the row at time ``row_s`` to an anomaly."""
+        """Convert the metric outlier ``found``, which was sampled at ``row_s``, to an anomaly."""
         # A sample covers the preceding step, so on average the anomaly began in its middle.
         since_s = row_s - (found.steps - 0.5) * self._step_s
         strength = found.nats / METRIC_THRESHOLD_NATS

@@ -49,7 +49,7 @@ _KINDS = {FAILED: SignalKind.ERRORS, MISSING: SignalKind.TRAFFIC, ERROR_LOG_SPIK
 
 
 class _CappedScore:
-    """The capped score of one anomaly."""
+    """The score of one anomaly, with an upper limit so that it falls quickly on recovery."""
 
     __slots__ = ("confirmed_s", "heard", "nats", "sign")
 
@@ -59,7 +59,10 @@ class _CappedScore:
         self.confirmed_s = 0.0
 
     def hear(self, sign: DetectedAnomaly, most: float) -> None:
-        """Apply the change in the detector's score, keeping the result between 0 and ``most``."""
+        """Add the change in the score of the anomaly ``sign`` since the previous call.
+
+        The result is kept between 0 and ``most``.
+        """
         self.nats = min(most, max(0.0, self.nats + sign.nats - self.heard))
         self.heard, self.sign = sign.nats, sign
 
@@ -123,7 +126,7 @@ class LiveDetector:
         return self._standing
 
     def _hear_metrics(self, judged: GroupOutliers, now_s: float) -> None:
-        """Replace a service group's scores with those from its latest row."""
+        """Replace the anomaly scores of a group of services with those of its latest metric samples."""
         before = self._metrics.get(judged.group, {})
         heard: dict[_Key, _CappedScore] = {}
         for standout in judged.standouts:
@@ -169,5 +172,8 @@ class LiveDetector:
 
 
 def _likelihood(nats: float, sure: float) -> float:
-    """Return the probability that an anomaly is real. Each extra nat multiplies the odds by e."""
+    """Convert the anomaly score ``nats`` to the probability that the anomaly is real.
+
+    ``sure`` is the score at which an anomaly counts as confirmed (95 % probability).
+    """
     return 1.0 / (1.0 + exp(sure - nats) / CONFIRMATION_ODDS)

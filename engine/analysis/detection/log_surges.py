@@ -59,7 +59,10 @@ class LogSurges:
         """Number of lines dropped because there were too many services or templates."""
 
     def add(self, line: LogRecord, times: int = 1) -> None:
-        """Find the template of a line that did not pass through a ``History``, and count the line."""
+        """Find the log template of a raw log line, and count the line ``times`` times.
+
+        Use this for lines that did not come from a ``History``, which finds templates itself.
+        """
         self.count(*key_of(self._templates, line), times)
 
     def count(self, at_s: float, key: LogKey, times: int) -> None:
@@ -93,7 +96,10 @@ class LogSurges:
         return at_s - first_s < NEW_FOR_S and first_s - self._first_s >= WARM_UP_S
 
     def _turn(self, now_s: float) -> None:
-        """Evaluate the finished bin. Its observations are counted in the next bin."""
+        """Check each service's log counts for an error spike at the end of a time bin.
+
+        The results are recorded in the next time bin.
+        """
         for service, log in self._logs.items():
             if log.lines:
                 self._judge(service, log, now_s)

@@ -21,7 +21,7 @@ MAX_QUEUED_PARTS = 256
 
 
 class GroupOutliers(NamedTuple):
-    """The outliers in the latest row of one service group."""
+    """The services of one group whose metrics were outliers in one sampling interval."""
 
     at_s: float
     """Timestamp of the row's first sample."""
@@ -38,7 +38,7 @@ class _Group:
 
 
 class MetricGroups:
-    """Assembles metric samples into rows and finds the outliers in each service group."""
+    """Finds the services with outlying metrics, scoring the services in groups of limited size."""
 
     def __init__(
         self, services: Sequence[str], calls: Iterable[tuple[str, str]], step_s: float
@@ -56,7 +56,10 @@ class MetricGroups:
         self._gathering.add(at_s, signal, value)
 
     def judged(self, most: int | None = None) -> Iterator[GroupOutliers]:
-        """Score the completed rows and yield at most ``most`` results, one per group and row."""
+        """Score the pending metric samples and yield the outliers, at most ``most`` results.
+
+        There is one result for each group of services and each sampling interval.
+        """
         for at_s, row in self._gathering.done():
             self._waiting.extend((at_s, group, part) for group, part in self._parts(row))
         while len(self._waiting) > MAX_QUEUED_PARTS:
@@ -66,7 +69,7 @@ class MetricGroups:
             yield GroupOutliers(at_s, group, self._groups[group].crowd.step(part))
 
     def _parts(self, row: Row) -> Iterator[tuple[int, Row]]:
-        """Split a row by service group, omitting groups without samples."""
+        """Split the metric samples of one interval by service group, omitting empty groups."""
         by_service: dict[str, Row] = {}
         for signal, value in row.items():
             if signal[0] in self._services:

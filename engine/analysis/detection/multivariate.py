@@ -73,7 +73,7 @@ class ServiceOutlier:
 
 
 class MultivariateDetector:
-    """Anomaly detector over all metrics of a system. Call ``step`` with each row of samples.
+    """Anomaly detector over all metrics of a system. Call ``step`` once per sampling interval.
 
     ``calls`` lists the known (caller, callee) pairs. They decide which service a metric about a
     call is attributed to.
@@ -101,7 +101,10 @@ class MultivariateDetector:
         self._sort()
 
     def step(self, row: Mapping[Signal, float]) -> list[ServiceOutlier]:
-        """Score one row of samples and return the outliers, highest first; none during warm-up."""
+        """Score the metric samples of one interval and return the outlying services, worst first.
+
+        Nothing is returned during the warm-up period.
+        """
         new = [it for it in row if it not in self._signals and it[0] in self._places]
         if new:
             self._meet(new)
@@ -128,7 +131,10 @@ class MultivariateDetector:
         return self._standouts(loudest) if self.steps > WARM_UP_STEPS else []
 
     def _meet(self, new: Sequence[Signal]) -> None:
-        """Add columns for all new signals of a row at once, because each resize copies the arrays."""
+        """Add an array column for each newly seen metric series.
+
+        All columns are added at once, because each resize copies the arrays.
+        """
         for signal in new:
             self._signals[signal] = len(self._names)
             self._names.append(signal[1])
@@ -208,9 +214,10 @@ class MultivariateDetector:
         return np.asarray(lent[self._family_of])
 
     def _of_services(self, says: Floats) -> tuple[Floats, NDArray[np.int64]]:
-        """Return each service's combined score and the index of its top signal (-1 if it has none).
+        """Combine the anomaly scores of single metric series (``says``) into one score per service.
 
-        Among signals of the same type of measure, only the highest score counts.
+        Within a metric category, such as latency, only the highest score counts. Also return, for
+        each service, the index of its highest-scoring series, or -1 if it has none.
         """
         order = np.argsort(says, kind="stable")
         order = order[(self._subject_of[order] >= 0) & np.isfinite(says[order])]

@@ -37,7 +37,10 @@ FREEZE_BASELINE_NATS = 8.0
 
 
 class FailureCusum:
-    """CUSUM state for one series of good or bad observations. Close its bins in time order."""
+    """Change detector (CUSUM) for one series of good or bad observations, such as request results.
+
+    Observations are counted in time bins. Call ``close`` at the end of each time bin.
+    """
 
     __slots__ = (
         "_bad_bins",
@@ -68,7 +71,7 @@ class FailureCusum:
         self._unsure = 0
 
     def add(self, *, wrong: bool) -> None:
-        """Count one observation in the current bin."""
+        """Count one observation in the current time bin, as bad if ``wrong`` is set."""
         self.trials += 1
         self.wrong += wrong
 
@@ -78,7 +81,10 @@ class FailureCusum:
         return max(MIN_BASELINE_SHARE, (self._wrong + _PRIOR_BAD) / (self._seen + MIN_OBSERVATIONS))
 
     def close(self) -> float:
-        """Score the current bin, start the next, and return the cumulative score in nats."""
+        """Score the current time bin, start the next, and return the cumulative anomaly score.
+
+        The score is a natural-log likelihood ratio (nats).
+        """
         gain = self._gain()
         if self._seen >= MIN_OBSERVATIONS and self._bins >= MIN_BINS:
             self.nats = max(0.0, self.nats + gain)
@@ -92,7 +98,10 @@ class FailureCusum:
         return self.nats
 
     def _gain(self) -> float:
-        """Return the current bin's log-likelihood ratio of "failing" against the baseline, in nats."""
+        """Return how much the current time bin changes the anomaly score.
+
+        The change is the natural-log likelihood ratio of "failing" against the baseline.
+        """
         habit, fine = self.habit, self.trials - self.wrong
         if habit > MAX_BASELINE_SHARE:
             self._lasted = 0

@@ -1,9 +1,9 @@
 """Detection of slow calls, slow operations, failures and missing calls in traces. No I/O.
 
-Each joined span gives one or more observations (``engine.analysis.detection.persistence``). A span is slow
-if it far exceeds the baseline learned for its edge or operation, so absolute speed does not matter.
-All edges into a service share one series: a service is slow when all its callers wait, and a caller
-is not slow just because one of its callees is.
+Each span is counted as a good or bad observation (``engine.analysis.detection.persistence``). A
+span is slow if it far exceeds the latency baseline of its operation or of its caller-callee pair,
+so absolute speed does not matter. All calls to a service are counted together: a service is slow
+when all its callers wait, and a caller is not slow just because one of its callees is.
 """
 
 from collections import deque
@@ -35,7 +35,7 @@ LATE_WORK, MISSING = "work is late", "calls are missing"
 
 
 class _LatencyBaseline:
-    """Latency baseline of one edge or operation, in log milliseconds."""
+    """Latency baseline of one operation or caller-callee pair, as the logarithm of milliseconds."""
 
     __slots__ = ("durations", "late_from", "seen")
 
@@ -84,7 +84,10 @@ class _CalleeCounts:
 
 
 class RequestMonitor:
-    """Turns spans into good or bad observations. Spans must be added in order of end time."""
+    """Checks trace spans for slow, failed and missing calls, and counts them for detection.
+
+    Spans must be added in order of end time.
+    """
 
     def __init__(self, rows: CusumTable) -> None:
         self._rows = rows
@@ -95,7 +98,10 @@ class RequestMonitor:
 
     @property
     def dropped(self) -> int:
-        """Number of spans dropped because they could not be joined or exceeded ``MAX_KINDS``."""
+        """Number of spans dropped because they could not be linked into a trace or exceeded a limit.
+
+        The limit is ``MAX_KINDS`` distinct operations.
+        """
         return self._join.dropped + self._overflowed
 
     def add(self, span: TraceSpan) -> None:
@@ -112,7 +118,10 @@ class RequestMonitor:
     def tell_work(
         self, operation: Operation, span: TraceSpan, own_ms: float | None, *, failed: bool
     ) -> None:
-        """Record whether an operation's self time, if known, was slow, and whether it failed."""
+        """Record whether an operation failed and whether it was slow.
+
+        ``own_ms`` is the operation's duration without its downstream calls, or None if unknown.
+        """
         late = None if own_ms is None else self._is_late(operation, own_ms)
         if late is not None:
             self._rows.add(span.end_s, CusumKey(operation.service, LATE_WORK), wrong=late)
@@ -121,7 +130,10 @@ class RequestMonitor:
         )
 
     def tell_entry(self, operation: Operation, span: TraceSpan, called: Sequence[str]) -> None:
-        """Record which of its operation's usual downstream calls an incoming request made."""
+        """Record whether an incoming request skipped a downstream service that it usually calls.
+
+        ``called`` lists the services that this request did call.
+        """
         kind = self._calls.get(operation)
         if kind is None:
             if len(self._calls) >= MAX_KINDS:

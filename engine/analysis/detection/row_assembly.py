@@ -1,8 +1,9 @@
-"""Assembly of metric samples into rows with one sample per signal. No I/O.
+"""Grouping of metric samples into rows, one row per sampling interval. No I/O.
 
-The samples of one step may arrive together or spread over the step, depending on the scraper or
-exporter. A row ends when a signal repeats. The signals common to recent rows are the "core": once
-they have all arrived, the next row is complete without further waiting.
+A row holds one sample of each metric series ("signal"). The samples of one interval may arrive
+together or spread out, depending on the scraper or exporter. A row ends when a series repeats. The
+series common to recent rows are the "core": once they have all arrived, the row is complete without
+further waiting.
 """
 
 from collections import deque
@@ -20,7 +21,10 @@ CORE_HISTORY_ROWS = 3
 
 
 class RowAssembler:
-    """Assembles metric samples into rows. Samples must be added in time order."""
+    """Groups metric samples into rows: one sample of each series per sampling interval.
+
+    Samples must be added in time order.
+    """
 
     def __init__(self, step_s: float) -> None:
         self._step_s = step_s
@@ -33,7 +37,10 @@ class RowAssembler:
         self._done: list[tuple[float, Row]] = []
 
     def add(self, at_s: float, signal: Signal, value: float) -> None:
-        """Add one sample to the current row, or start a new row if its signal repeats."""
+        """Add a metric sample to the current row (the samples of one sampling interval).
+
+        If the row already has a sample of this series, start a new row.
+        """
         if signal in self._row:
             self._learn()
             self._close()
@@ -44,7 +51,10 @@ class RowAssembler:
         self._to_s = at_s
 
     def done(self) -> list[tuple[float, Row]]:
-        """Return the rows completed since the last call, each with the time of its first sample."""
+        """Return the rows of metric samples that were completed since the last call.
+
+        A row holds the samples of one sampling interval, and is returned with the time of its first sample.
+        """
         is_prompt = self._to_s - self._from_s <= PROMPT_STEP_SHARE * self._step_s
         wanted = len(self._core) * (MIN_CORE_SHARE if is_prompt else 1.0)
         if self._core and self._of_core >= wanted:

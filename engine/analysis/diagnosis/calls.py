@@ -73,7 +73,7 @@ class CallSymptoms(NamedTuple):
 
 
 class SuspectContribution(NamedTuple):
-    """The evidence that one service's symptoms give for or against a suspect."""
+    """How strongly one service's symptoms point to, or away from, a suspected root cause service."""
 
     suspect: str
     weight: float
@@ -101,9 +101,10 @@ def symptoms_by_service(
 def attribute_broken_links(
     seen: Mapping[str, CallSymptoms], graph: DependencyGraph
 ) -> dict[str, CallSymptoms]:
-    """Return the symptoms, with those of each caller on a broken link attributed to the callee.
+    """Return the services' symptoms, with the failures on each broken link blamed on the callee.
 
-    No counted call explains these failures.
+    A broken link is a network path from a caller to a healthy callee that does not work. Request
+    counts alone cannot explain the caller's failures in this case.
     """
     found = dict(seen)
     for caller, callee in graph.ill:
@@ -115,7 +116,10 @@ def attribute_broken_links(
 def suspect_contributions(
     seen: Mapping[str, CallSymptoms], graph: DependencyGraph
 ) -> list[SuspectContribution]:
-    """Return the non-negligible evidence that each service's symptoms give about each suspect."""
+    """Return how strongly each service's symptoms point to each possible root cause service.
+
+    Negligible contributions are omitted.
+    """
     found = []
     for suspect in seen:
         hidden = graph.hidden.get(suspect, frozenset())
@@ -129,7 +133,11 @@ def suspect_contributions(
 
 
 def call_reasons(found: Sequence[SuspectContribution]) -> list[CauseEvidence]:
-    """Return one reason per suspect with a positive total, scaled to the range of other evidence."""
+    """Sum the call-based evidence for each suspected service into one ``CauseEvidence``.
+
+    Suspects whose sum is not positive are omitted. The sums are scaled to be comparable with other
+    types of evidence.
+    """
     by_suspect: dict[str, list[SuspectContribution]] = defaultdict(list)
     for each in found:
         by_suspect[each.suspect].append(each)
@@ -198,7 +206,10 @@ def _bad(series: LinkSeries, counts: Counts, ground: EvidenceKind) -> int:
 
 
 def _weight(into: Mapping[str, LinkSeries], ground: EvidenceKind, now_ms: int) -> tuple[float, str]:
-    """Return the weight of the worst incoming link of a service, and that link's caller."""
+    """Return the evidence weight and the name of the caller whose calls to a service do worst.
+
+    ``into`` holds the request counts of each caller. ``ground`` selects failed or slow calls.
+    """
     best, worst = 0.0, ""
     for caller, series in into.items():
         counts, habit = _recent(series, now_ms), series.habit
@@ -211,7 +222,10 @@ def _weight(into: Mapping[str, LinkSeries], ground: EvidenceKind, now_ms: int) -
 
 
 def _has_recovered(series: LinkSeries, ground: EvidenceKind, now_ms: int) -> bool:
-    """Check whether the link had at least five calls in the last seconds and all were good."""
+    """Check whether a link has recovered: it had at least five recent calls, and none was bad.
+
+    ``ground`` selects whether "bad" means failed or slow.
+    """
     counts = series.counts(now_ms - RECOVERED_AFTER_MS, now_ms)
     return counts.attempts >= 5 and not _bad(series, counts, ground)
 
@@ -225,7 +239,10 @@ def _is_unanswered(series: LinkSeries, now_ms: int) -> bool:
 def _callee_shares(
     service: str, links: Links, into: Mapping[str, LinkSeries], ground: EvidenceKind, now_ms: int
 ) -> dict[str, float]:
-    """Return the share of incoming failures or excess latency that each outgoing link explains."""
+    """Return, for each callee of ``service``, the share of the service's symptoms that it explains.
+
+    ``ground`` selects the symptom: failed calls or latency above the baseline.
+    """
     incoming = sum(_amount(series, ground, now_ms) for series in into.values())
     if incoming <= 0:
         return {}
@@ -239,7 +256,11 @@ def _callee_shares(
 
 
 def _amount(series: LinkSeries, ground: EvidenceKind, now_ms: int) -> float:
-    """Return the recent failures, or the milliseconds above baseline (estimated if not measured)."""
+    """Return the size of a link's recent symptoms, for the symptom type ``ground``.
+
+    For failures, this is the number of failed calls. For latency, it is the total milliseconds
+    above the baseline, which is estimated from the number of slow calls if it was not measured.
+    """
     counts = _recent(series, now_ms)
     if ground is EvidenceKind.FAILURES:
         return series.failures(counts)
@@ -250,7 +271,7 @@ def _amount(series: LinkSeries, ground: EvidenceKind, now_ms: int) -> float:
 
 
 def _onset(into: Mapping[str, LinkSeries], ground: EvidenceKind, now_ms: int) -> int | None:
-    """Return the start of the most recent uninterrupted period with bad calls."""
+    """Return when the latest unbroken period of failed or slow calls to a service began, or None."""
     begins = sorted(
         (step.begin_ms - series.lag_ms, step.end_ms - series.lag_ms)
         for series in into.values()

@@ -25,7 +25,7 @@ _Floats = NDArray[np.float64]
 
 
 class _Signal(NamedTuple):
-    """A signal's samples within the analysis window, oriented so that higher is worse."""
+    """The samples of one metric in the period under analysis, negated if lower values are worse."""
 
     times_s: _Floats
     values: _Floats
@@ -34,9 +34,10 @@ class _Signal(NamedTuple):
 def weight_by_correlation(
     reasons: Sequence[CauseEvidence], history: History, page: ExternalPage, stretch: AnalysisWindow
 ) -> list[CauseEvidence]:
-    """Return the reasons, each scaled by its metric's squared correlation with the alerting metric.
+    """Scale each piece of evidence by how closely its metric follows the metric that alerted.
 
-    Reasons without a metric, or with too few samples, are unchanged.
+    The factor is the squared correlation of the two metrics. Evidence without a metric, or with too
+    few samples, is unchanged.
     """
     stretch = stretch.with_lead
     paged = _oriented_signal(history, page.service, page.metric, stretch)
@@ -70,7 +71,10 @@ def _oriented_signal(
 
 
 def _no_data_signal(history: History, service: str, paged: _Signal) -> _Signal:
-    """Return a signal that is 1 where the service sent no data between two alerting samples, else 0."""
+    """Return a time series that is 1 while ``service`` sent no metrics, and 0 otherwise.
+
+    The series has the timestamps of ``paged``, the metric that triggered the alert.
+    """
     edges = np.concatenate(([paged.times_s[0] - history.step_s], paged.times_s))
     heard = np.zeros(len(paged.times_s), dtype=np.int64)
     for (name, _), series in history.series.items():

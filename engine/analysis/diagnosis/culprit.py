@@ -57,7 +57,10 @@ class ChangeVerdict(NamedTuple):
 def blame(
     history: History, ranking: Ranking, page: ExternalPage | None, onset_s: float
 ) -> ChangeVerdict:
-    """Return the change, if any, that caused the fault that ``ranking`` found."""
+    """Return the deployment or other change that most likely caused the incident, if any.
+
+    The result also lists the candidate changes with their scores.
+    """
     if not history.changes or not ranking.suspects:
         return ChangeVerdict(None, (), onset_s)
     symptoms = _symptoms(ranking.suspects, page)
@@ -88,7 +91,10 @@ def blame(
 
 
 def _deployed_changes(changes: Sequence[ChangeEvent]) -> list[tuple[ChangeEvent, DiffAnalysis]]:
-    """Return the deployed changes with their diffs, plus the commits if none matches a deployment."""
+    """Return each deployed change with the analysis of its diff.
+
+    If no deployment can be matched to a commit, all commits are returned as well.
+    """
     carried: dict[str, ChangeEvent] = {c.ref: c for c in changes if c.kind == "commit"}
     effective = [change for change in changes if change.kind != "commit"]
     if not any(change.ref in carried for change in effective):
@@ -101,7 +107,10 @@ def _deployed_changes(changes: Sequence[ChangeEvent]) -> list[tuple[ChangeEvent,
 
 
 def _symptoms(suspects: Sequence[RankedSuspect], page: ExternalPage | None) -> frozenset[str]:
-    """Return the words in the top three suspects' signals and in the page."""
+    """Return the words that describe the incident's symptoms, for matching against diffs.
+
+    The words come from the alert and from the evidence against the three most suspected services.
+    """
     told = [reason.signal for suspect in suspects[:3] for reason in suspect.reasons]
     told += [page.metric, page.summary] if page is not None else []
     return frozenset(word for text in told for word in words_of(text))

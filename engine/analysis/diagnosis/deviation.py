@@ -28,7 +28,10 @@ Floats = NDArray[np.float64]
 
 
 class Deviation(NamedTuple):
-    """A signal's upward and downward deviation in the analysis window. Both are at least 0."""
+    """How far a metric rose above and fell below its baseline in the period under analysis.
+
+    Both distances are at least 0.
+    """
 
     up: float
     """Scales above the baseline. Uses the second largest sample, because the largest may be noise."""
@@ -51,12 +54,15 @@ class AnalysisWindow(NamedTuple):
 
     @property
     def with_lead(self) -> "AnalysisWindow":
-        """The window extended backwards to twice its length, to include the onset if the page was late."""
+        """This time range, extended backwards to twice its length.
+
+        The longer range includes the start of the fault even if the alert fired late.
+        """
         return self._replace(from_s=2.0 * self.from_s - self.to_s)
 
 
 class SplitSeries(NamedTuple):
-    """A signal's samples, split into those before and those within the analysis window."""
+    """A metric's samples, split into those before and those within the period under analysis."""
 
     before: Floats
     within: Floats
@@ -67,9 +73,11 @@ class SplitSeries(NamedTuple):
 def split_series(
     series: MetricSeries, from_s: float, to_s: float, focus_s: float | None = None
 ) -> SplitSeries:
-    """Split a series into up to ``MAX_BASELINE_SAMPLES`` baseline samples and those in ``from_s..to_s``.
+    """Split a metric series into its baseline samples and the samples from ``from_s`` to ``to_s``.
 
-    ``focus_s`` is the time of the page. The latest sample at that time is not treated as noise.
+    The baseline is the last ``MAX_BASELINE_SAMPLES`` samples before ``from_s``. ``focus_s`` is the
+    time of the alert. The sample that triggered the alert is marked, so that it is not dismissed as
+    noise.
     """
     times = np.frombuffer(series.times_s, dtype=np.float64)
     values = np.frombuffer(series.values, dtype=np.float64)
@@ -85,7 +93,11 @@ def split_series(
 def deviations(
     cuts: Iterable[SplitSeries], relative_floor: float = RELATIVE_FLOOR
 ) -> list[Deviation | None]:
-    """Return each signal's deviation, or None if it has no baseline or no samples in the window."""
+    """Return how far each metric series in ``cuts`` deviates from its baseline.
+
+    The result for a series is None if it has too few baseline samples, or no samples in the period
+    under analysis.
+    """
     listed = list(cuts)
     found: list[Deviation | None] = [None] * len(listed)
     alike: dict[tuple[int, int, int], list[int]] = {}
@@ -104,7 +116,11 @@ def deviations(
 def _batch_deviations(
     before: Floats, within: Floats, focus: int, relative_floor: float
 ) -> list[Deviation]:
-    """Return the deviations of signals with equal sample counts, given as one signal per row."""
+    """Compute the deviation from the baseline for many metric series at once.
+
+    Each matrix row is one series. ``before`` holds the baseline samples, and ``within`` the samples
+    under analysis.
+    """
     ordered = np.sort(before, axis=1)
     habit = np.median(ordered, axis=1)
     spread = NORMAL_MAD * np.median(np.abs(before - habit[:, None]), axis=1)
@@ -139,9 +155,10 @@ def _quantile(ordered: Floats, share: float) -> Floats:
 
 
 def _typical_peak(rows: Floats, focus: int) -> Floats:
-    """Return each row's second largest value, or the value that triggered the page if larger.
+    """Return the peak of each matrix row, ignoring the largest value, which may be noise.
 
-    If a row has only one sample, half of its value is used.
+    The peak is the second largest value, or half the value if a row has only one. Column ``focus``
+    (-1 for none) holds the sample that triggered the alert, which is used instead if it is larger.
     """
     if focus >= 0:
         paged: Floats = np.maximum(_typical_peak(rows, -1), rows[:, focus])

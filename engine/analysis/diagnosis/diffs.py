@@ -106,7 +106,10 @@ class DiffLine(msgspec.Struct, frozen=True):
 
 
 def is_changed(line: str) -> bool:
-    """Check whether a diff line adds or removes text. File headers do not; ``---flag`` does."""
+    """Check whether a line of a diff adds or removes text.
+
+    The ``+++`` and ``---`` file headers do not count, but a removed line such as ``--flag`` does.
+    """
     names_file = line[:4].rstrip() in ("+++", "---")
     return line[:1] in ("+", "-") and not names_file and bool(line[1:].strip())
 

@@ -55,5 +55,9 @@ class CauseEvidence(NamedTuple):
 
 
 def deviation_log_odds(deviation: float) -> float:
-    """Return a deviation's log-likelihood ratio under heavy-tailed noise (Student's t, 2 d.f.)."""
+    """Convert a metric's deviation from its baseline to an evidence weight.
+
+    The weight is a log-likelihood ratio that assumes heavy-tailed noise (Student's t, two degrees
+    of freedom).
+    """
     return log(1.0 + deviation * deviation / 2.0)

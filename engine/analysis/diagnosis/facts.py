@@ -150,7 +150,10 @@ def follows_change(trouble: CallSymptoms, fact: ServiceFacts) -> bool:
 
 
 def _release_finding(fact: ServiceFacts) -> OrchestratorFinding | None:
-    """Return the first finding that affects all instances and that a release could have caused."""
+    """Return the first orchestrator-reported problem that a bad release could explain, or None.
+
+    Only problems that affect all instances of the service count.
+    """
     said = (it for it in fact.complaints if not it.serves and it.meaning.release_may_bring)
     return next(said, None)
 
@@ -195,11 +198,11 @@ def blocked_callers(
     now_ms: int,
     among: Collection[str] | None = None,
 ) -> frozenset[str]:
-    """Return the callers that depend on a service that has just gone down or is hung.
+    """Return the services that depend on a service that has just gone down or is hung.
 
-    ``among`` restricts the failed services to consider. The outage alone explains any latency,
-    failures, open files or alerts of these callers, which often look worse than the idle failed
-    service.
+    The outage alone explains any latency, failures, open files or alerts of these callers, which
+    often look worse than the idle failed service. If ``among`` is given, only outages of the
+    services in it count.
     """
     return frozenset(
         caller
@@ -222,7 +225,10 @@ def _is_down(complaint: OrchestratorFinding) -> bool:
 
 
 def _is_partial(complaint: OrchestratorFinding) -> bool:
-    """Check whether a finding affects only one node or instance while others keep serving."""
+    """Check whether an orchestrator-reported problem affects only one node or instance.
+
+    The service's other instances must still be serving.
+    """
     is_one = complaint.meaning.restart_may_mend or complaint.kind is OrchestratorFindingKind.NODE
     return complaint.serves and is_one
 
@@ -230,10 +236,17 @@ def _is_partial(complaint: OrchestratorFinding) -> bool:
 def _finding_weight(
     fact: ServiceFacts, below: Sequence[ServiceFacts], victims: Mapping[str, int], *, is_down: bool
 ) -> float:
-    """Return the weight that the orchestrator's finding adds to that of a "down" status.
+    """Return the evidence weight of the problem that the orchestrator reports for a service.
 
-    An instance that exits or is not ready gets little weight if a dependency in ``below`` is also
-    failing. A finding that explains several services (``victims``) gets slightly more.
+    The weight that the service already gets for being down is subtracted. An instance that exits or
+    is not ready gets little weight if a dependency is also failing. A problem that affects several
+    services gets slightly more.
+
+    Args:
+        fact: The live state of the service.
+        below: The live states of its dependencies.
+        victims: The number of services that each faulty orchestrator object affects.
+        is_down: Whether the orchestrator reports any service in the fleet as completely down.
     """
     if not fact.complaints:
         return 0.0
@@ -263,7 +276,10 @@ def _lines(fact: ServiceFacts, trouble: CallSymptoms) -> float:
 
 
 def _depends(caller: str, callee: str, graph: DependencyGraph) -> bool:
-    """Check whether ``caller`` depends on ``callee``, directly or not, and not the reverse."""
+    """Check whether ``caller`` depends on ``callee``, directly or indirectly.
+
+    The result is False if ``callee`` also depends on ``caller``.
+    """
     above = graph.reached_by.get(callee, frozenset())
     return caller != callee and caller in above and callee not in graph.reached_by.get(caller, ())
 

@@ -106,7 +106,10 @@ class MetricAttributor:
         self._families: dict[str, MetricFamily] = {}
 
     def of(self, service: str, metric: str) -> MetricAttribution:
-        """Return which service is described by ``metric`` as reported by ``service``."""
+        """Return which service a metric describes, given the ``service`` that reported it.
+
+        The two differ if, for example, a caller reports the latency of its calls to another service.
+        """
         found = self._inside.search(metric)
         if found is None or found[0] == service:
             return MetricAttribution(self._family(metric), service, service)

@@ -42,9 +42,12 @@ _FAILS_CHECK = frozenset(
 def fault_probabilities(
     trouble: CallSymptoms, fact: ServiceFacts, callers: Sequence[CallSymptoms]
 ) -> dict[FaultKind, float]:
-    """Return the probability of each fault type for a service.
+    """Return the probability of each fault type (crash, hang and so on) for a service.
 
-    For a data store, which has no request counts of its own, ``callers`` gives the symptoms of its callers.
+    Args:
+        trouble: The service's symptoms, from request counts.
+        fact: The service's live state.
+        callers: The symptoms of its callers, if it is a data store without request counts.
     """
     follows = follows_change(trouble, fact)
     set_anew = follows and fact.is_reconfigured

@@ -69,13 +69,16 @@ def find_root_cause(
 ) -> RootCauseResult:
     """Find the root cause of a fault at about ``since_s``, using data up to ``now_s``.
 
-    ``told`` means that ``since_s`` is the start of the fault, not the time it was noticed. With a
-    ``page``, nothing is found unless the alerting metric or one of its dependencies deviates from
-    its baseline.
-
-    ``known`` is evidence from outside ``history``: request counts (``engine.analysis.diagnosis.calls``) and
-    live state (``engine.analysis.diagnosis.facts``). For ``excused`` services only ``known`` evidence
-    counts, without alerts and logs.
+    Args:
+        history: The telemetry to analyze.
+        since_s: The time at which the fault began or was noticed.
+        now_s: The end of the period to analyze.
+        page: The external alert, if any. With an alert, nothing is found unless the alerting
+            metric or one of its dependencies deviates from its baseline.
+        told: Whether ``since_s`` is the start of the fault, not the time it was noticed.
+        known: Additional evidence, from request counts and from the services' live state.
+        weights: The weight of each type of evidence.
+        excused: Services for which only ``known`` evidence counts, except alerts and logs.
     """
     lead_s = 0.0 if told else LEAD_STEPS * history.step_s
     stretch = AnalysisWindow(since_s - lead_s, now_s, page.at_s if page is not None else None)
@@ -97,7 +100,11 @@ def find_root_cause(
 def _is_real(
     history: History, page: ExternalPage, stretch: AnalysisWindow, best: RankedSuspect
 ) -> bool:
-    """Check whether the alerting metric deviates significantly, or the top score is high enough."""
+    """Check whether an alert reflects a real fault and not just noise.
+
+    The fault is real if the alerting metric deviates significantly from its baseline, or if the top
+    suspect ``best`` has a high score.
+    """
     if best.score >= CLEAR_FAULT_SCORE:
         return True
     series = history.series.get((page.service, page.metric))

@@ -53,7 +53,7 @@ FAULT_KIND_BY_CAUSE: Mapping[str, FaultKind] = MappingProxyType(
 
 
 class ServiceInternals(NamedTuple):
-    """The internal state of one service."""
+    """Conditions inside one service that can explain a fault, such as held locks or full storage."""
 
     settings_ms: int | None = None
     """Time of the latest configuration change, if it is recent."""
@@ -72,7 +72,7 @@ class ServiceInternals(NamedTuple):
 
 
 def internal_state_evidence(service: str, inside: ServiceInternals) -> Iterator[CauseEvidence]:
-    """Yield the evidence against ``service`` from its internal state."""
+    """Yield evidence that ``service`` is the root cause, such as held locks or full storage."""
     if inside.waiting:
         words = f"{inside.waiting} sessions wait for one that holds a lock"
         yield CauseEvidence(service, EvidenceKind.EVENTS, REPORTED_WEIGHT, words)

@@ -22,7 +22,7 @@ MIN_HISTORY_S = 120.0
 
 
 def line_reasons(history: History, from_s: float, to_s: float) -> list[CauseEvidence]:
-    """Return the evidence from the log lines in ``from_s..to_s``."""
+    """Return root cause evidence from new or more frequent error logs from ``from_s`` to ``to_s``."""
     began_s = history.logs_from_s
     first_s = from_s // BIN_S * BIN_S
     if began_s is None or first_s - began_s < MIN_HISTORY_S:
@@ -53,13 +53,16 @@ def line_reasons(history: History, from_s: float, to_s: float) -> list[CauseEvid
 
 
 def _weight(expected: float, came: float) -> float:
-    """Return the weight of a template from its expected and its observed count."""
+    """Return the evidence weight of a log template that appeared ``came`` times, not ``expected``."""
     off = (came - expected) / sqrt(OVERDISPERSION * expected + 1.0)
     return deviation_log_odds(max(0.0, off))
 
 
 def _mentions(services: Sequence[str], told: Sequence[CauseEvidence]) -> list[CauseEvidence]:
-    """Return evidence against the services named in error lines. Only known names are matched."""
+    """Return evidence against each service that another service's error log mentions by name.
+
+    ``told`` is the evidence already found in logs. Only the names in ``services`` are matched.
+    """
     known = frozenset(services)
     found = []
     for reason in told:

@@ -1,12 +1,12 @@
-"""Byzantine-tolerant merging of several agents' rankings. No I/O.
+"""Merging of several agents' root cause rankings, tolerating ``f`` Byzantine agents. No I/O.
 
 Each agent's scores are divided by its top score, so inflated scores gain nothing. Each service then
 gets the median (coordinate-wise median, Yin et al., ICML 2018; compare approximate agreement, Dolev
 et al., JACM 1986). The median lies between honest values, so ``f`` Byzantine agents can neither add
 a suspect that no honest agent has nor remove one that all have.
 
-The median trims more than the ``f`` highest and lowest values. An honest agent that lacks one type
-of telemetry can be as wrong as a Byzantine one, and one of each would defeat a trim of one.
+The median is more robust than dropping only the ``f`` highest and lowest values. This matters
+because an honest agent that lacks one type of telemetry can be as wrong as a Byzantine one.
 """
 
 from collections.abc import Mapping, Sequence
@@ -14,10 +14,14 @@ from statistics import median
 
 
 def merge_rankings(opinions: Sequence[Mapping[str, float]], f: int) -> dict[str, float]:
-    """Merge the agents' scores per service into scores from 0 to 1, highest first.
+    """Merge the agents' root cause scores into one score per service, from 0 to 1, highest first.
 
-    An empty opinion means that the agent found nothing. The result is empty if at least half of the
-    opinions are empty, or if there are fewer than ``2 f + 1``.
+    The result is empty if at least half of the agents found nothing, or if fewer than ``2 f + 1``
+    agents took part.
+
+    Args:
+        opinions: Each agent's scores by service. Empty if the agent found nothing.
+        f: The number of Byzantine agents to tolerate.
     """
     if len(opinions) < 2 * f + 1:
         return {}

@@ -67,9 +67,10 @@ def metric_evidence(
     span_losses: Mapping[str, float],
     paged: str = "",
 ) -> MetricEvidence:
-    """Return the evidence from all metrics in the analysis window.
+    """Return the root cause evidence from all metrics in the time range ``stretch``.
 
-    ``span_losses`` gives each service's latency deviation as measured by spans.
+    ``span_losses`` gives each service's latency deviation as measured by trace spans. ``paged`` is
+    the name of the metric that triggered the alert, if any.
     """
     views = MetricAttributor(history.services, callees)
     keyed = [
@@ -119,7 +120,10 @@ def _metric_deviations(
 
 
 def _harmful_deviation(seen: MetricDeviation) -> tuple[float, float]:
-    """Return a signal's deviation in the harmful direction, as a score and in its own unit."""
+    """Return how much worse a metric is than its baseline, as a score and in the metric's unit.
+
+    Worse means lower for availability, and higher for all other metrics.
+    """
     deviation = seen.deviation
     if seen.view.family.measure is MetricCategory.AVAILABILITY:
         return deviation.down, deviation.down_amount
@@ -146,7 +150,7 @@ def _traffic(seen: Iterable[MetricDeviation]) -> dict[str, float]:
 
 
 class _Loss(NamedTuple):
-    """One service's excess latency or failures in one metric family."""
+    """How far one service's latency or failures exceed the baseline, according to one metric."""
 
     off: float
     amount: float
@@ -162,7 +166,10 @@ def _attribute_losses(
     span_losses: Mapping[str, float],
     paged: str,
 ) -> list[CauseEvidence]:
-    """Return each service's strongest evidence of a loss that its callees do not explain."""
+    """Return evidence against services whose extra latency or failures their callees do not explain.
+
+    Only the strongest piece of evidence is returned for each service.
+    """
     by_family: dict[MetricFamily, dict[str, _Loss]] = defaultdict(dict)
     worst: dict[str, float] = defaultdict(float, span_losses)
     for each in seen:
@@ -225,7 +232,7 @@ def _explained(
     callees: Mapping[str, frozenset[str]],
     worst: Mapping[str, float],
 ) -> float:
-    """Return the share of a service's loss that its callees explain."""
+    """Return the share of the extra latency or failures of service ``name`` that its callees explain."""
     # Sort for determinism: floating-point sums depend on the order.
     below = sorted(callees.get(name, frozenset()))
     same = sum(
@@ -244,7 +251,10 @@ def _explained(
 def _missing(
     seen: Iterable[MetricDeviation], callees: Mapping[str, frozenset[str]]
 ) -> list[CauseEvidence]:
-    """Return evidence against callers whose callee's traffic fell more than their own."""
+    """Return evidence against services that appear to have stopped calling a dependency.
+
+    The sign is that the dependency's traffic fell by a larger share than the caller's own.
+    """
     drops: dict[str, tuple[float, float, str]] = {}
     for each in seen:
         view, deviation = each.view, each.deviation
@@ -270,7 +280,10 @@ def _missing(
 
 
 def _resources(seen: Iterable[MetricDeviation]) -> list[CauseEvidence]:
-    """Return evidence from each service's top resource deviation plus half of its second."""
+    """Return evidence against services with unusual resource usage, such as CPU or memory.
+
+    The most unusual metric of a service counts in full, and the second most unusual counts half.
+    """
     found: dict[str, list[tuple[float, str]]] = defaultdict(list)
     for each in seen:
         if each.view.family.measure not in (
@@ -294,7 +307,10 @@ def _resources(seen: Iterable[MetricDeviation]) -> list[CauseEvidence]:
 def _silent(
     keyed: Iterable[tuple[MetricAttribution, str, str, SplitSeries]],
 ) -> list[CauseEvidence]:
-    """Return evidence against services where most regular signals stopped while others continue."""
+    """Return evidence against services that stopped sending most of their metrics.
+
+    Only metrics that used to arrive regularly count, and other metrics must still be arriving.
+    """
     usual, longest = 0, 0
     listed = list(keyed)
     for _, _, _, each in listed:

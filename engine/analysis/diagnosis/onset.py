@@ -25,7 +25,11 @@ def onset_s(
     page: ExternalPage | None,
     stretch: AnalysisWindow,
 ) -> float:
-    """Return the earliest time since which a suspect's metric or the alerting one stayed anomalous."""
+    """Estimate when the fault began, in Unix seconds.
+
+    This is the earliest time at which the alerting metric, or a metric of a suspected service,
+    became anomalous and stayed so.
+    """
     found = [stretch.from_s if page is None else page.at_s]
     return min([*found, *_of_series(history, suspects, page, stretch)])
 

@@ -115,7 +115,11 @@ def gather_evidence(
 def _discount_inherited(
     weighed: Mapping[str, dict[EvidenceKind, CauseEvidence]], callees: Callees
 ) -> None:
-    """Discount a service's symptoms in place if one of its dependencies scores similarly high."""
+    """Reduce the evidence against services whose symptoms may be caused by a dependency.
+
+    This applies if a dependency has a similarly high root cause score. ``weighed`` holds the
+    evidence by service and is changed in place.
+    """
     scores = {name: sum(r.weight for r in by.values()) for name, by in weighed.items()}
     hurts = {
         name: sum(reason.weight for ground, reason in by.items() if ground in _BLOCKING_KINDS)

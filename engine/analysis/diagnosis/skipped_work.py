@@ -56,7 +56,16 @@ def _count(counts: Counter[int], kept: Binned) -> None:
 
 
 def _nats(asked: _Counts, done: _Counts, first: int, last: int) -> float:
-    """Return the significance, in nats, of the shortfall in log lines from bin ``first`` on."""
+    """Return how significantly fewer log lines a service writes per request than before.
+
+    The result is a natural-log likelihood ratio (nats), or 0 if no lines are missing.
+
+    Args:
+        asked: Request counts by time bin.
+        done: Log line counts by time bin.
+        first: The first time bin to test. Earlier bins form the baseline.
+        last: The last time bin to test.
+    """
     # The oldest bin of either series may be incomplete.
     known_from = max(min(asked, default=last), min(done, default=last)) + 1
     before, now = range(known_from, first), range(first, last + 1)

@@ -31,7 +31,7 @@ MIN_SLOW_CALLS = 3.0
 
 
 class _DurationBaseline(NamedTuple):
-    """Baseline duration of one operation or edge."""
+    """Baseline duration of one operation, or of the calls between two services."""
 
     middle_ms: float
     scale_ms: float
@@ -42,7 +42,7 @@ class _DurationBaseline(NamedTuple):
 
 
 class _ExcessTime(NamedTuple):
-    """The excess time of one operation or edge in the analysis window."""
+    """The time above baseline that one operation, or the calls between two services, took."""
 
     lost_ms: float
     off: float
@@ -61,7 +61,7 @@ class SpanEvidence(NamedTuple):
 
 
 class _AttributedTime(NamedTuple):
-    """The excess time attributed to one service."""
+    """The latency above baseline that is blamed on one service."""
 
     credit: float
     """The attributed time in milliseconds."""
@@ -76,7 +76,10 @@ _NO_TRANSIT_TIME = (0.0, 0.0, "")
 def span_evidence(
     book: TraceStatistics, callees: Mapping[str, frozenset[str]], from_s: float, to_s: float
 ) -> SpanEvidence:
-    """Return the evidence from spans that ended in ``from_s..to_s``. ``callees`` is unused."""
+    """Return root cause evidence from the trace spans that ended from ``from_s`` to ``to_s``.
+
+    ``book`` holds the span statistics. ``callees`` is unused.
+    """
     reasons, losses = _time(book, from_s, to_s)
     return SpanEvidence([*reasons, *_failures(book, from_s, to_s)], losses)
 
@@ -128,7 +131,11 @@ def _time(
 def _attribute_transit_time(
     gaps: Mapping[Edge, _ExcessTime],
 ) -> dict[str, tuple[float, float, str]]:
-    """Return each service's excess transit time, its largest deviation, and the peer on that edge."""
+    """Divide the extra time that calls spent in transit among their callers and callees.
+
+    For each service, return its share in milliseconds, the largest deviation among its links, and
+    the service at the other end of that link.
+    """
     inward: dict[str, list[tuple[str, _ExcessTime]]] = defaultdict(list)
     outward: dict[str, list[tuple[str, _ExcessTime]]] = defaultdict(list)
     for edge, money in gaps.items():
@@ -147,7 +154,10 @@ def _attribute_transit_time(
 
 
 def _consistency(ways: list[_ExcessTime]) -> float:
-    """Return the share of slow calls over these edges, relative to the slowest edge."""
+    """Return how evenly slow calls are spread over a service's links, from 0 to 1.
+
+    The result is 1 if all links have the same share of slow calls, and low if only one link is slow.
+    """
     most = max(way.slow_share for way in ways)
     calls = sum(way.calls for way in ways)
     if most <= 0 or not calls:
@@ -156,7 +166,10 @@ def _consistency(ways: list[_ExcessTime]) -> float:
 
 
 def _excess_time(binned: Binned, from_s: float, to_s: float) -> _ExcessTime:
-    """Return the excess time of one operation or edge in ``from_s..to_s``."""
+    """Return how much longer than usual a set of calls took from ``from_s`` to ``to_s``.
+
+    ``binned`` holds the durations, by time bin, of one operation or of the calls between two services.
+    """
     before = binned.between(float("-inf"), _first_bin(from_s))
     within = binned.between(_first_bin(from_s), to_s)
     durations = [value for each in before for value in each.values]
@@ -184,7 +197,7 @@ def _excess_time(binned: Binned, from_s: float, to_s: float) -> _ExcessTime:
 
 
 def _first_bin(from_s: float) -> float:
-    """Round down to the start of a bin, so that the bin in which the fault began is included."""
+    """Round a time down to the start of its time bin, so that the whole bin is analyzed."""
     return from_s // BIN_S * BIN_S
 
 
@@ -196,7 +209,7 @@ def _duration_baseline(durations: np.ndarray) -> _DurationBaseline:
 
 
 def _lost(each: Bin, usual: _DurationBaseline) -> tuple[float, float]:
-    """Return one bin's excess milliseconds and its share of slow calls."""
+    """Return the milliseconds above baseline and the share of slow calls in the time bin ``each``."""
     if not each.values:
         return 0.0, 0.0
     beyond = [usual.beyond_ms(value) for value in each.values]

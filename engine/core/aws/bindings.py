@@ -1,7 +1,8 @@
-"""Bindings from manifest services to AWS resources, and the IDs of their instances. No I/O.
+"""Mapping of monitored services to the AWS resources that run them. No I/O.
 
-An instance's fencing number is derived from its AWS ID (a task ID or an EC2 instance ID). An action
-therefore targets exactly one instance, as it does on a host by PID and start time.
+Each running instance gets a numeric ID, its fencing number, derived from its task ID or EC2
+instance ID. A remediation action names that number and so targets exactly one instance, as it does
+on a host by PID and start time.
 """
 
 from collections.abc import Iterable, Mapping
@@ -78,7 +79,9 @@ class AwsInstance(msgspec.Struct, frozen=True):
 
 
 def fencing_number(identity: str) -> int:
-    """Return the fencing number for the AWS ID ``identity``.
+    """Derive a number from an ECS task ID or EC2 instance ID.
+
+    A remediation action names this fencing number, so that it affects only that instance.
 
     Raises:
         ValueError: The ID is not a hexadecimal AWS ID.
@@ -151,7 +154,7 @@ def _is_ending(instance: Mapping[str, Any]) -> bool:
 
 
 def alias_instance(alias: Mapping[str, Any]) -> AwsInstance:
-    """Return the version that a ``GetAlias`` response points to. It always counts as alive."""
+    """Return the Lambda version that a ``GetAlias`` response points to, as a running instance."""
     version = str(alias["FunctionVersion"])
     weights = (alias.get("RoutingConfig") or {}).get("AdditionalVersionWeights") or {}
     return AwsInstance(

@@ -48,7 +48,10 @@ class CircuitBreaker:
         return CircuitState.OPEN if now_s < self._not_before_s else CircuitState.PROBING
 
     def may_ask(self, now_s: float) -> bool:
-        """Check whether a request may be sent now. If the circuit is open, that request is the one trial."""
+        """Check whether the circuit breaker allows a request now.
+
+        If the circuit is open, only one trial request at a time is allowed, after the backoff has passed.
+        """
         if now_s < self._not_before_s or self._probing:
             return False
         self._probing = self.failures_on_end >= FAILURE_THRESHOLD

@@ -45,10 +45,10 @@ class AwsFleetStatus(NamedTuple):
 
 
 class AwsInstanceReader:
-    """Finds the live AWS instance for a binding."""
+    """Finds the running task, EC2 instance or Lambda version behind each monitored service."""
 
     def __init__(self, client: Callable[[str], Client]) -> None:
-        """Use ``client`` to create each AWS client on first use."""
+        """Create the reader. ``client`` is the factory that creates each AWS client on first use."""
         self._make = client
         self._clients: dict[str, Client] = {}
         self._known: dict[EcsService, AwsInstance | None] = {}
@@ -62,7 +62,9 @@ class AwsInstanceReader:
         return self._clients[service]
 
     def live(self, binding: Binding) -> AwsInstance | None:
-        """Return the live instance, else the last one, or None if there is none.
+        """Return the running instance of the AWS resource ``binding``.
+
+        If none is running, return the one that ran last, or None if there is none.
 
         Raises:
             BotoCoreError, ClientError: The AWS request failed.
@@ -162,7 +164,7 @@ class AwsInstanceReader:
                 fleet.runs[name] = self._known[binding] = now
 
     def _search(self, cluster: str, gone: Mapping[str, EcsService], fleet: AwsFleetStatus) -> None:
-        """Find the tasks that replaced the stopped ones."""
+        """Find the ECS tasks that have replaced the stopped tasks of the services in ``gone``."""
         names, by_service = list(gone), None
         try:
             if len(names) > MAX_LOOKUPS_BY_NAME:
@@ -180,7 +182,10 @@ class AwsInstanceReader:
             fleet.runs.pop(name, None)
 
     def _all_tasks(self, cluster: str) -> dict[str, list[Mapping[str, Any]]] | None:
-        """Return a cluster's running tasks by service, or None if they exceed one page."""
+        """Return an ECS cluster's running tasks by service.
+
+        Returns None if ``ListTasks`` has more than one page of results.
+        """
         page = self.client("ecs").list_tasks(cluster=cluster)
         if page.get("nextToken"):
             return None

@@ -59,7 +59,10 @@ class AwsEnvironment(NamedTuple):
 
 
 def aws_environment_from(variables: Mapping[str, str]) -> AwsEnvironment | None:
-    """Return the environment that ``variables`` describe, or None outside our ECS tasks."""
+    """Read the AWS deployment's name, state table and build from environment variables.
+
+    Returns None if the name or the table is not set, as is the case outside the engine's ECS tasks.
+    """
     environment, table = variables.get("IC_ENVIRONMENT", ""), variables.get("IC_STATE_TABLE", "")
     if not environment or not table:
         return None
@@ -111,7 +114,7 @@ class MetricsPublisher:
             await asyncio.sleep(every_s if told else max(0.01, circuit.wait_s(self._now_s())))
 
     async def beat(self) -> bool:
-        """Write the current time and the engine's build to the state table. Return True on success."""
+        """Write a heartbeat with the time and the engine's build to DynamoDB. Return True on success."""
         item = {
             "key": {"S": HEARTBEAT_KEY},
             "at_ms": {"N": str(self._clock.unix_ms())},

@@ -9,10 +9,16 @@ from engine.core.io.files import PRIVATE, fsync_directory, replace_file
 
 
 class AppendFile:
-    """A file of records. After any failure, the next ``append`` first repairs what the failure left."""
+    """An append-only file of records.
+
+    If a write fails, the next ``append`` first removes the partly written record.
+    """
 
     def __init__(self, path: Path, end: int) -> None:
-        """Open the existing file at ``path`` and truncate it to ``end``, the end of its last complete record."""
+        """Open the existing file at ``path``, and truncate it to ``end`` bytes.
+
+        ``end`` is the offset at which its last complete record ends.
+        """
         self._path = path
         self._descriptor = os.open(path, os.O_WRONLY | os.O_APPEND)
         self._end = end
@@ -55,9 +61,9 @@ class AppendFile:
         self._reopen()
 
     def _reopen(self) -> None:
-        """Reopen the file if it was replaced, even by a replacement that failed after its rename.
+        """Reopen the file if ``replace`` has put a new file at its path, even if that call then failed.
 
-        Records written to the old descriptor would be lost.
+        Records written to the old file descriptor would be lost.
         """
         if not self._may_be_replaced:
             return

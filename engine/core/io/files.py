@@ -63,7 +63,10 @@ def replace_file(
 
 
 def open_to_group(socket: Path) -> None:
-    """Restrict ``socket`` to its owner, plus the directory's group if that group has write access."""
+    """Allow only the owner to use the Unix socket file ``socket``.
+
+    If the group of the socket's directory has write access there, allow that group too.
+    """
     folder = socket.parent.stat()
     shared = bool(folder.st_mode & stat.S_IWGRP)
     if shared:

@@ -1,4 +1,7 @@
-"""Reading of a whole response body with a size limit. A single ``read`` returns only what has arrived."""
+"""Reading of a whole HTTP response body, up to a size limit.
+
+A single ``read`` call is not enough, because it returns only the bytes that have arrived so far.
+"""
 
 from typing import Protocol
 

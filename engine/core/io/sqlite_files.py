@@ -28,7 +28,7 @@ def is_disk_error(error: BaseException) -> bool:
 
 
 def disk_error_message(path: Path, error: BaseException) -> str:
-    """Return the message for a file that could not be opened because of its disk."""
+    """Return the error message for an SQLite file whose disk is full or failing."""
     return f"{path}: cannot write the file: {error}. Free space on its disk or repair the disk, and keep the file."
 
 

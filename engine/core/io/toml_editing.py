@@ -16,7 +16,7 @@ Row = MutableMapping[str, Any]
 
 
 class EditableToml:
-    """A TOML text as one tomlkit document for each table header.
+    """An editable TOML file, split at its table headers into separate tomlkit documents.
 
     In a single document tomlkit would move all ``[[service]]`` tables together, away from their comments.
     """
@@ -37,7 +37,7 @@ class EditableToml:
         self._unchanged = self._plain()
 
     def rows(self, name: str) -> Iterator[Row]:
-        """Yield the tables of the top-level array ``name``, without subtables that have their own header."""
+        """Yield each ``[[name]]`` table of the file. Subtables with their own header are not included."""
         for section in self.sections:
             rows = section.get(name)
             if isinstance(rows, MutableSequence):
@@ -67,7 +67,10 @@ def add_key(table: Row, key: str, value: Item) -> None:
 
 
 def rename_key(table: Row, old: str, new: str) -> None:
-    """Rename a key without moving it. Only the text changes, so ``table`` cannot be edited afterwards."""
+    """Rename the key ``old`` of a TOML table to ``new``, keeping its position in the file.
+
+    Only the table's text output is updated, so ``table`` must not be edited afterwards.
+    """
     container = table.value if isinstance(table, Table | InlineTable) else table
     assert isinstance(container, Container)
     # tomlkit has no public way to rename. Removing and adding the key would move it to the end.
@@ -79,7 +82,10 @@ def rename_key(table: Row, old: str, new: str) -> None:
 
 
 def _sections(text: str) -> Iterator[str]:
-    """Split ``text`` before each table header, and before the comments and blank lines above it."""
+    """Split TOML text into one section per table header.
+
+    The comments and blank lines above a header belong to that header's section.
+    """
     lines = [f"{it}\n" for it in text.split("\n")]
     lines[-1] = lines[-1].removesuffix("\n")
     start = content_end = 0

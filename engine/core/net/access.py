@@ -1,4 +1,4 @@
-"""Access control for the stream: scoped and expiring tokens, host names and origins. No I/O.
+"""Access control for UI clients of the engine: tokens, host names and origins. No I/O.
 
 The root token in the data directory belongs to the instance's owner and grants full access. It can
 sign tokens for other users that have a narrower scope and expire. Their format is
@@ -97,13 +97,16 @@ def is_loopback(host: str) -> bool:
 
 
 def sign(root: str, grant: Grant) -> str:
-    """Return a token for ``grant``, signed with the ``root`` token."""
+    """Return an access token that carries the permissions in ``grant``, signed with the root token."""
     claims = msgspec.json.encode(grant)
     return f"v1.{_b64(claims)}.{_b64(_mac(root, claims))}"
 
 
 def check(root: str, shown: str, now_ms: int) -> Grant | None:
-    """Verify the token ``shown`` and return its grant, or None if it is invalid or expired."""
+    """Verify the access token ``shown`` against the root token, and return the permissions it grants.
+
+    Returns None if the token is invalid or expired.
+    """
     if hmac.compare_digest(shown.encode(errors="replace"), root.encode()):
         return Grant(AccessScope.ADMIN)
     if len(shown) > MAX_TOKEN or shown.count(".") != 2:
@@ -123,7 +126,10 @@ def check(root: str, shown: str, now_ms: int) -> Grant | None:
 
 
 def presented_token(authorization: list[str], offered: list[str]) -> str | None:
-    """Return the token from a handshake's header or subprotocols, or None unless there is exactly one."""
+    """Return the bearer token from a WebSocket handshake, or None unless there is exactly one.
+
+    The token may be in an ``Authorization`` header or in one of the ``offered`` subprotocols.
+    """
     shown = [
         value.partition(" ")[2].strip()
         for value in authorization

@@ -1,4 +1,4 @@
-"""The stream's root bearer token: 256 random bits in a file that only its owner can read."""
+"""The root bearer token for UI clients: 256 random bits in a file that only its owner can read."""
 
 import os
 import secrets
@@ -33,7 +33,10 @@ def load_or_create_token(path: Path) -> str:
 
 
 def read_token(path: Path, *, is_ours: bool = True) -> str:
-    """Read the token in an existing file. Unless ``is_ours``, the token has no minimum length.
+    """Read a bearer token from an existing file.
+
+    ``is_ours`` means that this program generated the token, which must then have at least
+    ``TOKEN_BYTES`` characters.
 
     Raises:
         Malformed: The file is missing, is readable by other users or contains no token.

@@ -35,7 +35,7 @@ def read_child_config(path: Path, kind: type[ConfigT]) -> ConfigT:
 
 
 def read_secret_file(path: Path, called: str, *, may_be_missing: bool = False) -> str:
-    """Read the secret in ``path``. Error messages refer to it as ``called``.
+    """Read the secret in the file ``path``. ``called`` is the secret's name in error messages.
 
     Raises:
         Malformed: The file is readable by other users, or cannot be read.

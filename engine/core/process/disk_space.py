@@ -37,7 +37,10 @@ class RetriedWrites:
         self._failed: dict[str, Callable[[], None]] = {}
 
     def write(self, name: str, writing: Callable[[], None]) -> None:
-        """Call ``writing`` now, and again later if it fails. It replaces a failed write of the same ``name``."""
+        """Run the file write ``writing`` now, and schedule a retry if it fails.
+
+        ``name`` identifies the file. A pending retry for the same file is dropped.
+        """
         try:
             writing()
         except OSError as error:
@@ -84,7 +87,10 @@ class DiskSpaceGuard:
         await self.finish(writing)
 
     async def finish(self, writing: Callable[[], None]) -> None:
-        """Call ``writing`` at once, which may use the reserved space, and retry while the disk is full."""
+        """Run the write ``writing`` without first checking for free space, and retry while the disk is full.
+
+        This lets work in progress use the last ``MIN_FREE_BYTES`` of the disk.
+        """
         while True:
             try:
                 writing()

@@ -45,7 +45,11 @@ class ForkedProcess:
     """A child of a fork server, with the same interface as an ``asyncio.subprocess`` process."""
 
     def __init__(self, told: int, stdin: int) -> None:
-        """Read the child's PID and exit code from the pipe ``told``. ``stdin`` writes to its standard input."""
+        """Wrap a forked child process, given two file descriptors.
+
+        ``told`` is the pipe on which the fork server reports the child's PID and exit code.
+        ``stdin`` is the pipe to the child's standard input.
+        """
         loop = asyncio.get_running_loop()
         self.pid = 0
         self.stdin = os.fdopen(stdin, "wb", buffering=0)
@@ -89,7 +93,7 @@ class ForkedProcess:
 
 
 class ForkServer:
-    """The owner's handle on one fork server."""
+    """Launches a helper process with modules already imported, and has it fork child processes."""
 
     def __init__(self, *modules: str) -> None:
         """Prepare a server that imports ``modules``. It is launched on the first call to ``start``."""
@@ -182,7 +186,10 @@ def main() -> None:
 
 
 def _serve(owner: socket.socket) -> tuple[str, list[str]]:
-    """Fork on request until the owner exits. In each child, return its working directory and arguments."""
+    """Fork a child for each request on the socket ``owner``, until that socket is closed.
+
+    This function returns only in a child, with the child's working directory and arguments.
+    """
     me = os.getpid()
     selector = selectors.DefaultSelector()
     selector.register(owner, selectors.EVENT_READ)

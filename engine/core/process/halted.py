@@ -12,7 +12,11 @@ MAX_PROCESSES = 256
 
 
 def is_halted(first: int, proc: Path = PROC) -> bool:
-    """Check whether all leaf processes of the tree at ``first`` are stopped. Parents are assumed to just wait."""
+    """Check whether the process with the PID ``first`` is suspended by a signal such as SIGSTOP.
+
+    If it has descendants, those without children must all be suspended. Their parents are assumed
+    to be only waiting.
+    """
     workers = [pid for pid, is_parent in tree_of(first, proc) if not is_parent]
     return bool(workers) and all(is_stopped(it, proc) for it in workers)
 
@@ -30,7 +34,7 @@ def is_stopped(pid: int, proc: Path = PROC) -> bool:
 def tree_of(
     first: int, proc: Path = PROC, limit: int = MAX_PROCESSES
 ) -> Iterator[tuple[int, bool]]:
-    """Yield a process and its descendants, each with whether it has children."""
+    """Yield (PID, has children) for the process with the PID ``first`` and each of its descendants."""
     rest = [first]
     for _ in range(limit):
         if not rest:

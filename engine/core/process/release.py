@@ -24,7 +24,10 @@ def release_on_disk() -> str:
 
 @cache
 def release_running() -> str:
-    """Return the source digest from the first call, which is made when the process starts."""
+    """Return the hash of the source code that this process was started with.
+
+    The hash is cached by the first call, which is made at startup.
+    """
     return release_on_disk()
 
 
@@ -40,7 +43,10 @@ def request_restart() -> None:
 
 
 def restart_if_requested() -> None:
-    """If a restart was requested, exec the release on disk with the same PID, arguments and parent."""
+    """If a restart was requested, replace this process with the version that is now installed.
+
+    The process keeps its PID, arguments and parent.
+    """
     if _restart_requested:
         _reexec()
 

@@ -22,9 +22,10 @@ ConnectionHandler = Callable[
 async def serve_socket(
     path: Path, attend: ConnectionHandler, limit: int = MAX_LINE_BYTES, *, shared: bool = False
 ) -> AsyncGenerator[None]:
-    """Serve the Unix socket ``path`` with ``attend`` within this context, and disconnect clients on exit.
+    """Listen on the Unix socket ``path`` within this context, and disconnect all clients on exit.
 
-    Only the socket's owner can connect. ``shared`` also admits the group that shares its directory.
+    ``attend`` handles each connection. Only the socket's owner can connect. With ``shared``, the
+    group of the socket's directory can too, if it has write access there.
     """
     callers: set[asyncio.Task[None]] = set()
 
@@ -68,7 +69,10 @@ async def call_socket(
 async def run_until_disconnect(
     work: Coroutine[None, None, object], leaving: Coroutine[None, None, object]
 ) -> None:
-    """Run ``work`` until it finishes or ``leaving`` reports a disconnect. Re-raise any error from ``work``."""
+    """Run the coroutine ``work`` until it finishes or the client disconnects.
+
+    ``leaving`` is a coroutine that returns when the client disconnects. An error from ``work`` is re-raised.
+    """
     tasks = asyncio.create_task(work), asyncio.create_task(leaving)
     try:
         await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

@@ -75,7 +75,10 @@ class Supervisor:
         on_change: Callable[[list[ProcessState]], None],
         forks: ForkServer | None = None,
     ) -> None:
-        """Call ``on_change`` on every start and exit. Use ``forks`` to start children with our own interpreter."""
+        """Create a supervisor that calls ``on_change`` whenever a child process starts or exits.
+
+        If the fork server ``forks`` is given, it is used to start children that run this Python interpreter.
+        """
         self._clock = clock
         self._on_change = on_change
         self._forks = forks
@@ -187,7 +190,7 @@ async def end(process: asyncio.subprocess.Process | ForkedProcess | None) -> Non
 
 
 def write_states(states: list[ProcessState], path: Path) -> None:
-    """Atomically write ``states`` as JSON."""
+    """Atomically write the status of the supervised processes to ``path`` as JSON."""
     replace_file(path, msgspec.json.encode(states))
 
 

@@ -36,7 +36,10 @@ class AnomalyScorer:
         """Number of invalid samples. They score 0 and are not learnt."""
 
     def score(self, value: float) -> float:
-        """Learn ``value`` and return its anomaly score, from 0 (normal) to 15, as -log10 of a probability."""
+        """Add the sample ``value`` to the signal's history and return its anomaly score.
+
+        The score is -log10 of a probability, from 0 (normal) to 15.
+        """
         if not is_sample(value):
             self.gaps += 1
             return 0.0
@@ -56,10 +59,10 @@ class AnomalyScorer:
 
 
 class PeakScoreFilter:
-    """Passes a score only when an anomaly begins or gets worse, and suppresses it while the anomaly lasts.
+    """Filter that keeps an anomaly score only when an anomaly begins or gets worse.
 
-    A score passes if it exceeds all recent scores. The recent window is a fraction of the whole
-    history, so after a month of monitoring, repeats are suppressed for about a day.
+    A score is kept if it exceeds all scores in the most recent 3 % of the samples. After a month of
+    monitoring, repeats are thus suppressed for about a day.
     """
 
     RECENT_SHARE = 0.03

@@ -1,8 +1,9 @@
-"""A signal's baseline: its range of values in each context, and how rarely it left that range. No I/O.
+"""A signal's baseline: the range of values seen so far in each context. No I/O.
 
-A context is a number, such as the signal's previous level or the phase of its season. Only the
-range of values is stored for each. The distance outside the range is not modelled, because that
-needs a scale, and a scale tuned for one system is wrong for the next.
+A context is a number that describes the circumstances, such as the signal's previous level or the
+position in its daily cycle. The baseline also counts how rarely a value fell outside its range. The
+distance outside the range is not modelled, because that needs a scale, and a scale tuned for one
+system is wrong for the next.
 """
 
 from math import log10
@@ -12,16 +13,18 @@ STEP = 0.2
 
 
 class Baseline:
-    """The range of a signal's values in each context seen so far."""
+    """The range of values that a signal has had in each context, such as each hour of the day."""
 
     def __init__(self) -> None:
         self._known: dict[float, tuple[float, float]] = {}
         self._seen = self._new = 0
 
     def surprise(self, situation: float, place: float) -> float:
-        """Learn the value ``place`` and return its novelty score, which is 0 inside the known range.
+        """Add a sample to the baseline and return how unusual it is.
 
-        Outside the range, the score is -log10 of the fraction of samples that were outside so far.
+        ``place`` is the normalized value, and ``situation`` is the context in which it occurred.
+        The score is 0 inside the range known for that context. Outside, it is -log10 of the
+        fraction of all samples that were outside their range.
         """
         self._seen += 1
         known = self._known.get(situation)

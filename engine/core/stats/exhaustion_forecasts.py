@@ -50,7 +50,7 @@ class ExhaustionForecast:
 
 
 class _TrackedResource:
-    """One signal's forecaster, recent samples and active forecast."""
+    """The recent usage samples and the exhaustion forecast of one resource of one service."""
 
     def __init__(self) -> None:
         self.runway = TimeToLimitForecaster(1.0, is_above=True)
@@ -72,7 +72,10 @@ class _TrackedResource:
             self._look_back(share)
 
     def _look_back(self, share: float) -> None:
-        """Erase the rise from the history if the signal has dropped back."""
+        """Cancel the exhaustion forecast if the usage ``share`` has fallen back towards its usual level.
+
+        The samples of the rise are also erased from the history, so that the same leak is detected again.
+        """
         standing = self.standing
         assert standing is not None
         climbed = standing.share - standing.usual_share
@@ -86,7 +89,7 @@ class _TrackedResource:
             self.runway.step(at_s, earlier)
 
     def stands(self, now_s: float) -> bool:
-        """Check whether the forecast is still active."""
+        """Check whether the resource has an exhaustion forecast that has not expired at ``now_s``."""
         if self.standing is None or self.unsaid > MAX_UNCONFIRMED_SAMPLES:
             return False
         (first_s, _), (last_s, _) = self.past[0], self.past[-1]
@@ -103,7 +106,10 @@ class ExhaustionForecaster:
         """Number of samples dropped because they were invalid or exceeded ``MAX_WATCHED`` signals."""
 
     def add(self, at_s: float, service: str, kind: str, share: float) -> bool:
-        """Add the fraction (0 to 1) of a resource that ``service`` uses. Return False if it is dropped."""
+        """Add a sample of how much of the resource ``kind`` a service uses, as a fraction of its limit.
+
+        Returns False if the sample is dropped because it is invalid or too many resources are tracked.
+        """
         watched = self._watched.get((service, kind))
         # This form of the comparison also rejects NaN.
         if not 0.0 <= share <= MAX_SHARE:

@@ -21,7 +21,7 @@ class NormalRange:
 
     @property
     def is_known(self) -> bool:
-        """Whether the warm-up is complete."""
+        """Whether enough samples (``WARM_UP``) have been seen to estimate the normal range."""
         return self._seen >= WARM_UP
 
     def learn(self, value: float) -> None:
@@ -46,5 +46,8 @@ class NormalRange:
         self.width = max(least, width)
 
     def place(self, value: float) -> float:
-        """Normalize ``value`` to range widths above the low quantile, compressing outliers logarithmically."""
+        """Rescale ``value`` so that the signal's normal range runs from 0 to about 1.
+
+        Values far outside that range are compressed logarithmically.
+        """
         return asinh((value - self._low) / self.width / _COMPRESSION) * _COMPRESSION

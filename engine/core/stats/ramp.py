@@ -1,9 +1,9 @@
-"""Fitting of a ramp: when a signal left a constant level, and how steeply. No I/O.
+"""Detection of a ramp: a steady trend in a signal that was constant before. No I/O.
 
-The history is split at each age on a geometric grid into a constant followed by a straight line.
-The split with the least squared error is the start of the ramp (two-phase regression, Hinkley
-1969). With running sums each split takes a few additions, so all of them cost one small numpy
-operation.
+For each of several candidate start times, spaced geometrically, the history is fitted with a
+constant followed by a straight line. The start time with the least squared error wins (two-phase
+regression, Hinkley 1969). With running sums each candidate takes a few additions, so all of them
+cost one small numpy operation.
 """
 
 from dataclasses import dataclass
@@ -23,7 +23,10 @@ _CAPACITY = 2_048
 
 @dataclass(frozen=True, slots=True)
 class Ramp:
-    """A fitted constant level followed by a line. Values are in the signal's unit, and times in samples."""
+    """A trend fitted to a signal: a constant level followed by a straight line.
+
+    Values are in the signal's unit, and times are counted in samples.
+    """
 
     age: int
     usual: float
@@ -45,7 +48,7 @@ class Ramp:
 
 
 class RampFitter:
-    """Fits ramps to one signal's recent history, using running sums."""
+    """Finds where a signal's recent history changes from a constant level to a linear trend."""
 
     def __init__(self) -> None:
         self._values = np.zeros(_CAPACITY)
@@ -83,25 +86,31 @@ class RampFitter:
         return max(0, self._count - 1 - HISTORY_SAMPLES)
 
     def is_lowest(self) -> bool:
-        """Check whether the mean of the last four samples is lower than every older such mean."""
+        """Check whether the signal is at a new low, comparing moving averages of four samples."""
         older = self._smooth[self._first : self._count - 12]
         return bool(len(older)) and bool(self._smooth[self._count - 1] < older.min())
 
     def turned_back(self, age: int) -> float:
-        """Return how far the four-sample mean has risen above its minimum in the last ``age`` samples."""
+        """Return how far the signal has rebounded from its lowest point in the last ``age`` samples.
+
+        The signal is smoothed with a moving average of four samples.
+        """
         since = self._smooth[self._count - 1 - age : self._count]
         return float(since[-1] - since.min())
 
     def before(self, age: int) -> NDArray[np.float64]:
-        """Return the samples before a ramp that began ``age`` samples ago."""
+        """Return the samples from before a trend that began ``age`` samples ago."""
         return self._values[self._first : self._count - age]
 
     def since(self, age: int) -> NDArray[np.float64]:
-        """Return the samples of a ramp that began ``age`` samples ago."""
+        """Return the samples since the start of a trend that began ``age`` samples ago."""
         return self._values[self._count - 1 - age : self._count]
 
     def falling(self) -> Ramp | None:
-        """Return the best-fitting ramp if it slopes down, or else None."""
+        """Fit a constant level followed by a linear trend to the signal's history.
+
+        Returns the best fit if its trend is downward, otherwise None.
+        """
         last, first = self._count - 1, self._first
         least_before = np.maximum(WARM_UP, MIN_BEFORE_SHARE * AGES)
         ages = AGES[AGES + least_before <= last - first]
@@ -134,7 +143,10 @@ class RampFitter:
     def _lines(
         self, begins: NDArray[np.int64], end: int
     ) -> tuple[NDArray[np.float64], NDArray[np.float64], NDArray[np.float64]]:
-        """Fit lines from each of ``begins`` to ``end``. Return their slopes, midpoints and squared errors."""
+        """Fit a straight line to the samples from each index in ``begins`` to the index ``end``.
+
+        Returns the lines' slopes, their values at the midpoint and their squared errors.
+        """
         count = end - begins + 1.0
         total, crossed, squares = (row[end + 1] - row[begins] for row in self._sums)
         middle = total / count
@@ -146,7 +158,7 @@ class RampFitter:
     def _levels(
         self, begin: int, ends: NDArray[np.int64]
     ) -> tuple[NDArray[np.float64], NDArray[np.float64]]:
-        """Fit constants from ``begin`` up to each of ``ends``. Return their means and squared errors."""
+        """Return the mean and the squared error of the samples from ``begin`` to each index in ``ends``."""
         count = ends - begin
         mean = (self._sums[0, ends] - self._sums[0, begin]) / count
         squares = self._sums[2, ends] - self._sums[2, begin]

@@ -22,7 +22,7 @@ SILENCE_SPREAD = 8.0
 
 
 class IntervalCount(NamedTuple):
-    """The bad and total counts between two consecutive polls."""
+    """The number of bad (failed or slow) requests and of all requests between two polls."""
 
     begin_ms: int
     end_ms: int
@@ -31,14 +31,18 @@ class IntervalCount(NamedTuple):
 
 
 class StallGuard(NamedTuple):
-    """How many intervals must be bad, and how many of the worst are ignored, to rule out a single stall."""
+    """Thresholds that keep one brief stall of the machine from being reported as an anomaly.
+
+    At least ``least_steps`` polling intervals must have bad requests, and the ``worst_left_out``
+    worst intervals are ignored.
+    """
 
     least_steps: int
     worst_left_out: int
 
 
 class RatioAnomaly(NamedTuple):
-    """The score of a ratio: the probability of an anomaly in thousandths, and the counts behind it."""
+    """The probability, in thousandths, that a ratio of bad requests is abnormal, with its counts."""
 
     permille: int = 0
     bad: int = 0
@@ -52,9 +56,17 @@ def score_ratio(
     guard: StallGuard,
     now_ms: int,
 ) -> RatioAnomaly:
-    """Return the highest score of all windows. It is empty if too few intervals are bad, or none recently.
+    """Return how likely it is that the ratio of bad requests has risen above its baseline.
 
-    ``tallies`` must cover the ``SPANS_MS[-1]`` before ``now_ms``, oldest first.
+    The ratio is scored over each time window in ``SPANS_MS``, and the highest score is returned.
+    The score is 0 if too few intervals had bad requests, or none did recently.
+
+    Args:
+        tallies: Request counts per polling interval, oldest first. They must cover the longest window.
+        habit_share: The baseline ratio of bad requests.
+        habit_weight: The number of requests on which the baseline is based.
+        guard: The thresholds that rule out a single stall.
+        now_ms: The time at which the windows end.
     """
     bad_at = [tally.end_ms for tally in tallies if tally.bad]
     if len(bad_at) < guard.least_steps or bad_at[-1] < now_ms - SPANS_MS[0]:
@@ -75,9 +87,10 @@ def score_ratio(
 
 
 def silence_permille(expected: float) -> int:
-    """Return the probability, in thousandths, that seeing none of ``expected`` events is an anomaly.
+    """Return the probability, in thousandths, that it is an anomaly if no events arrive.
 
-    Arrivals are modelled as Poisson with a varying rate (Gamma with shape ``SILENCE_SPREAD``).
+    ``expected`` is the number of events that would normally have arrived. Arrivals are modelled as
+    Poisson with a varying rate (Gamma with shape ``SILENCE_SPREAD``).
     """
     if expected <= 0:
         return permille_from_log_odds(PRIOR_LOG_ODDS)
@@ -94,9 +107,9 @@ def permille_from_log_odds(log_odds: float) -> int:
 def is_significantly_greater(
     bad: int, total: int, than_bad: int, than_total: int, margin: float
 ) -> bool:
-    """Check whether one ratio exceeds another by ``margin`` at 99 % confidence.
+    """Check whether ``bad / total`` exceeds ``than_bad / than_total`` by more than ``margin``.
 
-    It uses a smoothed normal approximation.
+    The test uses a smoothed normal approximation at 99 % confidence.
     """
     if total <= 0 or than_total <= 0:
         return False

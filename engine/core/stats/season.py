@@ -28,7 +28,10 @@ _MIN_SEASON_SAMPLES = 3
 
 
 def season_of(past: NDArray[np.float64]) -> int:
-    """Return the period of ``past`` in samples, or 0 if no pattern repeats three times."""
+    """Return the length, in samples, of the repeating cycle in the time series ``past``.
+
+    Returns 0 if no pattern repeats at least three times.
+    """
     length = len(past)
     in_order = np.sort(past)
     low, high = in_order[length // 50], in_order[-1 - length // 50]
@@ -61,7 +64,10 @@ def _peaks(values: NDArray[np.float64], least: float) -> NDArray[np.bool_]:
 
 
 class SeasonalBaseline:
-    """One signal's history, with baselines of its value and its moving average for each phase."""
+    """A baseline for a signal with a repeating cycle, such as daily traffic.
+
+    For each part of the cycle, it holds the usual range of the value and of its moving average.
+    """
 
     def __init__(self) -> None:
         self._past: deque[float] = deque(maxlen=HISTORY_SAMPLES)
@@ -73,15 +79,19 @@ class SeasonalBaseline:
         """The period in samples, or 0 while none is known."""
 
     def surprise(self, place: float) -> float:
-        """Learn the value ``place`` and return its log10 novelty score for this phase. 0 without a period."""
+        """Add the normalized sample ``place``, and return how unusual it is for this part of the cycle.
+
+        The score is on a log10 scale. It is 0 if no cycle has been detected in the signal.
+        """
         self._keep(place)
         return self._learn(self._seen, place) if self.length else 0.0
 
     def outside(self, value: float) -> float:
-        """Return how far ``value`` is outside its phase's range in recent periods. 0 inside or without a period.
+        """Return how far ``value`` is outside the range seen at the same point of recent cycles.
 
-        Unused, and kept only because it was released. Do not pass one signal to both this method
-        and ``surprise``.
+        Returns 0 inside that range or if no cycle has been detected. This method is unused, and
+        kept only because it was released. Do not pass one signal to both this method and
+        ``surprise``.
         """
         past = np.array(self._past)
         self._keep(value)
@@ -93,7 +103,10 @@ class SeasonalBaseline:
         return max(value - float(around.max()), float(around.min()) - value, 0.0)
 
     def _keep(self, place: float) -> None:
-        """Add a value to the history, after searching for the period if that is due."""
+        """Add a sample to the history.
+
+        Each time the number of samples has doubled, the length of the signal's cycle is estimated again.
+        """
         if self._seen >= self._look_at:
             self._look_at *= 2
             self._look()
@@ -101,7 +114,7 @@ class SeasonalBaseline:
         self._seen += 1
 
     def _look(self) -> None:
-        """Search for the period. If it has changed, learn the phase baselines again from the history."""
+        """Estimate the length of the signal's cycle. If it changed, rebuild the baselines from the history."""
         length = season_of(np.array(self._past))
         if length == self.length:
             return

@@ -1,10 +1,10 @@
 """Forecast of whether and when a signal will reach its limit. No I/O.
 
-The forecaster tracks the headroom, which is the distance to an upper or lower limit, and
-extrapolates a ramp (``engine.core.stats.ramp``). It warns only if the ramp starts from an observed
-level and falls below that level's minimum, so seasons, sawtooth patterns and log rotation cause no
-warnings. The ramp must not be a step, must last several samples and must not have reversed. It is
-not extrapolated much further than its own age.
+The forecaster tracks the headroom, which is the distance to an upper or lower limit. It looks for a
+ramp, a steady fall in headroom after a constant level (``engine.core.stats.ramp``), and
+extrapolates it. It warns only if the headroom falls below its earlier minimum, so daily cycles,
+sawtooth patterns and log rotation cause no warnings. The ramp must not be a step, must last several
+samples and must not have reversed. It is not extrapolated much further than its own age.
 
 A slowing ramp is modelled as an exponential through its two halves (Gardner & McKenzie's damped
 trend, 1985), which may level off before the limit. An accelerating ramp may be a burst that ends
@@ -78,7 +78,10 @@ class TimeToLimitForecaster:
         self._seen = 0
 
     def step(self, at_s: float, value: float) -> LimitCrossing | None:
-        """Add a sample. Return the crossing to warn about, or None if there is no confirmed trend."""
+        """Add a sample, and return an estimate of when the signal will reach its limit.
+
+        Returns None unless there is a confirmed trend towards the limit.
+        """
         if not is_sample(value):
             return None
         headroom = self._sign * (self._limit - value)
@@ -101,7 +104,10 @@ class TimeToLimitForecaster:
         return self._crossing(ramp, left)
 
     def _believed(self, ramp: Ramp) -> float | None:
-        """Return the samples until the limit if the ramp is confirmed, or else None."""
+        """Return the number of samples until the trend ``ramp`` reaches the limit.
+
+        Returns None if the trend is not yet reliable enough for a warning.
+        """
         bend = _bend(ramp)
         left = _samples_left(ramp, bend)
         if left is None or left < MIN_SAMPLES_LEFT:
@@ -115,7 +121,7 @@ class TimeToLimitForecaster:
         return left if _is_close(ramp, bend) or self._shown >= PERSISTENCE else None
 
     def _is_news(self, ramp: Ramp) -> bool:
-        """Check whether the ramp is gradual, fits well and leads to values that the signal never had before."""
+        """Check whether the trend ``ramp`` is gradual, fits the data and reaches values not seen before."""
         consumed = ramp.usual - ramp.end
         if ramp.explained < MIN_EXPLAINED or consumed <= 0.0:
             return False
@@ -145,14 +151,17 @@ class TimeToLimitForecaster:
 
 
 def _bend(ramp: Ramp) -> float:
-    """Return the natural log of the ratio of the later half's slope to the earlier half's."""
+    """Return how much a trend is speeding up (positive) or slowing down (negative).
+
+    The value is ln(slope of the trend's second half / slope of its first half).
+    """
     if ramp.early_slope >= 0.0:
         return 3.0
     return log(min(max(ramp.late_slope / ramp.early_slope, 0.05), 20.0))
 
 
 def _samples_left(ramp: Ramp, bend: float) -> float | None:
-    """Return the samples until the headroom is used up, or None if the trend levels off first."""
+    """Return the number of samples until the trend reaches the limit, or None if it levels off first."""
     half = ramp.age // 2
     headroom = max(_end(ramp, bend), 1e-9 * abs(ramp.usual))
     if -SLOWING_BEND <= bend <= ACCELERATING_BEND:
@@ -168,7 +177,10 @@ def _samples_left(ramp: Ramp, bend: float) -> float | None:
 
 
 def _end(ramp: Ramp, bend: float) -> float:
-    """Return the fitted current headroom, without the noise of the newest sample."""
+    """Return the signal's current distance from its limit according to the fitted trend.
+
+    Unlike the newest sample, this value is free of noise.
+    """
     return ramp.end if -SLOWING_BEND <= bend <= SLOWING_BEND else ramp.bent_end
 
 
@@ -178,7 +190,11 @@ def _is_close(ramp: Ramp, bend: float) -> bool:
 
 
 def _is_near(ramp: Ramp, bend: float, left: float) -> bool:
-    """Check whether the limit is within the distance to which this ramp may be extrapolated."""
+    """Check whether the trend will reach the limit soon enough for the forecast to be trusted.
+
+    ``left`` is the forecast number of samples until the limit. A trend is not extrapolated much
+    further than it has lasted.
+    """
     if bend > ACCELERATING_BEND:
         return _is_close(ramp, bend)
     trust = MAX_EXTRAPOLATION * (exp(bend) if bend < -SLOWING_BEND else 1.0)

@@ -5,7 +5,10 @@ from engine.core.types.names import Grown, ServiceName, Value
 
 
 class SignalId(Value, frozen=True):
-    """Identifier of one metric series: of a service, or of the calls from ``caller`` to that service."""
+    """Identifier of one metric of a service.
+
+    If ``caller`` is set, the metric covers only the calls from that caller to the service.
+    """
 
     service: ServiceName
     kind: SignalKind
@@ -26,7 +29,7 @@ class Anomaly(Value, frozen=True):
 
 
 class HypothesisEvidence(Value, frozen=True):
-    """One piece of evidence for or against a hypothesis: a signal, a change or a log template."""
+    """One piece of evidence for or against a suspected root cause: a metric, change or log template."""
 
     signal: SignalId
     weight_permille: int
@@ -45,7 +48,11 @@ class Hypothesis(Value, frozen=True):
 
 
 class InstanceId(Value, frozen=True):
-    """Identifier of one process instance of a service, which an action names as its precondition."""
+    """Identifier of one process instance of a service.
+
+    A remediation action names the instance that it targets, and runs only if that instance is still
+    the current one.
+    """
 
     pid: int
     """The process ID or, for a container, pod or unit, a 48-bit number derived from its own ID.
@@ -62,7 +69,10 @@ class InstanceId(Value, frozen=True):
 
 
 class SymptomSource(Grown, frozen=True):
-    """A telemetry source that showed an agent a failure, and so must also confirm the recovery."""
+    """A telemetry source in which an agent saw a failure.
+
+    The same source must later confirm the recovery.
+    """
 
     SINCE = 3
     kind: SourceKind
@@ -72,7 +82,7 @@ class SymptomSource(Grown, frozen=True):
 
 
 class RecordedFact(Grown, frozen=True):
-    """One named item of an informational record: a text, a number or both."""
+    """A named text or number in a ``FactsRecorded`` ledger record."""
 
     SINCE = 3
     name: str

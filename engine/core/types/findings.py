@@ -83,7 +83,11 @@ class PlanAssessed(Value, frozen=True, tag="assessed"):
 
 
 class CertificateSigned(Value, frozen=True, tag="certified"):
-    """An agent's signature over the ``CertificateBody`` that its own state machine computed."""
+    """An agent's signature that authorizes a decided remediation plan.
+
+    A quorum of these signatures forms the plan's certificate. Each agent signs the
+    ``CertificateBody`` that its own state machine computed.
+    """
 
     incident: IncidentKey
     proposal: Digest
@@ -103,7 +107,7 @@ class SloProbeReported(Value, frozen=True, tag="probed"):
 
 
 class StepExecuted(Value, frozen=True, tag="acted"):
-    """The actuator's report of the outcome of one step of a certified plan."""
+    """The actuator's report of the outcome of one step of an authorized remediation plan."""
 
     certificate: Digest
     """SHA-256 of the encoded ``CertificateBody``."""
@@ -114,7 +118,7 @@ class StepExecuted(Value, frozen=True, tag="acted"):
 
 
 class UndoStepExecuted(Value, frozen=True, tag="undone"):
-    """The actuator's report of the outcome of one step of a certified plan's undo."""
+    """The actuator's report of the outcome of one step in undoing a remediation plan."""
 
     certificate: Digest
     step: int
@@ -122,21 +126,21 @@ class UndoStepExecuted(Value, frozen=True, tag="undone"):
 
 
 class IncidentWorsened(Value, frozen=True, tag="worse"):
-    """An agent's report that its telemetry since the action is worse than before the action."""
+    """An agent's report that its telemetry is worse after a remediation action than before it."""
 
     incident: IncidentKey
     attempt: int
 
 
 class IncidentRecovered(Value, frozen=True, tag="recovered"):
-    """An agent's report that its telemetry since the action is back to the baseline."""
+    """An agent's report that its telemetry has returned to normal after a remediation action."""
 
     incident: IncidentKey
     attempt: int
 
 
 class StepTimedOut(Value, frozen=True, tag="elapsed"):
-    """An agent's report that an incident step has timed out by its own monotonic clock."""
+    """An agent's report that a stage of handling an incident has timed out, by the agent's clock."""
 
     incident: IncidentKey
     attempt: int
@@ -156,7 +160,7 @@ class EquivocationProven(Value, frozen=True, tag="convicted"):
 
 
 class ServiceDiscovered(Grown, frozen=True, tag="sighted"):
-    """An agent's report of a service that the orchestrator runs but the current fleet does not list."""
+    """An agent's report of a service that the orchestrator runs but that is not monitored yet."""
 
     service: ServiceName
     """The name that the service would have in the fleet."""
@@ -175,14 +179,20 @@ class CommandExpired(Grown, frozen=True, tag="lapsed"):
 
 
 class StateDigestReported(Grown, frozen=True, tag="summed"):
-    """An agent's digest of the state machine's state after an entry. A quorum of them proves that state."""
+    """An agent's hash of its replicated state after applying the ledger entry ``number``.
+
+    Matching hashes from a quorum of agents prove that state.
+    """
 
     number: int
     state: Digest
 
 
 class StepFailureExplained(Grown, frozen=True, tag="explained"):
-    """The actuator's free-text reason why a step was not done. It precedes the step's outcome report."""
+    """The actuator's free-text reason why a step of a remediation plan was not carried out.
+
+    It is submitted before the report of the step's outcome.
+    """
 
     certificate: Digest
     step: int
@@ -194,7 +204,10 @@ class StepFailureExplained(Grown, frozen=True, tag="explained"):
 
 
 class SymptomSourcesCited(Grown, frozen=True, tag="cited"):
-    """An agent's list of the sources that show the failure. The incident stays open until they clear."""
+    """An agent's list of the telemetry sources that show an incident's failure.
+
+    The incident stays open until these sources are healthy again.
+    """
 
     SINCE = 3
     incident: IncidentKey
@@ -202,7 +215,7 @@ class SymptomSourcesCited(Grown, frozen=True, tag="cited"):
 
 
 class SymptomSourcesCleared(Grown, frozen=True, tag="cleared"):
-    """An agent's report that these sources have been healthy since they last showed the failure."""
+    """An agent's report that telemetry sources that showed an incident's failure are healthy again."""
 
     SINCE = 3
     incident: IncidentKey
@@ -210,7 +223,7 @@ class SymptomSourcesCleared(Grown, frozen=True, tag="cleared"):
 
 
 class RecoveryPrecededAction(Grown, frozen=True, tag="eased"):
-    """An agent's report that recovery began before the action, so the action did not cause it."""
+    """An agent's report that recovery began before the remediation action and was not caused by it."""
 
     SINCE = 3
     incident: IncidentKey
@@ -218,7 +231,10 @@ class RecoveryPrecededAction(Grown, frozen=True, tag="eased"):
 
 
 class PlanOutdated(Grown, frozen=True, tag="outdated"):
-    """An agent's report that a plan's target no longer exists, or that the plan expired in a freeze."""
+    """An agent's report that a remediation plan no longer applies.
+
+    Either the plan's target no longer exists, or the plan expired while automation was frozen.
+    """
 
     SINCE = 3
     incident: IncidentKey
@@ -240,7 +256,10 @@ class ServiceChangeObserved(Grown, frozen=True, tag="altered"):
 
 
 class ActedWhilePartitioned(Grown, frozen=True, tag="acted-alone"):
-    """An executor's report of an action taken under a standing permission while it was partitioned."""
+    """A report of a remediation that an executor ran on its own while cut off from the agents.
+
+    The action was permitted in advance for that case.
+    """
 
     SINCE = 3
     service: ServiceName
@@ -251,16 +270,17 @@ class ActedWhilePartitioned(Grown, frozen=True, tag="acted-alone"):
 
 
 class InvitationExpired(Grown, frozen=True, tag="expired"):
-    """An agent's report that an invitation has expired by its own clock."""
+    """An agent's report that an invitation to join has expired, by the agent's clock."""
 
     SINCE = 3
     name: AuthorId
 
 
 class FactsRecorded(Grown, frozen=True, tag="told"):
-    """An informational record that affects no decision, such as user impact or who was paged.
+    """A ledger record that is for information only, such as user impact or who was paged.
 
-    The set of kinds is open. A reader that does not know a kind displays its facts unchanged.
+    It affects no decision. New values of ``kind`` may be added, and a reader that does not know a
+    kind displays its named values unchanged.
     """
 
     SINCE = 3

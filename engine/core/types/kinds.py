@@ -153,7 +153,7 @@ _BOUNDED = frozenset(
 
 
 class RuntimeParameterKind(StrEnum):
-    """The runtime parameter of a service that an ``SetParameter`` action sets and that can be reverted."""
+    """The kinds of runtime parameter of a service that a ``SetParameter`` action can change."""
 
     SETTINGS = "settings"
     """The active configuration, identified by its name or digest."""
@@ -182,7 +182,7 @@ class OperatorRole(StrEnum):
 
 
 class ManualResolution(StrEnum):
-    """The reason with which an operator closed an incident manually."""
+    """The reason that an operator gave for closing an incident manually."""
 
     MENDED = "mended"
     FALSE_ALARM = "false-alarm"
@@ -234,7 +234,7 @@ class ChangeInitiator(StrEnum):
 
 
 class EnrolledRole(StrEnum):
-    """The role of a key holder that is not an agent, an operator or one of the engine's processes."""
+    """The role of an additional cluster member: an executor on a node, or an external monitor."""
 
     HANDS = "hands"
     """An executor, which carries out certified plans on the services of its own node."""

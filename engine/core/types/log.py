@@ -122,7 +122,7 @@ Operation = (
 class Submission(
     msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True
 ):
-    """Operations that an author submits for consensus ordering. The author signs its encoding."""
+    """A list of operations that an agent or another member signs and submits for the ledger."""
 
     cluster: Digest
     epoch: int

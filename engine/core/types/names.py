@@ -30,11 +30,11 @@ class Value(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
 
 
 class Grown(Value, frozen=True, omit_defaults=True):
-    """Base class of values that can gain new fields, because default values are not encoded.
+    """Base class of ledger values that may gain fields in later releases.
 
-    Adding a field with a default therefore keeps all stored encodings unchanged and canonical.
-    Never change a default, and never add a field to a released ``Value``. Put new content into a
-    new subclass of this class.
+    Default values are not encoded, so adding a field with a default keeps all stored encodings
+    unchanged and canonical. Never change a default, and never add a field to a released ``Value``.
+    Put new content into a new subclass of this class.
     """
 
     SINCE = 2

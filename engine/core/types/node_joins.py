@@ -8,7 +8,10 @@ from engine.core.types.names import AuthorId, CommandId, Grown
 
 
 class JoinTokenCreated(Grown, frozen=True, tag="join-token-created"):
-    """An operator's command that registers a key whose holders can add nodes, from the next epoch on."""
+    """An operator's command to register a reusable token with which nodes can join the swarm.
+
+    The token is a key pair. It is valid from the next epoch (version of the cluster configuration).
+    """
 
     SINCE = 4
     command: CommandId
@@ -25,7 +28,10 @@ class JoinTokenCreated(Grown, frozen=True, tag="join-token-created"):
 
 
 class NodeJoined(Grown, frozen=True, tag="node-joined"):
-    """A new node with its services, signed with a join token; takes effect with the next epoch."""
+    """A record that a new node has joined with its services, signed with a join token.
+
+    It takes effect in the next epoch (version of the cluster configuration).
+    """
 
     SINCE = 4
     token: AuthorId

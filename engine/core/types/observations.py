@@ -1,10 +1,10 @@
-"""Operations with which agents record times and user impact (log format 4). They affect no decision."""
+"""Ledger records of timestamps and user impact, added in log format 4. They affect no decision."""
 
 from engine.core.types.names import Grown, IncidentKey
 
 
 class EntryTime(Grown, frozen=True):
-    """The time of one ledger entry by one agent's clock."""
+    """The timestamp that one agent's clock gives to one ledger entry."""
 
     SINCE = 4
     entry: int
@@ -16,7 +16,7 @@ class EntryTime(Grown, frozen=True):
 
 
 class EntryTimes(Grown, frozen=True, tag="entry-times"):
-    """An agent's times for recent entries. Readers take the median over the agents."""
+    """An agent's timestamps for recent ledger entries. Readers use the median of all agents."""
 
     SINCE = 4
     times: tuple[EntryTime, ...]
@@ -25,7 +25,8 @@ class EntryTimes(Grown, frozen=True, tag="entry-times"):
 class ProbeRun(Grown, frozen=True):
     """Consecutive probes of a user-facing URL that had the same result.
 
-    Ages are measured with a monotonic clock, back from the entry that closed the incident.
+    The two ages are the times from the first and the last probe until the incident was closed, by a
+    monotonic clock.
     """
 
     SINCE = 4

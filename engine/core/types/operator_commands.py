@@ -149,7 +149,10 @@ class FleetReplaced(Grown, frozen=True, tag="arranged"):
 
 
 class RoleGranted(Grown, frozen=True, tag="appointed"):
-    """An operator's command to register or change a key and its role. It takes effect in the next epoch."""
+    """An operator's command to register another person's or the notifier's key, or change its role.
+
+    It takes effect in the next epoch (version of the cluster configuration).
+    """
 
     command: CommandId
     name: AuthorId
@@ -168,7 +171,10 @@ class KeyRevoked(Grown, frozen=True, tag="dismissed"):
 
 
 class CatalogueUpgraded(Grown, frozen=True, tag="upgraded"):
-    """An operator's command to upgrade the action catalogue and the log format, from the next epoch on."""
+    """An operator's command to upgrade the list of allowed remediation actions and the log format.
+
+    It takes effect in the next epoch (version of the cluster configuration).
+    """
 
     command: CommandId
     catalogue: bytes
@@ -191,7 +197,10 @@ class FleetEdited(Grown, frozen=True, tag="edited"):
 
 
 class MemberEnrolled(Grown, frozen=True, tag="enrolled"):
-    """An operator's command to register an executor's or external monitor's key, from the next epoch on."""
+    """An operator's command to register the key of an executor or an external monitor.
+
+    It takes effect in the next epoch (version of the cluster configuration).
+    """
 
     SINCE = 3
     command: CommandId
@@ -205,7 +214,10 @@ class MemberEnrolled(Grown, frozen=True, tag="enrolled"):
 
 
 class MemberMoved(Grown, frozen=True, tag="moved"):
-    """An operator's command that moves an agent, executor or monitor to a node, from the next epoch on."""
+    """An operator's command to move an agent, executor or external monitor to another node.
+
+    It takes effect in the next epoch (version of the cluster configuration).
+    """
 
     SINCE = 3
     command: CommandId
@@ -214,7 +226,10 @@ class MemberMoved(Grown, frozen=True, tag="moved"):
 
 
 class OperatorInvited(Grown, frozen=True, tag="invited"):
-    """An operator's command to register a one-time key, which the invitee can only swap for their own."""
+    """An operator's command to invite a new operator by registering a one-time key.
+
+    The invited person can use that key only to register a key of their own.
+    """
 
     SINCE = 3
     command: CommandId

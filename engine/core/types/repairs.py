@@ -13,7 +13,7 @@ class RestartService(Value, frozen=True, tag="restart-service"):
 
 
 class RollBack(Value, frozen=True, tag="roll-back"):
-    """Action that replaces the given process instance with an earlier release that ran before it."""
+    """Action that rolls a service back to an earlier release, replacing the given process instance."""
 
     service: ServiceName
     generation: InstanceId

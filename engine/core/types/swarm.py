@@ -1,4 +1,4 @@
-"""Status reports that agents send outside the consensus log. They are unverified and for display only."""
+"""Status reports that agents send for display only. They bypass consensus and are not verified."""
 
 import msgspec
 
@@ -6,7 +6,7 @@ from engine.core.types.names import AgentId, ServiceName
 
 
 class TraceEvent(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """One consensus message as recorded by its receiver. Unverified, bounded and for display only."""
+    """One consensus message, as recorded by the agent that received it. For display only."""
 
     sender: AgentId
     receiver: AgentId
@@ -24,7 +24,7 @@ class TraceEvent(msgspec.Struct, frozen=True, gc=False, array_like=True):
 
 
 class Vitals(msgspec.Struct, frozen=True, array_like=True):
-    """The status that an agent reports once a second. Unverified and for display only."""
+    """The consensus progress and health that an agent reports once a second, for display only."""
 
     agent: AgentId
     view: int
@@ -41,7 +41,7 @@ class Vitals(msgspec.Struct, frozen=True, array_like=True):
 
 
 class AgentFormatSupport(msgspec.Struct, frozen=True, array_like=True):
-    """An agent's periodic, unverified report of the log formats that its release supports."""
+    """An agent's periodic report of the newest ledger format that its software version supports."""
 
     agent: AgentId
     fold: int
@@ -49,7 +49,7 @@ class AgentFormatSupport(msgspec.Struct, frozen=True, array_like=True):
 
 
 class AgentProbeReport(msgspec.Struct, frozen=True, array_like=True):
-    """An agent's unverified report of its latest synthetic probe of a user-facing URL."""
+    """An agent's report of its latest synthetic probe of a user-facing URL, outside the ledger."""
 
     agent: AgentId
     service: ServiceName

@@ -1,8 +1,9 @@
-"""The evidence sent to an LLM: fixed phrases built from ledger values, and masked log templates.
+"""Selection of the incident evidence that is sent to an LLM. No I/O.
 
-No free text from a service, a person or an agent is included. People's notes, agents' reasons and
-orchestrator messages are left out, and a release name is included only if it looks like one. No
-I/O.
+The evidence consists of fixed phrases filled with values from the ledger, and of log templates with
+unsafe words masked. No free text from a service, a person or an agent is included. People's notes,
+agents' reasons and orchestrator messages are left out, and a release name is included only if it
+looks like one.
 """
 
 import re
@@ -59,9 +60,10 @@ def build_llm_request(
     ours: str = "",
     strong: bool = False,
 ) -> LlmRequest:
-    """Build the LLM worker's request for answering ``known.question``.
+    """Build the request that asks the LLM worker to answer a user's question.
 
-    ``ours`` is the built-in first line, which is shown above the LLM's text. External text, such as
+    ``known`` holds the question and the facts collected for it. ``ours`` is the first line of the
+    answer produced without an LLM, which is shown above the LLM's text. External text, such as
     runbooks, is kept separate from the evidence.
     """
     told = known.told
@@ -182,7 +184,7 @@ def _describe_suspect(it: PostmortemSuspect, services: Collection[str]) -> str:
 
 
 def _mask_reason(text: str, services: Collection[str]) -> str:
-    """Mask the quoted log template at the end of a reason."""
+    """Mask the unsafe words in the log template that a diagnosis reason quotes at its end."""
     words, quote, template = text.partition("“")
     return f"{words}“{mask_template(template, services)}”" if quote else words
 

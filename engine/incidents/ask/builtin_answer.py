@@ -79,7 +79,7 @@ FROZEN = "All automation is frozen: nothing is repaired until somebody says main
 
 
 class AnswerFacts(msgspec.Struct, frozen=True):
-    """All the facts from which an answer is built."""
+    """The facts collected to answer a user's question: incidents, service states and runbooks."""
 
     question: ParsedQuestion
     now_ms: int
@@ -112,12 +112,15 @@ class AnswerFacts(msgspec.Struct, frozen=True):
 
 
 def number_of(key: str) -> str:
-    """Return the incident number contained in an incident key."""
+    """Return the number at the end of an incident key: ``7`` for ``shop/payments#7``."""
     return key.rpartition("#")[2]
 
 
 def build_answer(known: AnswerFacts, zone: tzinfo | None = None) -> CitedAnswer:
-    """Build the answer from the facts in ``known``, with times in the time zone ``zone``."""
+    """Build the answer to a user's question without an LLM.
+
+    ``known`` holds the question and the facts collected for it. Times are shown in the time zone ``zone``.
+    """
     return _AnswerBuilder(known, zone).answer()
 
 
@@ -160,7 +163,7 @@ class _AnswerBuilder:
         return CitedAnswer(tuple(lead), tuple(part for part in order if part.statements))
 
     def _in_that_time(self) -> Iterator[Statement]:
-        """Yield a line for each matching incident, oldest first."""
+        """Yield a one-line summary of each incident that matches the question, oldest first."""
         rows = self._known.incidents
         if len(rows) < 2 or not self._is_listed:
             return
@@ -213,7 +216,7 @@ class _AnswerBuilder:
         return f"When the engine last looked, {at}, automation was {'' if self._known.is_frozen else 'not '}frozen."
 
     def _of_log(self) -> Iterator[Statement]:
-        """Yield the one-line answer based on the ledger."""
+        """Yield the one-line answer to the question, based on the incidents in the ledger."""
         told, question, rows = self._told, self._known.question, self._known.incidents
         subject = join_with_and([*question.services, *filter(None, [question.promise])])
         if question.is_of_users:
@@ -274,12 +277,18 @@ class _AnswerBuilder:
 
     @property
     def _log_ends_ms(self) -> int:
-        """The end time of a copied ledger that ends during an open incident, otherwise 0."""
+        """The time of the ledger's last entry, if the ledger is a copy that ends mid-incident.
+
+        Otherwise the value is 0.
+        """
         return self._known.told.log_ends_ms if self._known.told is not None else 0
 
     @property
     def _is_of_now(self) -> bool:
-        """Whether the question asks for the current state while no incident or several are open."""
+        """Whether the question asks for the current state, and no single incident answers it.
+
+        That is the case if no incident is open, or if several are.
+        """
         question, rows = self._known.question, self._known.incidents
         if (
             question.aim is not QuestionIntent.STATE
@@ -364,10 +373,10 @@ class _AnswerBuilder:
             )
 
     def _entry(self, kind: str, attempt: int = 0) -> str:
-        """Return the evidence id of the incident's newest ledger entry of ``kind``.
+        """Return the evidence id that cites the incident's newest ledger entry of type ``kind``.
 
-        If ``attempt`` is given, later attempts are ignored. If there is no such entry, return the
-        id of the whole incident.
+        If the number of a fix attempt is given in ``attempt``, later attempts are ignored. If there
+        is no such entry, return the id of the whole incident.
         """
         record = self._told.record if self._told is not None else ()
         begins = [place for place, row in enumerate(record) if row.kind == "attempt"]
@@ -451,7 +460,10 @@ class _AnswerBuilder:
 
 
 def _without_repeats(it: Statement, before: str) -> Statement | None:
-    """Remove the sentences already in ``before`` from a statement. Return None if none remain."""
+    """Return the statement ``it`` without the sentences that the text ``before`` already contains.
+
+    Return None if no sentence remains.
+    """
     left = [said for said in _SENTENCE.split(it.text) if said not in before]
     return Statement(" ".join(left), it.evidence) if left else None
 

@@ -235,7 +235,10 @@ _ADVERB_OR_PARTICIPLE = re.compile(r"\w{3,}(?:ly|weise|[^e]ed)|(?:\w{2,5})?ge\w{
 
 
 def concept_of(word: str) -> Concept | None:
-    """Return the concept of a normalized word or hyphenated word pair, or None if unknown."""
+    """Return the meaning of a word in a question, such as ``Concept.WHY`` for "cause".
+
+    ``word`` is a normalized word or a hyphenated word pair. Return None if it is unknown.
+    """
     if (found := _EXACT.get(word)) is not None or "-" in word:
         return found
     stem = max((it for it in _STEMS if word.startswith(it)), key=len, default="")
@@ -252,7 +255,7 @@ def is_filler(word: str) -> bool:
 
 
 def concept_of_misspelled(word: str) -> Concept | None:
-    """Return the concept of the known word that ``word`` is a misspelling of, or None."""
+    """Correct the spelling of ``word`` and return its meaning as a ``Concept``, or None."""
     if len(word) <= SHORT_WORD_LETTERS and (
         swapped := _SWAPPED.get((word[:1], "".join(sorted(word))))
     ):

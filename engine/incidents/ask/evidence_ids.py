@@ -19,7 +19,7 @@ _ID = re.compile(
 
 
 class EvidenceRef(msgspec.Struct, frozen=True):
-    """A parsed evidence id."""
+    """A parsed evidence id: the short reference, such as ``7:41``, that an answer cites as a source."""
 
     incident: str = ""
     entry: int = 0
@@ -33,7 +33,7 @@ class EvidenceRef(msgspec.Struct, frozen=True):
 
     @property
     def is_incident(self) -> bool:
-        """Whether the id refers to a whole incident, which can be the subject of a question."""
+        """Whether the evidence id refers to a whole incident rather than to one ledger entry."""
         return bool(self.incident) and not self.entry
 
 
@@ -74,7 +74,10 @@ def parse_evidence_id(text: str) -> EvidenceRef | None:
 
 
 def latest_occurrence_ms(time: str, newest_ms: int, zone: tzinfo | None = None) -> int:
-    """Return the last Unix time in ms, up to ``newest_ms``, whose time of day is ``time``."""
+    """Return the most recent moment, up to ``newest_ms``, at which the clock showed ``time``.
+
+    ``time`` has the form ``HH:MM:SS``. The result is in Unix milliseconds.
+    """
     hour, minute, second = map(int, time.split(":"))
     newest = datetime.fromtimestamp(newest_ms / 1_000, zone)
     found = newest.replace(hour=hour % 24, minute=minute, second=second, microsecond=0)

@@ -42,7 +42,10 @@ def add_external_context(
 
 
 def semantic_runbook_quotes(ledger: Path, known: AnswerFacts) -> Sequence[ExternalQuote]:
-    """Return quotes of the best-matching runbooks, or nothing if semantic search is unavailable."""
+    """Find the runbooks for a question by semantic search, and return excerpts for the LLM.
+
+    Return nothing if semantic search is unavailable.
+    """
     row = known.incidents[0] if known.told is not None else None
     sought = replace(search_query_for(known.question, row), source=SearchEntrySource.RUNBOOK)
     try:
@@ -76,9 +79,10 @@ def semantic_runbook_quotes(ledger: Path, known: AnswerFacts) -> Sequence[Extern
 def query_external_tools(
     ledger: Path, known: AnswerFacts, tell: Callable[[str], None]
 ) -> Sequence[ExternalQuote]:
-    """Query every configured MCP tool about the incident in ``known`` and return quotes.
+    """Query every configured MCP tool about an incident, and return excerpts for the LLM.
 
-    Progress and failures are reported through ``tell``.
+    ``known`` holds the user's question and the incident. The callback ``tell`` receives progress
+    and error messages.
     """
     if known.told is None:
         return ()

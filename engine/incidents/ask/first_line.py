@@ -61,10 +61,11 @@ def disambiguation_prefix(
     zone: tzinfo | None,
     now_ms: int,
 ) -> str:
-    """Return a prefix that clarifies which incident the answer is about (the first of ``rows``).
+    """Return the words that start an answer to clarify which incident it is about.
 
-    The prefix mentions other open incidents, or when the incident happened if it is closed. It is
-    empty if there is no ambiguity.
+    ``rows`` are the incidents that match the question, and the answer is about the first. The
+    prefix mentions other open incidents, or when the incident happened if it is closed. It is empty
+    if there is no ambiguity.
     """
     row, aim = rows[0], question.aim
     if question.incident or aim in (
@@ -206,7 +207,10 @@ def why_unanswerable(question: ParsedQuestion, services: Iterable[str]) -> str:
 
 
 def _list_newest(named: Sequence[str]) -> str:
-    """Return a sentence ending that lists the newest entries of ``named`` (given oldest first)."""
+    """Format the last few items of the list ``named`` as the end of a sentence, such as ``: a; b``.
+
+    ``named`` holds descriptions of incidents or fixes, oldest first.
+    """
     once = list(dict.fromkeys(reversed(named)))[::-1]  # A repeated entry keeps its last position.
     times = Counter(named)
     said = [f"{it} ({times[it]} times)" if times[it] > 1 else it for it in once[-MAX_LISTED:]]
@@ -243,7 +247,7 @@ def answer_current_state(
 ) -> str:
     """Describe the open incidents, or the last closed one if none is open.
 
-    ``log_ends_ms`` is the end time of the ledger if it is a copy.
+    If the ledger is a static copy, ``log_ends_ms`` is the time of its last entry.
     """
     about_it = _subject_qualifier(subject, is_now=True)
     lasting = sorted((it for it in rows if not it.closed_ms), key=lambda it: it.opened_ms)
@@ -264,7 +268,7 @@ def answer_remediations(
     zone: tzinfo | None,
     now_ms: int,
 ) -> str:
-    """List the restarts, rollbacks and other fixes in ``rows`` with their times."""
+    """List the restarts, rollbacks and other fixes of the incidents ``rows``, with their times."""
     when = f" {question.when}" if question.when else ""
     about_it = _subject_qualifier(subject)
     done = sorted((it for it in rows if it.repair), key=lambda it: it.opened_ms)
@@ -277,9 +281,9 @@ def answer_remediations(
 def answer_incident_count(
     question: ParsedQuestion, subject: str, rows: tuple[PastIncident, ...], log_ends_ms: int = 0
 ) -> str:
-    """Count the incidents in ``rows`` and list the newest.
+    """Return a sentence that gives the number of incidents in ``rows`` and names the newest ones.
 
-    ``log_ends_ms`` is the end time of the ledger if it is a copy.
+    If the ledger is a static copy, ``log_ends_ms`` is the time of its last entry.
     """
     about_it = _subject_qualifier(subject)
     when = f" {question.when}" if question.when else ""
@@ -307,9 +311,9 @@ def answer_counts_by_service(question: ParsedQuestion, rows: Iterable[PastIncide
 def answer_longest_incident(
     question: ParsedQuestion, row: PastIncident, now_ms: int, log_ends_ms: int = 0
 ) -> str:
-    """Describe ``row`` as the longest incident.
+    """Return the answer to "which incident was the longest?", naming the incident ``row``.
 
-    ``log_ends_ms`` is the end time of the ledger if it is a copy.
+    If the ledger is a static copy, ``log_ends_ms`` is the time of its last entry.
     """
     took = format_time_span((row.closed_ms or log_ends_ms or now_ms) - row.opened_ms)
     when = f" {question.when}" if question.when else ""

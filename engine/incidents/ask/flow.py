@@ -35,7 +35,10 @@ def llm_worker_socket(folder: Path | None) -> Path | None:
 def request_llm_answer(
     order: LlmRequest, scribe: Path, tell: AskProgressCallback
 ) -> LlmAnswer | LlmFailure:
-    """Send ``order`` to the LLM worker at the socket ``scribe`` and return its result."""
+    """Send the request ``order`` to the LLM worker, and return the LLM's answer or the failure.
+
+    ``scribe`` is the path of the worker's socket. The callback ``tell`` receives progress messages.
+    """
     try:
         return asyncio.run(request_llm_text(scribe, order, tell))
     except OSError:

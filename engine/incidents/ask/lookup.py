@@ -133,7 +133,11 @@ class EvidenceLookup:
         )
 
     def _served(self, rows: Sequence[PastIncident], now_ms: int) -> UserAvailability:
-        """Return user-facing availability from the ledger, or else from the recent state history."""
+        """Return the periods in which user requests failed, and the periods that were measured.
+
+        They come from the ledger if it has SLO probe reports. Otherwise they come from the engine's
+        recent state snapshots and the agents' probes.
+        """
         if (failed := self._past.failed) is not None:
             # Nothing is known about the time after the end of a copied ledger.
             last_ms = now_ms if self._past.is_copy else 0
@@ -150,7 +154,7 @@ class EvidenceLookup:
         return served.with_probes([(row, self._past.probes(row.key)) for row in rows])
 
     def _groups(self) -> Mapping[str, Collection[str]]:
-        """Return the services grouped by namespace or project, which a question may use as a name."""
+        """Return the service names in each namespace or project, so a question can name a whole group."""
         found: dict[str, set[str]] = {}
         try:
             settings = settings_of(DataPaths(data_dir_of_ledger(self.ledger)))
@@ -165,7 +169,7 @@ class EvidenceLookup:
     def _read_up(
         self, question: ParsedQuestion, row: PastIncident | None, rows: Sequence[PastIncident]
     ) -> tuple[tuple[PastIncident, ...], tuple[SearchMatch, ...]]:
-        """Return earlier incidents similar to ``row``, and the runbooks that may help."""
+        """Return the earlier incidents that resemble the incident ``row``, and the matching runbooks."""
         sought = search_query_for(question, row)
         folder = runbook_directory(data_dir_of_ledger(self.ledger))
         # Use keyword search only, so the built-in answer never waits. ``engine.incidents.ask.external_context``

@@ -48,7 +48,11 @@ MAX_RELEASE_NAME_WORDS = 2
 
 
 def mask_template(template: str, services: Collection[str]) -> str:
-    """Replace each sequence of service names and non-allowlisted words with ``MASK``."""
+    """Mask a log template so that it cannot carry a prompt injection to an LLM.
+
+    Service names and words that are not on the allowlist are replaced with ``MASK``, one for each
+    consecutive group.
+    """
     found: list[str] = []
     for token in _TOKEN.findall(template):
         word = token if _PLACEHOLDER.fullmatch(token) else token.lower()
@@ -60,6 +64,6 @@ def mask_template(template: str, services: Collection[str]) -> str:
 
 
 def mask_release_name(text: str) -> str:
-    """Return an untrusted release name, or ``MASK`` if it could be a sentence."""
+    """Return the release name ``text``, or ``MASK`` if it looks like a sentence (a prompt injection)."""
     is_name = _NAME.fullmatch(text) and len(_LETTERS.findall(text)) <= MAX_RELEASE_NAME_WORDS
     return text if is_name else MASK

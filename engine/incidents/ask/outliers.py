@@ -34,7 +34,10 @@ class ServiceObservation(msgspec.Struct, frozen=True):
 
 
 def find_outliers(states: Sequence[ScreenState]) -> Iterator[ServiceObservation]:
-    """Yield the abnormal services in the last of ``states`` (oldest first), failed ones first."""
+    """Yield the services that behave abnormally in the newest state snapshot, failed ones first.
+
+    ``states`` holds the snapshots, oldest first. The older ones serve as the baseline.
+    """
     if not states:
         return
     newest = states[-1]

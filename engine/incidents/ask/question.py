@@ -278,12 +278,17 @@ def parse_question(
     releases: Mapping[str, LiveRelease] = _NONE,
     groups: Mapping[str, Collection[str]] = _NO_GROUPS,
 ) -> ParsedQuestion:
-    """Parse the question ``text`` about ``fleet``, resolving times in the time zone of ``now``.
+    """Parse the user's question ``text`` into the services, time range and intent that it asks about.
 
-    ``told`` contains the keywords of past incidents; using one may refer to such an incident. A
-    name in ``releases`` refers to the services that ran that release, from the time it went live. A
-    name in ``groups`` refers to that group's services, or to user impact if one of them is
-    user-facing.
+    Args:
+        text: The question.
+        fleet: The monitored services, whose names the question may use.
+        now: The current time. Times in the question are read in its time zone.
+        told: The keywords of past incidents. A question that uses one may refer to such an incident.
+        releases: The releases by name. A name refers to the services that ran that release, from
+            the time it went live.
+        groups: The services of each namespace or project. A name refers to those services, or to
+            user impact if one of them is user-facing.
     """
     text = text[:MAX_CHARACTERS]
     number = _INCIDENT.search(text)
@@ -409,9 +414,10 @@ class _NameMatcher:
         self._plain = {normalize_word(it): name for name, more in listed for it in (name, *more)}
 
     def group(self, word: str) -> tuple[Concept, set[str]] | None:
-        """Resolve the name of a namespace, a project or the fleet. Return None for other words.
+        """Return the meaning and the services of a word that names a namespace, a project or the fleet.
 
-        A group with a user-facing service refers to the whole site. Any other group refers to its services.
+        A group with a user-facing service refers to the whole site. Any other group refers to its
+        services. Return None for other words.
         """
         if word != self._fleet and word not in self._groups:
             return None
@@ -420,9 +426,10 @@ class _NameMatcher:
         return (Concept.SITE, set()) if is_site else (Concept.PART, group)
 
     def match(self, word: str, before: str, after: Sequence[str]) -> str:
-        """Return the name that ``word`` refers to, or an empty string.
+        """Return the service or SLO name that a word in a question refers to, or an empty string.
 
-        In "any orders" and "orders lost", "orders" is an ordinary noun and not a service.
+        The neighboring words ``before`` and ``after`` are considered: in "any orders" and "orders
+        lost", "orders" is an ordinary noun and not a service.
         """
         if word.endswith("s") and (
             before in _QUANTIFIERS or not _LOSS_WORDS.isdisjoint((before, *after))
@@ -431,16 +438,19 @@ class _NameMatcher:
         return self._spellings.match(word) or self._plain.get(word, "")
 
     def beside(self, word: str) -> set[Concept]:
-        """Return the extra concepts of a name: an SLO subject such as "customers" also means users."""
+        """Return ``Concept.PEOPLE`` in a set if ``word`` names the SLO and also means users.
+
+        An example is an SLO named "customers". For any other word, the set is empty.
+        """
         is_people = word == self.subject and concept_of(word) is Concept.PEOPLE
         return {Concept.PEOPLE} if is_people else set()
 
     def has(self, word: str) -> bool:
-        """Check whether ``word`` is a known name."""
+        """Check whether ``word`` is a service name, a service alias or the name of the SLO."""
         return word in self._plain
 
     def like(self, word: str) -> str:
-        """Return the known name that ``word`` is a misspelling of, or an empty string."""
+        """Return the service or SLO name that ``word`` is a misspelling of, or an empty string."""
         return self._plain.get(closest_spelling(word, list(self._plain)), "")
 
 
@@ -488,13 +498,15 @@ def matching_incidents(
     now_ms: int = 0,
     felt: Collection[str] | None = None,
 ) -> list[PastIncident]:
-    """Return the incidents that ``question`` may refer to, best match first.
+    """Return the incidents among ``rows`` that ``question`` may refer to, best match first.
 
     Open incidents come first, then those caused by a named service, then the newest. An incident
     that ended without a diagnosis ranks below a diagnosed one from shortly before. If the question
     asks for the worst, the longest comes first; open incidents count until ``now_ms``. If it names
-    a point in time, the incident nearest to that time comes first. A question about users matches
-    only the incident keys in ``felt``, if given.
+    a point in time, the incident nearest to that time comes first.
+
+    ``felt``, if given, holds the keys of the incidents that affected users. A question about users
+    matches only those.
     """
     if not question.is_of_users or question.incident:
         felt = None
@@ -527,7 +539,10 @@ def matching_incidents(
 
 
 def _has_repaired(row: PastIncident, services: Collection[str]) -> bool:
-    """Check whether the incident's fix touched one of ``services``, or any service if empty."""
+    """Check whether the incident's fix was applied to one of ``services``.
+
+    If ``services`` is empty, check whether the incident had any fix.
+    """
     said = _WORD.findall(row.repair)
     return any(it in services for it in said) if services else bool(said)
 
@@ -542,11 +557,11 @@ def incident_keywords(row: PastIncident) -> set[str]:
 def similar_incidents_before(
     row: PastIncident | None, rows: Sequence[PastIncident], by_words: Collection[str] = ()
 ) -> tuple[PastIncident, ...]:
-    """Return the closed incidents before ``row`` that are similar to it.
+    """Return the earlier, closed incidents that resemble the incident ``row``.
 
     Incidents of the same service come first, starting with the same fault kind. They are followed
-    by incidents of that fault kind whose keys are in ``by_words``, the results of the keyword
-    search.
+    by other services' incidents of that fault kind that the keyword search found. ``by_words``
+    holds the incident keys from that search.
     """
     if row is None or not row.service:
         return ()

@@ -30,10 +30,11 @@ def search_query_for(question: ParsedQuestion, row: PastIncident | None) -> Soug
 
 
 def relevant_runbooks(found: Iterable[SearchMatch], service: str, said: str) -> list[SearchMatch]:
-    """Return the best runbooks that cover ``service`` or share a title word with the query.
+    """Return the top runbooks among the search results ``found`` that are clearly relevant.
 
-    The query is ``said`` and the service name. The filter is strict because a wrong runbook is
-    worse than none during an incident.
+    A runbook is relevant if it covers ``service``, or if its title shares a word with the service
+    name or with the query text ``said``. The filter is strict because a wrong runbook is worse than
+    none during an incident.
     """
     wanted = {*search_terms(said), *search_terms(service)}
     chosen = (
@@ -56,7 +57,10 @@ def quote_runbooks(found: Iterable[SearchMatch]) -> Iterator[ExternalQuote]:
 def quote_tool_results(
     answers: Sequence[ExternalToolResult], at_ms: int
 ) -> Iterator[ExternalQuote]:
-    """Yield a quote of each non-empty tool result, with an evidence id for the time ``at_ms``."""
+    """Yield each non-empty MCP tool result as a size-limited quote for the LLM.
+
+    ``at_ms`` is the time of the results, which becomes part of the id by which each is cited.
+    """
     for it in answers:
         if it.lines:
             text = "\n".join(it.lines)[:MAX_QUOTE_CHARACTERS]

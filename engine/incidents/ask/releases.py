@@ -24,10 +24,10 @@ class LiveRelease(NamedTuple):
 
 
 def releases_in(runs: Iterable[ProcessChange]) -> dict[str, LiveRelease]:
-    """Index the releases in ``runs`` (oldest first) by each normalized name a user may type.
+    """Map each release name that a user may type to the release's services and go-live time.
 
-    The names include the image tag with and without a ``v``, so ``v2.4.1`` matches
-    ``shop/payments:2.4.1@sha256:…``.
+    ``runs`` holds the recorded process changes of the services, oldest first. The names include the
+    image tag with and without a ``v``, so ``v2.4.1`` matches ``shop/payments:2.4.1@sha256:…``.
     """
     first: dict[tuple[str, str], int] = {}
     for run in runs:  # Most entries are restarts of the same release.

@@ -156,10 +156,10 @@ def _narrow_to_part_of_day(
 
 
 def _relation_to(text: str, found: re.Match[str]) -> str:
-    """Return ``since``, ``after`` or ``before`` if such a word qualifies the time ``found``.
+    """Return the word ``since``, ``after`` or ``before`` if it precedes a time phrase in ``text``.
 
-    Otherwise return an empty string. "Before yesterday's outage" refers to that outage, not to the
-    time before yesterday.
+    ``found`` is the regex match of the time phrase. Return an empty string if no such word applies
+    to it. "Before yesterday's outage" refers to that outage, not to the time before yesterday.
     """
     beside = _RELATION_WORD.search(text[: found.start()])
     how = _RELATIONS.get(beside["how"], beside["how"]) if beside is not None else ""
@@ -167,7 +167,11 @@ def _relation_to(text: str, found: re.Match[str]) -> str:
 
 
 def _remove_time_phrase(text: str, found: re.Match[str], how: str) -> str:
-    """Remove the time ``found``, its qualifier ``how`` and later matches from ``text``."""
+    """Remove a time phrase from the question ``text``.
+
+    ``found`` is the regex match of the phrase. The preceding word ``how``, such as "since", and
+    later matches of the same pattern are removed too.
+    """
     head = text[: found.start()]
     return (
         f"{_RELATION_WORD.sub('', head) if how else head} {found.re.sub(' ', text[found.end() :])}"
@@ -175,7 +179,10 @@ def _remove_time_phrase(text: str, found: re.Match[str], how: str) -> str:
 
 
 def _apply_relation(how: str, span: QuestionTimeRange) -> QuestionTimeRange:
-    """Return the range before, after or since ``span``, as selected by ``how``."""
+    """Return the time range before, after or since the range ``span``.
+
+    ``how`` is ``before``, ``after`` or ``since``. If it is empty, ``span`` is returned unchanged.
+    """
     named = re.sub("^(?:on|in|since) ", "", span.said)
     if how == "before":
         return replace(span, since_ms=EARLIEST_MS, until_ms=span.since_ms, said=f"before {named}")
@@ -225,7 +232,7 @@ def _resolve_time_of_day(day: QuestionTimeRange, now: datetime, hour: int, minut
 
 
 def _parse_days(text: str, now: datetime) -> tuple[QuestionTimeRange, str]:
-    """Return the days that ``text`` mentions and their qualifier, such as ``before``."""
+    """Return the range of days that ``text`` mentions, and a preceding word such as ``before``."""
     for pattern, read in _TIME_PATTERNS:
         for found in pattern.finditer(text):
             try:

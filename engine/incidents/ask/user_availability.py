@@ -27,7 +27,10 @@ class UserAvailability(msgspec.Struct, frozen=True):
     """Start and end of each period for which measurements exist."""
 
     def knows(self, row: PastIncident, now_ms: int) -> bool:
-        """Check whether failures were measured during ``row``, or measurements cover all of it."""
+        """Check whether the measurements show if users were affected during the incident ``row``.
+
+        They do if a failure was measured during the incident, or if they cover the whole incident.
+        """
         until_ms = row.closed_ms or now_ms
         unmeasured_ms = until_ms - row.opened_ms - self.measured_ms(row.opened_ms, until_ms)
         is_covered = _overlaps_incident(self.measured, row, now_ms) and unmeasured_ms <= MAX_GAP_MS
@@ -72,7 +75,7 @@ class UserAvailability(msgspec.Struct, frozen=True):
 
 
 def _merged(spans: Iterable[FailurePeriod]) -> tuple[FailurePeriod, ...]:
-    """Return ``spans`` in order, with overlapping ones joined."""
+    """Sort the time periods ``spans`` and merge those that overlap."""
     found: list[FailurePeriod] = []
     for began_ms, ended_ms in sorted(spans):
         if found and began_ms <= (found[-1][1] or FOREVER_MS):
@@ -153,7 +156,7 @@ def user_impacting_incidents(
 
 
 def _overlaps_incident(spans: Iterable[FailurePeriod], row: PastIncident, now_ms: int) -> bool:
-    """Check whether any of ``spans`` overlaps the incident ``row`` in time."""
+    """Check whether any of the time periods ``spans`` overlaps the incident ``row``."""
     ends_ms = row.closed_ms or now_ms
     return any(
         began <= ends_ms and (ended or FOREVER_MS) >= row.opened_ms for began, ended in spans

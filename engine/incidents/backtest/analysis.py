@@ -137,7 +137,7 @@ def merge_recurrences(found: Iterable[BacktestIncident], step_s: float) -> list[
 
 
 class CountedLogLine(NamedTuple):
-    """A log line and the number of similar lines at about the same time."""
+    """A log record with a count of how many similar lines were logged at about the same time."""
 
     record: LogRecord
     times: int
@@ -153,7 +153,7 @@ class BacktestFleet(NamedTuple):
 
 
 class _PagingFilter:
-    """Filter for the signals that page people in production: significant errors and latency."""
+    """Filter that keeps only the signals worth paging for: significant errors and latency."""
 
     def __init__(self, step_s: float, rates: Collection[str], history: History) -> None:
         self._harm, self._rates, self._history = ImpactFilter(step_s), rates, history
@@ -176,7 +176,7 @@ class _PagingFilter:
 
 
 class _DetectionTrack:
-    """A detector and the incidents that it would have opened."""
+    """An anomaly detector, with the incidents that it would have opened during the backtest."""
 
     def __init__(
         self,
@@ -206,10 +206,11 @@ def detect_incidents(
     step_s: float,
     from_s: float,
 ) -> list[BacktestIncident]:
-    """Return the incidents that the swarm would have detected from ``from_s`` on.
+    """Run detection on past metrics, and return the incidents that the swarm would have opened.
 
-    Earlier samples in ``grids`` only establish the baseline. ``lines`` must be sorted by time. The
-    detectors never see data from after the time being evaluated.
+    ``grids`` holds the metric samples. Samples before the time ``from_s`` only establish the
+    baseline. The log ``lines`` must be sorted by time. The detectors never see data from after the
+    time being evaluated.
     """
     services, calls = fleet.services, fleet.calls
     history = History(services, calls, changes, MAX_SAMPLES)
@@ -253,7 +254,10 @@ def _is_same(noted: BacktestIncident, call: BacktestIncident) -> bool:
 
 
 def _extend_incident(found: Sequence[_PendingIncident], service: str, at_s: float) -> None:
-    """Add an anomaly to the newest incident that includes ``service``, or else to the newest."""
+    """Add an anomaly of ``service`` to the newest incident that includes that service.
+
+    If no incident includes the service, add the anomaly to the newest incident.
+    """
     mine = next((it for it in reversed(found) if service in it.services), found[-1])
     mine.services.add(service)
     mine.until_s = at_s
@@ -289,7 +293,7 @@ def _diagnose_incident(
 def _describe_evidence(
     reason: CauseEvidence, history: History, since_s: float, rates: Collection[str]
 ) -> str:
-    """Describe the measurement behind a reason, such as ``errors 4.2/s, usually 0.1``."""
+    """Describe the measurement that supports a suspected cause: ``errors 4.2/s, usually 0.1``."""
     if reason.ground is EvidenceKind.SILENT:
         return f"{reason.signal} stopped"
     series = history.series.get((reason.witness or reason.service, reason.signal))

@@ -113,9 +113,9 @@ def _read(
     most: int,
     tally: LogLineCounter,
 ) -> tuple[int, float | None]:
-    """Count the lines in ``file``.
+    """Add the log lines in ``file`` to the line counter ``tally``.
 
-    Return the bytes read and the time of the first line in range.
+    Return the number of bytes read, and the time of the first line within the backtest's time range.
     """
     reader, at_s, size, first_s = LogReader(form, service), None, 0, None
     while size < most and (line := file.readline(MAX_LINE_BYTES)):

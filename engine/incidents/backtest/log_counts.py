@@ -77,9 +77,9 @@ def _seconds(
 
 
 class LogLineCounter:
-    """Counter of log lines by service, time bucket and template.
+    """Counter of log lines by service, time bucket and log template.
 
-    Informational lines lose their text.
+    Informational lines are counted without their text.
     """
 
     def __init__(self, from_s: float, to_s: float) -> None:

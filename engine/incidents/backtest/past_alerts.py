@@ -35,7 +35,7 @@ class PastAlert(NamedTuple):
 
 
 class Firing(NamedTuple):
-    """An alert and the steps of one time chunk at which it was firing."""
+    """A Prometheus alert and the sample times at which it was firing, from one query response."""
 
     name: str
     service: str
@@ -66,9 +66,9 @@ def _service(labels: Mapping[str, str], names: ServiceNames, label: str) -> str:
 
 
 def alerts_of(fired: Iterable[Firing], step_s: float) -> tuple[list[PastAlert], int]:
-    """Merge firings into alerts, sorted by start time.
+    """Merge the sample times at which alerts were firing into alerts with a start and an end.
 
-    Return the newest ``MAX_ALERTS`` alerts and the number of older ones dropped.
+    Return the newest ``MAX_ALERTS`` alerts, sorted by start time, and the number of older ones dropped.
     """
     times: dict[tuple[str, str], set[float]] = defaultdict(set)
     for it in fired:
@@ -94,7 +94,10 @@ def _contiguous_ranges(times: Sequence[float], apart_s: float) -> Iterable[tuple
 
 
 def starts_of(found: Iterable[PrometheusSeries], label: str) -> list[ChangeEvent]:
-    """Return the service starts found in process start time metrics. Their initiator is unknown."""
+    """Return a start event for each service start shown by the process start time metrics ``found``.
+
+    The metrics do not show who started the service.
+    """
     starts = {
         (round(float(text)), series.metric.get(label, ""))
         for series in found

@@ -83,9 +83,10 @@ class _PrometheusResponse(NamedTuple):
 
     @property
     def is_busy(self) -> bool:
-        """Whether a retry may succeed.
+        """Whether the response means that Prometheus is temporarily busy, so a retry may succeed.
 
-        A 503 with an error message is about the query. Without one, the server is starting.
+        A 503 without an error message counts, because the server is starting. A 503 with an error
+        message does not, because the query itself failed.
         """
         return self.status in BUSY or (self.status == 503 and not error_message_in(self.body))
 
@@ -178,7 +179,9 @@ async def download_history(
     kept: PrometheusResponseCache,
     told: DownloadProgressCallback,
 ) -> DownloadedHistory:
-    """Download the metrics for ``span`` into the cache ``kept`` and describe what was fetched.
+    """Download the metrics of the time range ``span`` from Prometheus, and return a summary.
+
+    The responses are stored in the cache ``kept``.
 
     Raises:
         Malformed: The server is unusable or has no data in that time range.
@@ -307,7 +310,10 @@ async def _ensure_cached(
     step_s: int,
     kept: PrometheusResponseCache,
 ) -> bool:
-    """Fetch a response unless it is cached, and return whether the whole time chunk was answered."""
+    """Fetch and cache the response to one Prometheus query, unless it is already cached.
+
+    Return whether the server answered for the whole time range ``stretch``.
+    """
     body = kept.get(asked, stretch, step_s)
     # Retry a query that failed in an earlier backtest.
     if body in (None, LEFT_OUT):

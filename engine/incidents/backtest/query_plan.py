@@ -173,7 +173,10 @@ def plan_queries(
     sample_s: float,
     label: str = "",
 ) -> QueryPlan:
-    """Plan the queries from the label sets in ``looked`` and the scrape interval ``sample_s``.
+    """Choose the Prometheus queries, query step and time chunks for a backtest.
+
+    ``looked`` holds the label sets found on the metrics ``names``. ``sample_s`` is the scrape
+    interval in seconds.
 
     Raises:
         Malformed: No label identifies the services.
@@ -248,7 +251,10 @@ def _display_name(name: str) -> str:
 def _best_service_label(
     values: Mapping[str, Mapping[str, Collection[str]]], calls: Collection[str]
 ) -> str:
-    """Return the label that distinguishes the most services, preferring request counters."""
+    """Return the Prometheus label that best identifies services: the one with the most values.
+
+    If there are request counters, only their labels are considered.
+    """
     found = Counter[str]()
     for name in [it for it in values if it in calls] or list(values):
         for label in LABELS:
@@ -263,7 +269,10 @@ def _queries(
     values: Mapping[str, Mapping[str, Collection[str]]],
     edges: Collection[str],
 ) -> Iterator[BacktestQuery]:
-    """Yield all candidate queries, with ``_RANGE_PLACEHOLDER`` as a placeholder for the range."""
+    """Yield the candidate PromQL queries for the metrics ``names``.
+
+    Each query has ``_RANGE_PLACEHOLDER`` where its range selector will go.
+    """
     there, calls = set(names), request_metrics(names)[:1]
     by, over = f"by ({label})", _RANGE_PLACEHOLDER
     for name in calls:
@@ -300,7 +309,7 @@ def _queries(
 
 
 def _step(series: int, span_s: int, sample_s: float) -> int:
-    """Return the smallest step that fits the scrape interval and the total sample limit."""
+    """Return the smallest query step, in seconds, that suits the scrape interval and sample limit."""
     fitting = (
         it for it in STEPS_S if it >= 0.9 * sample_s and series * span_s / it <= MAX_TOTAL_SAMPLES
     )
@@ -308,7 +317,10 @@ def _step(series: int, span_s: int, sample_s: float) -> int:
 
 
 def _split_into_chunks(span: TimeChunk, step_s: int, series: int) -> Iterator[TimeChunk]:
-    """Split ``span`` into chunks with fixed boundaries, so that repeated backtests get the same chunks."""
+    """Split the time range ``span`` into chunks that are each small enough for one query.
+
+    The boundaries are fixed, so that repeated backtests get the same chunks.
+    """
     length_s = next(
         (
             it
@@ -326,7 +338,10 @@ def _split_into_chunks(span: TimeChunk, step_s: int, series: int) -> Iterator[Ti
 
 
 def auxiliary_queries(there: Collection[str], label: str, step_s: int) -> tuple[BacktestQuery, ...]:
-    """Return the queries for firing alerts and, if ``there`` has such a metric, start times."""
+    """Return the queries for firing alerts and for service start times.
+
+    The second query is included only if ``there``, the server's metric names, has a start time metric.
+    """
     starts = next((it for it in _STARTS if it in there), "")
     # Include alerts that fired between two steps, and drop labels that only distinguish replicas.
     firing = f'last_over_time(ALERTS{{alertstate="firing"}}{_range(step_s)})'

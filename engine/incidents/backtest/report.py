@@ -155,7 +155,7 @@ def _describe_lead_time(report: BacktestReport) -> str:
 
 
 def _format_duration(seconds: float) -> str:
-    """Format a duration, rounded to whole minutes from two minutes up."""
+    """Format a duration. One of two minutes or more is rounded to whole minutes."""
     return format_time_span(
         60_000 * round(seconds / 60) if seconds >= 120 else round(1_000 * seconds)
     )
@@ -239,7 +239,10 @@ class _ReportSections:
         return TableBlock(titles, tuple(self._cut(rows, len(titles))))
 
     def _told(self, it: ComparedIncident) -> str:
-        """Describe the first alert, page and change of an incident, each with its delay."""
+        """Describe the first real alert, page and release or restart that matches an incident.
+
+        Each is shown with its time relative to the backtest's detection.
+        """
         alerts = [by for by in it.told if not by.is_page]
         pages = [by for by in it.told if by.is_page]
         firsts = [

@@ -32,7 +32,11 @@ class _Unfinished(msgspec.Struct):
     to_s: int
 
     def is_meant(self, label: str, span: TimeChunk) -> bool:
-        """Check whether ``span`` repeats this request within a day, with the same start or length."""
+        """Check whether a new backtest is a rerun of this interrupted one.
+
+        It is if it uses the same service label, ends less than a day later, and its time range
+        ``span`` has the same start or the same length.
+        """
         is_same_day = abs(span.from_s - self.from_s) < SAME_RANGE_TOLERANCE_S
         is_as_long = abs(span.to_s - span.from_s - self.to_s + self.from_s) < SAME_RANGE_TOLERANCE_S
         is_of_today = span.to_s - 86_400 < self.to_s <= span.to_s
@@ -47,7 +51,11 @@ class PrometheusResponseCache:
         self.folder = folder / hashlib.sha256(server.encode()).hexdigest()[:16]
 
     def begin(self, label: str, span: TimeChunk) -> TimeChunk:
-        """Return the time range to query: that of a matching interrupted backtest, or else ``span``."""
+        """Start a download and return the time range to query.
+
+        If a matching backtest was interrupted, return its range so that its cached responses are
+        reused. Otherwise return ``span``.
+        """
         self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         for path in self.folder.iterdir():
             if path.stat().st_mtime < span.to_s - CACHE_TTL_S:
@@ -87,7 +95,9 @@ class PrometheusResponseCache:
     def series(
         self, asked: BacktestQuery, stretch: TimeChunk, step_s: int
     ) -> Iterator[list[PrometheusSeries]]:
-        """Yield the cached series of a query, one list for each response it was split into.
+        """Yield the cached time series of a query.
+
+        A query that was too large was fetched in parts, and yields one list per part.
 
         Raises:
             Malformed: A response is missing from the cache.

@@ -90,7 +90,7 @@ class SampleGrid(NamedTuple):
             yield float(at_s), self.values[:, place]
 
     def end(self, steps: int) -> "SampleGrid":
-        """Return a grid with only the last ``steps`` columns."""
+        """Return a copy of the sample matrix with only its last ``steps`` time steps."""
         return SampleGrid(self.signals, self.times_s[-steps:], self.values[:, -steps:])
 
 
@@ -100,7 +100,10 @@ def build_sample_grid(
     stretch: TimeChunk,
     step_s: int,
 ) -> SampleGrid:
-    """Arrange the query results for one time chunk in a grid, skipping series without a service."""
+    """Arrange the query results for one time range in a matrix of series by time step.
+
+    Series that name no service are skipped.
+    """
     times_s = np.arange(stretch.from_s, stretch.to_s + 1, step_s, dtype=np.float64)
     places, rows = dict[tuple[str, str], int](), list[NDArray[np.float64]]()
     for asked, found in answers:

@@ -83,7 +83,10 @@ def noisy_metrics(found: Sequence[ComparedIncident]) -> dict[str, int]:
 def harmless_restarts(
     starts: Iterable[ChangeEvent], found: Sequence[ComparedIncident], told: Sequence[PastAlert]
 ) -> dict[str, int]:
-    """Count the restarts of each stateless service that never had an alert soon after a restart."""
+    """Return the restart count of each stateless service whose past restarts were all harmless.
+
+    A restart is harmless if no alert or page for the service followed soon after.
+    """
     times, harmed = Counter[str](), set[str]()
     for start in starts:
         if start.service and not looks_stateful(start.service):
@@ -102,9 +105,10 @@ def harmless_restarts(
 
 
 def limit_of(metric: str, most: float) -> tuple[str, float] | None:
-    """Return the resource kind and limit for a utilization metric whose peak value was ``most``.
+    """Return the resource kind and the limit to suggest for a utilization metric.
 
-    Return None if the metric is not a utilization ratio or its peak was too low.
+    ``most`` is the metric's peak value. Return None if the metric is not a utilization ratio or its
+    peak was too low.
     """
     words = set(re.split(r"[^a-z]+", metric.lower()))
     kind = next((it for it, named in _RESOURCE_KEYWORDS.items() if words & named), "")

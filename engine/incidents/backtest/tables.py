@@ -162,9 +162,10 @@ def changes_in(text: str, names: ServiceNames, zone: tzinfo | None) -> ImportedR
 
 
 def _production_rows(rows: list[Row]) -> tuple[list[Row], tuple[str, ...]]:
-    """Return ``rows`` without those of staging and test environments, and a note that counts them.
+    """Drop the imported rows that belong to staging or test environments.
 
-    A table that has only such rows is kept whole, because the user chose that environment.
+    Return the remaining rows, and a note on how many were dropped. A table that has only such rows
+    is kept whole, because the user chose that environment.
     """
     kept = [
         it

@@ -45,9 +45,9 @@ MAX_LISTED_SERVICES = 50
 
 
 class LedgerToolBackend:
-    """MCP tool backend that reads an instance's ledger.
+    """Implementation of the MCP tools that reads an Incident Commander instance's ledger.
 
-    The instance may start after the assistant.
+    The ledger is located on each call, because the instance may start later than the AI assistant.
     """
 
     def __init__(self, ledger: Callable[[], Path]) -> None:
@@ -58,7 +58,10 @@ class LedgerToolBackend:
         self._ledger = ledger
 
     def ask(self, question: str) -> StructuredToolResult:
-        """Answer a natural-language question, or open an evidence id. No LLM is used."""
+        """Answer a natural-language question about incidents, without an LLM.
+
+        If ``question`` is an evidence id such as ``7:41``, return that evidence instead.
+        """
         named = parse_evidence_id(question)
         with closing(EvidenceLookup(self._ledger())) as library:
             if named is not None and not named.is_incident:

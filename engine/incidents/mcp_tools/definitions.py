@@ -22,7 +22,10 @@ class ToolBackend(Protocol):
     """The data source behind the MCP tools. Methods raise ``Malformed`` with a suggested fix."""
 
     def ask(self, question: str) -> StructuredToolResult:
-        """Answer a natural-language question, or open an evidence id."""
+        """Answer a natural-language question about incidents.
+
+        If ``question`` is an evidence id such as ``7:41``, return that evidence instead.
+        """
         ...
 
     def incidents(self, wanted: PastIncidentFilter, most: int) -> StructuredToolResult:
@@ -104,7 +107,10 @@ class NoArguments(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def tools(looking: ToolBackend, now_ms: Callable[[], int]) -> Sequence[McpTool[Any]]:
-    """Return the MCP tools, backed by ``looking``. Time filters count back from ``now_ms()``."""
+    """Return the definitions of the MCP tools, which read their data from the backend ``looking``.
+
+    ``now_ms`` returns the current time, for filters such as "the last 3 hours".
+    """
 
     def listed(it: IncidentListArguments) -> StructuredToolResult:
         since_ms = now_ms() - it.hours * _HOUR_MS if it.hours else 0

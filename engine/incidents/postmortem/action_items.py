@@ -43,11 +43,17 @@ def derive_action_items(
     meanwhile: Sequence[str] = (),
     is_frozen: bool = False,
 ) -> Iterator[ActionItem]:
-    """Yield the action items for an incident: first what unblocks it, then the follow-ups on its cause.
+    """Yield the action items for an incident: first what unblocks it, then follow-ups on its cause.
 
-    ``is_sure`` means that the suspect is the cause. ``told`` is the ID of the cause found in the
-    log. ``meanwhile`` describes concurrent incidents. ``liars`` lists the agents that are proven
-    Byzantine and have no new key yet.
+    Args:
+        incident: The incident's state.
+        alike: Earlier incidents with the same suspected cause.
+        notice_ms: How long detection took, if known.
+        liars: The agents that are proven Byzantine and have no new key yet.
+        is_sure: Whether the top suspect is certain enough to be treated as the cause.
+        told: The ID of a known cause found in the service's log, such as ``certificate-expired``.
+        meanwhile: Descriptions of concurrent incidents.
+        is_frozen: Whether a freeze of automation is blocking the fix.
     """
     if is_frozen:
         yield ActionItem(text="Let automation go on, or mend it yourself.", command="main.py thaw")

@@ -51,7 +51,7 @@ PAGE = """\
 
 
 def text(said: str) -> str:
-    """Escape ``said`` so that HTML shows it literally."""
+    """Escape the text ``said`` so that HTML shows it literally."""
     return escape(plain(said))
 
 

@@ -198,7 +198,10 @@ def _impact(
 def _evidence_of_no_impact(
     gathered: IncidentCollector, probes: ProbeEvidence, seen: Sequence[ScreenState]
 ) -> str:
-    """Name the successful measurements that cover the whole incident; empty if there are none."""
+    """Describe the successful probes that show an incident had no user impact.
+
+    An example is ``3 probes succeeded``. Return an empty string unless they cover the whole incident.
+    """
     assert gathered.incident is not None, "only an incident in the ledger has an impact"
     counted, manifest = gathered.beside.felt, gathered.council.manifest
     if counted is not None and counted.subject:
@@ -264,7 +267,7 @@ def _times(
 
 
 def _timeline(gathered: IncidentCollector, felt: Impact) -> list[TimelineMoment]:
-    """Return the timeline of log events, with the probe's measurements merged in."""
+    """Return the incident's timeline: its ledger events, and when probes failed and recovered."""
     measured = []
     shown = felt.bad if len(felt.bad) <= MAX_FAILURE_PERIODS else (felt.bad[0], felt.bad[-1])
     for place, (since_ms, end_ms) in enumerate(shown):
@@ -314,7 +317,10 @@ def _cause(incident: IncidentLifecycleState, gathered: IncidentCollector) -> Roo
 def _distinct(
     suspects: Iterable[PostmortemSuspect], listed: Iterable[PostmortemSuspect]
 ) -> tuple[PostmortemSuspect, ...]:
-    """Drop repeated causes: hypotheses of different kinds read the same if they cite one error."""
+    """Return ``suspects`` without duplicates and without those already in ``listed``.
+
+    Duplicates arise because suspects of different fault kinds have the same text if they cite the same error.
+    """
     known = {(it.service, it.text) for it in listed}
     found = []
     for it in suspects:

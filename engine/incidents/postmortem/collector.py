@@ -1,4 +1,4 @@
-"""Collects the data for one incident's postmortem while the log is replayed. No I/O."""
+"""Collects the data for one incident's postmortem while the ledger is replayed. No I/O."""
 
 from collections.abc import Sequence
 
@@ -39,7 +39,7 @@ _GLOBAL_EVENT_KINDS = frozenset(
 
 
 class IncidentCollector:
-    """Collects everything that the log records about one incident."""
+    """Collects everything that the ledger records about one incident."""
 
     def __init__(
         self,
@@ -48,9 +48,13 @@ class IncidentCollector:
         after: Epochs,
         beside: OffLedgerDetails = NO_EXTRA_DETAILS,
     ) -> None:
-        """Follow ``council``, a state machine positioned before the incident, at the log position ``after``.
+        """Prepare to collect the ledger entries of the incident ``key``.
 
-        ``beside`` holds what the engine observed about the incident outside the log.
+        Args:
+            key: The incident key.
+            council: The state machine, in its state from before the incident opened.
+            after: The ledger position that the state machine has reached.
+            beside: What the engine observed about the incident outside the ledger.
         """
         self.beside = beside
         self.reads = recorded_classifier(beside)
@@ -93,7 +97,7 @@ class IncidentCollector:
     def ordered(
         self, entry: LedgerEntry, happenings: Sequence[StateEvent], received_ms: int
     ) -> None:
-        """Process the next entry and the events that the state machine produced for it."""
+        """Process the next ledger entry and the events that the state machine produced for it."""
         if self.incident is not None:
             received_ms = max(received_ms, self.newest_ms)
         # An action that was already running when the freeze began was not delayed by it.

@@ -46,7 +46,10 @@ def build_final_summary(
 def _user_impact(
     gathered: IncidentCollector, felt: Impact, seen: Sequence[ScreenState], began_ms: int
 ) -> UserImpact:
-    """Return the user impact as it was notified, or else as computed from the state history."""
+    """Return the user impact that the incident's notifications reported.
+
+    If none was stored, compute the impact from the engine's state snapshots ``seen``.
+    """
     counted = gathered.beside.felt
     if felt.subject:
         if not felt.bad:

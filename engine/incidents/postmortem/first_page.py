@@ -78,7 +78,10 @@ def _symptom(account: IncidentSummary) -> str:
 
 
 def _share_of(permille: int, of: str) -> str:
-    """Format a share, as in ``4 in 10 of those``. A share that means everybody gets no suffix."""
+    """Format a fraction of users, given in per mille, as in ``4 in 10 of all users``.
+
+    ``of`` names the group of users. It is omitted if the fraction is worded as "everybody".
+    """
     said = capitalize_first(format_user_share(permille))
     return said if said.endswith("everybody") else f"{said} of {of}"
 

@@ -54,7 +54,10 @@ def zone_at(at_ms: int) -> tzinfo:
 
 
 def ledger_at(place: Path) -> Path:
-    """Return the ledger file in the data directory or drill directory ``place``, or else ``place`` itself."""
+    """Return the path of the ledger file for ``place``.
+
+    ``place`` is a data directory, a drill's directory, or the ledger file itself.
+    """
     inside = (DataPaths(place).engine_ledger, place / DataPaths(place).engine_ledger.name)
     return next((path for path in inside if path.is_file()), place)
 
@@ -74,7 +77,7 @@ class IncidentHistory:
 
     @cached_property
     def fleet(self) -> Manifest:
-        """The fleet in the ledger's newest epoch."""
+        """The manifest of the monitored services, as of the ledger's newest epoch."""
         founding, charters = (
             self._fold.manifest,
             DataPaths(data_dir_of_ledger(self.ledger)).charters,
@@ -117,7 +120,7 @@ class IncidentHistory:
     def _from_first_failure(
         self, row: PastIncident, beside: Mapping[str, OffLedgerDetails]
     ) -> PastIncident:
-        """Return ``row`` with its start moved to the first failed probe, if that was earlier."""
+        """Return the incident ``row`` with its start moved back to the first failed probe, if earlier."""
         found = self._index.incident(row.key)
         felt = beside.get(row.key, NO_EXTRA_DETAILS).felt
         since_ms = felt.since_ms if felt is not None and not found.steps else 0
@@ -175,7 +178,9 @@ class IncidentHistory:
         )
 
     def probes(self, key: str) -> ProbeEvidence:
-        """Return what the agents' probes found during an incident that ``all`` has listed.
+        """Return the results of the agents' probes of the user-facing URLs during the incident ``key``.
+
+        Call ``all`` first, so that the incident is in the index.
 
         Raises:
             Malformed: There is no such incident.
@@ -231,9 +236,10 @@ class IncidentHistory:
 
 
 def _with_observed_details(row: PastIncident, beside: OffLedgerDetails | None) -> PastIncident:
-    """Return ``row`` with the title that notifications used.
+    """Return the incident ``row`` with the title that its notifications used.
 
-    That title has the alert's real name, or the cause read from the full log line.
+    That title is more specific than the ledger's: it has the alert's real name, or the cause read
+    from the full log line.
     """
     if beside is None:
         return row

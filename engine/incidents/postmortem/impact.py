@@ -21,7 +21,7 @@ FailurePeriod = tuple[int, int]
 
 
 class ProbeStateChange(NamedTuple):
-    """The probe's state from ``since_ms`` until the next change. ``green`` means success."""
+    """A change of the SLO probe's result at ``since_ms``: to success if ``green``, else to failure."""
 
     green: bool
     since_ms: int
@@ -30,10 +30,10 @@ class ProbeStateChange(NamedTuple):
 def record_probe_report(
     colours: list[ProbeStateChange], received_ms: int, probed: SloProbeReported
 ) -> None:
-    """Update the list of state changes ``colours`` with the probe's next report.
+    """Update ``colours``, the list of changes between probe success and failure, with a new report.
 
-    Each report says how long its state has held. The time of receipt includes the delay of reaching
-    the ledger, so the earliest computed start is the most accurate.
+    Each report of the SLO probe gives how long its state has held. The time of receipt includes the
+    delay of reaching the ledger, so the earliest computed start is the most accurate.
     """
     since_ms = received_ms - probed.held_ms
     if not colours or colours[-1].green is not probed.green:

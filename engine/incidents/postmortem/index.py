@@ -70,7 +70,10 @@ class IndexedIncident(msgspec.Struct):
     """The probe results of each agent."""
 
     def aligned_ms(self, number: int, at_ms: int) -> int:
-        """Return the time of entry ``number`` by the clock as it was at the incident's end."""
+        """Correct the time ``at_ms`` of the ledger entry ``number`` for later jumps of the system clock.
+
+        All times of the incident then follow the clock as it was at the incident's end.
+        """
         return at_ms + sum(step_ms for entry, step_ms in self.steps if entry > number)
 
 
@@ -78,7 +81,10 @@ class IncidentIndex:
     """An index of the incidents in one ledger."""
 
     def __init__(self, fold: LedgerFileReplayer, folder: Path | None = None) -> None:
-        """Open the index for the ledger of ``fold``. The cache file is stored in ``folder``."""
+        """Open the incident index for the ledger that the replayer ``fold`` reads.
+
+        The cache file is stored in the directory ``folder``.
+        """
         self._fold = fold
         self._db = _open(fold.path, folder or _cache())
         self._read: IndexPosition | None = None
@@ -92,9 +98,10 @@ class IncidentIndex:
         self._db.close()
 
     def catch_up(self, progress: Callable[[str], None] = lambda _: None) -> None:
-        """Index the entries that were added since the last call.
+        """Index the ledger entries that were added since the last call.
 
-        The newest entries may still get their times from later ones, so they are not cached.
+        The newest entries are not written to the cache file, because later entries may still
+        correct their timestamps.
 
         Raises:
             Malformed: The ledger is damaged.
@@ -111,7 +118,10 @@ class IncidentIndex:
         self._read = newest
 
     def _follow(self, replay: Replay, last: int, progress: Callable[[str], None]) -> list[str]:
-        """Index the entries up to ``last``, and return the keys of the incidents that changed."""
+        """Index the ledger entries up to sequence number ``last``.
+
+        Return the keys of the incidents that changed.
+        """
         if last <= replay.epochs.head[0]:
             return []
         listing = IncidentListBuilder(
@@ -158,7 +168,7 @@ class IncidentIndex:
             found.times_observed &= time.is_observed
 
     def all(self) -> list[PastIncident]:
-        """Return all incidents as of the last ``catch_up``, newest first."""
+        """Return all indexed incidents, newest first. Call ``catch_up`` first to update the index."""
         rows = [it.row for it in self._incidents.values()]
         return sorted(rows, key=lambda it: int(it.number), reverse=True)
 
@@ -167,17 +177,19 @@ class IncidentIndex:
         return self._colours[-MAX_PROBE_CHANGES:]
 
     def incident(self, key: str) -> IndexedIncident:
-        """Return one incident as it was at the last ``catch_up``.
+        """Return the index record of the incident ``key``. Call ``catch_up`` first to update the index.
 
         Raises:
-            Malformed: there is no such incident.
+            Malformed: There is no such incident.
         """
         if key not in self._incidents:
             raise Malformed(f"{key}: no such incident in {self._fold.path}")
         return self._incidents[key]
 
     def row(self, key: str) -> PastIncident:
-        """Return the list row of one incident as of the last ``catch_up``.
+        """Return the summary of the incident ``key``, as shown in the incident list.
+
+        Call ``catch_up`` first to update the index.
 
         Raises:
             Malformed: There is no such incident.
@@ -199,7 +211,9 @@ class IncidentIndex:
         ]
 
     def before(self, key: str) -> tuple[Replay, int]:
-        """Return a replay positioned shortly before an incident, and the number of its last entry.
+        """Return a ledger replay that starts shortly before the incident ``key`` opened.
+
+        The second result is the sequence number of the incident's last ledger entry.
 
         Raises:
             Malformed: There is no such incident.
@@ -229,7 +243,10 @@ class IncidentIndex:
         )
 
     def _resumed(self) -> Replay:
-        """Load the cache and return a replay positioned at its end. Clear a cache that no longer fits the ledger."""
+        """Load the cached index, and return a ledger replay that continues after its last entry.
+
+        If the cache no longer matches the ledger, clear it and start from the first entry.
+        """
         decode = msgspec.msgpack.decode
         self._read, self._states = None, {}
         with self._db:

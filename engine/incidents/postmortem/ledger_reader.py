@@ -59,7 +59,9 @@ class LedgerFileReplayer:
         self._verifier = Ed25519Verifier()
 
     def replay(self, state: bytes | None = None) -> Replay:
-        """Return a replay positioned before the first entry, or at the saved ``state``.
+        """Create a state machine for replaying the ledger, wrapped in a ``Replay``.
+
+        It starts before the first entry, or from the saved snapshot ``state`` if one is given.
 
         Raises:
             Malformed: The state was saved by another release.
@@ -74,7 +76,7 @@ class LedgerFileReplayer:
         return replay
 
     def row(self, number: int) -> StoredEntryRow | None:
-        """Return the stored row of entry ``number``, or None if there is none.
+        """Return the database row of the ledger entry with sequence number ``number``, or None.
 
         Raises:
             Malformed: The ledger is damaged.
@@ -83,7 +85,9 @@ class LedgerFileReplayer:
         return rows[0] if rows and rows[0].number == number else None
 
     def follow(self, replay: Replay, last: int | None = None) -> Iterator[AppliedEntry]:
-        """Apply and yield the entries after the position of ``replay``, up to ``last`` or the end.
+        """Apply the next ledger entries to the state machine in ``replay``, and yield each one.
+
+        Stop after the sequence number ``last``, or at the end of the ledger if it is None.
 
         Raises:
             Malformed: The ledger is damaged.
@@ -93,7 +97,10 @@ class LedgerFileReplayer:
     def follow_dated(
         self, replay: Replay, last: int | None = None
     ) -> Iterator[tuple[AppliedEntry, Timestamp]]:
-        """Apply entries like ``follow``, and yield each with its timestamp and that timestamp's source.
+        """Apply the next ledger entries to ``replay``, and yield each one with its timestamp.
+
+        The timestamp also shows whether the agents recorded it or it is the engine's time of
+        receipt. Stop after the sequence number ``last``, if given.
 
         Raises:
             Malformed: The ledger is damaged.
@@ -109,10 +116,12 @@ class LedgerFileReplayer:
     def entries(
         self, first: int, last: int | None = None
     ) -> Iterator[tuple[LedgerEntry, bytes, int]]:
-        """Yield the entries from ``first`` to ``last``, each with the chain digest and its time.
+        """Yield the ledger entries with sequence numbers from ``first`` to ``last``.
+
+        Each comes with the ledger's hash-chain digest at that entry, and its time in Unix milliseconds.
 
         Raises:
-            Malformed: the ledger is damaged.
+            Malformed: The ledger is damaged.
         """
         return ((entry, chain, time.at_ms) for entry, time, chain in self._dated(first, last))
 

@@ -30,10 +30,10 @@ def row_of(
     council: IncidentStateMachine | None = None,
     noted: str = "",
 ) -> PastIncident:
-    """Return the list row for ``incident``.
+    """Return the summary of ``incident`` that is shown in the incident list.
 
-    ``said`` holds the notes that people wrote, and ``noted`` is the newest one. ``council``
-    supplies the actions that were taken outside the swarm.
+    ``said`` holds the notes that people wrote, and ``noted`` is the newest one. The state machine
+    ``council`` supplies the actions that were taken outside the swarm.
     """
     account = build_summary(incident, council, SummaryContext(opened_ms, closed_ms))
     diagnosis = incident.told_diagnosis
@@ -66,7 +66,10 @@ def row_of(
 def with_impact_start(
     rows: Iterable[PastIncident], failed: Sequence[FailurePeriod], hold_ms: int
 ) -> list[PastIncident]:
-    """Return ``rows``, with each start moved back to the first failed request, as in the postmortem."""
+    """Return the incidents ``rows``, with each start time moved back to the first failed request.
+
+    The list then shows the same start times as the postmortems.
+    """
     found, until_ms, failed = [], 0, sorted(failed)
     for row in sorted(rows, key=lambda it: it.opened_ms):
         # While another incident was open, a failed request cannot be attributed to this one.
@@ -82,26 +85,29 @@ def with_impact_start(
 
 
 class IncidentListBuilder:
-    """Follows the log and maintains one list row per incident."""
+    """Builds the incident list, with one row per incident, while the ledger is replayed."""
 
     def __init__(
         self, council: IncidentStateMachine, rows: dict[str, PastIncident] | None = None
     ) -> None:
-        """Follow the state machine ``council``, starting from the existing ``rows``."""
+        """Read incidents from the state machine ``council``, and add them to the existing list ``rows``."""
         self._council = council
         self.rows = rows if rows is not None else {}
         self.changed: set[str] = set()
         """The keys of rows that were added or changed."""
 
     def step_clock(self, step_ms: int) -> None:
-        """Move the start of each open incident by a clock step, so that its duration stays true."""
+        """Shift the start of each open incident by ``step_ms``, after the system clock jumped that far.
+
+        This keeps the incident's duration correct.
+        """
         for key, row in self.rows.items():
             if not row.closed_ms:
                 self.rows[key] = replace(row, opened_ms=row.opened_ms + step_ms)
                 self.changed.add(key)
 
     def ordered(self, happenings: Iterable[StateEvent], received_ms: int) -> None:
-        """Update the rows with the events of the next entry."""
+        """Update the incident list with the state machine events of the next ledger entry."""
         for it in happenings:
             incident = self._council.incidents.get(it.incident) if it.incident else None
             if incident is None or it.kind in ("ignored", "probe-summary"):

@@ -56,7 +56,7 @@ class Impact(PostmortemPart, frozen=True, kw_only=True):
 
 
 class EvidenceItem(PostmortemPart, frozen=True, kw_only=True):
-    """One piece of evidence."""
+    """One piece of evidence for or against a suspected cause."""
 
     text: str
     weight: float
@@ -105,7 +105,10 @@ class FixAttempt(PostmortemPart, frozen=True, kw_only=True):
 
 
 class CertificateRecord(PostmortemPart, frozen=True, kw_only=True):
-    """A certificate of the incident, which ``main.py verify`` can check."""
+    """A certificate in a postmortem: the agents' signed agreement on a fix.
+
+    ``main.py verify`` can check it.
+    """
 
     digest: str
     signed_by: tuple[str, ...]

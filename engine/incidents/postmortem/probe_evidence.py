@@ -1,6 +1,7 @@
 """User impact according to the probe results that the agents recorded in the ledger. No I/O.
 
-A statement needs f + 1 agents, so that a Byzantine agent can neither invent an outage nor hide one.
+Up to f agents may be Byzantine. A result counts only if f + 1 agents report it, so that a Byzantine
+agent can neither invent an outage nor hide one.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -41,9 +42,10 @@ NO_EVIDENCE = ProbeEvidence()
 def probe_evidence(
     summaries: Summaries, opened_ms: int, closed_ms: int, f: int, hold_ms: int
 ) -> ProbeEvidence:
-    """Combine the agents' summaries for an incident that lasted from ``opened_ms`` to ``closed_ms``.
+    """Combine all agents' probe results for an incident that lasted from ``opened_ms`` to ``closed_ms``.
 
-    A failure that ended less than ``hold_ms`` before the incident opened belongs to it.
+    A probe failure that ended less than ``hold_ms`` before the incident opened counts as part of
+    the incident.
     """
     if len(summaries) <= f or not closed_ms:
         return NO_EVIDENCE
@@ -71,7 +73,10 @@ def probe_evidence(
 
 
 def covers(moments: Iterable[int], from_ms: int, to_ms: int, max_gap_ms: int) -> bool:
-    """Check whether a period has measurements, and no part longer than ``max_gap_ms`` without one."""
+    """Check whether the measurement times ``moments`` cover the period ``from_ms`` to ``to_ms``.
+
+    They do if the period has at least one measurement and no gap longer than ``max_gap_ms``.
+    """
     inside = sorted(it for it in moments if from_ms <= it <= to_ms)
     gaps = (later - earlier for earlier, later in pairwise([from_ms, *inside, to_ms]))
     return bool(inside) and max(gaps) <= max_gap_ms
@@ -82,20 +87,30 @@ def _length_ms(run: ProbeRun) -> int:
 
 
 def _ages(run: ProbeRun) -> Iterable[int]:
-    """Return representative ages for the probes of a run, which are evenly spaced."""
+    """Estimate when the probes in ``run`` were sent, in milliseconds before the incident closed.
+
+    A run is a series of evenly spaced probes with the same result. Only enough times to check for
+    gaps are returned.
+    """
     length_ms = run.first_age_ms - run.last_age_ms
     gaps = max(1, min(run.count - 1, 1 + 2 * length_ms // MAX_GAP_MS))
     return (run.last_age_ms + length_ms * place // gaps for place in range(gaps + 1))
 
 
 def _total(runs_by_agent: Iterable[Sequence[ProbeRun]], f: int) -> int:
-    """Sum the agents' probe counts, capping the f highest at the next one, which a correct agent reached."""
+    """Return the total number of probes of all agents, without trusting inflated counts.
+
+    Up to ``f`` agents may be Byzantine, so the ``f`` highest counts are lowered to the next highest.
+    """
     counts = sorted((sum(it.count for it in runs) for runs in runs_by_agent), reverse=True)
     return sum(min(it, counts[f]) for it in counts)
 
 
 def _states(summaries: Summaries, closed_ms: int, f: int) -> list[ProbeStateChange]:
-    """Return the changes between success and failure, each when the (f + 1)-th agent found it."""
+    """Return the times at which the probes changed between success and failure.
+
+    Up to ``f`` agents may be Byzantine, so a change counts only once more than ``f`` agents have observed it.
+    """
     results = sorted(
         (closed_ms - age_ms, it.succeeded, agent)
         for agent, runs in summaries.items()

@@ -51,7 +51,7 @@ class PostmortemSections:
         self._zone = zone
 
     def texts(self) -> dict[str, str]:
-        """Return the short, inline template values, by name."""
+        """Return the postmortem's one-line values, such as its title, keyed by template variable."""
         told, times = self._told, self._told.times
         cause = told.cause.suspect
         return {
@@ -72,7 +72,7 @@ class PostmortemSections:
         }
 
     def blocks(self) -> dict[str, tuple[Block, ...]]:
-        """Return the multi-line template sections, by name."""
+        """Return the postmortem's sections, such as its timeline, keyed by template variable."""
         return {
             "account": (summary_table(self._told, self._at),),
             "next": (next_steps(self._told, self._at),),
@@ -114,7 +114,7 @@ class PostmortemSections:
         return TableBlock((), tuple((name, text) for name, text in rows if text))
 
     def _around(self) -> Iterator[tuple[str, str]]:
-        """Yield table rows for the preceding changes, the pages sent and their acknowledgements."""
+        """Yield table rows for the changes before the incident, its pages and their acknowledgements."""
         account = self._told.account
         if account is None:
             return

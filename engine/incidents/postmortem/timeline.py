@@ -99,7 +99,10 @@ def phrase_of(
     incident: IncidentLifecycleState,
     reads: EvidenceClassifier = classify_template,
 ) -> str:
-    """Return a readable phrase for an event, or "" if the default timeline text is good enough."""
+    """Return a readable timeline phrase for the state machine event ``happening``.
+
+    Return an empty string if the event needs no wording other than the timeline's default.
+    """
     operation = happening.operation
     if happening.kind == "open" and happening.incident == incident.key:
         return f"declared an incident, since {len(incident.witnesses)} agents saw it"
@@ -153,9 +156,10 @@ def _describe_action(acted: StepExecuted, incident: IncidentLifecycleState) -> s
 def build_timeline(
     record: Iterable[TimelineEntry], phrases: Mapping[tuple[int, str, str], str]
 ) -> list[TimelineMoment]:
-    """Build the merged timeline from ``record``, which is in log order.
+    """Build a postmortem's timeline, merging identical statements by several agents into one line.
 
-    ``phrases`` overrides the text of some entries, by entry number, kind and author.
+    ``record`` holds the incident's events in ledger order. ``phrases`` overrides the text of some
+    events, by sequence number, kind and author.
     """
     found: list[TimelineMoment] = []
     shared: dict[str, int] = {}

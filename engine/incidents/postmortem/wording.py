@@ -12,7 +12,10 @@ from engine.notify.summary.phrases import join_with_and as join_with_and
 
 
 def describe_failure(service: str, kind: FaultKind, told: str = "") -> str:
-    """Describe a failure, as in ``payments crashed``. ``told`` is the ID of the cause found in the log."""
+    """Describe a service's failure in words, as in ``payments crashed``.
+
+    ``told`` is the ID of a more specific cause found in the service's log, if there is one.
+    """
     return broke(account.SuspectedCause(service, kind, told=told), over=True)
 
 

@@ -48,7 +48,10 @@ class EmbeddingFinder:
         opened: Callable[[], TextEmbedder],
         progress: Callable[[str], None] = lambda _: None,
     ) -> None:
-        """Search in ``near``. ``opened`` loads the model named ``model`` on first use."""
+        """Add embedding search on top of the keyword search ``near``.
+
+        The function ``opened`` loads the embedding model named ``model`` on first use.
+        """
         self._near = near
         self._model = model
         self._opened = opened
@@ -96,9 +99,9 @@ class EmbeddingFinder:
         return [replace(it, score=scores[key]) for key, it in zip(best, found, strict=True) if it]
 
     def _read(self, encoder: TextEmbedder) -> int:
-        """Embed the runbooks that have no vector yet.
+        """Compute and store embeddings for the runbooks that have none yet, up to a limit per search.
 
-        Return the number embedded if more remain, otherwise 0.
+        Return 0 if all runbooks now have an embedding. Otherwise return the number just embedded.
         """
         shelf = self._near.shelf
         new = shelf.unread(self._model, MAX_EMBEDDED_PER_SEARCH + 1)

@@ -1,4 +1,4 @@
-"""Local text embedding model. It requires the ``meaning`` extra.
+"""Local text embedding model for runbook search. It requires the optional package extra ``meaning``.
 
 The model is loaded from a directory, or downloaded once from huggingface.co. Later searches use no network.
 """
@@ -126,7 +126,7 @@ def _download_model(name: str, tell: Callable[[str], None]) -> Path:
 
 
 def _check_hub_has_file(name: str, file: str) -> str:
-    """Check that the hub has ``file``, and return the hub's host name.
+    """Check that the model ``name`` on Hugging Face has ``file``, and return the hub's host name.
 
     This check makes a single request, whereas a failing download would retry for half a minute.
     """

@@ -6,7 +6,7 @@ import msgspec
 
 
 class SearchEntrySource(StrEnum):
-    """The type of a search entry: runbook, past incident or pattern."""
+    """The type of a searchable document: runbook, past incident or recurring fault."""
 
     RUNBOOK = "runbook"
     INCIDENT = "incident"

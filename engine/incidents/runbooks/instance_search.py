@@ -69,7 +69,10 @@ def runbook_for(ledger: Path, incident: PastIncident) -> str:
 
 
 class InstanceRunbookSearch:
-    """Search over one instance's runbooks and incidents, semantic if that is configured."""
+    """Search over the runbooks and past incidents of one Incident Commander instance.
+
+    It uses semantic search if that is configured, and keyword search otherwise.
+    """
 
     def __init__(
         self,
@@ -111,7 +114,7 @@ class InstanceRunbookSearch:
             raise
 
     def take_incidents(self, incidents: Iterable[PastIncident]) -> None:
-        """Index the ledger's ``incidents`` and their recurring patterns."""
+        """Add ``incidents``, and the faults that recur among them, to the search index."""
         self._library.take_incidents(incidents)
 
     def close(self) -> None:
@@ -127,9 +130,9 @@ class InstanceRunbookSearch:
 
     @property
     def said(self) -> str:
-        """The provider of the last semantic search, or why it failed.
+        """The name of the model or service that ran the last semantic search, or why that search failed.
 
-        Empty if none is configured.
+        Empty if semantic search is not configured.
         """
         return (
             self._finder.said if isinstance(self._finder, LlmWorkerFinder | EmbeddingFinder) else ""

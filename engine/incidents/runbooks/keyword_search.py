@@ -73,7 +73,7 @@ class RunbookSearch:
         return tuple(left_out)
 
     def take_incidents(self, incidents: Iterable[PastIncident]) -> None:
-        """Replace the indexed incidents and patterns with those derived from ``incidents``."""
+        """Update the search index so that it has exactly ``incidents`` and their recurring faults."""
         entries = entries_of(incidents)
         for source in (SearchEntrySource.INCIDENT, SearchEntrySource.PATTERN):
             known = self.shelf.marks(source)
@@ -92,7 +92,7 @@ class RunbookSearch:
         return self.shelf.find(question, most)
 
     def runbook_at(self, places: Sequence[str]) -> SearchEntry | None:
-        """Return the runbook at the first of the paths ``places`` that is indexed, or None."""
+        """Return the first indexed runbook among the file paths ``places``, or None."""
         return next(filter(None, map(self.shelf.runbook, places)), None)
 
     def runbook_for(self, incident: PastIncident) -> SearchEntry | None:
@@ -118,7 +118,10 @@ def query_for_incident(incident: PastIncident) -> RunbookQuery:
 
 
 def index_path(*places: Path | None, cache: Path | None = None) -> Path:
-    """Return the index file for the sources ``places``, by default in the user's cache."""
+    """Return the path of the search index file for a runbook directory and a ledger.
+
+    ``places`` holds the paths of those two. The file is in ``cache``, by default the user's cache directory.
+    """
     folder = cache or platformdirs.user_cache_path("incident-commander") / "library"
     name = hashlib.sha256(
         "\n".join(
@@ -131,7 +134,7 @@ def index_path(*places: Path | None, cache: Path | None = None) -> Path:
 def open_runbook_search(
     services: Sequence[str] = (), *places: Path | None, cache: Path | None = None
 ) -> RunbookSearch:
-    """Open the search index for the runbook directory and ledger in ``places``.
+    """Open the search index for a runbook directory and a ledger, whose paths are in ``places``.
 
     The index is kept in memory if the cache is not writable.
     """

@@ -72,7 +72,10 @@ class LlmWorkerFinder:
         return [it for it in found if _matches_filters(it.entry, question)]
 
     def _found(self, hit: SemanticSearchHit) -> SearchMatch:
-        """Convert a knowledge base hit to a result, using the matching local file if there is one."""
+        """Convert a hit from the remote knowledge base to a search result.
+
+        If the same runbook exists as a local file, the result refers to that file.
+        """
         entry = self._near.runbook_at(_candidate_paths(hit.place)) or parse_runbook(
             hit.place, hit.text
         )
@@ -86,7 +89,11 @@ class LlmWorkerFinder:
 def merge_results(
     runbooks: Sequence[SearchMatch], near: Sequence[SearchMatch], most: int
 ) -> list[SearchMatch]:
-    """Replace the runbooks in ``near`` with ``runbooks``, unless ``runbooks`` is empty."""
+    """Combine the semantic search results ``runbooks`` with the keyword search results ``near``.
+
+    The semantic results replace the runbooks found by keyword, and the past incidents found by
+    keyword are kept. If ``runbooks`` is empty, the keyword results are returned unchanged.
+    """
     if not runbooks:
         return list(near)
     lived = [it for it in near if it.entry.source is not SearchEntrySource.RUNBOOK]
@@ -100,6 +107,9 @@ def _matches_filters(entry: SearchEntry, question: RunbookQuery) -> bool:
 
 
 def _candidate_paths(address: str) -> Sequence[str]:
-    """Return the paths that ``address`` may have in the runbook directory, longest first."""
+    """Return the local runbook paths that a knowledge base document's ``address`` may correspond to.
+
+    They are the trailing parts of the address, longest first.
+    """
     parts = PurePosixPath(address).parts
     return ["/".join(parts[at:]) for at in range(1, len(parts))]

@@ -111,7 +111,10 @@ class SearchIndex:
     # --- indexing ---------------------------------------------------------------------------------
 
     def marks(self, source: SearchEntrySource) -> dict[str, str]:
-        """Return the version string of every entry of ``source``, by key."""
+        """Return the version string of each indexed document of the type ``source``, by key.
+
+        A version string changes when its document changes.
+        """
         return dict(
             self._db.execute("SELECT key, mark FROM entries WHERE source = ?", (source,)).fetchall()
         )
@@ -122,7 +125,7 @@ class SearchIndex:
         put: Iterable[VersionedEntry],
         gone: Collection[str] = frozenset(),
     ) -> None:
-        """Insert or replace the entries in ``put`` and delete the keys in ``gone``."""
+        """Update the search index: add or replace the documents ``put``, and delete the keys ``gone``."""
         with self._db:
             self._db.execute("BEGIN IMMEDIATE")
             for key in gone:
@@ -201,7 +204,10 @@ class SearchIndex:
     def _matches(
         self, words: Sequence[str], question: RunbookQuery, most: int, weight: float = 1.0
     ) -> tuple[str, dict[tuple[int, int], float]]:
-        """Search for ``words``. Return the FTS expression and the scores by (row id, time)."""
+        """Run a full-text search for ``words``.
+
+        Return the SQLite match expression used, and each result's score keyed by its row id and timestamp.
+        """
         # Words contain only letters and digits, so they cannot escape the quotes.
         match = " OR ".join(f'"{word}"' for word in self._telling(words))
         if not match:
@@ -228,7 +234,10 @@ class SearchIndex:
         return SearchMatch(entry, _tidy(excerpt, entry.title), score)
 
     def _telling(self, words: Sequence[str]) -> list[str]:
-        """Return the indexed words among ``words``, rarest first, up to the match limit."""
+        """Choose which of ``words`` to search for: those that occur in the index, rarest first.
+
+        More common words are dropped once the chosen ones would match more than ``MAX_MATCHES`` documents.
+        """
         self._db.execute("DELETE FROM temp.asked")
         self._db.executemany("INSERT INTO temp.asked (rowid, word) VALUES (?, ?)", enumerate(words))
         known = self._db.execute(

@@ -71,9 +71,10 @@ def escalation_alarms(
     now_ms: int = 0,
     resources: Mapping[str, Binding] = NO_BINDINGS,
 ) -> list[EscalationAlarm]:
-    """Return alarms for the incidents that need a person now, with details on the cause from ``window``.
+    """Return an alarm for each incident that needs a person now.
 
-    ``resources`` supplies the exact commands that the swarm would run if it may only observe.
+    ``window``, the sliding window of recent telemetry, supplies details on the cause. ``resources``
+    supplies the exact commands of a fix, which are shown when the swarm may not run them itself.
     """
     alarms = []
     is_own = window is not None and not window.awaits_all
@@ -115,9 +116,9 @@ def escalation_alarms(
 def freeze_alarms(
     council: IncidentStateMachine, well: Collection[str] = ()
 ) -> list[EscalationAlarm]:
-    """Return alarms for the incidents that a freeze keeps the swarm from fixing.
+    """Return an alarm for each incident that the swarm cannot fix because automation is frozen.
 
-    Incidents in ``well``, whose users are no longer affected, get no alarm.
+    ``well`` holds the keys of incidents that no longer affect users. They get no alarm.
     """
     return [
         msgspec.structs.replace(
@@ -129,7 +130,7 @@ def freeze_alarms(
 
 
 def _is_blocked_by_freeze(incident: IncidentLifecycleState, council: IncidentStateMachine) -> bool:
-    """Check whether an incident is diagnosed and the freeze blocks the next step.
+    """Check whether an incident is diagnosed and a freeze of automation blocks its next step.
 
     An incident whose fix is being verified is not blocked.
     """
@@ -140,12 +141,15 @@ def _is_blocked_by_freeze(incident: IncidentLifecycleState, council: IncidentSta
 
 
 def _planned(incident: IncidentLifecycleState) -> int:
-    """Count the attempts that had a plan. The others end at once if only a person can fix the failure."""
+    """Count the incident's fix attempts in which a plan was proposed.
+
+    An attempt without a plan ends at once, which happens if only a person can fix the failure.
+    """
     return sum(bool(it.proposals) for it in incident.attempts)
 
 
 def _suspected(incident: IncidentLifecycleState) -> Hypothesis | None:
-    """Return the most recent top hypothesis, even if a failed fix has since ruled it out."""
+    """Return the incident's most recently diagnosed cause, even if a failed fix has ruled it out."""
     said = [it for attempt in incident.attempts for it in attempt.diagnoses.values()]
     return next((it.hypotheses[0] for it in reversed(said) if it.hypotheses), None)
 
@@ -153,7 +157,10 @@ def _suspected(incident: IncidentLifecycleState) -> Hypothesis | None:
 def _with_plan(
     incident: IncidentLifecycleState, kind: Literal["handed-over", "asks"], why: str, remedy: str
 ) -> EscalationAlarm:
-    """Return an alarm with the swarm's plan, for a person to run or approve. Its ID is unique per attempt."""
+    """Return an alarm that asks a person to run or approve the swarm's planned fix.
+
+    Each fix attempt gets a different alarm ID.
+    """
     alarm = EscalationAlarm(
         id=f"{incident.key} {kind} {incident.attempt.number}",
         kind=kind,
@@ -208,7 +215,7 @@ def _with_cause(
     why_not: str,
     resources: Mapping[str, Binding],
 ) -> EscalationAlarm:
-    """Add the top suspect ``best``, and what a person should do about it, to ``alarm``."""
+    """Return ``alarm`` with the most likely cause, ``best``, and advice on what to do about it."""
     alarm = msgspec.structs.replace(
         alarm,
         service=best.service,
@@ -272,7 +279,10 @@ def _by_orchestrator(
     now_ms: int,
     resources: Mapping[str, Binding],
 ) -> EscalationAlarm | None:
-    """Add the orchestrator's finding to ``alarm``. Return None if the evidence has no such finding."""
+    """Return ``alarm`` with the problem that the orchestrator, such as Kubernetes, reported.
+
+    Return None if the evidence for the suspected cause ``best`` includes no such report.
+    """
     said = (it.template for it in best.evidence if it.signal.kind is SignalKind.EVENTS)
     complaint = next(said, "")
     remedy = _remedy_command(complaint, best, resources)
@@ -287,7 +297,10 @@ def _by_orchestrator(
 def _is_finding_cleared(
     complaint: str, service: ServiceName, window: SlidingWindow | None, now_ms: int
 ) -> bool:
-    """Check whether the orchestrator has a current status for ``service`` without the finding ``complaint``."""
+    """Check whether the orchestrator has stopped reporting the problem ``complaint`` for ``service``.
+
+    Return False if there is no current status from the orchestrator.
+    """
     status = window.status(service) if window is not None else None
     if window is None or status is None or not window.knows_status(service, now_ms):
         return False

@@ -14,7 +14,10 @@ MAX_CHECKS = 3
 def failed_checks(
     incident: IncidentLifecycleState, account: IncidentSummary, window: SlidingWindow | None
 ) -> Iterator[NotificationField]:
-    """Yield one fact with the failed checks that concern ``incident``, if there are any."""
+    """Yield one notification field that lists the failed probes and health checks of ``incident``.
+
+    Yield nothing if no check failed.
+    """
     suspects = account.suspects[:1]
     found = [f"{it.service} {it.check}" for it in suspects if it.check]
     if window is not None:
@@ -32,14 +35,17 @@ def failed_checks(
 
 
 def _is_outdated(failure: CheckFailure, window: SlidingWindow) -> bool:
-    """Check whether a health check got no answer during a start, and the service has answered since."""
+    """Check whether a failed health check is obsolete because the service was still starting.
+
+    That is the case if the check was refused or timed out, and the service has answered since.
+    """
     view = window.life(failure.service)
     is_unanswered = failure.check == HEALTH_CHECK and failure.reason in (REFUSED, TIMEOUT)
     return is_unanswered and view is not None and failure.at_ms < view.erring_ms
 
 
 def with_failed_check(note: str, window: SlidingWindow, service: str, now_ms: int) -> str:
-    """Return the console's ``note`` about ``service`` with the reason of its failed check."""
+    """Return the status text ``note`` of ``service``, with the reason for a failed check appended."""
     failures = window.check_failures.current(now_ms, service)
     failure = next((it for it in failures if not _is_outdated(it, window)), None)
     if failure is None or window.dead_for(service, now_ms)[0]:

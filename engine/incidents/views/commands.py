@@ -23,7 +23,7 @@ NO_BINDINGS: Mapping[str, Binding] = {}
 def proposal_to_show(
     incident: IncidentLifecycleState, council: IncidentStateMachine
 ) -> ProposalState | None:
-    """Return the proposal that was chosen, is awaiting approval, or is being voted on."""
+    """Return the incident's proposed fix to display: the one chosen, awaiting approval or in voting."""
     attempt = incident.attempt
     if attempt.chosen is None and incident.status is IncidentStatus.AWAITING_APPROVAL:
         waiting = [it for it in attempt.proposals.values() if not it.refused]
@@ -35,7 +35,7 @@ def proposal_to_show(
 def describe_plan_commands(
     plan: RemediationPlan, resources: Mapping[str, Binding], fleet: Manifest | None = None
 ) -> str:
-    """Describe each step of a plan with its exact command, and with its node if it runs on one."""
+    """Describe each step of a plan with its exact command, and its node if the service is on one."""
     steps = []
     for action in plan.actions:
         binding = resources.get(action.service)

@@ -56,7 +56,10 @@ def with_coverage(
     resources: Mapping[str, Binding],
     now_ms: int,
 ) -> dict[str, ServiceRow]:
-    """Return ``rows`` with each service's active signals and what can restart it. Demo rows are unchanged."""
+    """Add to each service's UI row which kinds of telemetry cover it and what can restart it.
+
+    In the demo, ``rows`` are returned unchanged.
+    """
     if window.awaits_all:
         return dict(rows)
     in_calls = _in_calls(window, now_ms)
@@ -122,7 +125,7 @@ def source_rows(register: SourceRegister, now_ms: int) -> dict[str, SourceRow]:
 
 
 def silent_sources(rows: Mapping[str, SourceRow]) -> list[str]:
-    """Return notices about sources that are unexpectedly silent or are shedding telemetry."""
+    """Return UI notices about telemetry sources that have gone silent or drop data due to overload."""
     if any(row.health is Health.WARN and OVERLOAD_MESSAGE in row.why for row in rows.values()):
         return [f"telemetry is shed: {OVERLOAD_MESSAGE}; alerts are all taken", *_silent(rows)]
     return _silent(rows)
@@ -144,7 +147,10 @@ def _health_of(source: SourceState) -> Health:
 
 
 def _restart_tool(binding: Binding) -> str:
-    """Return the binding type that restarts a service, or "" if the service is only monitored."""
+    """Return the type of tool that can restart a service, as named in its resource binding.
+
+    Return an empty string if the service is only monitored.
+    """
     restart = RestartService(ServiceName(""), InstanceId(0, 0, ""))
     is_watched_only = describe_action(binding, restart).startswith("nothing")
     return "" if is_watched_only else str(binding.__struct_config__.tag)

@@ -37,7 +37,10 @@ def current_failures(
     now_ms: int,
     feelings: ImpactTracker | None,
 ) -> tuple[Failure, ...]:
-    """Return the failed checks, failed requests and logged causes within the scope of ``incident``."""
+    """Return what is failing right now for the services of ``incident``, as the engine observes it.
+
+    This covers failed probes and health checks, failed user requests, and known causes in service logs.
+    """
     if window is None or council.worked_on(incident) is not None:
         return ()
     services = causes_of(incident) | initial_services(incident, council.manifest)
@@ -87,7 +90,10 @@ def _checks(
 
 
 def _owner(council: IncidentStateMachine, probed: str) -> str:
-    """Return the incident that reports a failed probe, or "" if agents will open a new one."""
+    """Return the key of the open incident that covers a failed probe of the service ``probed``.
+
+    Return an empty string if there is none. The agents will then open a new incident.
+    """
     manifest = council.manifest
     confirmed = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
     about_users = [
@@ -110,7 +116,10 @@ def _logged_causes(
     opened_ms: int,
     now_ms: int,
 ) -> Iterator[Failure]:
-    """Yield the known causes that services began to log after the incident had opened."""
+    """Yield a failure for each known error, such as an expired certificate, that is new in the logs.
+
+    An error is new if a service began to log it after the incident opened.
+    """
     diagnosed = {it.told for it in account.suspects[:1]}
     for service in sorted(services):
         line = find_cause_line(window, service, now_ms)

@@ -54,7 +54,7 @@ def _last_change_hint(
     lives: Mapping[ServiceName, Iterable[ServiceChangeObserved]],
     now_ms: int,
 ) -> str:
-    """Describe the last change that the log records for ``service`` or the services that it calls."""
+    """Describe the last release, settings change or scaling of ``service`` or its dependencies."""
     near = [
         it.name for it in window.manifest.service if service in window.manifest.callers_of(it.name)
     ]

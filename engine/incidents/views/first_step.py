@@ -31,7 +31,10 @@ def with_first_step(
     now_ms: int,
     resources: Mapping[str, Binding],
 ) -> EscalationAlarm:
-    """Return ``alarm`` with a default remedy if it has none, and with the reason if a fix lost the vote."""
+    """Return ``alarm`` with a suggested first step for the operator, if it has none yet.
+
+    If the swarm did nothing because too few agents voted for a fix, the alarm also gives that reason.
+    """
     lost = _outvoted(incident, council)
     if lost is not None and alarm.why == NOTHING_LEFT:
         needed = voting.threshold_of(lost.plan.risk, council.genesis)
@@ -72,7 +75,10 @@ def _check_dependencies_hint(service: ServiceName, council: IncidentStateMachine
 def _outvoted(
     incident: IncidentLifecycleState, council: IncidentStateMachine
 ) -> ProposalState | None:
-    """Return the newest proposal that at least one correct agent accepted but that had too few votes."""
+    """Return the newest proposed fix that had some support but too few votes to pass, or None.
+
+    Some support means that more agents accepted it than can be Byzantine.
+    """
     if any(it.certificate is not None for it in incident.attempts):
         return None
     found = [
@@ -87,7 +93,10 @@ def _outvoted(
 
 
 def _needs_manual_start(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Check whether ``service`` is down and must be started manually. A job restarts on its schedule."""
+    """Check whether ``service`` is down and must be started manually.
+
+    This is never true of a scheduled job, which its scheduler starts again.
+    """
     spec = window.manifest.spec(service)
     if not window.knows_status(service, now_ms) or (spec is not None and spec.job):
         return False

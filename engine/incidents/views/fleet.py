@@ -1,4 +1,4 @@
-"""Builds the UI rows for services and links from the engine's sliding window. No I/O."""
+"""Builds the UI rows for services and the calls between them from recent telemetry. No I/O."""
 
 from msgspec.structs import replace
 
@@ -49,7 +49,7 @@ _WORSE = (Health.UNKNOWN, Health.OK, Health.WARN, Health.BROKEN)
 
 
 def link_rows(window: SlidingWindow, now_ms: int) -> dict[str, LinkRow]:
-    """Return a row for each link in the manifest."""
+    """Return a UI row with request rate, errors and latency for each caller-callee pair."""
     rows = {}
     for (caller, callee), series in window.links.items():
         if caller == UNKNOWN_CALLER:
@@ -62,7 +62,7 @@ def link_rows(window: SlidingWindow, now_ms: int) -> dict[str, LinkRow]:
 
 
 def service_rows(window: SlidingWindow, now_ms: int) -> dict[str, ServiceRow]:
-    """Return a row for each service in the manifest."""
+    """Return a UI row with health and request metrics for each monitored service."""
     calm = suppressed_until_ms(window, window.manifest, now_ms, of_requests=True)
     # The user-facing probe runs too rarely to show up in the last few seconds' counts.
     unserved = {
@@ -86,7 +86,7 @@ def service_rows(window: SlidingWindow, now_ms: int) -> dict[str, ServiceRow]:
 def with_incident_health(
     rows: dict[str, ServiceRow], council: IncidentStateMachine
 ) -> dict[str, ServiceRow]:
-    """Return ``rows`` with a warning on each healthy-looking service that has an open, unfixed incident."""
+    """Set the health of a service's UI row from OK to warning if it has an open, unfixed incident."""
     found = dict(rows)
     for incident in council.open_incidents:
         if incident.status in (IncidentStatus.CLAIMED, IncidentStatus.ACTED):
@@ -101,7 +101,10 @@ def with_incident_health(
 def _service_row(
     spec: ServiceSpec, window: SlidingWindow, now_ms: int, unserved: int = 0
 ) -> ServiceRow:
-    """Build one service's row. ``unserved`` is the likelihood, in per mille, that its probe is failing."""
+    """Build the UI row with the health and request metrics of one service.
+
+    ``unserved`` is the likelihood, in per mille, that the service's user-facing probe is failing.
+    """
     status = window.status(spec.name)
     into = [
         _recent_counts(series, now_ms)
@@ -204,7 +207,7 @@ def _is_in_grace_period(name: str, window: SlidingWindow, now_ms: int) -> bool:
 
 
 def _why_idle(name: str, window: SlidingWindow, now_ms: int) -> str:
-    """Return the orchestrator's reason why none of a service's running processes is serving, or ""."""
+    """Return the orchestrator's reason why a running service serves no requests, or "" if it has none."""
     for it in current_findings(window, ServiceName(name), now_ms):
         if it.meaning.keeps_from_work and not it.serves:
             is_own = it.thing.endswith(f" {name}")
@@ -234,7 +237,10 @@ def _ongoing_operation(name: str, window: SlidingWindow, now_ms: int) -> str:
 
 
 def _describe_start(name: str, window: SlidingWindow, now_ms: int) -> str:
-    """Describe when a starting service was started and when its grace period ends. Otherwise return ""."""
+    """Describe when a starting service was started and when its start-up grace period ends.
+
+    Return an empty string if the service is not starting.
+    """
     view = window.life(name)
     if view is None or not view.is_starting(now_ms) or not view.life.since_ms:
         return ""
@@ -246,7 +252,10 @@ def _describe_start(name: str, window: SlidingWindow, now_ms: int) -> str:
 
 
 def _starting_dependency_note(name: str, window: SlidingWindow, now_ms: int) -> str:
-    """Return a note naming the starting dependency that explains why ``name`` fails its users, or ""."""
+    """Return a note that the service ``name`` is failing because a dependency is still starting.
+
+    Return an empty string if no dependency is starting.
+    """
     for spec in window.manifest.service:
         said = _describe_start(spec.name, window, now_ms)
         if said and spec.name != name and name in window.manifest.callers_of(spec.name):
@@ -279,14 +288,20 @@ def _restart_note(status: ServiceStatus | None, now_ms: int) -> str:
 
 
 def _by_share(bad: int, attempts: int) -> Health:
-    """Return the health that results from ``bad`` failed or late requests out of ``attempts``."""
+    """Rate a service as OK, warning or broken by how many of its requests failed or were slow.
+
+    ``bad`` is that number, and ``attempts`` is the total number of requests.
+    """
     if bad >= max(BROKEN_MIN_COUNT, attempts * BROKEN_SHARE):
         return Health.BROKEN
     return Health.WARN if bad >= max(WARN_MIN_COUNT, attempts * WARN_SHARE) else Health.OK
 
 
 def _recent_counts(series: LinkSeries, now_ms: int) -> Counts:
-    """Return the counts of the last few seconds. For a slower source, use its last sample until that is stale."""
+    """Return the request and error counts of the last few seconds for one caller-callee pair.
+
+    If the telemetry source reports less often than that, its last sample is used until it is stale.
+    """
     counts, newest = series.counts(now_ms - SPAN_MS, now_ms), series.newest
     if counts.span_ms or newest is None or now_ms - newest.end_ms > 2 * newest.counts.span_ms:
         return counts

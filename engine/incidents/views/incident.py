@@ -40,7 +40,10 @@ _ANSWERABLE = frozenset({IncidentStatus.PROPOSED, IncidentStatus.AWAITING_APPROV
 def affects_users(
     incident: IncidentLifecycleState, council: IncidentStateMachine, failing: Collection[str]
 ) -> bool:
-    """Check whether ``incident`` can explain one of the services in ``failing``, whose probes fail."""
+    """Check whether ``incident`` may be the cause of a failing user-facing probe.
+
+    ``failing`` holds the services whose probes fail.
+    """
     manifest = council.manifest
     places = causes_of(incident) | initial_services(incident, manifest)
     return any(not {it, *manifest.callers_of(it)}.isdisjoint(failing) for it in places)
@@ -112,8 +115,8 @@ def incident_row(
 ) -> IncidentRow:
     """Build the UI row for ``incident``.
 
-    ``resources`` supplies the plan's exact commands. ``window`` explains why there is no plan at
-    ``now_ms``. ``failing`` lists the services whose user-facing probes fail.
+    ``resources`` supplies the plan's exact commands. The recent telemetry in ``window`` is used to
+    explain why there is no plan yet. ``failing`` lists the services whose user-facing probes fail.
     """
     plan = proposal.plan if proposal is not None else None
     diagnosis = incident.last_diagnosis
@@ -157,7 +160,10 @@ def _waiting(
     window: SlidingWindow | None,
     now_ms: int,
 ) -> str:
-    """Explain why there is no plan, if the reason is a maintenance window or a suppression."""
+    """Explain why an incident has no fix planned: a maintenance window, or restarts are held back.
+
+    Return an empty string if neither applies.
+    """
     service = council.worked_on(incident)
     if service is not None:
         return f"none: people work on {service}, and the swarm waits"
@@ -166,7 +172,7 @@ def _waiting(
 
 
 def why_no_plan(incident: IncidentLifecycleState, window: SlidingWindow | None, now_ms: int) -> str:
-    """Return why fixes for an open incident's top suspect are suppressed, or "" if they are not."""
+    """Return why the swarm is holding back a restart of the incident's top suspect, or "" if it is not."""
     diagnosed = incident.last_diagnosis
     if window is None or not incident.status.is_automatic or diagnosed is None:
         return ""
@@ -182,12 +188,12 @@ def _blast_radius(plan: RemediationPlan) -> tuple[str, ...]:
 
 
 def title_of(incident: IncidentLifecycleState, council: IncidentStateMachine | None = None) -> str:
-    """Return a short title that says what is wrong."""
+    """Return a short title for ``incident`` that describes what is wrong."""
     return describe_problem(build_summary(incident, council))
 
 
 def with_joined(title: str, incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:
-    """Return ``title`` followed by the other services that were merged into ``incident``."""
+    """Return ``title`` followed by the other services whose failures were merged into ``incident``."""
     return ", ".join((title, *joined_subjects(incident, council)))
 
 

@@ -1,4 +1,7 @@
-"""Describes the operations added after ledger format 1, such as those for operators, nodes and maintenance."""
+"""One-line descriptions of the ledger operations that were added after ledger format 1.
+
+Examples are the operations for operators, nodes and maintenance windows.
+"""
 
 from datetime import UTC, datetime
 from typing import assert_never
@@ -80,7 +83,10 @@ NewestOperation = (
 
 
 def describe_later(operation: LaterOperation | NewestOperation) -> str:  # noqa: C901 -- one line an operation
-    """Describe ``operation`` in one line, without its author or its tag."""
+    """Describe a ledger operation in one line, without its author or its type name.
+
+    This handles the operation types that were added after ledger format 1.
+    """
     match operation:
         case IncidentAcknowledged():
             return f"{_person_prefix(operation)}looks after it until {format_utc_time(operation.until_ms)} UTC"

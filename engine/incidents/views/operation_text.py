@@ -1,4 +1,7 @@
-"""Describes operations as text for timelines and ledger views, using only typed values. No I/O."""
+"""Describes ledger operations as text for timelines and the ledger view. No I/O.
+
+The text is built only from the operations' typed fields.
+"""
 
 from typing import assert_never
 
@@ -62,7 +65,7 @@ _OUTCOMES = {
 
 
 def describe(operation: Operation) -> str:  # noqa: C901 -- one line an operation
-    """Describe ``operation`` in one line, without its author or its tag."""
+    """Describe a ledger operation in one line, without its author or its type name."""
     match operation:
         case IncidentOpened() | IncidentCorroborated():
             return _listed([anomaly_in_words(anomaly) for anomaly in operation.anomalies])

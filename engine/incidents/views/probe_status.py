@@ -47,7 +47,10 @@ class _LatestProbe(NamedTuple):
 
 
 class UserProbeTracker:
-    """Tracks since when each user-facing probe has had its status, which outlives the raw results."""
+    """Tracks the status of each user-facing probe and the time when that status began.
+
+    That time is remembered even after the individual probe results have been dropped.
+    """
 
     def __init__(self) -> None:
         """Start with no results."""
@@ -65,9 +68,10 @@ class UserProbeTracker:
     def told(
         self, rows: Mapping[str, LinkRow], window: SlidingWindow, now_ms: int, liars: int = 0
     ) -> dict[str, LinkRow]:
-        """Return ``rows`` with the probe status filled in. Demo rows, which count real requests, are unchanged.
+        """Return the UI's caller-callee ``rows`` with the status of the user-facing probes filled in.
 
-        Up to ``liars`` agents may be Byzantine, so one more than that must agree on a result.
+        ``liars`` is the number of agents that may be Byzantine. A result counts only if more agents
+        than that agree on it. In the demo, the rows count real requests and are returned unchanged.
         """
         found = dict(rows)
         if window.awaits_all:
@@ -103,7 +107,10 @@ class UserProbeTracker:
     def _answers_of(
         self, link: Link, series: LinkSeries, window: SlidingWindow, now_ms: int, enough: int
     ) -> list[_LatestProbe]:
-        """Return the newest results on which ``enough`` agents agree. The engine's own result suffices alone."""
+        """Return the newest trustworthy results of one user-facing probe.
+
+        Results are trustworthy if at least ``enough`` agents agree on them, or if the engine itself probed.
+        """
         answers = [
             _LatestProbe(min(it.at_ms, now_ms), it.failing_ms, it.took_ms, it.agent)
             for it in self._tried
@@ -119,7 +126,7 @@ class UserProbeTracker:
     def _judged(
         self, link: Link, answers: list[_LatestProbe], series: LinkSeries, now_ms: int
     ) -> tuple[str, int]:
-        """Return the probe's current status and the time since which the results show it."""
+        """Return a probe's current status, such as failing or slow, and the time when that status began."""
         if not answers:
             return NO_DATA, series.last_ms or now_ms
         if answers[0].failing_ms:
@@ -139,7 +146,11 @@ class UserProbeTracker:
 
 
 def _agreeing_results(answers: Iterable[_LatestProbe], enough: int) -> list[_LatestProbe]:
-    """Return the newest agreeing results, newest first: from ``enough`` agents, or from the engine."""
+    """Return the newest probe results that agree on success or failure, newest first.
+
+    They must come from at least ``enough`` agents, or include the engine's own result. Otherwise
+    the list is empty.
+    """
     well, ill = list[_LatestProbe](), list[_LatestProbe]()
     for it in sorted(answers, key=lambda it: -it.at_ms):
         alike = ill if it.failing_ms else well

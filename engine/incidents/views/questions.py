@@ -1,4 +1,4 @@
-"""Builds the questions to the user about telemetry from unknown service names. No I/O."""
+"""Builds the prompts that ask the user which service an unknown name in the telemetry means. No I/O."""
 
 import shlex
 from collections.abc import Collection, Iterator, Mapping
@@ -18,7 +18,7 @@ REFRESH_EVERY_MS = 2_000
 
 
 class UnknownNameQuestions:
-    """Builds one question for each unknown service name in the telemetry."""
+    """Builds a prompt, "which service is that?", for each unknown service name in the telemetry."""
 
     def __init__(self, strangers: UnknownServices) -> None:
         """Build questions for the unknown services in ``strangers``."""
@@ -30,7 +30,10 @@ class UnknownNameQuestions:
         self._rows: tuple[int, Manifest | None, dict[str, QuestionRow]] = (0, None, {})
 
     def rows(self, manifest: Manifest, now_ms: int) -> dict[str, QuestionRow]:
-        """Return the unanswered questions by name, keeping their order stable."""
+        """Return a UI row for each unknown service name that the user has not yet mapped or ignored.
+
+        The rows are keyed by that name and keep a stable order.
+        """
         made_ms, asked_of, rows = self._rows
         if asked_of is not manifest or not 0 <= now_ms - made_ms < REFRESH_EVERY_MS:
             rows = {row.name: row for row in self._asked(manifest)}

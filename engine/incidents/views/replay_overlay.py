@@ -14,7 +14,7 @@ _NO_STATE = ScreenState()
 
 
 class ReplayOverlay:
-    """Merges the most recent state history record into the state that is derived from the ledger."""
+    """Adds recorded health and traffic to the UI state that a replay derives from the ledger."""
 
     def __init__(self, genesis: Genesis) -> None:
         """Start with no recorded state."""
@@ -23,13 +23,16 @@ class ReplayOverlay:
         self._slo: deque[int] = deque(maxlen=SECONDS)
 
     def see(self, seen: ScreenState) -> None:
-        """Use the state history record ``seen`` until the next one."""
+        """Make ``seen``, a stored state snapshot, the current source of health and traffic data."""
         if seen.slo is not None:
             self._slo.extend(seen.slo.history)
         self._seen = seen
 
     def beside(self, folded: ScreenState, now_ms: int) -> ScreenState:
-        """Return the state to show: values from ``folded`` where the ledger has them, else recorded ones."""
+        """Merge ``folded``, the UI state derived from the ledger, with the current stored snapshot.
+
+        The ledger's values take precedence. The snapshot supplies the rest, such as health and traffic.
+        """
         seen = self._seen
         if seen is _NO_STATE:
             return folded
@@ -55,11 +58,14 @@ class ReplayOverlay:
         )
 
     def vitals(self, status: TraceEvent) -> Vitals:
-        """Derive the sender's vitals from a traced status message."""
+        """Return a healthy status report for the agent that sent a recorded consensus status message."""
         return _healthy_vitals(status.sender, status.view, status.sequence_number)
 
     def voters(self, entry: LedgerEntry) -> Iterable[Vitals]:
-        """Derive vitals for all agents from a committed entry, which shows that a quorum was in its view."""
+        """Return a healthy status report for every agent, at the consensus view of a committed entry.
+
+        The entry proves that a quorum of agents was working in that view.
+        """
         return [_healthy_vitals(agent, entry.view, entry.sequence_number) for agent in self._agents]
 
 

@@ -38,7 +38,7 @@ class ProcessChange(NamedTuple):
 
 
 class IncidentReportRow(msgspec.Struct):
-    """The report's data about one incident."""
+    """One incident in the report that compares the swarm's plans with what actually happened."""
 
     key: IncidentKey
     opened_ms: int
@@ -71,7 +71,7 @@ class IncidentReportRow(msgspec.Struct):
 
 
 class IncidentReportBuilder:
-    """Follows the log and builds one report row per incident."""
+    """Builds one report row per incident while the ledger is replayed."""
 
     def __init__(self, council: IncidentStateMachine, resources: Mapping[str, Binding]) -> None:
         """Follow the state machine ``council``. ``resources`` supplies the commands that plans would run."""
@@ -80,7 +80,7 @@ class IncidentReportBuilder:
         self.found: dict[IncidentKey, IncidentReportRow] = {}
 
     def ordered(self, happenings: Iterable[StateEvent], received_ms: int) -> None:
-        """Process the events of the next entry."""
+        """Update the report rows with the state machine events of the next ledger entry."""
         for it in happenings:
             if (
                 isinstance(it.operation, AutomationFrozen | AutomationUnfrozen)
@@ -99,7 +99,10 @@ class IncidentReportBuilder:
             self._see(self.found.get(incident.key), incident)
 
     def take(self, happenings: Sequence[StateEvent], time: Timestamp) -> None:
-        """Process the next entry's events, allowing for a clock step before that entry."""
+        """Update the report rows with the events of the next ledger entry, recorded at ``time``.
+
+        If the system clock jumped before that entry, the times of open incidents are first shifted to match.
+        """
         if time.step_ms:
             for account in (it for it in self.found.values() if not it.closed_ms):
                 account.opened_ms += time.step_ms
@@ -136,9 +139,9 @@ class IncidentReportBuilder:
         self._hear(account, it)
 
     def _is_carried(self, chosen: ProposalState, it: StateEvent) -> bool:
-        """Check whether ``it`` is a vote after which ``chosen`` has enough support.
+        """Check whether the event ``it`` is a vote, and the proposed fix ``chosen`` now has enough votes.
 
-        A freeze delays the decision, but voting continues during it.
+        A freeze of automation delays the decision, but voting continues during it.
         """
         return it.kind == "assessed" and has_passed(chosen, self._council.genesis)
 
@@ -181,9 +184,10 @@ def actual_outcome(
     now_ms: int,
     ours: Collection[int] = (),
 ) -> ActualOutcome:
-    """Return what others did during the incident, according to the process changes in ``runs``.
+    """Return the restarts and releases by others during an incident, and whether they match the plan.
 
-    ``ours`` holds the IDs of the processes that the swarm started in any incident.
+    ``runs`` holds the recorded process changes of the services. ``ours`` holds the IDs of the
+    processes that the swarm started in any incident.
     """
     until_ms = account.closed_ms or now_ms
     before = {it.service: it for it in runs if it.seen_ms <= account.opened_ms}
@@ -223,7 +227,7 @@ def _is_done_by(action: Repair, change: tuple[ProcessChange, ProcessChange] | No
 
 
 class PlanAccuracy(msgspec.Struct):
-    """How often the plans for one fix on one service matched what resolved the incident."""
+    """Counts of how often one kind of planned fix for a service matched what really resolved incidents."""
 
     fits: int = 0
     fails: int = 0

@@ -1,8 +1,8 @@
 """Builds the notifier's input: a short description of each open incident. No I/O.
 
-No single agent controls any of the text. Service names come from the manifest, anomalies must have
-been reported by f + 1 agents, and a log line is quoted only if the engine has read it too.
-Everything else is typed values in fixed phrases.
+A single Byzantine agent cannot inject text. Service names come from the manifest, an anomaly must
+have been reported by more agents than can be Byzantine (f + 1), and a log line is quoted only if
+the engine has read it too. Everything else is typed values in fixed phrases.
 """
 
 from collections.abc import Iterator, Mapping
@@ -80,9 +80,10 @@ def troubles(
     now_ms: int = 0,
     feelings: ImpactTracker | None = None,
 ) -> tuple[tuple[OpenProblem, ...], tuple[EscalationAlarm, ...]]:
-    """Return all current failures, both for the notification channels and as ``[handover]`` alarms.
+    """Return the open problems for the notification channels, and the escalation alarms.
 
-    ``feelings`` tracks how many user requests have failed since each incident began.
+    The alarms go to the targets in the ``[handover]`` settings section. ``feelings`` tracks how
+    many user requests have failed since each incident began.
     """
     alarms = [*escalation_alarms(council, window, now_ms, resources), *fault_limit_alarms(council)]
     waiting = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
@@ -253,7 +254,10 @@ def _log_line(
     window: SlidingWindow | None,
     now_ms: int,
 ) -> Iterator[NotificationField]:
-    """Quote the suspect's log line. Label it as a past error once it stops or users are served again."""
+    """Yield a notification field that quotes the suspected service's error log line.
+
+    The field is labeled as a past error if the line is no longer logged or users are no longer affected.
+    """
     line = account.suspects[0].line if account.suspects else ""
     diagnosis = incident.told_diagnosis
     if not line or window is None or diagnosis is None:
@@ -302,9 +306,9 @@ def _swarm(
 
 
 def _is_awaiting_person(incident: IncidentLifecycleState, stage: NotificationStage) -> bool:
-    """Check whether the plan is waiting for a person to approve or run it.
+    """Check whether the planned fix is waiting for a person to approve or run it.
 
-    During a freeze an approval would have no effect.
+    While automation is frozen, an approval would have no effect.
     """
     return stage is NotificationStage.ASKS or incident.status is IncidentStatus.OBSERVED
 
@@ -316,7 +320,7 @@ def _first_step(
     council: IncidentStateMachine,
     account: IncidentSummary,
 ) -> str:
-    """Return the first step for the person who was paged."""
+    """Return the action that the paged person should take first, or "" if there is none."""
     if stage is NotificationStage.MENDING:
         return ""
     proposal = proposal_to_show(incident, council)

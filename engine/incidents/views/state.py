@@ -58,13 +58,13 @@ class SupervisedProcess(Protocol):
 
 
 class DropCounter(Protocol):
-    """The part of the message trace that the UI needs: its count of dropped events."""
+    """An object that counts the consensus message trace events that were dropped, for the UI."""
 
     dropped: int
 
 
 class Projection:
-    """Builds UI states from the log, the SLO probe, telemetry and the agents' vitals."""
+    """Builds the UI state from the ledger, the SLO probe, telemetry and the agents' status reports."""
 
     def __init__(
         self,
@@ -74,11 +74,14 @@ class Projection:
         register: SourceRegister | None = None,
         after: Epochs | None = None,
     ) -> None:
-        """Build views of the state machine ``council`` and of the telemetry in ``window``.
+        """Set up the sources from which the UI state is built.
 
-        ``resources`` holds the services' resource bindings. ``register`` has the status of each
-        telemetry source. ``after`` is the current log position, if ``council`` has already applied
-        entries.
+        Args:
+            council: The state machine.
+            window: The sliding window of recent telemetry.
+            resources: The services' resource bindings.
+            register: The status of each telemetry source.
+            after: The current ledger position, if the state machine has already applied entries.
         """
         self._register = register or SourceRegister()
         self._sources: tuple[int, dict[str, SourceRow]] = (0, {})
@@ -110,7 +113,7 @@ class Projection:
     def ordered(
         self, entry: LedgerEntry, happenings: Sequence[StateEvent], received_ms: int
     ) -> None:
-        """Process the next entry and the events that the state machine produced for it."""
+        """Process the next ledger entry and the events that the state machine produced for it."""
         self.story.ordered(entry, happenings, received_ms)
 
     def probed(self, line: bytes) -> None:
@@ -118,7 +121,7 @@ class Projection:
         self._probe.add(line)
 
     def heard(self, vitals: Vitals, now_ms: int) -> None:
-        """Record an agent's vitals. Vitals from non-members are ignored."""
+        """Record an agent's periodic status report. Reports from unknown agents are ignored."""
         if vitals.agent in self._agents:
             self._heard[vitals.agent] = ReceivedVitals(vitals, now_ms)
 
@@ -128,7 +131,7 @@ class Projection:
             self._served.hear(tried)
 
     def news(self) -> list[LaneEvent]:
-        """Return and clear the timeline entries and batches added since the last call, oldest first."""
+        """Return and clear the timeline entries and ledger rows added since the last call, oldest first."""
         news = list(self.story.news)
         self.story.news.clear()
         return news
@@ -220,7 +223,10 @@ class Projection:
         return swarm
 
     def _notices(self, swarm: SwarmRow, now_ms: int) -> tuple[str, ...]:
-        """Return the notices for the UI. A swarm that has never been ready is starting, not without quorum."""
+        """Return the warnings to show in the UI, such as a lost quorum or silent telemetry sources.
+
+        A lost quorum is not reported while the swarm is still starting.
+        """
         notices = []
         if self._ready_ms is not None and not swarm.ready:
             notices.append(f"quorum lost: fewer than {swarm.quorum} of {swarm.n} agents are well")
@@ -242,7 +248,7 @@ class Projection:
         return tuple(notices)
 
     def _planned_work(self) -> list[str]:
-        """Return one notice for each active maintenance command."""
+        """Return one UI notice for each active maintenance window."""
         orders = {id(timed): timed for timed in self._council.planned.values()}
         return [f"{it.operator}: {describe(it.order)}" for it in orders.values()]
 

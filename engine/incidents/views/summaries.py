@@ -1,7 +1,8 @@
-"""Builds the incident summaries for notifications, so that no single agent controls any text. No I/O.
+"""Builds the incident summaries for notifications. No I/O.
 
-Service names come from the manifest. Anomalies must have been reported by f + 1 agents. Log lines
-and alerts are included only if the engine received them itself.
+A single Byzantine agent cannot inject text. Service names come from the manifest. An anomaly must
+have been reported by more agents than can be Byzantine (f + 1). Log lines and alerts are included
+only if the engine received them itself.
 """
 
 from collections import Counter
@@ -95,7 +96,10 @@ def open_incident_summary(
     opened_ms: Mapping[IncidentKey, int],
     feelings: ImpactTracker | None,
 ) -> IncidentSummary:
-    """Return the summary of an open incident. No single agent controls any of its text."""
+    """Return the summary of an open incident, for notifications.
+
+    It uses only facts that several agents or the engine confirm, so one Byzantine agent cannot inject text.
+    """
     felt = _current_impact(incident, council, feelings)
     before = feelings.told.get(incident.key) if feelings is not None else None
     noticed_ms = opened_ms.get(incident.key, 0)
@@ -121,9 +125,10 @@ def open_incident_summary(
 
 
 def _since_ms(opened_ms: int, felt: UserImpact, before: IncidentSummary | None) -> int:
-    """Return the incident's start time. User impact may begin before the incident is opened.
+    """Return when an incident began: when it was opened, or when users were first affected if earlier.
 
-    The start in the earlier summary ``before`` is kept, even if another incident may now explain that impact.
+    The start never moves later than the one in ``before``, the incident's previous summary, even if
+    another incident may now explain that impact.
     """
     told_ms = before.since_ms if before is not None else 0
     return min(filter(None, (opened_ms, felt.since_ms, told_ms))) if opened_ms else 0
@@ -161,7 +166,7 @@ def _current_impact(
 def _alerts(
     incident: IncidentLifecycleState, council: IncidentStateMachine, window: SlidingWindow | None
 ) -> tuple[ExternalAlert, ...]:
-    """Return the alerts that f + 1 agents cited for ``incident``."""
+    """Return the external alerts for ``incident`` that more agents cited than can be Byzantine."""
     case = council.cases.get(incident.key)
     if window is None:
         return ()
@@ -183,7 +188,10 @@ def _alerts(
 def agreed_anomalies(
     incident: IncidentLifecycleState, council: IncidentStateMachine
 ) -> Sequence[Anomaly]:
-    """Return the anomalies that f + 1 agents reported, most likely first, each with one agent's values."""
+    """Return the incident's anomalies that more agents reported than can be Byzantine.
+
+    The most likely comes first. Each has the values of the agent with the median measurement.
+    """
     known = {spec.name for spec in council.manifest.service}
     callers = {call.caller for call in council.manifest.call} | known | {""}
     voices = Counter(
@@ -204,9 +212,10 @@ def agreed_anomalies(
 
 
 def cause_from_log_line(window: SlidingWindow | None, evidence: HypothesisEvidence) -> str | None:
-    """Return the cause that the engine itself read from a quoted log line, or None if it has not seen it.
+    """Return the ID of the cause that the engine found in a log line that an agent cites as evidence.
 
-    The quoted template lacks the variable parts, such as which disk is full.
+    Return None if the engine has not seen that line itself. The engine's copy is used because
+    agents quote only the log template, which lacks variable parts such as which disk is full.
     """
     if window is None:
         return None

@@ -1,4 +1,4 @@
-"""Builds the UI rows for the agents and the swarm, from agent vitals and the supervisor's data."""
+"""Builds the UI rows for the agents and the swarm, from agent status reports and process data."""
 
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
@@ -14,7 +14,7 @@ SILENT_MS = 4_000
 
 
 class ReceivedVitals(NamedTuple):
-    """An agent's most recent vitals, and when they arrived."""
+    """An agent's most recent status report, and when it arrived."""
 
     vitals: Vitals
     at_ms: int
@@ -36,7 +36,7 @@ def agent_rows(
     proposal: ProposalState | None,
     now_ms: int,
 ) -> dict[str, AgentRow]:
-    """Return a row for each agent of the current epoch."""
+    """Return a UI row for each agent that is currently a member of the swarm."""
     view = agreed_view(council, heard)
     primary = primary_of(council, view)
     proven, places = council.proven, amendments_of(council.genesis).places
@@ -93,13 +93,17 @@ def swarm_row(
 
 
 def agreed_view(council: IncidentStateMachine, heard: Mapping[AgentId, ReceivedVitals]) -> int:
-    """Return the highest view that f + 1 agents report, so that at least one correct agent is in it."""
+    """Return the current consensus view number, based on the agents' status reports.
+
+    This is the highest view that more agents have reached than can be Byzantine, so at least one
+    correct agent has reached it.
+    """
     views = sorted((word.vitals.view for word in heard.values()), reverse=True)
     return views[council.genesis.f] if len(views) > council.genesis.f else 0
 
 
 def primary_of(council: IncidentStateMachine, view: int) -> AgentId:
-    """Return the agent that is the primary of ``view``."""
+    """Return the agent that is the primary (leader) in the consensus view number ``view``."""
     return council.genesis.agents[view % council.genesis.n].id
 
 
@@ -128,7 +132,10 @@ def _vote(agent: AgentId, proposal: ProposalState | None) -> str:
 
 
 def _age_s(word: ReceivedVitals | None, now_ms: int) -> float:
-    """Return the age of the vitals in whole seconds, or 0 if it is normal, so that rows rarely change."""
+    """Return the age of an agent's last status report in whole seconds.
+
+    An age under two seconds is normal and is returned as 0, so that the UI row rarely changes.
+    """
     if word is None:
         return 0.0
     age_s = (now_ms - word.at_ms) // 1000

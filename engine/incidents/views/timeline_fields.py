@@ -1,4 +1,4 @@
-"""The machine-readable fields of a timeline entry: its outcome and its subjects. No I/O.
+"""The machine-readable fields of a timeline entry: its outcome, services and agents. No I/O.
 
 Programs use these fields, so that they never need to parse the entry's text.
 """
@@ -64,7 +64,10 @@ def subjects_of(operation: Operation | None) -> tuple[str, ...]:
 def convicted_by(
     happenings: Sequence[StateEvent], before: frozenset[AgentId], after: frozenset[AgentId]
 ) -> tuple[str, ...]:
-    """Return the agents that one entry quarantined implicitly, without a ``EquivocationProven`` operation."""
+    """Return the agents that a ledger entry quarantined without an ``EquivocationProven`` operation.
+
+    ``before`` and ``after`` are the sets of quarantined agents before and after the entry.
+    """
     named = {
         happening.operation.culprit
         for happening in happenings

@@ -72,9 +72,10 @@ _GLOBAL_EVENT_KINDS = frozenset(
 
 
 class IncidentTimelines:
-    """Builds the timeline of each incident from the log.
+    """Builds the timeline of each incident from the ledger.
 
-    An entry first gets its time of receipt, which is corrected when the agents' times for it arrive.
+    A ledger entry is first shown with the time when the engine received it. That time is corrected
+    once the agents report their own timestamps for the entry.
     """
 
     def __init__(
@@ -125,7 +126,7 @@ class IncidentTimelines:
     def ordered(
         self, entry: LedgerEntry, happenings: Sequence[StateEvent], received_ms: int
     ) -> None:
-        """Process the next entry and the events that the state machine produced for it."""
+        """Process the next ledger entry and the events that the state machine produced for it."""
         self._epochs.take(entry)
         if not self._is_dated and self._council.law.fold >= EntryTimes.SINCE:
             self._take_times(entry, received_ms)
@@ -149,11 +150,14 @@ class IncidentTimelines:
         return tuple(self._timelines.get(key, ()))
 
     def ledger(self) -> tuple[LedgerRow, ...]:
-        """Return the most recent batches of the ledger."""
+        """Return the UI rows of the most recent ledger entries."""
         return tuple(self._batches)
 
     def awaits_times(self, now_ms: int) -> bool:
-        """Check whether an incident has just closed and the agents' times for that are still due."""
+        """Check whether an incident has just closed and its exact closing time is still pending.
+
+        The agents report their timestamps for a ledger entry shortly after the entry itself.
+        """
         closings = (it.closed_at for it in self._council.incidents.values() if it.status.is_closed)
         times = (self._applied.get(number) for number in closings)
         return any(
@@ -181,7 +185,7 @@ class IncidentTimelines:
         self._reports.pop(entry.sequence_number - HORIZON, None)
 
     def _move_entry(self, number: int, by_ms: int) -> None:
-        """Shift the time of everything in entry ``number`` by ``by_ms``."""
+        """Shift the displayed time of the ledger entry ``number`` and its timeline rows by ``by_ms``."""
         for key in self._timelines:
             self._move_incident(key, range(number, number + 1), by_ms)
         for place, batch in enumerate(tuple(self._batches)):
@@ -195,7 +199,11 @@ class IncidentTimelines:
                 self.news[place] = _moved(event, by_ms)
 
     def _step_clock(self, number: int, step_ms: int) -> None:
-        """Shift the earlier times of each incident that was open at a clock step before entry ``number``."""
+        """Correct the timelines after the system clock jumped by ``step_ms``.
+
+        The jump happened just before the ledger entry ``number``. The earlier times of each
+        incident that was open then are shifted by the same amount.
+        """
         for key, incident in self._council.incidents.items():
             is_open = not incident.status.is_closed or incident.closed_at >= number
             if key in self._timelines and incident.opened_at < number and is_open:
@@ -216,7 +224,7 @@ class IncidentTimelines:
     # --- Snapshots --------------------------------------------------------------------------------
 
     def state(self) -> bytes:
-        """Return a snapshot from which the timelines can continue after the last processed entry."""
+        """Return a serialized snapshot of the timelines, which ``resume`` can restore."""
         packer = Packer()
         parts = [
             self._epochs.head,
@@ -227,7 +235,7 @@ class IncidentTimelines:
         return encode((_SNAPSHOT_FIELDS, list(packer.kinds.items()), packed))
 
     def resume(self, state: bytes) -> None:
-        """Restore a snapshot from ``state``, and queue its timeline entries and batches to be sent again.
+        """Restore the timelines from the snapshot ``state``, and queue their rows to be sent to the UI again.
 
         Raises:
             Malformed: Another release made the snapshot. Nothing was changed.
@@ -328,7 +336,10 @@ class IncidentTimelines:
             self.certificates[key] = certificate_digest(attempt.certificate.body)
 
     def _said(self, happening: StateEvent, key: IncidentKey | None) -> tuple[str, str, str] | None:
-        """Return the kind, author and text of an event's timeline entry, or None if it gets none."""
+        """Return the kind, author and text with which an event appears in the timeline.
+
+        Return None if the event is not shown.
+        """
         kind, who, operation = happening.kind, str(happening.author), happening.operation
         if kind in _SHOWN_BY_EFFECT:
             return None

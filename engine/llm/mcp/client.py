@@ -35,10 +35,10 @@ class McpClient:
         self._forms: dict[str, dict[str, Any]] = {}
 
     async def hello(self) -> None:
-        """Perform the ``initialize`` handshake, or fall back to the stateless revision.
+        """Open the MCP session with the ``initialize`` handshake, or without it on a newer server.
 
-        The handshake is tried first because older servers may ignore unknown requests, whereas
-        newer ones reject the handshake explicitly.
+        The stateless revision of MCP has no handshake. The handshake is tried first because older
+        servers may ignore unknown requests, whereas newer ones reject the handshake explicitly.
 
         Raises:
             Malformed: The server supports no protocol revision that this client does.

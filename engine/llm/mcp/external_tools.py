@@ -44,9 +44,10 @@ def tool_context_for(incident: PastIncident, now_ms: int) -> ToolCallContext:
 async def call_configured_tools(
     servers: Mapping[str, ExternalMcpServerConfig], case: ToolCallContext
 ) -> Sequence[ExternalToolResult]:
-    """Call every configured tool for ``case`` and return the results in the settings' order.
+    """Call every configured MCP tool about an incident, and return the results in the settings' order.
 
-    A failed call produces a result that contains the error.
+    ``case`` holds the incident values that are substituted into the tools' arguments. A failed call
+    produces a result that contains the error.
     """
     found = await asyncio.gather(
         *(_query_server(name, server, case) for name, server in servers.items())

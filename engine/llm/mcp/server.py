@@ -157,7 +157,7 @@ class McpServer:
         return {**_text(found.text), "structuredContent": values, "isError": False}
 
     def _by_itself(self, asked: JsonRpcMessage, result: dict[str, Any]) -> dict[str, Any]:
-        """Add the fields that the stateless revision requires to ``result``."""
+        """Return ``result`` with the extra fields that MCP's stateless protocol revision requires."""
         # Results must not be cached or shared: incidents change constantly and are private.
         kept = {} if asked.method == "tools/call" else {"ttlMs": 0, "cacheScope": "private"}
         about = {f"{stateless.PREFIX}serverInfo": self._name}

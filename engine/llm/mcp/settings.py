@@ -45,9 +45,9 @@ class ExternalMcpServerConfig(msgspec.Struct, frozen=True, forbid_unknown_fields
 
 
 class ToolCallContext(msgspec.Struct, frozen=True):
-    """The incident values substituted into tool arguments.
+    """The incident values that are substituted into the arguments of external MCP tools.
 
-    None comes from an LLM or raw telemetry.
+    No value comes from an LLM or from raw telemetry.
     """
 
     incident: str
@@ -59,7 +59,10 @@ class ToolCallContext(msgspec.Struct, frozen=True):
 
 
 def arguments_for(case: ToolCallContext, written: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the configured arguments ``written`` with placeholders filled in from ``case``."""
+    """Fill the placeholders, such as ``{service}``, in a tool's configured arguments ``written``.
+
+    The values come from the incident described by ``case``.
+    """
     values: dict[str, Any] = {
         **msgspec.structs.asdict(case),
         "since": _iso(case.since_ms),

@@ -29,9 +29,10 @@ def request_metadata(client: Mapping[str, str]) -> dict[str, Any]:
 
 
 def headers_of(asked: JsonRpcMessage, schema: Mapping[str, Any]) -> dict[str, str]:
-    """Return the HTTP headers that mirror fields of the request ``asked``.
+    """Return the HTTP headers that stateless MCP requires for the request ``asked``.
 
-    ``schema`` is the input schema of the tool being called.
+    They repeat fields of the request, such as its method and tool name. ``schema`` is the input
+    schema of the tool being called.
     """
     about = asked.params.get("_meta", {})
     if VERSION not in about:
@@ -49,7 +50,9 @@ def headers_of(asked: JsonRpcMessage, schema: Mapping[str, Any]) -> dict[str, st
 
 
 def header_parameters(schema: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
-    """Return the path of each argument that must also be sent as a header, by header name.
+    """Return the tool arguments that must also be sent as HTTP headers, according to ``schema``.
+
+    The result maps each header name to the argument's path of keys.
 
     Raises:
         Malformed: The schema has an invalid ``x-mcp-header`` annotation.

@@ -1,4 +1,4 @@
-"""Notification channel for Apprise, which supports about a hundred more services.
+"""Notification channel for the Apprise library, which can send to about a hundred services.
 
 Apprise reports only whether all services accepted a message.
 """
@@ -20,7 +20,10 @@ _MARKUP = re.compile(r"@|<(?=[!#@/]|\w+[:\s])|:(?=//)|\](?=\()|\bwww(?=\.)")
 
 
 def _inert(fact: NotificationField) -> str:
-    """Return ``fact`` as text. In log text, a zero-width space breaks mentions and links."""
+    """Format a notification field as text in which quoted log lines cannot create mentions or links.
+
+    A zero-width space is inserted to break them.
+    """
     text = as_text(fact)
     return _MARKUP.sub("\\g<0>\N{ZERO WIDTH SPACE}", text) if fact.is_log_text else text
 
@@ -46,7 +49,7 @@ class AppriseChannel:
         self._zone = zone
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Send ``letter`` to all configured Apprise services.
+        """Send the notification ``letter`` to all configured Apprise services.
 
         Raises:
             DeliveryError: At least one service did not accept it. The others may have.

@@ -66,7 +66,7 @@ class CommandChannel:
         self._clock = clock
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Run the command with ``letter`` as JSON on stdin. Raise ``DeliveryError`` if it fails."""
+        """Run the command with the notification as JSON on stdin. Raise ``DeliveryError`` if it fails."""
         await deliver_to_command(
             self._argv, COMMAND_TIMEOUT_S, body_of(letter, self._clock.unix_ms())
         )

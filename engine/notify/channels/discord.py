@@ -110,7 +110,7 @@ class DiscordChannel:
         self._zone = zone
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Post or edit the Discord message for ``letter`` and return its ids.
+        """Post or edit the Discord message for the notification ``letter``, and return its ids.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.
@@ -146,7 +146,9 @@ class DiscordChannel:
         return posted
 
     async def mention_problem(self, name: str) -> str:
-        """Post a test page with the id ``name``. Return why its mention failed, or "" if it worked.
+        """Test whether the configured Discord mention works, by posting a test message that uses it.
+
+        ``name`` is a unique id for that message. Return why the mention failed, or "" if it worked.
 
         Raises:
             DeliveryError: Discord did not accept the message.
@@ -157,7 +159,10 @@ class DiscordChannel:
         return self.warning
 
     async def _page(self, name: str, body: dict[str, object]) -> dict[str, str]:
-        """Post with the configured mention, because a server may notify its members only of mentions."""
+        """Post a message that pages people by mentioning the configured role, ``@here`` or ``@everyone``.
+
+        The mention is needed because a Discord server may notify its members only of mentions.
+        """
         mention = self._mention
         if not mention:
             return await self._post(name, body, silent=False)
@@ -188,9 +193,10 @@ class DiscordChannel:
         return {"channel": channel, "ts": place}
 
     async def _find(self, name: str) -> str:
-        """Find a message whose receipt was lost among the last 100, by its buttons.
+        """Return the Discord id of the message already posted for the notification ``name``, or "".
 
-        Return its id or "".
+        This is used when Discord's response to the post was lost. The channel's last 100 messages
+        are searched, and the message is recognized by its buttons.
         """
         found = await self.call("GET", f"channels/{self.channel}/messages?limit=100")
         ours = f"{NOTE}:{name}"

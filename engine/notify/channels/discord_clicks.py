@@ -1,4 +1,4 @@
-"""Receipt of Discord button clicks over an outbound gateway connection; no open port is needed."""
+"""Receives Discord button clicks over an outbound gateway connection; no open port is needed."""
 
 import asyncio
 import random
@@ -43,7 +43,7 @@ class DiscordClicks(ChatResponseListener):
         session: aiohttp.ClientSession,
         take: Callable[[NotificationResponse], None],
     ) -> None:
-        """Pass each response to the callback ``take``."""
+        """Pass each acknowledgement or note from Discord to the callback ``take``."""
         super().__init__()
         self._discord = discord
         self._secrets = secrets

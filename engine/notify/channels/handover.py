@@ -1,4 +1,4 @@
-"""Notification channels for the policy's ``[handover]`` table.
+"""Notification channels for the escalation command and webhook in the policy's ``[handover]`` table.
 
 Each alarm is sent once, in its own JSON format, and no resolution is sent.
 """
@@ -68,7 +68,10 @@ class _Recorded(msgspec.Struct):
 
 
 def previously_delivered_alarms(record: Path) -> frozenset[str]:
-    """Return the ids of the delivered alarms in an earlier release's ``handover.jsonl``."""
+    """Return the ids of the alarms that an older version of this program already delivered.
+
+    ``record`` is the ``handover.jsonl`` file that it wrote.
+    """
     try:
         lines = record.read_bytes().splitlines()
     except OSError:

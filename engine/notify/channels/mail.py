@@ -33,7 +33,7 @@ _FULL_NAME = re.compile(
 def build_email(
     letter: Notification, sender: str, to: Sequence[str], zone: tzinfo | None
 ) -> EmailMessage:
-    """Build the email for ``letter``.
+    """Build the email for the notification ``letter``.
 
     Raises:
         Malformed: An email address is invalid.
@@ -105,7 +105,7 @@ class EmailChannel:
         self._zone = zone
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Send ``letter`` as an email and return its thread identifiers.
+        """Send the notification ``letter`` as an email, and return the ids of its email thread.
 
         Raises:
             DeliveryError: The server accepted it for no recipient, or the outcome is unknown.
@@ -121,7 +121,10 @@ class EmailChannel:
         return {**thread, **({"refused": refused} if refused else {})}
 
     def _send_now(self, mail: EmailMessage) -> str:
-        """Send ``mail`` synchronously, and return the rejected recipients if others were accepted."""
+        """Send ``mail`` over SMTP, blocking until done, and return the recipients that were rejected.
+
+        If all recipients are rejected, ``DeliveryError`` is raised instead.
+        """
         password = self._secrets.need("smtp-password") if self._smtp.user else ""
         sending = False
         try:

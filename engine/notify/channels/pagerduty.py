@@ -22,7 +22,7 @@ ACTIONS = {DeliveryAction.ACKNOWLEDGE: "acknowledge", DeliveryAction.CLOSE: "res
 
 
 def dedup_key_of(letter: Notification) -> str:
-    """Return the PagerDuty dedup key to use for ``letter``."""
+    """Return the PagerDuty dedup key to use for the notification ``letter``."""
     key = letter.receipt.get("key", letter.message.name)
     if letter.act is not DeliveryAction.AGAIN:
         return key
@@ -32,7 +32,7 @@ def dedup_key_of(letter: Notification) -> str:
 
 
 def event_of(letter: Notification, zone: tzinfo | None) -> dict[str, object]:
-    """Build the PagerDuty event for ``letter``, without the routing key."""
+    """Build the PagerDuty event for the notification ``letter``, without the routing key."""
     message = letter.message
     event: dict[str, object] = {
         "event_action": ACTIONS.get(letter.act, "trigger"),
@@ -72,7 +72,7 @@ class PagerDutyChannel:
         self._zone = zone
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Send ``letter`` as a PagerDuty event and return its dedup key.
+        """Send the notification ``letter`` as a PagerDuty event, and return its dedup key.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.

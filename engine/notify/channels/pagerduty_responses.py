@@ -30,7 +30,7 @@ log = structlog.get_logger()
 class _Reference(msgspec.Struct, frozen=True):
     """A PagerDuty reference to a user or a service.
 
-    Acknowledgements by event refer to the service.
+    An acknowledgement made through the Events API refers to the service rather than to a user.
     """
 
     summary: str = ""
@@ -77,9 +77,10 @@ class PagerDutyResponsePoller:
         standing: Callable[[], Mapping[str, str]],
         take: Callable[[NotificationResponse], None],
     ) -> None:
-        """Poll the alerts in ``standing()`` and pass each response to ``take``.
+        """Set up polling of the open PagerDuty alerts for acknowledgements and notes.
 
-        ``standing()`` returns the dedup key of each open notification, by name.
+        The function ``standing`` returns the dedup key of each open alert, by notification name.
+        The callback ``take`` receives each acknowledgement or note.
         """
         self._api = (tell.addresses.pagerduty_api or APIS[tell.region]).rstrip("/")
         self._secrets = secrets

@@ -31,7 +31,9 @@ class ChatResponseListener:
         """The reason why responses cannot be received, or empty if they can."""
 
     async def listen(self) -> None:
-        """Receive responses on one connection, and return when it should be reopened at once.
+        """Open one connection to the chat service, and receive acknowledgements and notes on it.
+
+        Returning normally makes the caller reconnect at once.
 
         Raises:
             DeliveryError: The service rejected the connection or did not respond.

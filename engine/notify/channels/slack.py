@@ -130,7 +130,7 @@ class SlackChannel:
         self._zone = zone
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Post or edit the Slack message for ``letter`` and return its ids.
+        """Post or edit the Slack message for the notification ``letter``, and return its ids.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.
@@ -160,7 +160,10 @@ class SlackChannel:
         return await self._post(letter.message.name, body)
 
     async def _reply(self, letter: Notification) -> dict[str, str]:
-        """Reply in the thread. A page, a new incident or a new cause also goes to the channel."""
+        """Post an update as a reply in the incident's Slack thread.
+
+        Unless the incident is over, the reply is also shown in the channel.
+        """
         if letter.repeats:
             found = await self._find(letter.id, letter.receipt["ts"])
             if found:
@@ -189,9 +192,9 @@ class SlackChannel:
         return said if letter.act is DeliveryAction.REPLY else place
 
     def _has_left(self, place: dict[str, str], error: "_SlackApiError") -> bool:
-        """Check whether Slack rejected a request for a previously configured channel.
+        """Check whether a Slack error concerns a channel that the settings no longer name.
 
-        The app may no longer have access to that channel.
+        The app may have lost access to that channel.
         """
         is_former = place.get("named", self._channel) != self._channel
         return is_former and not error.may_have_arrived
@@ -206,7 +209,7 @@ class SlackChannel:
         return {"channel": found, "ts": str(answer.get("ts", "")), "named": self._channel}
 
     async def _find(self, name: str, thread: str) -> dict[str, str]:
-        """Search for a message whose receipt was lost.
+        """Search the Slack history for a message that may have been posted although no response arrived.
 
         Return its ids, or an empty dict if it is not found or the app may not read the history.
         """
@@ -259,10 +262,12 @@ class SlackChannel:
         raise DeliveryError("no such channel", REMEDIES["channel_not_found"])
 
     async def check(self, name: str) -> None:
-        """Verify that the message ``name`` could be found again if its receipt were lost.
+        """Verify that the app can find its message ``name`` in the Slack channel's history.
+
+        The notifier needs this to avoid posting a duplicate when Slack's response to a post is lost.
 
         Raises:
-            DeliveryError: It could not be found, so a retry might post a duplicate.
+            DeliveryError: The message could not be found.
         """
         place = await self.channel_id()
         asked = {"channel": place, "limit": "10", "include_all_metadata": "true"}
@@ -280,7 +285,9 @@ class SlackChannel:
         ask_only: bool = False,
         by: str = "slack-bot-token",
     ) -> dict[str, object]:
-        """Call a Slack Web API method with the token in the secret ``by`` and return the response.
+        """Call a Slack Web API method and return the response.
+
+        ``by`` is the name of the secret that holds the token to use.
 
         Raises:
             DeliveryError: The request was rejected or its outcome is unknown.

@@ -1,4 +1,4 @@
-"""Receipt of Slack button clicks and questions over Socket Mode, so that no open port is needed."""
+"""Receives Slack button clicks and questions over Socket Mode, so that no open port is needed."""
 
 import asyncio
 from collections.abc import Callable
@@ -46,7 +46,10 @@ class SlackClicks(ChatResponseListener):
         take: ResponseCallback,
         ask: Callable[[dict[str, Any]], None] = lambda _: None,
     ) -> None:
-        """Pass each response to ``take``, and other Slack events, such as mentions, to ``ask``."""
+        """Set the callbacks: ``take`` gets acknowledgements and notes, and ``ask`` gets other Slack events.
+
+        An example of such an event is a question that mentions the app.
+        """
         super().__init__()
         self._slack = slack
         self._session = session

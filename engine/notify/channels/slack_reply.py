@@ -16,7 +16,10 @@ Element = dict[str, object]
 
 
 def render_slack_answer(reply: AskOutput) -> dict[str, object]:
-    """Render ``reply`` with a plain-text fallback. Statements that do not fit are only counted."""
+    """Render the answer to a user's question as a Slack message, with a plain-text fallback.
+
+    Statements beyond Slack's size limit are left out, and their number is shown.
+    """
     room = [MAX_TEXT]
     lead = [_text(f"▲ {_safe(mark)}\n") for mark in reply.marks]
     for said in reply.lead:
@@ -71,7 +74,11 @@ def _without_repeated_evidence(statements: Iterable[AskStatement]) -> Iterator[A
 
 
 def _render_statement(said: AskStatement, room: list[int]) -> list[Element]:
-    """Render a statement with its evidence ids, or nothing if it exceeds the remaining ``room``."""
+    """Render one statement of an answer, with its evidence ids, as Slack rich text.
+
+    ``room[0]`` is the number of characters left in the message, and is reduced. Return nothing if
+    the statement does not fit.
+    """
     text, names = _safe(said.text), ", ".join(map(_safe, said.evidence))
     room[0] -= len(text) + len(names)
     if room[0] < 0:

@@ -77,7 +77,9 @@ class TeamsChannel:
         self._zone = zone
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Send ``letter`` to the workflow. A later step of the workflow may still fail.
+        """Post the notification ``letter`` to the Teams workflow's webhook.
+
+        Success means only that Teams accepted it. A later step of the workflow may still fail.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.

@@ -143,7 +143,7 @@ class TelegramChannel:
         self._zone = zone
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Post or edit the Telegram message for ``letter`` and return its ids.
+        """Post or edit the Telegram message for the notification ``letter``, and return its ids.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.
@@ -193,7 +193,7 @@ class TelegramChannel:
         return self.chat.lower() == f"@{chat.get('username', '')}".lower()
 
     async def answer_problem(self) -> str:
-        """Return why members may be unable to acknowledge in the chat, or "" if they can.
+        """Return why chat members may be unable to acknowledge incidents in Telegram, or "" if they can.
 
         Raises:
             DeliveryError: Telegram did not respond.
@@ -216,7 +216,9 @@ class TelegramChannel:
     async def call(
         self, method: str, body: dict[str, object], within_s: float = REQUEST_TIMEOUT_S
     ) -> dict[str, Any]:
-        """Call a Bot API method and return its result. A non-object is returned under ``result``.
+        """Call a Telegram Bot API method and return its result as a dict.
+
+        A result that is not a JSON object is wrapped as ``{"result": value}``.
 
         Raises:
             DeliveryError: The request was rejected or its outcome is unknown.
@@ -260,7 +262,10 @@ class TelegramChannel:
 
 
 def _as_supergroup(chat: str) -> str:
-    """Convert a short negative chat id to its Bot API id. Return any other ``chat`` unchanged."""
+    """Add the ``-100`` supergroup prefix to a negative Telegram chat id that lacks it.
+
+    Any other ``chat`` is returned unchanged.
+    """
     is_short = re.fullmatch(r"-[0-9]{1,12}", chat)
     return str(int(chat) - SUPERGROUP_OFFSET) if is_short else chat
 

@@ -39,9 +39,9 @@ class TelegramResponseListener(ChatResponseListener):
         take: Callable[[NotificationResponse], None],
         message_at: Callable[[str], str],
     ) -> None:
-        """Pass each response to ``take``.
+        """Pass each acknowledgement or note from Telegram to the callback ``take``.
 
-        ``message_at`` maps a Telegram message id to a notification.
+        The function ``message_at`` maps a Telegram message id to the name of its notification.
         """
         super().__init__()
         self._telegram = telegram
@@ -133,7 +133,11 @@ class TelegramResponseListener(ChatResponseListener):
     async def _may_without_lookup(
         self, who: dict[str, Any], chat: dict[str, Any], why: str
     ) -> bool | None:
-        """Check membership without ``getChatMember``, which Telegram guarantees only to admin bots."""
+        """Check whether a user may respond in the chat, after the ``getChatMember`` lookup has failed.
+
+        Telegram guarantees that lookup only to bots that are chat administrators. Return None if
+        membership is still unknown.
+        """
         if chat["type"] != "channel" and not chat.get("username"):
             return True  # Only members see the messages of a private group.
         with suppress(DeliveryError):

@@ -101,7 +101,10 @@ def completed_actions(attempt: Attempt) -> tuple[Repair, ...]:
 
 
 def failed_actions(attempt: Attempt) -> tuple[Repair, ...]:
-    """Return the first action of an attempt if none of its actions is known to have completed."""
+    """Return the first action of a fix attempt that failed or has an unknown outcome.
+
+    The result is empty if the attempt was not executed, or if any of its actions completed.
+    """
     if attempt.certificate is None or not attempt.outcomes or completed_actions(attempt):
         return ()
     return attempt.certificate.plan.actions[:1]
@@ -118,7 +121,10 @@ def actions_taken(
     ended_ms: int,
     taken_over_by: str = "",
 ) -> Iterator[IncidentAction]:
-    """Yield the actions taken from ``since_ms`` to ``ended_ms``, the swarm's first."""
+    """Yield the actions taken on an incident between ``since_ms`` and ``ended_ms``.
+
+    The swarm's actions come first, followed by those of people, deployments and orchestrators.
+    """
     others = []
     if since_ms:
         for it in _related_changes(incident, council, since_ms, ended_ms):

@@ -77,15 +77,20 @@ EMPTY_CONTEXT = SummaryContext()
 
 
 def classify_template(evidence: HypothesisEvidence) -> str:
-    """Return the cause id for a log template that an agent quoted, trusting every quote.
+    """Return the ID of the known cause, such as ``disk-full``, that a cited log template indicates.
 
-    A template has less information than the original log line.
+    The agent's quote is not checked against the real log. A template has less information than the
+    original log line.
     """
     return "" if evidence.signal.kind is SignalKind.EVENTS else _cause_in(evidence.template)
 
 
 def recorded_classifier(beside: OffLedgerDetails) -> EvidenceClassifier:
-    """Return a classifier that prefers the causes the engine found in the original log lines."""
+    """Return a function that maps a cited log template to the ID of a known cause.
+
+    The function prefers the causes that the engine found in the original log lines, which are
+    stored in ``beside``.
+    """
     heard = dict(beside.lines)
     return lambda it: heard.get(it.template) or classify_template(it)
 
@@ -96,9 +101,11 @@ def build_summary(
     seen: SummaryContext = EMPTY_CONTEXT,
     reads: EvidenceClassifier = classify_template,
 ) -> IncidentSummary:
-    """Build the summary of ``incident``, using only the evidence that ``reads`` accepts.
+    """Build the summary of ``incident``: its impact, suspected causes, actions and status.
 
-    Without ``council``, the summary omits the actions of people, deployments and orchestrators.
+    The function ``reads`` maps a cited log line to a known cause, and lines for which it returns
+    None are ignored. Without the state machine ``council``, the summary omits the actions of
+    people, deployments and orchestrators.
     """
     is_over = incident.status.is_closed
     signs = incident.anomalies if seen.signs is None else seen.signs
@@ -137,14 +144,17 @@ def build_summary(
 
 
 def is_held_by_freeze(incident: IncidentLifecycleState, council: IncidentStateMachine) -> bool:
-    """Check whether a freeze blocks a fix that the swarm would otherwise apply."""
+    """Check whether a freeze of automation blocks a fix that the swarm would otherwise apply."""
     live = incident.attempt.live
     only_observes = live is not None and council.mode(live.plan) is Policy.OBSERVE
     return is_stopped_by_freeze(incident, council) and not only_observes
 
 
 def is_stopped_by_freeze(incident: IncidentLifecycleState, council: IncidentStateMachine) -> bool:
-    """Check whether a freeze stops the incident at the planning stage, even if a plan is approved."""
+    """Check whether automation is frozen while the swarm is still to plan or apply a fix for ``incident``.
+
+    This also holds if a plan is already approved.
+    """
     status = incident.status
     is_ours = status.is_automatic and status not in (IncidentStatus.CLAIMED, IncidentStatus.ACTED)
     return council.frozen and is_ours
@@ -170,7 +180,7 @@ def approved_in(timeline: Iterable[TimelineEntry]) -> str:
 
 
 def unfrozen_by_in(timeline: Iterable[TimelineEntry]) -> str:
-    """Return the person who lifted a freeze before the swarm's last action, or an empty string.
+    """Return the person who unfroze automation before the swarm's last action, or an empty string.
 
     An unfreeze command is also accepted when nothing is frozen. A freeze that began before the
     incident is not in its timeline, so it is inferred from a decision in the same ledger entry as
@@ -231,7 +241,10 @@ def describe_hypothesis(
     council: IncidentStateMachine | None,
     reads: EvidenceClassifier = classify_template,
 ) -> SuspectedCause:
-    """Convert a hypothesis to a suspected cause with its supporting log line, check and finding."""
+    """Convert an agent's hypothesis to a suspected cause for the incident summary.
+
+    The result includes the log line, failed check and orchestrator report that support it.
+    """
     quoted = [one for one in it.evidence if one.template and not incident_in(one)]
     check = next((one.template for one in quoted if reason_in(one.template)), "")
     quoted = [one for one in quoted if not reason_in(one.template)]
@@ -265,7 +278,11 @@ def _is_sure(it: Hypothesis, council: IncidentStateMachine | None) -> bool:
 
 
 def _is_in_doubt(it: SuspectedCause, in_vain: Collection[str]) -> bool:
-    """Check whether fixing the suspect failed and the only evidence is its callers' failures."""
+    """Check whether a suspected cause has become doubtful because fixing its service did not help.
+
+    ``in_vain`` holds the services whose fix did not help. A crash, or a cause that a log line or
+    the orchestrator confirms, is never doubtful.
+    """
     is_told = bool(it.told or it.complaint) or it.kind is FaultKind.CRASH
     return it.service in in_vain and not is_told
 

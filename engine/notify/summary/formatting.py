@@ -54,7 +54,10 @@ def capitalize_first(text: str) -> str:
 
 
 def logged_cause_id(cause: SuspectedCause) -> str:
-    """Return the cause id from the log line, or "" if the fault kind is more informative."""
+    """Return the ID of the cause found in the service's log, such as ``disk-full``.
+
+    Return "" if the diagnosed fault kind, such as a bad deployment, is more informative.
+    """
     return "" if cause.kind in _SPECIFIC_FAULT_KINDS else cause.told
 
 
@@ -98,7 +101,7 @@ def format_user_share(permille: int) -> str:
 
 
 def slo_subject_name(subject: str) -> str:
-    """Return the display name of the SLO's subject, or "requests" if it has no name."""
+    """Return the display name of the feature that the SLO covers, or "requests" if it has none."""
     return "requests" if subject == EXTERNAL_CALLER else subject
 
 
@@ -242,7 +245,10 @@ def describe_response(account: IncidentSummary, noticed: str = "") -> str:
 
 
 def _describe_authorization(account: IncidentSummary, *, is_alone: bool) -> str:
-    """Return a phrase that names who approved or unblocked the fix, or "by itself"."""
+    """Return the words that say who approved the swarm's fix or unfroze automation for it.
+
+    If nobody had to, the words are "by itself".
+    """
     if account.approved_by:
         return f"once {account.approved_by} had approved"
     if account.thawed_by:

@@ -109,7 +109,10 @@ class ImpactMeter:
     """Running measurement of the user impact of one open incident."""
 
     def __init__(self, *, is_whole: bool = True) -> None:
-        """Start at zero. ``is_whole`` is false if the start of the incident was missed."""
+        """Start measuring with no requests counted.
+
+        ``is_whole`` is false if the start of the incident was missed, so that total counts are unknown.
+        """
         self._is_whole = is_whole
         self._at_ms = 0
         self._promise = _FailureCounter()
@@ -139,7 +142,10 @@ class ImpactMeter:
             self._requests.add(state.at_ms, passed_ms, asked, failed)
 
     def felt(self, subject: str, lasted_ms: int = 0, *, is_over: bool = True) -> UserImpact:
-        """Return the impact on users of ``subject``: the total if ``is_over``, else the current rate."""
+        """Return the measured user impact on the feature named ``subject``.
+
+        The failure rate covers the whole outage if ``is_over`` is set. Otherwise it is the current rate.
+        """
         is_promised = self._promise.is_measured
         best = self._promise if is_promised else self._requests
         is_well = best.last_ms and best.good_ms >= RECOVERY_MS
@@ -170,7 +176,7 @@ class ImpactTracker:
     """Tracker of the user impact of each open incident and of recently closed ones."""
 
     def __init__(self, over: Mapping[str, UserImpact] | None = None) -> None:
-        """Start with ``over``, the impact of closed incidents that a previous engine process measured."""
+        """Start tracking. ``over`` holds the impact of closed incidents, from a previous engine process."""
         self._by_incident: dict[str, ImpactMeter] = {}
         self._recent: deque[ScreenState] = deque(maxlen=MAX_RECENT_STATES)
         self.over: dict[str, UserImpact] = dict(over or {})
@@ -183,7 +189,10 @@ class ImpactTracker:
         """The current share of failed user requests in per mille, or None if not measured."""
 
     def see(self, state: ScreenState, open_ones: Iterable[str]) -> None:
-        """Update the impact of the incidents in ``open_ones`` from a state snapshot."""
+        """Update the user impact of each open incident from a state snapshot.
+
+        ``open_ones`` holds the keys of the open incidents.
+        """
         self.failing = failing_now(state)
         last_ms = self._recent[-1].at_ms if self._recent else 0
         if last_ms and is_discontinuous(state.at_ms - last_ms):
@@ -200,7 +209,11 @@ class ImpactTracker:
             del self.over[key]
 
     def _begun(self, now_ms: int) -> ImpactMeter:
-        """Create an impact meter that includes the snapshots from just before detection."""
+        """Create the user impact meter for a new incident.
+
+        It is fed the last few seconds of state snapshots, to count failures from before the
+        incident was detected.
+        """
         # An engine that started during the incident cannot know the total number of failed
         # requests.
         feeling = ImpactMeter(is_whole=bool(self._recent))
@@ -210,12 +223,12 @@ class ImpactTracker:
         return feeling
 
     def of(self, incident: str, subject: str) -> UserImpact:
-        """Return the impact of an open incident on users of ``subject``, as measured so far."""
+        """Return the user impact of an open incident so far. ``subject`` names the affected feature."""
         feeling = self._by_incident.get(incident)
         return feeling.felt(subject, is_over=False) if feeling is not None else UserImpact(subject)
 
     def end(self, incident: str, subject: str, *, is_shared: bool) -> UserImpact:
-        """Return the total user impact of a closed incident. The first call fixes the result.
+        """Return the total user impact of a closed incident. It is computed once and then reused.
 
         The result is empty if nothing was measured, or if ``is_shared`` is set because another
         incident may have caused the failures.
@@ -229,7 +242,7 @@ class ImpactTracker:
 
     @property
     def beside(self) -> dict[str, OffLedgerDetails]:
-        """The details that are not in the ledger, by incident key."""
+        """Each incident's details that are not in the ledger, such as alert names, by incident key."""
         return {
             key: OffLedgerDetails(
                 it.alerts,

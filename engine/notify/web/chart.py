@@ -19,7 +19,7 @@ The minimum keeps a low failure rate from looking dramatic.
 def render_curve_svg(
     curve: FailureRateCurve, began_ms: int, ended_ms: int, described: str, zone: tzinfo | None
 ) -> str:
-    """Render ``curve`` as SVG, marking the incident's start and end.
+    """Render the user request failure rate ``curve`` as SVG, marking the incident's start and end.
 
     ``described`` is the text alternative for screen readers.
     """

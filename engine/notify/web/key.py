@@ -1,4 +1,4 @@
-"""The key that signs an instance's page links. Deleting its file revokes all links."""
+"""The key that signs the links to the incident web pages. Deleting its file revokes all links."""
 
 import secrets
 from pathlib import Path

@@ -50,10 +50,10 @@ class PageLinkSigner:
         self._key = key
 
     def of(self, message: NotificationMessage, person: str = "", now_ms: int = 0) -> str:
-        """Return the URL of a notification's page, or an empty string if links are unavailable.
+        """Return the signed URL of a notification's web page, or "" if links are unavailable.
 
-        With ``person``, the link allows responding for about a week from ``now_ms``. Such a link
-        changes at most once a day.
+        If ``person`` is given, the link lets that person acknowledge and add notes for about a week
+        from ``now_ms``. Such a link changes at most once a day.
         """
         if not person:
             return self._whole(message.name)

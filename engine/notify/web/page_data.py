@@ -1,4 +1,7 @@
-"""The content of each incident web page: message, user impact, pages sent and responses. No I/O."""
+"""The data on each incident web page: the notification, user impact, who was paged, and responses.
+
+This module does no I/O.
+"""
 
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
@@ -43,10 +46,13 @@ class SavedPageData(NamedTuple):
 
 
 class IncidentPageStore:
-    """The page data of the current notifications, with access to saved older pages through ``find``."""
+    """Holds the web page data of current notifications in memory, and loads older pages from storage."""
 
     def __init__(self, read: Callable[[str], bytes]) -> None:
-        """Store ``read``, which returns a notification's saved page data, or empty bytes."""
+        """Use the function ``read`` to load a notification's saved web page data by name.
+
+        It returns empty bytes if nothing is saved.
+        """
         self._read = read
         self._standing: dict[str, IncidentPageData] = {}
         self._kept: dict[str, SavedPageData] = {}
@@ -95,7 +101,10 @@ class IncidentPageStore:
         self._standing, self.known_ms = standing, situation.at_ms
 
     def call(self, way: str, name: str, now_ms: int, person: str = "") -> None:
-        """Record that a page was sent on the channel ``way``, to ``person`` if known."""
+        """Record on the web page of the notification ``name`` that someone was paged.
+
+        ``way`` is the channel used, and ``person`` is the recipient, if known.
+        """
         if (sheet := self._standing.get(name)) is not None:
             called = (*sheet.called, PagingEvent(now_ms, way, person))[-MAX_LIST_ENTRIES:]
             self._standing[name] = replace(sheet, called=called)
@@ -128,7 +137,7 @@ class IncidentPageStore:
 def _with_acknowledgement(
     sheet: IncidentPageData, person: str, way: str, now_ms: int
 ) -> IncidentPageData:
-    """Add an acknowledgement to a page, unless it was already received through another channel."""
+    """Add an acknowledgement to a web page's data, unless it already arrived through another channel."""
     # An acknowledgement that follows a new page counts as a new one.
     last = sheet.called[-1] if sheet.called else PagingEvent(0, "")
     if last.answered and last.person == person and last.at_ms >= sheet.message.since_ms:

@@ -44,7 +44,7 @@ class IncidentWebPages:
         self.server = PageServer(site, clock, host.strip("[]"), int(port))
 
     def step(self, messages: Iterable[NotificationMessage], situation: EngineStatusReport) -> None:
-        """Update the pages from the current notifications and save those that are due."""
+        """Update the incident web pages from the current notifications, and save changes."""
         now_ms = self._clock.unix_ms()
         try:
             self._sheets.step(messages, situation, now_ms)
@@ -55,11 +55,17 @@ class IncidentWebPages:
             log.exception("pages_not_kept")
 
     def linked(self, message: NotificationMessage, person: str) -> NotificationMessage:
-        """Return ``message`` with its page's URL, as a personal link if ``person`` is given."""
+        """Return ``message`` with the URL of its web page added.
+
+        If ``person`` is given, the link also lets that person acknowledge and add notes.
+        """
         return replace(message, url=self._links.of(message, person, self._clock.unix_ms()))
 
     def call(self, way: str, message: NotificationMessage, person: str = "") -> None:
-        """Record on the web page that a page was sent on the channel ``way``, to ``person`` if known."""
+        """Record on a notification's web page that someone was paged.
+
+        ``way`` is the channel used, and ``person`` is the recipient, if known.
+        """
         self._sheets.call(way, message.name, self._clock.unix_ms(), person)
 
     def answer(self, answer: NotificationResponse) -> None:

@@ -102,7 +102,10 @@ def render_incident_list(
     now_ms: int,
     zone: tzinfo | None,
 ) -> str:
-    """Render the list of incidents that were open at ``known_ms``, with links for ``person``."""
+    """Render the web page that lists the open incidents, with personal links for ``person``.
+
+    ``known_ms`` is the time of the engine's last status report.
+    """
     rows = (
         f'<a class="{it.message.stage}" href="{escape(link)}">{escape_text(capitalize_first(it.message.title))}'
         f"<small>{escape_text(it.message.status)}</small></a>"

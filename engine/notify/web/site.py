@@ -72,7 +72,11 @@ class Site:
         fresh: Callable[[], str],
         zone: tzinfo | None = None,
     ) -> None:
-        """Pass people's responses to ``take``. ``fresh`` generates a unique nonce for each form."""
+        """Set up the handler for the incident web pages.
+
+        The callback ``take`` receives people's acknowledgements and notes. The function ``fresh``
+        generates a unique nonce for each form.
+        """
         # Normalize the origin as browsers do: no default port, and Punycode for non-ASCII names.
         self._origin = str(URL(public_url).origin())
         self._links = links
@@ -161,7 +165,7 @@ class Site:
 
 
 def _parse_response_form(form: bytes, opened: VerifiedLink) -> NotificationResponse | None:
-    """Parse a submitted form into a response, or return None if the form is invalid."""
+    """Parse a submitted web form into an acknowledgement or a note, or return None if it is invalid."""
     try:
         fields = parse_qs(form.decode(), strict_parsing=True, max_num_fields=MAX_FORM_FIELDS)
     except ValueError:

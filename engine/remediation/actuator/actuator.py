@@ -1,9 +1,9 @@
-"""The actuator, which executes each certified action once and reports the outcome.
+"""The actuator, which executes each action that the agents have signed, and reports the outcome.
 
-The intent is written to disk before an action runs, and the outcome is observed afterwards. After a
-crash, an intended step is done, not done or unknown. A step that is done is reported. A step that
-is not done may be executed while its certificate is valid. An unknown outcome is reported to the
-state machine. No step is repeated without checking first.
+An action runs only once. The intent is written to disk before an action runs, and the outcome is
+observed afterwards. After a crash, an intended step is done, not done or unknown. A step that is
+done is reported. A step that is not done may be executed while its certificate is valid. An unknown
+outcome is reported to the state machine. No step is repeated without checking first.
 """
 
 import asyncio
@@ -63,7 +63,7 @@ OBSERVATION_TRIES = 20
 HOLD_REPORT_TIMEOUT_S = 2.0
 """Timeout for submitting the reason why a step is blocked. Later requests wait meanwhile."""
 MAX_AHEAD_MS = 600_000
-"""How far an operator's clock may be ahead. It numbers freeze and unfreeze commands."""
+"""How far an operator's clock may be ahead. Freeze and unfreeze commands are ordered by its time."""
 MAX_HELD = 64
 """Maximum number of blocked steps for which the reported reason is remembered."""
 MAX_REFUSALS = 64
@@ -74,10 +74,10 @@ log = structlog.get_logger()
 
 
 class Reporter(Protocol):
-    """Submits the actuator's operations to consensus."""
+    """The interface through which the actuator submits its reports to the agents' consensus."""
 
     async def submit(self, operations: Sequence[Operation]) -> int:
-        """Return the sequence number under which ``operations`` were ordered."""
+        """Submit ``operations`` to consensus and return the sequence number that they were assigned."""
         ...
 
 
@@ -126,7 +126,7 @@ class Actuator:
 
     @property
     def constitutions(self) -> Sequence[Genesis]:
-        """The genesis and every epoch configuration that this actuator has verified."""
+        """The cluster configurations that this actuator has verified, one per epoch, oldest first."""
         return self._constitutions
 
     @property
@@ -136,7 +136,7 @@ class Actuator:
 
     @property
     def _law(self) -> EffectivePolicy:
-        """The current effective policy."""
+        """The automation rules, monitored services and action catalogue that apply now."""
         return self._laws[-1]
 
     @property
@@ -146,16 +146,19 @@ class Actuator:
 
     @property
     def freeze_state(self) -> FreezeState:
-        """The freeze state with its counter and the signed freeze."""
+        """Whether automation is frozen, with the last command's counter and the signed freeze command."""
         return self._journal.freeze_state
 
     @property
     def fleet(self) -> Manifest:
-        """The current fleet."""
+        """The manifest of the services that are currently monitored."""
         return self._law.fleet
 
     def begin(self, charter: Genesis) -> None:
-        """Switch to the epoch of ``charter``, which a quorum of the previous epoch has signed."""
+        """Switch to a new epoch, whose cluster configuration is ``charter``.
+
+        A quorum of the previous epoch's agents has signed that configuration.
+        """
         assert charter.epoch == len(self._constitutions), "charters come one after another"
         log.warning("epoch_begins", epoch=charter.epoch)
         self._constitutions.append(charter)
@@ -164,13 +167,16 @@ class Actuator:
             self.another_fleet.set()
 
     async def settle(self) -> None:
-        """Finish the steps that a crash interrupted. Call this once, before the first request."""
+        """Finish the remediation steps that a crash interrupted. Call this once, before any request."""
         async with self._one_at_a_time:
             for entry in self._journal.unsettled():
                 await self._resume(entry)
 
     async def retire(self) -> None:
-        """Wait for a fleet change, let the running action finish, and start no further actions."""
+        """Wait until the monitored services are reconfigured, then stop accepting actions.
+
+        An action that is already running is allowed to finish.
+        """
         await self.another_fleet.wait()
         await self._one_at_a_time.acquire()
         self.retired.set()
@@ -186,7 +192,7 @@ class Actuator:
             await self._obey(order)
 
     def _places_of(self, order: ActionRequest) -> set[str]:
-        """Return the nodes of the services that ``order`` acts on."""
+        """Return the names of the nodes whose services the action request ``order`` would change."""
         specs = (self._law.fleet.spec(it.service) for it in order.certificate.plan.actions)
         return {spec.place if spec is not None else "" for spec in specs}
 
@@ -222,7 +228,10 @@ class Actuator:
     async def _begin(
         self, key: ActionKey, action: Repair, order: ActionRequest
     ) -> ExecutorReport | None:
-        """Execute a step for the first time. Return None if the step is currently blocked."""
+        """Execute a plan step for the first time and return the executor's report.
+
+        Return None if the step may not run now, for example because automation is frozen.
+        """
         conditions = self._conditions(order)
         objection = self._objection_now(order, conditions) or self._unbound(action)
         if objection:
@@ -233,7 +242,7 @@ class Actuator:
         return await self._finish(key, await self._perform(key, action))
 
     async def _resume(self, entry: JournalEntry) -> ExecutorReport:
-        """Resume a step that was started earlier."""
+        """Finish and report a plan step that the journal lists as started, and return its report."""
         if entry.report is not None:
             if entry.progress is StepProgress.FINISHED:
                 await self._report(entry.key, entry.report)
@@ -245,13 +254,16 @@ class Actuator:
         return await self._finish(entry.key, report)
 
     def _may_still(self, entry: JournalEntry) -> bool:
-        """Check whether a step that was started but is known not to be done may run now."""
+        """Check whether an interrupted plan step, which is known to have had no effect, may run now."""
         # The step already counted against the rate limit when its intent was recorded.
         conditions = msgspec.structs.replace(self._conditions(entry.order), recent_actions=0)
         return not self._objection_now(entry.order, conditions)
 
     def _law_for(self, order: ActionRequest) -> EffectivePolicy:
-        """Return the effective policy of the epoch of ``order``, or the current one if unknown."""
+        """Return the policy of the epoch in which the action request ``order`` was signed.
+
+        If that epoch is unknown, return the current policy.
+        """
         epoch = order.certificate.body.epoch
         return self._laws[epoch] if 0 <= epoch < len(self._laws) else self._law
 
@@ -264,9 +276,10 @@ class Actuator:
         return execution_objection(order, self._law.rules, conditions, mode)
 
     def _unbound(self, action: Repair) -> str:
-        """Return an error if the service's binding differs from the one that operators applied.
+        """Return an error if the settings point the action's service at an unapproved resource.
 
-        Return an empty string if the bindings match.
+        The resource in the settings must be the one that operators applied to the fleet. Return an
+        empty string if it is.
         """
         spec = self._law.fleet.spec(action.service)
         pinned = spec.bound if spec is not None else ""
@@ -281,7 +294,10 @@ class Actuator:
         return self._journal.conditions(order, self._clock.unix_ms(), by_operator=by_operator)
 
     def _refuse(self, event: str, why: str) -> None:
-        """Log a refusal once, although agents resend a request until its outcome is reported."""
+        """Log why an action request was refused, unless the previous refusal had the same reason.
+
+        Agents resend a request until its outcome is reported, which would flood the log.
+        """
         if why != self._last_refusal:
             self._last_refusal = why
             log.warning(event, why=why)
@@ -354,21 +370,31 @@ class Actuator:
         return self._switch(raw, self._apply_command)
 
     def catch_up(self, raw: bytes) -> str:
-        """Apply the newest freeze or unfreeze of the ledger, which may be from an earlier epoch.
+        """Apply the ledger's newest freeze or unfreeze command, in case this actuator missed it.
 
-        Returns the same as ``freeze_or_thaw``.
+        The command may be from an earlier epoch.
+
+        Returns:
+            ``frozen`` or ``thawed``, or ``refused: ...`` with the reason.
         """
         return self._switch(raw, self._apply_missed)
 
     def adopt_freeze(self, raw: bytes) -> str:
-        """Apply a freeze that a peer passes on, if it is newer than the last freeze or unfreeze here.
+        """Apply a freeze command that another actuator forwarded, unless it is outdated.
 
-        An operator or a node may have signed it. Returns the same as ``freeze_or_thaw``.
+        It must be newer than the last freeze or unfreeze that this actuator applied. An operator or
+        a node may have signed it.
+
+        Returns:
+            ``frozen`` or ``thawed``, or ``refused: ...`` with the reason.
         """
         return self._switch(raw, self._apply_adopted)
 
     def _switch(self, raw: bytes, apply: Callable[[Signed, Submission], None]) -> str:
-        """Call ``apply``, which raises ``Malformed`` to refuse, and log the change or the refusal."""
+        """Decode the freeze or unfreeze command ``raw``, pass it to ``apply``, and log the result.
+
+        ``apply`` raises ``Malformed`` to refuse the command. Return the reply for the sender.
+        """
         before = self._journal.freeze_state
         try:
             signed = decode(raw, Signed)
@@ -444,7 +470,10 @@ class Actuator:
             raise Malformed("the signature does not verify")
 
     def _latest_counter(self) -> int:
-        """Return the highest counter that is accepted, so that no freeze outranks every later unfreeze."""
+        """Return the latest timestamp that a freeze or unfreeze command may carry as its counter.
+
+        Without this limit, a freeze dated far in the future would override every later unfreeze.
+        """
         return self._clock.unix_ms() + MAX_AHEAD_MS
 
     def _freeze(self, signed: Signed, submission: Submission) -> None:

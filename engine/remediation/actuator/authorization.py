@@ -34,7 +34,10 @@ PLAN_EXPIRED = "its time is over"
 
 
 class ActionRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A certificate to execute, or to undo if ``undo_orders`` authorize an undo."""
+    """A request to the actuator to execute a plan that a quorum of agents has signed.
+
+    If ``undo_orders`` holds signed undo requests, the plan is to be undone instead.
+    """
 
     certificate: Certificate
     undo_orders: tuple[bytes, ...] = ()
@@ -42,7 +45,10 @@ class ActionRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class ExecutionConditions(msgspec.Struct, frozen=True):
-    """The facts from the actuator's own clock and journal against which a request is checked."""
+    """The current time, freeze state and past actions that decide whether a request may run now.
+
+    They come from the actuator's own clock and journal.
+    """
 
     now_ms: int
     frozen: bool = False
@@ -61,7 +67,7 @@ class ExecutionConditions(msgspec.Struct, frozen=True):
 
 
 def steps_of(order: ActionRequest) -> list[tuple[ActionKey, Repair]]:
-    """Return the steps that execute ``order``, in sequence."""
+    """Return the key and action of each step of the action request ``order``, in execution order."""
     undo = bool(order.undo_orders)
     plan = order.certificate.plan
     digest = certificate_digest(order.certificate.body)
@@ -76,7 +82,7 @@ def authorization_objection(
     verifier: Verifier,
     catalogue: Catalogue = NEWEST,
 ) -> str:
-    """Return why ``order`` is not authorized, or an empty string if it is.
+    """Return why the action request ``order`` is not authorized, or an empty string if it is.
 
     ``constitutions`` holds the configurations of all epochs that the actuator has verified. Only
     the newest epoch can authorize new actions, but actions of older epochs can still be undone.
@@ -142,7 +148,7 @@ def _undo_timing_objection(rules: Rules, conditions: ExecutionConditions) -> str
 def is_operator_undo(
     order: ActionRequest, constitutions: Sequence[Genesis], verifier: Verifier
 ) -> bool:
-    """Check whether one of the undo requests has a valid signature of an operator."""
+    """Check whether an operator has validly signed a request to undo the plan in ``order``."""
     operators = constitutions[-1].operators
     return any(author in operators for author in _undo_signers(order, constitutions, verifier))
 
@@ -161,7 +167,7 @@ def _undo_objection(
 def _undo_signers(
     order: ActionRequest, constitutions: Sequence[Genesis], verifier: Verifier
 ) -> set[AuthorId]:
-    """Return the authors of the valid undo requests for exactly this certificate.
+    """Return the agents and operators who validly signed a request to undo the plan in ``order``.
 
     A signature counts only if its author had that key in the request's epoch and still has it.
     """

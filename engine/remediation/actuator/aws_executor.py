@@ -1,9 +1,9 @@
-"""An ``engine.core.interfaces.Executor`` for AWS: ECS, Lambda, Auto Scaling and SSM.
+"""The executor that restarts and rolls back services on ECS, Lambda, Auto Scaling and SSM.
 
-It uses the same certificates, preconditions and journal as the other executors. Where AWS has a
-suitable field (a task's stop reason, a command's comment), the request carries the action's key, so
-AWS can show after a crash whether the action was done. The other requests set a desired state and
-are idempotent.
+It implements ``engine.core.interfaces.Executor``, and uses the same certificates, preconditions and
+journal as the other executors. Where AWS has a suitable field (a task's stop reason, a command's
+comment), the request carries the action's key, so AWS can show after a crash whether the action was
+done. The other requests set a desired state and are idempotent.
 """
 
 import asyncio
@@ -50,7 +50,7 @@ class AwsExecutor:
         client: Callable[[str], Client],
         look_every_s: float = POLL_INTERVAL_S,
     ) -> None:
-        """Use ``client`` to create AWS clients on first use."""
+        """Store the bindings and ``client``, a factory that creates each AWS client on first use."""
         self._bindings = bindings
         self._runs = AwsInstanceReader(client)
         self._look_every_s = look_every_s
@@ -269,12 +269,12 @@ def _is_replaced(binding: Binding, action: Action) -> bool:
 
 
 def _is_live(run: AwsInstance, release: str) -> bool:
-    """Check whether ``release`` serves all traffic."""
+    """Check whether the AWS instance ``run`` is on ``release`` and that release gets all traffic."""
     return run.generation.release == release and run.takes_all
 
 
 def _matches_precondition(run: AwsInstance | None, meant: InstanceId, binding: Binding) -> bool:
-    """Check whether the live process instance is the one in the action's precondition."""
+    """Check whether the running instance ``run`` is still ``meant``, the one that the action targets."""
     if isinstance(binding, SsmDocument):
         return True  # An SSM document is not tied to a process instance.
     if isinstance(binding, LambdaAlias):

@@ -51,7 +51,7 @@ log = structlog.get_logger()
 
 
 class ConnectionMonitor:
-    """Polls the connections of all services that ``status`` returns."""
+    """Polls the kernel to count the connections that wait for a response from each local service."""
 
     def __init__(
         self, status: Callable[[], ReportedFleetStatus], proc: Path = Path("/proc")
@@ -76,7 +76,7 @@ class ConnectionMonitor:
 
     @property
     def status(self) -> ReportedFleetStatus:
-        """The fleet status with the connection data added."""
+        """The status of all monitored services, including each one's count of waiting connections."""
         told = self._status()
         services = tuple(map(self._with_waiting, told.services))
         return replace(told, services=services, partly=self._partly())
@@ -120,7 +120,7 @@ class ConnectionMonitor:
             await asyncio.sleep(self.rest_s)
 
     def _forget(self) -> None:
-        """Discard the results of earlier polls."""
+        """Discard the connection counts and other results of earlier polls."""
         self._count, self._untaken = {}, frozenset()
         self._halted, self._waits_for = frozenset(), {}
 
@@ -181,7 +181,10 @@ class ConnectionMonitor:
 
 
 def _read_tcp_sockets(held: Container[int] | None = None) -> tuple[list[TcpSocketInfo], bool]:
-    """Return the TCP sockets relevant to the inodes ``held``, and whether the list is truncated."""
+    """Return the kernel's TCP sockets, and whether the list is truncated.
+
+    If ``held`` gives the inodes of the monitored services' sockets, unrelated connections are skipped.
+    """
     found: list[TcpSocketInfo] = []
     is_cut = False
     for family in (socket.AF_INET, socket.AF_INET6):

@@ -1,7 +1,7 @@
-"""Executor for a fleet whose orchestrator accepts repair requests on a Unix socket.
+"""The executor for the demo shop, whose supervisor process accepts repairs on a Unix socket.
 
 Each connection carries one line of JSON as the request and one as the response. A token
-authenticates the actuator. It is not valid for the orchestrator's other sockets.
+authenticates the actuator. It is not valid for the supervisor's other sockets.
 """
 
 import asyncio
@@ -21,14 +21,14 @@ OBSERVE_TIMEOUT_S = 5.0
 
 
 class RepairVerb(StrEnum):
-    """The type of a request to the orchestrator."""
+    """The type of a request to the demo shop's supervisor: perform an action, or get its outcome."""
 
     PERFORM = "perform"
     OBSERVE = "observe"
 
 
 class RepairRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A request line from the actuator."""
+    """A request from the actuator to the demo shop's supervisor process, sent as one line of JSON."""
 
     token: str
     verb: RepairVerb
@@ -37,14 +37,14 @@ class RepairRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class RepairAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A response line from the orchestrator: a report, or the reason for a refusal."""
+    """The reply of the demo shop's supervisor: an action's outcome, or the reason for a refusal."""
 
     report: ExecutorReport | None = None
     refused: str = ""
 
 
 class FleetExecutor:
-    """An ``engine.core.interfaces.Executor`` for the demo fleet."""
+    """Executes repair actions on the demo shop by sending them to its supervisor process."""
 
     def __init__(self, socket: Path, token_file: Path) -> None:
         """Send requests to ``socket``, authenticated with the token in ``token_file``."""
@@ -55,7 +55,7 @@ class FleetExecutor:
         """Execute ``action`` if its precondition still holds. Idempotent for each ``key``.
 
         Raises:
-            OSError: The orchestrator is unreachable or refuses the request. The outcome is unknown.
+            OSError: The demo shop's supervisor is unreachable or refuses. The outcome is unknown.
         """
         return await self._ask(RepairVerb.PERFORM, key, action, PERFORM_TIMEOUT_S)
 
@@ -63,7 +63,7 @@ class FleetExecutor:
         """Return the outcome of the action ``key``: done, not done (safe to execute) or unknown.
 
         Raises:
-            OSError: The orchestrator is unreachable or refuses the request. The outcome is unknown.
+            OSError: The demo shop's supervisor is unreachable or refuses. The outcome is unknown.
         """
         return await self._ask(RepairVerb.OBSERVE, key, action, OBSERVE_TIMEOUT_S)
 

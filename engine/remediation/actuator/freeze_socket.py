@@ -26,10 +26,12 @@ def make_freeze_handler(
     say: Callable[[bytes, str], bytes] = lambda _, answer: answer.encode(),
     most: int = MAX_CONNECTIONS,
 ) -> FreezeHandler:
-    """Return a connection handler that passes each request to ``obey``.
+    """Return a connection handler that reads one freeze or unfreeze command and replies to it.
 
-    It serves at most ``most`` concurrent connections per machine, so that one machine cannot lock
-    out the others. ``say`` encodes the reply to a request.
+    Args:
+        obey: Applies the command and returns the reply text.
+        say: Encodes the reply, given the request and the reply text.
+        most: Maximum concurrent connections per client machine, so that one cannot lock out the others.
     """
     callers: Counter[str] = Counter()
 
@@ -61,7 +63,10 @@ def make_freeze_handler(
 def serve_freeze_socket(
     path: Path, obey: Callable[[bytes], str]
 ) -> AbstractAsyncContextManager[None]:
-    """Serve the Unix socket ``path``, replying to each request with the result of ``obey``."""
+    """Accept freeze and unfreeze commands on the Unix socket ``path``.
+
+    The callback ``obey`` applies each command and returns the reply text.
+    """
     return serve_socket(path, make_freeze_handler(obey), MAX_LINE_BYTES, shared=True)
 
 

@@ -1,7 +1,8 @@
-"""The exchange of freeze states between actuators, which needs the bus but no engine and no quorum.
+"""Synchronization of the automation freeze between the actuators of different nodes.
 
-Each actuator publishes its state together with the signed freeze, and adopts a newer freeze from any peer.
-An unfreeze never spreads this way: it comes from an operator, or from the ledger.
+It needs the message bus, but no engine and no quorum. Each actuator publishes its state together
+with the signed freeze command, and applies a newer freeze from any peer. An unfreeze never spreads
+this way: it comes from an operator, or from the ledger.
 """
 
 import asyncio
@@ -40,12 +41,12 @@ log = structlog.get_logger()
 
 
 class FreezeSync:
-    """Publishes one actuator's freeze state and adopts newer freezes from its peers."""
+    """Publishes whether one actuator is frozen, and applies newer freezes from the other actuators."""
 
     def __init__(
         self, actuator: Actuator, author: AuthorId, signer: Signer, verifier: Verifier, bus: Bus
     ) -> None:
-        """Publish the state of ``actuator`` as ``author``."""
+        """Prepare to publish the freeze state of ``actuator``, signed under the ID ``author``."""
         self._actuator = actuator
         self._author = author
         self._signer = signer
@@ -59,7 +60,7 @@ class FreezeSync:
         """Called when a peer has applied an unfreeze that this actuator has not."""
 
     async def run(self) -> None:
-        """Publish and receive states until cancelled."""
+        """Publish this actuator's freeze state and receive those of its peers, until cancelled."""
         await self._bus.subscribe(f"{FREEZE_SUBJECT}.*", self._receive)
         loop, published, due_s = asyncio.get_running_loop(), None, 0.0
         while True:
@@ -73,9 +74,10 @@ class FreezeSync:
             await asyncio.sleep(CHECK_EVERY_S)
 
     async def wait_until_current(self) -> None:
-        """Wait briefly for a peer's state after a start or a partition.
+        """Wait briefly for another actuator's freeze state, if none has arrived recently.
 
-        Agents repeat a certificate, so one can arrive before the freeze that forbids it.
+        That happens after a start or a network partition. Agents resend action requests, so a
+        request can arrive before the freeze that forbids it.
         """
         loop = asyncio.get_running_loop()
         if not self._has_peers() or loop.time() < self._current_until_s:

@@ -30,7 +30,10 @@ MAX_CONNECTIONS_PER_HOST = 4
 async def serve_freeze_port(
     at: Address, obey: Callable[[bytes], str], signer: Signer
 ) -> AsyncGenerator[None]:
-    """Serve the address ``at``, replying to each request with the signed result of ``obey``."""
+    """Accept freeze and unfreeze commands on the TCP address ``at``, and sign each reply.
+
+    The callback ``obey`` applies each command and returns the reply text.
+    """
 
     def say(request: bytes, answer: str) -> bytes:
         signature = signer.sign(Domain.ANSWER, _reply_digest(request, answer))

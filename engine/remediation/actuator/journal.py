@@ -33,7 +33,7 @@ log = structlog.get_logger()
 
 
 class StepProgress(StrEnum):
-    """The recorded progress of a step."""
+    """How far a remediation step has got: about to run, finished, or reported to the ledger."""
 
     INTENDED = "intended"
     """The action may or may not have started."""
@@ -44,7 +44,7 @@ class StepProgress(StrEnum):
 
 
 class JournalEntry(msgspec.Struct, frozen=True):
-    """A step that the actuator has started."""
+    """The journal's record of a remediation step that the actuator has started."""
 
     key: ActionKey
     order: ActionRequest
@@ -110,7 +110,7 @@ class ActionJournal:
     # --- steps ----------------------------------------------------------------------------------
 
     def intend(self, key: ActionKey, order: ActionRequest, now_ms: int, now_ns: int) -> None:
-        """Record, before anything happens, that the step is about to be carried out."""
+        """Record that the remediation step ``key`` is about to run. Call this before executing it."""
         body = order.certificate.body
         service = dict(steps_of(order))[key].service
         self._db.execute(
@@ -128,7 +128,7 @@ class ActionJournal:
         )
 
     def finish(self, key: ActionKey, report: ExecutorReport, now_ns: int) -> None:
-        """Record the outcome of the step."""
+        """Record ``report`` as the outcome of the remediation step ``key``."""
         generation = None if report.generation is None else encode(report.generation)
         self._db.execute(
             "UPDATE steps SET progress=?, outcome=?, generation=?, reason=?, finished_ns=?"
@@ -137,7 +137,7 @@ class ActionJournal:
         )
 
     def reported(self, key: ActionKey) -> None:
-        """Record that the outcome is in the ledger."""
+        """Record that the outcome of the remediation step ``key`` has been written to the ledger."""
         self._db.execute(
             "UPDATE steps SET progress=? WHERE certificate=? AND step=? AND undo=?",
             (StepProgress.REPORTED, *_row(key)),
@@ -160,7 +160,7 @@ class ActionJournal:
         return [_entry(row) for row in rows]
 
     def intended_since(self, since_ms: int) -> int:
-        """Count the steps started at or after ``since_ms`` (Unix ms), except those not done."""
+        """Count the steps started since ``since_ms`` (Unix ms), except those that had no effect."""
         (count,) = self._db.execute(
             "SELECT COUNT(*) FROM steps WHERE intended_ms >= ? AND outcome IS NOT ?",
             (since_ms, OutcomeKind.NOT_DONE),
@@ -170,7 +170,7 @@ class ActionJournal:
     def conditions(
         self, order: ActionRequest, now_ms: int, *, by_operator: bool = False
     ) -> ExecutionConditions:
-        """Return the recorded facts that decide whether a step of ``order`` may start now."""
+        """Return the freeze state and past actions that decide whether the request ``order`` may run now."""
         body = order.certificate.body
         name = certificate_digest(body)
         newest, begun_ms = self._one(
@@ -220,8 +220,9 @@ class ActionJournal:
         return FreezeState(bool(frozen), counter, signed if frozen and signed else b"")
 
     def freeze(self, counter: int, word: bytes, signed: bytes = b"") -> bool:
-        """Freeze automation. A new command, identified by ``word``, always takes effect.
+        """Freeze automation, and return whether the command was accepted.
 
+        ``word`` is the hash that identifies the freeze command. A new command always takes effect.
         Return False and change nothing if the same command was applied before and an unfreeze
         followed. The ledger keeps every freeze, so this prevents replays. A freeze also takes
         effect if the disk fails. It is then kept in memory until it can be stored.
@@ -254,9 +255,11 @@ class ActionJournal:
         self._unsaved_words.clear()
 
     def thaw(self, counter: int) -> bool:
-        """Unfreeze. Return False and change nothing if ``counter`` is not newer than the last one.
+        """Unfreeze automation, and return whether the command was accepted.
 
-        Counters are Unix milliseconds, which gives the commands of all operators a single order.
+        ``counter`` is the command's time in Unix milliseconds, which gives the commands of all
+        operators a single order. Return False and change nothing if it is not newer than the last
+        freeze or unfreeze.
 
         Raises:
             sqlite3.Error: The write failed, and the actuator stays frozen.

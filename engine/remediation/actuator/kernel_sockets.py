@@ -142,7 +142,7 @@ def find_waiting_services(
 ) -> dict[str, set[str]]:
     """Return, for each service, the services from which it awaits a response.
 
-    ``stuck`` lists the services that do not accept connections.
+    ``held`` maps socket inodes to service names. ``stuck`` lists the services that do not accept connections.
     """
     known = list(sockets)
     at = {(it.address, it.port): held[it.inode] for it in known if it.inode in held}
@@ -189,7 +189,7 @@ def _messages(part: bytes) -> Iterator[tuple[int, int, int]]:
 
 
 def _attribute(part: bytes, at: int, end: int, wanted: int) -> tuple[int, int]:
-    """Return the start and end offsets of an attribute, or ``(end, end)`` if it is missing."""
+    """Return the start and end offsets of a netlink attribute, or ``(end, end)`` if it is missing."""
     while at + _ATTRIBUTE.size <= end:
         length, kind = _ATTRIBUTE.unpack_from(part, at)
         if length < _ATTRIBUTE.size:

@@ -1,8 +1,8 @@
-"""An ``engine.core.interfaces.Executor`` for local orchestrators and user-defined commands.
+"""The executor that restarts and rolls back services through local tools or user commands.
 
-It checks that the targeted process instance is live, and writes a record to disk before the action
-and the outcome after it. The outcome is verified by polling: a new process instance must be running
-and stay up briefly.
+It implements ``engine.core.interfaces.Executor``. It checks that the targeted process instance is
+live, and writes a record to disk before the action and the outcome after it. The outcome is
+verified by polling: a new process instance must be running and stay up briefly.
 """
 
 from collections.abc import Mapping
@@ -151,7 +151,10 @@ class LocalExecutor:
     async def _change(
         self, key: ActionKey, mark: StartedActionRecord, binding: LocalBinding, action: Action
     ) -> str:
-        """Make the change. Return a short failure reason, or an empty string on success."""
+        """Run ``action`` through the orchestrator or the user's command.
+
+        Return a short failure reason, or an empty string on success.
+        """
 
         def begun(pid: int) -> None:
             start = user_commands.process_start_time(pid)[0]

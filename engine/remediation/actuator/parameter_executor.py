@@ -153,7 +153,10 @@ class ParameterExecutor:
     async def _came_of(
         self, action: SetParameter, handle: ParameterHandle, failure: str
     ) -> ExecutorReport:
-        """Poll until the new value is set and return a report. After a ``failure``, read only once."""
+        """Poll until the runtime parameter has its new value or time runs out, and report the outcome.
+
+        If ``failure`` holds an error message from the attempt to set the value, read it only once.
+        """
         over_s = self._clock.monotonic_ns() / 1e9 + handle.within_s
         while True:
             try:
@@ -203,7 +206,7 @@ class ParameterExecutor:
     # --- Automatic revert -------------------------------------------------------------------------
 
     async def _lapse(self, key: ActionKey, turned: SetParameter) -> None:
-        """Revert an expired change, unless the parameter has been changed again since."""
+        """Revert the expired parameter change ``turned``, unless the value has changed again since."""
         handle = self._handle(turned)
         if handle is None:
             log.warning(
@@ -238,7 +241,7 @@ class ParameterExecutor:
         self._memory.keep_lapse(key, ScheduledRevert(turned, due_ms))
 
     def _was_turned_on(self, turned: SetParameter) -> bool:
-        """Check whether the actuator changed the parameter again from this value.
+        """Check whether a later temporary change builds on the parameter change ``turned``.
 
         The later change must be reverted first.
         """
@@ -263,7 +266,7 @@ class ParameterExecutor:
         return describe_adjustment(self._bindings[action.service], action)
 
     def _run_of(self, action: SetParameter) -> InstanceId | None:
-        """Return the live process instance according to the latest poll."""
+        """Return the ID of the running process of the action's service, as of the latest poll."""
         known = self._reader.status.services
         return next((it.generation for it in known if it.name == action.service), None)
 
@@ -276,4 +279,7 @@ def _reverse_adjustment(turned: SetParameter) -> SetParameter:
 
 
 def _do_nothing(*_: object) -> None:
-    """Do nothing. A revert needs no record, because the parameter's value shows its outcome."""
+    """Do nothing. This replaces the callbacks that record an action when a parameter is reverted.
+
+    A revert needs no record, because the parameter's value shows its outcome.
+    """

@@ -8,7 +8,7 @@ import msgspec
 
 
 class PastInstance(msgspec.Struct, frozen=True):
-    """A process instance that was seen running."""
+    """An earlier or current process of a service: its PID and when it was last seen running."""
 
     pid: int
     seen_ms: int
@@ -16,7 +16,7 @@ class PastInstance(msgspec.Struct, frozen=True):
 
 
 class ActionContext(NamedTuple):
-    """The context of an action that is about to be executed."""
+    """What an orchestrator needs to execute an action: its ID, a directory and progress callbacks."""
 
     order: str
     """A permanent ID of the action, for orchestrators that can store one."""

@@ -17,16 +17,21 @@ _LEGACY_DEFAULTS = {"kind": "Deployment"}
 
 
 def fields_of(binding: msgspec.Struct) -> dict[str, Any]:
-    """Return the fields of ``binding``, except newer fields that have their legacy value.
+    """Return the fields of ``binding`` as a dict, in a form that stays the same across upgrades.
 
-    Stored process instances and permissions are keyed by the result, so it must stay stable.
+    A field that was added in a later release is omitted if it has the value that was implied
+    before. Stored process instances and permissions are keyed by the result, so it must stay
+    stable.
     """
     fields: dict[str, Any] = msgspec.to_builtins(binding)
     return {name: it for name, it in fields.items() if _LEGACY_DEFAULTS.get(name) != it}
 
 
 class OrchestratorBinding(ParameterizedBinding, frozen=True):
-    """The resource that a service is bound to. Each subclass is in its orchestrator's package."""
+    """Base class for the settings that map a service to a container, unit or other resource.
+
+    Each subclass is in its orchestrator's package.
+    """
 
     tool: ClassVar[str] = ""
     """The orchestrator's command-line tool. ``connect --keep`` ensures that the installed service finds it."""

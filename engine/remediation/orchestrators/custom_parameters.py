@@ -100,7 +100,7 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def commands(self) -> dict[str, tuple[str, ...]]:
-        """Both commands, by field name."""
+        """The commands that read and set the parameter, under the keys ``read`` and ``turn``."""
         return {"read": self.read, "turn": self.turn}
 
     @property
@@ -113,7 +113,10 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return tuple(word.replace(VALUE_PLACEHOLDER, value) for word in self.turn)
 
     def allows(self, value: str, stood: "Sequence[ObservedValue]") -> bool:
-        """Check whether ``value`` is a configured value or one that the parameter had before."""
+        """Check whether the parameter may be set to ``value``.
+
+        The value must be a configured one, or appear in ``stood``, the history of the parameter's values.
+        """
         known = value in self.steps or any(it.value == value for it in stood)
         return known and is_release(value)
 
@@ -125,7 +128,10 @@ class ParameterizedBinding(msgspec.Struct, frozen=True, kw_only=True):
     """The service's runtime parameters that a fix may set."""
 
     def own_dial(self, knob: RuntimeParameterKind, about: str) -> CustomParameter | None:
-        """Return the user-defined parameter of this kind, or None."""
+        """Return the user-defined runtime parameter of kind ``knob``, or None if there is none.
+
+        ``about`` names the calling service for a ``route`` parameter, and is empty otherwise.
+        """
         return next((it for it in self.dial if (it.knob, it.caller) == (knob, about)), None)
 
 
@@ -140,14 +146,16 @@ class ObservedValue(msgspec.Struct, frozen=True):
 def record_value(
     stood: Sequence[ObservedValue], value: str, now_ms: int
 ) -> tuple[ObservedValue, ...]:
-    """Return the history of values after reading ``value``, newest last."""
+    """Return the parameter's value history ``stood``, with ``value`` appended if it has changed."""
     if stood and stood[-1].value == value:
         return tuple(stood)
     return (*stood, ObservedValue(value, now_ms if stood else 0))[-MAX_VALUES:]
 
 
 def parse_parameter_output(printed: str) -> tuple[str, bool]:
-    """Parse the output of ``read``. Return the value and whether its limit is used up.
+    """Parse the output of the user's command that reads a runtime parameter.
+
+    Return the value, and whether the output reports that the limit set by this value is used up.
 
     Raises:
         ValueError: The output is not a valid value.
@@ -178,14 +186,18 @@ def parameter_state(
 
 
 def _next_value(steps: Sequence[str], now: str) -> tuple[str, ...]:
-    """Return the next allowed value, or none if the current value is last or not in the list."""
+    """Return the value that follows ``now`` in the list of allowed values ``steps``, as a tuple.
+
+    The tuple is empty if ``now`` is the last value or is not in the list.
+    """
     at = steps.index(now) + 1 if now in steps else len(steps)
     return tuple(steps[at : at + 1])
 
 
 def _earlier_values(stood: Sequence[ObservedValue]) -> tuple[str, ...]:
-    """Return the values from before the current one first appeared, newest first.
+    """Return the values to which a parameter can be reverted, newest first.
 
+    These are the values in the history ``stood`` from before the current value first appeared.
     After a revert, the second-newest value is the bad one. Going "back" to it would apply it again,
     so it is left out.
     """
@@ -194,7 +206,10 @@ def _earlier_values(stood: Sequence[ObservedValue]) -> tuple[str, ...]:
 
 
 def replicas_parameter(replicas: int, most: int) -> tuple[RuntimeParameter, ...]:
-    """Return the replica count as a parameter that may grow by one, up to ``most``."""
+    """Return the replica count as a runtime parameter that a fix may raise by one.
+
+    ``most`` is the maximum number of replicas. The result is empty if it or ``replicas`` is 0.
+    """
     if not most or not replicas:
         return ()  # Scaling is disabled, or the service was scaled to zero on purpose.
     more = (str(replicas + 1),) if replicas < most else ()

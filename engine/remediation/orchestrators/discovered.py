@@ -78,9 +78,12 @@ class StartupSettings:
     def __init__(
         self, texts: Iterable[str] = (), settings: Iterable[str] = (), *, of_process: bool = False
     ) -> None:
-        """Index the hosts in ``texts`` and in ``settings``, the lines of the service's config files.
+        """Index the hosts that a service's arguments, variables and config files mention.
 
-        Set ``of_process`` for a process, which inherits its supervisor's environment. A container does not.
+        Args:
+            texts: The arguments and environment variables.
+            settings: The lines of the config files.
+            of_process: True for a process, which inherits its supervisor's environment. A container does not.
         """
         texts = tuple(texts)
         variables = (hash(it) for it in texts if _VARIABLE.match(it))
@@ -111,9 +114,9 @@ class StartupSettings:
         return "Told(…)"
 
     def names(self, host: str, port: int = 0, unlike: "StartupSettings | None" = None) -> bool:
-        """Check whether ``host`` appears in an address, together with ``port`` if one is given.
+        """Check whether the service's startup settings mention ``host``, with ``port`` if one is given.
 
-        Texts that also appear verbatim in ``unlike`` do not count.
+        Arguments and variables that also appear verbatim in the other settings ``unlike`` do not count.
         """
         alike = unlike.marks(host, port) if unlike is not None else frozenset()
         return not self.marks(host, port) <= alike
@@ -126,7 +129,7 @@ class StartupSettings:
         return rest
 
     def marks(self, host: str, port: int) -> frozenset[int]:
-        """Return the hash of each text that mentions ``host`` and ``port``."""
+        """Return the hash of each argument, variable or config line that mentions ``host`` and ``port``."""
         return frozenset(self._named.get((host.lower(), port), ()))
 
 
@@ -205,7 +208,7 @@ class DiscoveredService(msgspec.Struct, frozen=True, kw_only=True):
     """The paths of the TLS certificates that its settings name."""
 
     def address_of(self, port: int) -> str:
-        """Return ``host:port`` for one of its ports, as it is written in a URL."""
+        """Return ``host:port`` for one of the service's ports, as it is written in a URL."""
         host = self.listeners.get(port, "127.0.0.1")
         return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
@@ -216,7 +219,7 @@ class DiscoveredService(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DiscoveryResult(msgspec.Struct, frozen=True):
-    """The result of discovery with one tool."""
+    """The services that one tool, such as Docker, discovered, or the reason why it found none."""
 
     tool: str
     answered: bool
@@ -227,7 +230,10 @@ class DiscoveryResult(msgspec.Struct, frozen=True):
 
 
 class CallEvidence(StrEnum):
-    """How a call was discovered, most reliable first. It is stored in the manifest's ``known_by``."""
+    """The evidence that one service calls another, most reliable first.
+
+    It is stored in the manifest's ``known_by``.
+    """
 
     SOCKETS = "sockets"
     ENVIRONMENT = "environment"
@@ -276,7 +282,7 @@ class DiscoveredEntryPoint(msgspec.Struct, frozen=True):
 
 
 def kind_of(program: str) -> tuple[str, bool]:
-    """Return the manifest kind of ``program``, and whether it is a datastore."""
+    """Return the service type of ``program``, such as ``redis``, and whether it is a datastore."""
     words = set(re.split(r"[^a-z]+", program.lower()))
     for kind, programs in DATASTORE_PROGRAMS.items():
         if words & set(programs):

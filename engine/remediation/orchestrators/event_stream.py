@@ -24,7 +24,7 @@ IDLE_POLL_INTERVAL_S = 10.0
 
 
 class EventStream:
-    """Schedules polls based on a watch command. The command's output is not parsed."""
+    """Triggers a status poll whenever a watch command, such as ``docker events``, prints anything."""
 
     def __init__(self, argv: Sequence[str] = ()) -> None:
         """Use ``argv`` as the watch command. Without one, a poll is due every second."""

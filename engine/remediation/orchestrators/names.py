@@ -12,6 +12,9 @@ MaxReplicas = Annotated[int, msgspec.Meta(ge=0, le=1_000)]
 
 
 def check_name(name: str, value: str, pattern: re.Pattern[str], example: str) -> None:
-    """Raise ``ValueError`` if a tool would read ``value`` as an option, a pattern or empty."""
+    """Raise ``ValueError`` unless the resource name ``value`` matches ``pattern``.
+
+    This rejects names that are empty or that a tool would read as an option or a wildcard.
+    """
     if not pattern.fullmatch(value):
         raise ValueError(f"{name} is {value!r}; write it as its tool does, like {example!r}")

@@ -48,7 +48,10 @@ class DiscoveryModule(Protocol):
         where: Any,  # noqa: ANN401 -- a ``Where``, which knows all of us
         tell: "Callable[[DiscoveryResult], None]",
     ) -> "list[Awaitable[DiscoveryResult]]":
-        """Return the discovery queries. If none is possible, pass the reason to ``tell`` at once."""
+        """Return the awaitable queries that discover this orchestrator's services.
+
+        If no query is possible, pass the reason to the callback ``tell`` at once.
+        """
         ...
 
 
@@ -70,11 +73,14 @@ class StateModule(Protocol):
     """The interface of ``read.py``, which reads the state of services in batches or one by one."""
 
     def source(self, binding: Any) -> tuple[BatchStateReader, Sequence[str]]:  # noqa: ANN401 -- of its own kind
-        """Return the reader for all bindings with this one's ``read_with``, and a watch command."""
+        """Return a reader for the services that are queried together with ``binding``.
+
+        Also return the command that watches those services for changes.
+        """
         ...
 
     async def look(self, binding: Any) -> "ObservedState":  # noqa: ANN401 -- of its own kind
-        """Return the current state of a binding that is not read in a batch.
+        """Return the current state of one service, for orchestrators without batch queries.
 
         Raises:
             StateUnavailableError: The state cannot be read. The error has the reason and the fix.
@@ -89,13 +95,13 @@ class ChangeModule(Protocol):
         """Execute ``action``. Return the failure reason, or an empty string on success.
 
         Raises:
-            Refused: Nothing was changed. The error has the reason and what an operator can do.
+            ActionRefusedError: Nothing was changed. The error has the reason and what an operator can do.
             StateUnavailableError: The orchestrator does not respond.
         """
         ...
 
     async def replicas(self, binding: Any) -> str:  # noqa: ANN401 -- of its own kind
-        """Return the current number of replicas. Required for bindings with ``most_runs``."""
+        """Return the service's current number of replicas. Only needed if the service can be scaled."""
         ...
 
     async def scale(self, binding: Any, action: "SetParameter", effect: "ActionContext") -> str:  # noqa: ANN401
@@ -113,8 +119,8 @@ class LogsModule(Protocol):
     ) -> "tuple[str, Callable[[int], Sequence[str]]]":
         """Return the log's display name and a function that builds the command to follow it.
 
-        That function takes a start time in Unix seconds, where 0 means now. ``speaks`` returns the
-        replica to follow, as in ``ObservedState``. If it names none, the command is empty.
+        That function takes a start time in Unix seconds, where 0 means now. The callback ``speaks``
+        returns the name of the replica to follow. If it returns no name, the command is empty.
         """
         ...
 

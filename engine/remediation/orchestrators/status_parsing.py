@@ -107,9 +107,10 @@ def state_from_supervisord(info: Mapping[str, object]) -> ObservedState:
 
 
 def previous_exit(pid: int, program: str, log: str) -> tuple[Who | None, str]:
-    """Return who ended the process that ``pid`` replaced, and how, from supervisord's ``log``.
+    """Return who ended the previous process of ``program`` and how it exited, from supervisord's log.
 
-    The API reports nothing about a replaced process. The first value is None if the log does not show it.
+    ``pid`` is the current process. supervisord's API reports nothing about a replaced process. The
+    first value is None if the log does not show it.
     """
     by: Who | None = None
     how = ""

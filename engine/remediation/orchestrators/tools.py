@@ -59,10 +59,10 @@ class CompletedTool(msgspec.Struct, frozen=True):
 async def run(
     argv: Sequence[str], within_s: float, begun: Callable[[int], None] | None = None
 ) -> CompletedTool:
-    """Run ``argv`` to completion.
+    """Run ``argv`` to completion, with a timeout of ``within_s`` seconds.
 
-    Pass ``begun`` for a command that makes a change. It is called with the PID, and the command
-    keeps running if this call is cancelled.
+    Pass the callback ``begun`` for a command that makes a change. It is called with the PID, and
+    the command keeps running if this call is cancelled.
 
     Raises:
         StateUnavailableError: The tool is not installed or timed out.

@@ -173,7 +173,10 @@ def _home() -> str:
 
 
 async def ended_within(pid: int, within_s: float) -> bool:
-    """Wait up to ``within_s`` for any process to exit, and return whether it did."""
+    """Wait up to ``within_s`` seconds for process ``pid`` to exit, and return whether it did.
+
+    The process need not be a child of this one.
+    """
     try:
         descriptor = os.pidfd_open(pid)
     except ProcessLookupError:

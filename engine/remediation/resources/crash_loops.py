@@ -40,7 +40,10 @@ class CrashLoopState(msgspec.Struct, frozen=True):
 def track_crash_loop(
     known: CrashLoopState | None, seen: ObservedState, now_ms: int
 ) -> tuple[CrashLoopState, ObservedState]:
-    """Return the updated crash-loop state, and ``seen`` marked as down if the service is looping."""
+    """Update a service's crash-loop state ``known`` with the latest poll result ``seen``.
+
+    Return the new state and the poll result, which is marked as down if the service is in a crash loop.
+    """
     if known is None or seen.restarts < known.restarts or seen.release != known.first.release:
         return CrashLoopState(seen, seen.restarts, looked_ms=now_ms), seen
     before = known.in_vain if now_ms - known.looked_ms <= MAX_POLL_GAP_MS else 0
@@ -67,15 +70,18 @@ def track_crash_loop(
 
 
 def _backoff_ms(seen: ObservedState) -> int:
-    """Return the backoff before this retry. The process must outlive it to count as stable."""
+    """Return how long the orchestrator waited before the latest automatic restart.
+
+    The new process must run at least that long to count as stable.
+    """
     return seen.started_ms - seen.ended_ms if seen.restarts and seen.ended_ms else 0
 
 
 def with_restart_count(before: ObservedState | None, seen: ObservedState) -> ObservedState:
-    """Return a supervisord state with a restart count, which supervisord does not keep.
+    """Return the poll result ``seen`` with a restart count, which supervisord does not keep.
 
-    The previous exit is read from the log only while a process is new, so it is carried over for as
-    long as that process lives.
+    ``before`` is the previous poll result. The last exit is read from the log only while a process
+    is new, so it is copied from ``before`` for as long as that process lives.
     """
     if before is None:
         return seen

@@ -27,14 +27,14 @@ class KnownInstance(msgspec.Struct, frozen=True):
 
     @property
     def is_named(self) -> bool:
-        """Whether a different process instance is certain to have a different ID."""
+        """Whether the status output identifies the process, so that a restart is sure to change its ID."""
         return not self.run.startswith("says ")
 
 
 def track_instance(
     known: KnownInstance | None, look: ObservedState, binding: LocalBinding, now_ms: int
 ) -> KnownInstance:
-    """Return the latest known process instance, updated with a new poll."""
+    """Return the record of a service's latest process: ``known``, updated with the poll ``look``."""
     last = known or KnownInstance(bound=binding.identity)
     if not look.alive and (not look.started_ms or look.started_ms == last.started_ms):
         return msgspec.structs.replace(last, alive=False)
@@ -60,7 +60,7 @@ def track_instance(
 
 
 def instance_id_of(known: KnownInstance, binding: LocalBinding) -> InstanceId:
-    """Return the instance ID that an action's precondition refers to.
+    """Return the ID by which a remediation plan refers to the service's process ``known``.
 
     The ID changes with the binding, so an approval expires if the commands that would run have changed.
     """

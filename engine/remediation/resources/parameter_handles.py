@@ -19,14 +19,14 @@ class ParameterHandle(Protocol):
 
     @property
     def within_s(self) -> float:
-        """How long a new value may take to become active."""
+        """How long a new value of the parameter may take to become active, in seconds."""
         ...
 
     async def read(self) -> str:
-        """Return the current value.
+        """Return the runtime parameter's current value.
 
         Raises:
-            Unreadable: The value cannot be read.
+            StateUnavailableError: The value cannot be read.
         """
         ...
 
@@ -35,11 +35,11 @@ class ParameterHandle(Protocol):
         ...
 
     async def turn(self, action: SetParameter, effect: ActionContext) -> str:
-        """Set the parameter. Return the failure reason, or an empty string on success.
+        """Set the runtime parameter. Return the failure reason, or an empty string on success.
 
         Raises:
             ActionRefusedError: Nothing was changed. The error has the reason and what an operator can do.
-            Unreadable: The orchestrator does not respond.
+            StateUnavailableError: The orchestrator does not respond.
         """
         ...
 
@@ -62,7 +62,7 @@ class CommandParameterHandle:
         return self._own.allows(value, self._dials.stood(self._service, self._own))
 
     async def turn(self, action: SetParameter, effect: ActionContext) -> str:
-        """Run the user's command with the new value."""
+        """Run the user's command that sets the parameter. Return the failure reason, or ""."""
         effect.begin()
         argv = self._own.argv_for(action.new)
         return await user_commands.run_change_command(
@@ -84,7 +84,7 @@ class ReplicaCountHandle:
         return await change_module(self._binding).replicas(self._binding)
 
     def allows(self, value: str) -> bool:
-        """Check whether ``value`` is between 1 and the configured maximum."""
+        """Check whether ``value`` is a replica count between 1 and the configured maximum."""
         is_number = value.isascii() and value.isdecimal()
         return is_number and 1 <= int(value) <= self._binding.most_runs
 
@@ -98,7 +98,10 @@ class ReplicaCountHandle:
 def find_parameter_handle(
     binding: LocalBinding, action: SetParameter, dials: ParameterReader
 ) -> ParameterHandle | None:
-    """Return the handle that executes ``action`` for ``binding``, or None if there is none."""
+    """Return the object that reads and sets the runtime parameter that ``action`` changes.
+
+    Return None if the service has no such parameter.
+    """
     own = binding.own_dial(action.knob, action.about)
     if own is not None:
         return CommandParameterHandle(action.service, own, dials)

@@ -35,7 +35,7 @@ class ParameterReader:
     def __init__(
         self, bindings: Mapping[str, LocalBinding], memory: ExecutorStore, clock: Clock
     ) -> None:
-        """Continue from the value history in ``memory``."""
+        """Create the reader, which loads each parameter's earlier values from the store ``memory``."""
         self._own = {name: it.dial for name, it in bindings.items() if it.dial}
         self._memory = memory
         self._clock = clock
@@ -44,7 +44,7 @@ class ParameterReader:
         self._why: dict[tuple[str, str, str], str] = {}
 
     async def run(self) -> None:
-        """Poll each service independently until cancelled."""
+        """Poll the runtime parameters of each service independently, until cancelled."""
         async with asyncio.TaskGroup() as tasks:
             for service in self._own:
                 tasks.create_task(self._watch(service))
@@ -100,7 +100,7 @@ class ParameterReader:
         return value
 
     def _say(self, key: tuple[str, str, str], why: str, mend: str = "") -> None:
-        """Log once when a value becomes unreadable, and once when it is readable again."""
+        """Log once when a runtime parameter becomes unreadable, and once when it is readable again."""
         if why != self._why.get(key, ""):
             self._why[key] = why
             service, knob, _ = key
@@ -111,7 +111,9 @@ class ParameterReader:
 
 
 async def read_parameter(own: CustomParameter) -> tuple[str, bool]:
-    """Run a parameter's read command. Return the value and whether its limit is used up.
+    """Run the user's command that reads the runtime parameter ``own``.
+
+    Return the value, and whether the command reports that the limit set by this value is used up.
 
     Raises:
         StateUnavailableError: The value cannot be read.

@@ -55,7 +55,7 @@ class ServiceStateReader:
         look: Callable[[LocalBinding], Awaitable[ObservedState]] = read_service_state,
         upgrades: PackageUpgrades | None = None,
     ) -> None:
-        """Continue from the instances and releases in ``memory``.
+        """Create the reader and load the known processes and releases from the store ``memory``.
 
         ``look`` polls a service that is not read in a batch. Without ``upgrades``, the host's
         package manager is not watched.
@@ -122,13 +122,16 @@ class ServiceStateReader:
 
     @property
     def status(self) -> ReportedFleetStatus:
-        """The results of the latest polls. An unreadable service is listed only with the reason."""
+        """The status of each service at its latest poll, and the error for each unreadable service."""
         known = (self._newest[it] for it in self._bindings if it in self._newest)
         services = tuple(replace(it, dials=self._dials(it), life=self._life(it)) for it in known)
         return ReportedFleetStatus(services, {name: why for name, why in self._why.items() if why})
 
     def _life(self, status: ServiceStatus) -> ProcessLifecycle | None:
-        """Return a service's lifecycle state, with its current hold and whether it is unconfirmed."""
+        """Return a service's lifecycle state, with two details added.
+
+        They are whether a deployment or upgrade blocks actions, and whether the current poll is overdue.
+        """
         if status.life is None:
             return None
         now_ms = self._clock.monotonic_ns() // 1_000_000
@@ -146,11 +149,17 @@ class ServiceStateReader:
         return self._holds.get(service, ActionHold.NONE)
 
     def current_hold(self, service: str) -> ActionHold:
-        """Return the operation that forbids actions on ``service``, rechecking the package lock."""
+        """Return the deployment or package upgrade that currently blocks actions on ``service``.
+
+        The package manager's lock is checked again for this call.
+        """
         return self._hold(service, fresh=True)
 
     def _dials(self, status: ServiceStatus) -> tuple[RuntimeParameter, ...]:
-        """Return a service's user-defined parameters, followed by its orchestrator's other ones."""
+        """Return a service's runtime parameters: the user-defined ones, then the orchestrator's.
+
+        A user-defined parameter replaces the orchestrator's parameter of the same kind.
+        """
         own = self.dials.of(status.name)
         taken = {(it.knob, it.about) for it in own}
         return (*own, *(it for it in status.dials if (it.knob, it.about) not in taken))
@@ -164,7 +173,7 @@ class ServiceStateReader:
         return any(change.release == release for change in self._releases.changes(service))
 
     def runs_of(self, service: str) -> Sequence[PastInstance]:
-        """Return the recent process instances that had a PID, with the live one last."""
+        """Return the recent processes of ``service`` whose PID is known, with the running one last."""
         return tuple(self._runs[service])
 
     @contextmanager
@@ -277,7 +286,7 @@ class ServiceStateReader:
             log.warning("status_names_no_run", service=service, remedy=remedy)
 
     def _say(self, service: str, why: str, mend: str = "") -> None:
-        """Log once when a state becomes unreadable, and once when it is readable again."""
+        """Log once when a service's state becomes unreadable, and once when it is readable again."""
         if why != self._why.get(service, ""):
             self._why[service] = why
             if why:

@@ -16,7 +16,7 @@ class ReleaseHistory:
     """
 
     def __init__(self, known: Mapping[str, tuple[ReleaseChange, ...]] | None = None) -> None:
-        """Continue from the ``known`` history of each service."""
+        """Start with ``known``, the previously stored release history of each service."""
         self._changes = dict(known or {})
 
     def changes(self, service: str) -> tuple[ReleaseChange, ...]:

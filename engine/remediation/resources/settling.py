@@ -49,9 +49,11 @@ class SettlingPolicy(msgspec.Struct, frozen=True):
         clock: Clock,
         failure: str,
     ) -> ExecutorReport:
-        """Poll until ``wanted`` has held for a while or the time is up, and return the report.
+        """Poll a service after an action, and report whether it reached the state ``wanted``.
 
-        ``failure`` is the command's error, or empty if it succeeded.
+        The state must hold for ``stays_s`` seconds before the timeout. ``look`` returns the
+        service's status. ``failure`` is the error of the action's command, or empty if it
+        succeeded.
         """
         began_s = clock.monotonic_ns() / 1e9
         run, since_s = None, began_s

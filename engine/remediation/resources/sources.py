@@ -76,7 +76,7 @@ async def change(binding: LocalBinding, action: Action, effect: ActionContext) -
     """Execute ``action``. Return the failure reason, or an empty string on success.
 
     Raises:
-        Refused: Nothing was changed. The error has the reason and what an operator can do.
+        ActionRefusedError: Nothing was changed. The error has the reason and what an operator can do.
         StateUnavailableError: The orchestrator does not respond.
     """
     assert not isinstance(binding, CommandBinding), "it has commands of its own"

@@ -113,7 +113,7 @@ class _SizeLimitedReader(io.RawIOBase):
         self._room = AHEAD_BYTES + HEAD_BYTES
 
     def expect(self, size: int) -> None:
-        """Allow a member of ``size`` bytes and the next member's header."""
+        """Raise the read limit to allow the next file in the archive, of ``size`` bytes, plus a tar header."""
         self._room += size + HEAD_BYTES
 
     def read(self, size: int = -1) -> bytes:
@@ -157,9 +157,10 @@ class BackupReader:
         return b"" if file is None else file.read()
 
     def unpack(self, folder: Path, told: BytesCallback, only: str = "") -> None:
-        """Extract the files whose paths begin with ``only`` into ``folder``, where they must not exist yet.
+        """Extract the backup's files into ``folder``, where they must not exist yet.
 
-        The checksum is always verified over all files.
+        ``only`` limits extraction to paths with that prefix, but the checksum is always verified
+        over all files. The callback ``told`` receives the size of each chunk written.
 
         Raises:
             Malformed: The archive is damaged, is larger than declared, or has a path outside the directory.
@@ -191,7 +192,7 @@ class BackupReader:
 
 
 def _checked(path: Path, member: tarfile.TarInfo) -> PurePosixPath:
-    """Return a member's path relative to the data directory.
+    """Validate the path of a file in the backup archive, and return it relative to the data directory.
 
     Raises:
         Malformed: The member is not a regular file, or its path leads outside the directory.

@@ -160,7 +160,7 @@ def check_free_space(folder: Path, needed: int) -> None:
 
 
 def cumulative_progress(total: int, told: Progress) -> Callable[[int], None]:
-    """Return a callback that adds up byte counts and reports the running total to ``told``."""
+    """Return a callback that adds up byte counts and calls ``told(bytes_done, total)`` each time."""
     done = 0
 
     def heard(more: int) -> None:

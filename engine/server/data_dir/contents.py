@@ -1,4 +1,4 @@
-"""Lists every file of a data directory, with its content, size limit and backup status. No I/O.
+"""The catalogue of files in a data directory: purpose, size limit and whether backed up. No I/O.
 
 The names match ``engine.core.paths``. ``tests/fleet/test_backup.py`` walks the data directory of a real
 instance and fails for any file that is missing here.
@@ -119,14 +119,14 @@ def kind_of(path: str) -> DataFileKind | None:
 
 
 def main_file_name(path: str) -> str:
-    """Return the main file's path for an auxiliary, temporary or rotated file, otherwise ``path``."""
+    """Return ``path`` without any SQLite (``-wal``), temporary-file or log-rotation (``.1``) suffix."""
     name = _SCRATCH.sub("", _SIDE.sub("", path))
     older = name.removesuffix(ROTATED_SUFFIX)
     return older if older.endswith((".err", ".out")) else name
 
 
 def is_temporary(path: str) -> bool:
-    """Check whether ``path`` is an auxiliary or temporary file that is useless by itself."""
+    """Check whether ``path`` is a temporary file or an SQLite side file such as ``-wal``."""
     return bool(_SIDE.search(path) or _SCRATCH.search(path))
 
 
@@ -148,7 +148,7 @@ class FileUsage(NamedTuple):
 
     @property
     def is_over(self) -> bool:
-        """Whether the size exceeds the limit. A log may use twice its limit, for the rotated file."""
+        """Whether the file exceeds its size limit. A log gets double, since its rotated copy is included."""
         if self.kind is None or self.kind.limit is None:
             return False
         return self.size > self.kind.limit * (2 if self.kind.is_log else 1) + MIB
@@ -166,7 +166,10 @@ class FileKindUsage(NamedTuple):
 
 
 def usage_by_kind(found: Iterable[FileUsage]) -> list[FileKindUsage]:
-    """Group the usage in ``found`` by kind, largest first. Each unknown file is its own group."""
+    """Sum the per-file disk usage ``found`` by kind of file, largest first.
+
+    A file of unknown kind is listed on its own.
+    """
     alike: dict[str, list[FileUsage]] = {}
     for use in found:
         alike.setdefault(use.name if use.kind is None else use.kind.pattern, []).append(use)
@@ -184,7 +187,11 @@ def usage_by_kind(found: Iterable[FileUsage]) -> list[FileKindUsage]:
 
 
 def usage_by_file(sizes: Iterable[tuple[str, int]]) -> list[FileUsage]:
-    """Compute the usage of each file or directory from pairs of path and size, largest first."""
+    """Return the disk usage of each file in the data directory, largest first.
+
+    ``sizes`` holds pairs of relative path and size. Side files count towards their main file, and
+    some directories are counted as a whole.
+    """
     found: dict[str, int] = {}
     kinds: dict[str, DataFileKind | None] = {}
     for path, size in sizes:

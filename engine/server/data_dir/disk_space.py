@@ -1,4 +1,4 @@
-"""Decides when the data directory's disk is low enough to notify, or too full for voting. No I/O."""
+"""Decides when free disk space is low enough for a warning, or too low for agents to vote. No I/O."""
 
 from collections.abc import Sequence
 from typing import NamedTuple
@@ -20,9 +20,9 @@ class DiskCapacity(NamedTuple):
 
 
 def low_space_threshold(space: DiskCapacity) -> int:
-    """Return the lowest threshold that the free space is below, or 0 if there is enough space.
+    """Return the figure for a "less than N bytes free" warning, or 0 if the disk has enough space.
 
-    Each threshold is half of the previous one, so that the message does not change with every byte.
+    The figure falls in halving steps, so that the warning does not change with every byte written.
     """
     bound = max(min(space.total // LOW_SHARE, LOW_BYTES), 4 * MIN_FREE_BYTES)
     if space.free >= bound:

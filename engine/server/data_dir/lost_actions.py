@@ -1,6 +1,7 @@
-"""Marks actions that may have run after a backup was taken as unknown in the actuator's journal.
+"""After a restore, marks fixes that may have run since the backup as having an unknown outcome.
 
-The actuator reports their outcome as unknown, so the swarm checks the fleet again instead of repeating them.
+The marks go into the actuator's journal. The actuator reports them, so the swarm checks the fleet
+again instead of repeating the fixes.
 """
 
 from collections.abc import Iterator
@@ -16,7 +17,11 @@ UNKNOWN_REASON = "it may have been done after the backup from which this run was
 
 
 def note_lost_actions(council: IncidentStateMachine, journal: ActionJournal, now_ms: int) -> int:
-    """Record each authorised step that has no outcome in the log, and return the number of such steps."""
+    """After a restore, mark approved fix steps that have no result in the ledger as possibly executed.
+
+    The actuator's ``journal`` records their outcome as unknown, unless it already has one. Return
+    the number of such steps.
+    """
     count = 0
     for incident, order in _authorized_actions(council):
         attempt = incident.attempt
@@ -39,7 +44,7 @@ def note_lost_actions(council: IncidentStateMachine, journal: ActionJournal, now
 def _authorized_actions(
     council: IncidentStateMachine,
 ) -> Iterator[tuple[IncidentLifecycleState, ActionRequest]]:
-    """Yield the actions that are certified, or decided and only waiting for signatures."""
+    """Yield each fix or undo of an open incident that the agents have agreed on, signed yet or not."""
     for incident in council.open_incidents:
         attempt, live = incident.attempt, incident.attempt.live
         certificate = attempt.certificate

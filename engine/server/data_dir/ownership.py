@@ -18,7 +18,10 @@ SHARED_DIR_MODE = 0o1771
 
 
 def give_to_engine_user(paths: DataPaths, user: int, group: int) -> None:
-    """Let ``user`` run the engine and the agents in ``paths``. The protected files keep their owner."""
+    """Make ``user`` the owner of the data directory's files, so that it can run the engine and agents.
+
+    The actuator's files, the settings and the operator key keep their owner.
+    """
     kept = {paths.actuator, paths.settings, paths.manifest, paths.policy, paths.operator_key}
     # Operator commands write to the file that ``settings_place`` names, so protect it too.
     kept |= {paths.settings_place, paths.other_names}
@@ -39,7 +42,10 @@ def reclaim_ownership(paths: DataPaths) -> None:
 
 
 def _chown_tree(folder: Path, user: int, group: int, kept: set[Path]) -> None:
-    """Change the owner of everything below ``folder`` except ``kept``, without following symlinks."""
+    """Change the owner of everything below ``folder``, except the paths in ``kept``.
+
+    Symbolic links are not followed.
+    """
     for parent, folders, files in os.walk(folder):
         here = Path(parent)
         folders[:] = [name for name in folders if here / name not in kept]

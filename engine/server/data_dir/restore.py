@@ -1,4 +1,4 @@
-"""Restores a data directory from a backup, so that no later vote or action is repeated."""
+"""Restores a data directory from a backup, without repeating votes or fixes made after the backup."""
 
 from contextlib import closing, suppress
 from pathlib import Path
@@ -86,11 +86,12 @@ def _ledger_damage(paths: DataPaths) -> str:
 
 
 def _abandon_old_views(paths: DataPaths, view: int) -> None:
-    """Make each agent abandon all views in which it may have voted since the backup. Those votes are lost.
+    """Keep restored agents from voting again in consensus views (leader terms) used since the backup.
 
-    ``view`` is the current Unix time in milliseconds. A view change takes at least about 100 ms, so
-    no view has reached that number, and each restore also skips the views that followed the
-    previous one.
+    The records of those votes are lost, so each agent must skip ahead to the view number ``view``,
+    which is the current Unix time in milliseconds. A view change takes at least about 100 ms, so no
+    view has reached that number, and each restore also skips the views that followed the previous
+    one.
     """
     for votes in sorted(paths.agents.glob("*/votes")):
         try:
@@ -106,7 +107,7 @@ def _abandon_old_views(paths: DataPaths, view: int) -> None:
 def _replay_restored(
     paths: DataPaths, heading: BackupHeader, now_ms: int, told: Progress
 ) -> RestoreResult:
-    """Replay the restored ledgers as at startup, and mark the actions that may have run since."""
+    """Replay the restored ledgers, mark fixes that may have run since the backup, and return a summary."""
     genesis, verifier = genesis_file.read(paths.genesis), Ed25519Verifier()
     rules, manifest = check_pins(genesis, paths.policy, paths.manifest)
     council = IncidentStateMachine(

@@ -80,7 +80,10 @@ def open_snapshot(root: Path) -> Generator[DataDirSnapshot]:
 
 
 def _ledgers_first(root: Path) -> Iterator[str]:
-    """Yield the ledgers, and only then list the other files, since a ledger may refer to a new archive."""
+    """Yield the paths of the files to back up, with the ledgers first.
+
+    The other files are listed only afterwards, because a ledger may refer to a newly written archive file.
+    """
     yield from (name for name in files_to_back_up(root) if name.endswith("/ledger.sqlite"))
     yield from (name for name in files_to_back_up(root) if not name.endswith("/ledger.sqlite"))
 
@@ -133,7 +136,7 @@ def size_of(database: sqlite3.Connection) -> int:
 
 
 def _votes_ahead_of_ledger(moment: DataDirSnapshot) -> bool:
-    """Check whether any agent's votes depend on entries that its ledger in the snapshot lacks."""
+    """Check whether the snapshot is inconsistent: an agent's votes refer to entries its ledger lacks."""
     for name, data in moment.read.items():
         folder, _, file = name.rpartition("/")
         ledger = moment.databases.get(f"{folder}/ledger.sqlite")

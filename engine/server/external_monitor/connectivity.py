@@ -23,7 +23,10 @@ MAX_TARGETS = 3
 
 
 def connectivity_targets(watched: MonitorTarget) -> tuple[str, ...]:
-    """Return the addresses for the connectivity check, with the ``--also`` addresses first."""
+    """Return the addresses that the external monitor contacts to test its own network connection.
+
+    Those given with ``--also`` come first, followed by the notification services.
+    """
     tell, handover = watched.ways.tell or NotifyConfig(), watched.ways.handover
     at = tell.addresses
     by = {step.by for step in tell.steps}
@@ -53,7 +56,10 @@ def _root_url(url: str) -> str:
 
 
 async def has_connectivity(session: aiohttp.ClientSession, others: tuple[str, ...]) -> bool:
-    """Check whether any of ``others`` responds, with any status. The session sets the timeout."""
+    """Check whether this machine is online: whether any URL in ``others`` responds, with any status.
+
+    The timeout is that of ``session``.
+    """
     return any(await asyncio.gather(*(_answers(session, url) for url in others)))
 
 

@@ -1,7 +1,7 @@
-"""Converts an outage into the notifier's input, including the message texts. No I/O.
+"""Turns an outage seen by the external monitor into messages for the notifier. No I/O.
 
-The site and the swarm are two failures of the same subject. They therefore share one notification,
-and a person who acknowledged the swarm's failure is paged again if the site goes down too.
+An outage of the website and an outage of the swarm share one notification. A person who
+acknowledged the swarm's failure is paged again if the site goes down too.
 """
 
 import re
@@ -43,7 +43,7 @@ def short_failure_reason(why: str, url: str) -> str:
 def situation_of(
     outage: Outage | None, fleet: str, watcher: str, now_ms: int
 ) -> EngineStatusReport:
-    """Return the notifier's input for ``outage`` at the Unix time ``now_ms``.
+    """Return the status report that tells the notifier about ``outage``, as of Unix time ``now_ms``.
 
     ``watcher`` is this monitor's unique ID in hexadecimal.
     """
@@ -105,7 +105,10 @@ def _remedy(outage: Outage) -> str:
 
 
 def _alarm_of(outage: Outage) -> EscalationAlarm:
-    """Return the alert for ``[handover]``. Each ID is sent once, so a site outage gets its own ID."""
+    """Return the escalation alert about ``outage`` for the channel in the ``[handover]`` settings.
+
+    Each alert ID is sent only once, so a site outage and a swarm outage get different IDs.
+    """
     title, remedy = _current_title(outage), _remedy(outage)
     if outage.had_site:
         return EscalationAlarm(

@@ -1,4 +1,4 @@
-"""The external monitor's notifier: the swarm's notifier, fed by this process instead of an engine."""
+"""Sends the external monitor's notifications, using the same notifier code as the engine."""
 
 from collections.abc import Callable
 from contextlib import closing
@@ -25,7 +25,7 @@ SituationSource = Callable[[str], EngineStatusReport]
 
 
 def read_notify_settings(path: Path) -> NotifierProcessConfig:
-    """Read ``[notify]`` and ``[handover]`` from a settings file, ignoring its other tables.
+    """Read the notification (``[notify]``) and escalation (``[handover]``) sections of a settings file.
 
     Raises:
         Malformed: The file is missing or invalid.
@@ -48,7 +48,11 @@ def has_channel(ways: NotifierProcessConfig) -> bool:
 async def run_monitor_notifier(
     folder: Path, ways: NotifierProcessConfig, look: SituationSource, clock: Clock
 ) -> None:
-    """Send notifications for the state from ``look`` until cancelled, with a journal in ``folder``."""
+    """Send the external monitor's notifications until cancelled.
+
+    ``look`` returns the current outage status, ``ways`` configures the channels, and the delivery
+    journal is kept in ``folder``.
+    """
     paths = DataPaths(folder)
     paths.make_private(paths.teller)
     signer = Ed25519Signer.load_or_create(paths.teller / "key")
@@ -58,7 +62,7 @@ async def run_monitor_notifier(
 
 
 class _MonitorNotifier(Notifier):
-    """A notifier that polls the state before each decision, so it has no engine connection to lose."""
+    """A notifier that gets the outage status by calling a function, instead of from an engine."""
 
     def __init__(
         self,
@@ -75,6 +79,6 @@ class _MonitorNotifier(Notifier):
         self._watcher = signer.public_key.hex()
 
     def think(self) -> None:
-        """Fetch the current state, then decide which notifications to send."""
+        """Fetch the current outage status, then decide which notifications to send."""
         self.hear(self._look(self._watcher))
         super().think()

@@ -30,7 +30,14 @@ class Outage(msgspec.Struct, frozen=True, omit_defaults=True):
         return not (self.site or self.swarm)
 
     def with_state(self, *, site: bool, swarm: bool, is_told: bool | None, why: str) -> "Outage":
-        """Return this outage with an updated state. ``why`` is used only if the site has just gone down."""
+        """Return a copy of this outage with the current status of the site and the swarm.
+
+        Args:
+            site: Whether the site is down.
+            swarm: Whether the swarm is unreachable.
+            is_told: Whether the swarm is sending notifications itself, or None if unknown.
+            why: The reason for the probe's failure. It is used only if the site has just gone down.
+        """
         return msgspec.structs.replace(
             self,
             site=site,

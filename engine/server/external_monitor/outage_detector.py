@@ -41,12 +41,12 @@ class SiteProbeResult(msgspec.Struct, frozen=True):
 
 
 class OutageDetector:
-    """Tracks probe results and swarm contacts, and derives the state of the current outage."""
+    """The external monitor's detector of outages, based on site probes and contact with the swarm."""
 
     def __init__(
         self, subject: str, memory: MonitorState, now_ms: int, *, knows_site: bool
     ) -> None:
-        """Resume from ``memory``.
+        """Resume from ``memory``, the outage state saved before the monitor last stopped.
 
         ``knows_site`` means that the site has responded correctly at least once. Only then can it
         count as down.
@@ -89,7 +89,10 @@ class OutageDetector:
             self._meet(answer.at_ms)
 
     def is_in_doubt(self, now_ms: int, heard_ms: int | None) -> bool:
-        """Check whether a connectivity check is needed. At most one is needed per probe result."""
+        """Check whether the monitor should test its own network before trusting a failed site probe.
+
+        At most one such test is needed per probe result.
+        """
         answer, outage = self._answer, self.memory.outage
         if answer is None or self._sees or answer.at_ms < self._blind_ms:
             return False
@@ -113,7 +116,7 @@ class OutageDetector:
 
     @property
     def _sees(self) -> bool:
-        """Whether the newest probe result reflects the site's state rather than this machine's network."""
+        """Whether the newest probe result can be trusted, because this machine's network was working."""
         answer, company_ms = self._answer, self._company_ms
         if answer is None or company_ms is None:
             return False
@@ -124,7 +127,7 @@ class OutageDetector:
     def step(
         self, now_ms: int, unix_ms: int, heard_ms: int | None, *, is_telling: bool | None
     ) -> SloProbeReported | None:
-        """Update the outage state, and return a report for the log if one is due.
+        """Update the outage state, and return a site up/down report for the ledger if one is due.
 
         It is called several times a minute.
 
@@ -156,7 +159,10 @@ class OutageDetector:
             self._telling_ms = now_ms
 
     def _steady(self, now_ms: int) -> bool | None:
-        """Return True or False if the site has been up or down for long enough, otherwise None."""
+        """Return True if the site has been steadily up, False if steadily down, and otherwise None.
+
+        The state must have lasted for ``HOLD_MS``.
+        """
         answer = self._answer
         if answer is None or not self._sees or not self.knows_site:
             return None
@@ -166,7 +172,7 @@ class OutageDetector:
         return answer.is_good if is_steady else None
 
     def _judge(self, now_ms: int, to_unix_ms: int, heard_ms: int | None, *, is_down: bool) -> None:
-        """Start, update or end the outage."""
+        """Start, update or end the outage record, depending on whether the site and the swarm respond."""
         silent_since_ms = max(heard_ms or 0, self._blind_ms)
         # The swarm counts as silent only up to the last time that connectivity was confirmed.
         silent_ms = (self._company_ms or 0) - silent_since_ms
@@ -203,7 +209,7 @@ class OutageDetector:
         return None if self._is_unsure and not is_told else is_told
 
     def _word(self, now_ms: int, unix_ms: int) -> SloProbeReported | None:
-        """Return a report of the site's state if it has changed or is due to be repeated."""
+        """Return a report for the ledger on whether the site is up, if that changed or a repeat is due."""
         if self._is_up is None:
             return None
         if self._said_ms is not None and now_ms - self._said_ms < REPORT_INTERVAL_MS:

@@ -77,7 +77,7 @@ async def run_external_monitor(watched: MonitorTarget, link: SwarmLink, clock: C
 
 
 class _ExternalMonitor:
-    """The monitor's tasks, which feed their observations into one outage detector."""
+    """The external monitor's tasks: probe the site, check connectivity and update the outage state."""
 
     def __init__(
         self, watched: MonitorTarget, link: SwarmLink, clock: Clock, others: tuple[str, ...]
@@ -113,7 +113,7 @@ class _ExternalMonitor:
                 await asyncio.sleep(POLL_INTERVAL_S)
 
     async def judge(self) -> None:
-        """Periodically update the outage state, save it, and submit any report to the log."""
+        """Periodically update and save the outage state, and report the site's status to the ledger."""
         while True:
             link = self._link
             said = self._judge.step(
@@ -128,7 +128,7 @@ class _ExternalMonitor:
             await asyncio.sleep(POLL_INTERVAL_S)
 
     def situation(self, watcher: str) -> EngineStatusReport:
-        """Return the current state for the notifier."""
+        """Return the current outage status for the notifier. ``watcher`` is this monitor's ID."""
         outage = self._judge.memory.outage
         return situation_of(outage, self._watched.fleet, watcher, self._clock.unix_ms())
 
@@ -152,7 +152,7 @@ class _ExternalMonitor:
         self._judge.answered(answer)
 
     def _keep(self) -> None:
-        """Save the state before notifying, so that a restarted monitor continues the same outage."""
+        """Save the outage state to disk if it changed, so that a restarted monitor continues that outage."""
         memory = msgspec.json.encode(self._judge.memory)
         if memory == self._kept:
             return
@@ -166,7 +166,10 @@ class _ExternalMonitor:
 def to_probe_result(
     heard: tuple[RequestOutcome, ...], said: CheckResponse, url: str, now_ms: int
 ) -> SiteProbeResult:
-    """Combine one or two probe attempts into a result. ``said`` is the response to the last attempt."""
+    """Combine a site probe and its retry, if any, into one result.
+
+    ``heard`` holds the outcome of each attempt, and ``said`` is the response to the last one.
+    """
     newest = heard[-1]
     asked_ms = [now_ms - it.ago_ms - it.took_ms for it in heard]
     return SiteProbeResult(

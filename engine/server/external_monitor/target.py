@@ -43,7 +43,7 @@ class SwarmLink(Protocol):
         ...
 
     def is_telling(self) -> bool | None:
-        """Check whether the swarm, at the last contact, knew of user impact and so notifies by itself.
+        """Check whether the swarm is already notifying people about user impact, as of the last contact.
 
         A maintenance window also counts. An incident without user impact does not, because it may
         stay open for days and would hide a site outage. Return None if it is unknown; the monitor
@@ -52,5 +52,5 @@ class SwarmLink(Protocol):
         ...
 
     def say(self, operation: SloProbeReported) -> None:
-        """Queue ``operation`` for submission to the log as soon as the swarm accepts it."""
+        """Queue the site status report ``operation``, to be written to the ledger when that is possible."""
         ...

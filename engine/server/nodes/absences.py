@@ -36,7 +36,7 @@ class NodeAbsenceTracker:
     def silent(
         self, fleet: Manifest, places: Mapping[AuthorId, str], now_ms: int
     ) -> Iterator[UnreachableNode]:
-        """Yield the nodes that run services of ``fleet`` and have been silent for a minute.
+        """Yield the nodes that run monitored services and have sent nothing for over a minute.
 
         ``places`` maps each node's author ID to its name in the fleet.
         """

@@ -12,7 +12,7 @@ ENGINE_HOST = ""
 
 
 def plan_agent_moves(stands: Mapping[AgentId, str], places: Sequence[str]) -> dict[AgentId, str]:
-    """Return the fewest moves after which the machines' agent counts differ by at most one.
+    """Return the fewest moves that spread the agents evenly over the machines, as agent to new node.
 
     ``stands`` gives each agent's current node. ``places`` lists the nodes other than the engine's host.
     """
@@ -37,10 +37,11 @@ def plan_agent_moves(stands: Mapping[AgentId, str], places: Sequence[str]) -> di
 def single_points_of_failure(
     stands: Mapping[AgentId, str], quorum: int, buses: Sequence[str]
 ) -> list[str]:
-    """Return the machines whose loss stops all decisions.
+    """Return the machines whose failure would leave the agents unable to decide anything.
 
-    Such a machine hosts too many agents, or the only bus server. ``buses`` lists the machines that
-    have a bus server.
+    Such a machine hosts so many agents that the rest are no quorum, or it has the only message bus
+    server. ``stands`` gives each agent's machine, and ``buses`` lists the machines with a bus
+    server.
     """
     count = Counter(stands.values())
     machines = dict.fromkeys([*stands.values(), *buses])

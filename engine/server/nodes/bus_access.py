@@ -1,4 +1,4 @@
-"""Keeps remote access to the bus in sync with the ledger: open only for the enrolled nodes.
+"""Limits remote access to the message bus to the nodes that are registered in the ledger.
 
 The bus server reloads its list of clients while it runs. A port change restarts it, which takes
 about 50 ms, and the clients reconnect automatically.
@@ -58,7 +58,7 @@ async def sync_bus_access(
     bus: "Bus",
     has_trouble: Callable[[], bool],
 ) -> None:
-    """Update the bus's remote access until cancelled.
+    """Keep the message bus's list of allowed remote clients up to date, until cancelled.
 
     It also publishes ``has_trouble()``, from which external monitors learn whether the swarm is
     already notifying about a failure.
@@ -101,7 +101,11 @@ def _signal_bus_server(supervisor: "Supervisor", number: signal.Signals) -> None
 
 
 def _wanted(paths: "DataPaths", now: "Genesis", before: RemoteBusConfig) -> RemoteBusConfig:
-    """Return the wanted remote access settings. Keep the bus's port if only the engine's port failed to open."""
+    """Return the message bus's remote access settings for the cluster configuration ``now``.
+
+    If the engine's own remote port failed to open, the bus keeps its address from the previous
+    settings ``before``.
+    """
     outside = read_remote_listener_status(paths)
     members: dict[str, RemoteBusMember] = dict(_members(paths, now))
     if outside.why and members:
@@ -119,7 +123,10 @@ def _wanted(paths: "DataPaths", now: "Genesis", before: RemoteBusConfig) -> Remo
 
 
 def _free_address(host: str, port: int) -> str:
-    """Return an address above ``port`` with two free ports in a row, for clients and for other servers."""
+    """Return ``host:N`` for a message bus server, with N above ``port`` and ports N and N+1 both free.
+
+    One port is for clients, and the other is for other bus servers.
+    """
     for number in range(port + 1, min(port + MAX_PORT_TRIES, 65_534)):
         if server.is_address_free(f"{host}:{number}") and server.is_address_free(
             f"{host}:{number + 1}"

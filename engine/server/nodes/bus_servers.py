@@ -22,7 +22,7 @@ _ACTIVE, _REQUESTED, _ALLOWED = "server", "server-request", "server-allowed"
 
 
 class BusServers:
-    """The bus server requests and permissions of one instance."""
+    """The engine's record of which nodes run a message bus server, may run one, or have asked to."""
 
     def __init__(self, paths: DataPaths) -> None:
         self._folder = paths.awaited
@@ -36,13 +36,15 @@ class BusServers:
         return self._server(node, _REQUESTED)
 
     def is_allowed(self, node: str) -> bool:
-        """Check whether an operator has allowed ``node`` to run a server."""
+        """Check whether an operator has allowed ``node`` to run a message bus server."""
         return bool(self._read(node, _ALLOWED))
 
     def request(self, node: str, node_key: bytes, server: RemoteBusServer) -> None:
-        """Use ``server`` if the node with this key may run one; else keep it as a request.
+        """Handle a node's request to run the message bus ``server``.
 
-        A server that was in use before permissions existed stays in use, at its address.
+        The server is used at once if the node has permission. Otherwise the request is stored for
+        an operator to allow. A server that was in use before permissions existed stays in use, at
+        its address.
         """
         if self._read(node, _ALLOWED) == node_key or server == self.active(node):
             self._activate(node, server)
@@ -50,13 +52,13 @@ class BusServers:
             self._write(node, _REQUESTED, msgspec.json.encode(server))
 
     def allow(self, node: str, node_key: bytes) -> None:
-        """Let the node with this key run a server, at once if it has asked for one."""
+        """Allow ``node`` to run a message bus server, and activate any server it has already requested."""
         self._write(node, _ALLOWED, node_key)
         if (server := self.requested(node)) is not None:
             self._activate(node, server)
 
     def forget(self, node: str) -> None:
-        """Remove the permission, the request and the server of ``node``."""
+        """Delete all bus server records of ``node``: its permission, pending request and active server."""
         for kind in (_ALLOWED, _ACTIVE, _REQUESTED):
             self._file(node, kind).unlink(missing_ok=True)
 

@@ -9,7 +9,7 @@ __all__ = ["DuplicateService", "DuplicateServiceDetector"]
 
 
 class DuplicateService(NamedTuple):
-    """A second copy of a service. An empty node name means the engine's host."""
+    """A moved service that is still running on its old node. An empty node name is the engine's host."""
 
     service: str
     node: str
@@ -24,14 +24,14 @@ class DuplicateServiceDetector:
     """
 
     def __init__(self, fleet: Manifest) -> None:
-        """Start with the first fleet of the cluster."""
+        """Start with ``fleet``, the service list with which the cluster was created."""
         self._fleet = fleet
         self._former: set[tuple[str, str]] = set()
         """Pairs of a former node and a service name."""
         self._since_ms: dict[tuple[str, str], int] = {}
 
     def follow(self, fleet: Manifest) -> None:
-        """Update the former nodes with the fleet of the next epoch."""
+        """Compare the new service list ``fleet`` with the last one, and record which services left a node."""
         known = self._former | {(it.place, str(it.name)) for it in self._fleet.service}
         nodes = {str(it.name): it.place for it in fleet.service}
         self._former = {
@@ -46,7 +46,10 @@ class DuplicateServiceDetector:
     def observe(
         self, node: str, status: FleetStatus, now_ms: int, shared: Collection[str] = ()
     ) -> None:
-        """Record which services run on ``node``. The ``shared`` ones are visible from every node and are ignored."""
+        """Record which services that were moved away from ``node`` are still running there.
+
+        Services in ``shared``, such as Kubernetes workloads, are visible from every node and are ignored.
+        """
         alive = {str(it.name): it.alive for it in status.services}
         for key in self._former:
             names = {key[1], _renamed(key[1], node)} & alive.keys()
@@ -58,13 +61,16 @@ class DuplicateServiceDetector:
                 self._since_ms.pop(key, None)
 
     def forget_unbound(self, node: str, bound: Collection[str]) -> None:
-        """Drop the findings about services that ``node`` no longer monitors."""
+        """Stop reporting duplicates on ``node`` for services that it no longer monitors.
+
+        ``bound`` lists the services that it still monitors.
+        """
         for at, service in list(self._since_ms):
             if at == node and service not in bound and _renamed(service, node) not in bound:
                 del self._since_ms[at, service]
 
     def on(self, node: str) -> Iterator[DuplicateService]:
-        """Return the second copies that ran on ``node`` at its last report."""
+        """Yield the services that were moved away from ``node`` but still ran there at its last report."""
         nodes = {str(it.name): it.place for it in self._fleet.service}
         for (at, service), since_ms in sorted(self._since_ms.items()):
             if at == node:
@@ -72,5 +78,5 @@ class DuplicateServiceDetector:
 
 
 def _renamed(service: str, node: str) -> str:
-    """Return the name that a node gives its own copy once another node owns the service's name."""
+    """Return ``SERVICE-NODE``, the name that a node uses for a service whose name is taken elsewhere."""
     return f"{service}-{node}"

@@ -20,7 +20,9 @@ POLL_INTERVAL_S = 1.0
 
 
 def reporting_key(paths: DataPaths) -> Ed25519Signer:
-    """Load or create the engine's reporting key. It is valid once an operator has registered it.
+    """Load or create the key with which the engine signs telemetry about its own host.
+
+    Agents accept the key once an operator has registered it.
 
     Raises:
         KeyFileError: The key file cannot be used.
@@ -29,7 +31,10 @@ def reporting_key(paths: DataPaths) -> Ed25519Signer:
 
 
 class EngineHostReporter:
-    """Publishes the engine's observations once its reporting key is registered."""
+    """A publisher of telemetry from the engine's host, for agents that run on other nodes.
+
+    It starts once an operator has registered its signing key.
+    """
 
     def __init__(self, paths: DataPaths, constitution: Callable[[], Genesis], clock: Clock) -> None:
         """Create the reporter. It stays silent while all agents run on the engine's host."""
@@ -39,17 +44,17 @@ class EngineHostReporter:
         self._eyes: NodeTelemetryReporter | None = None
 
     def see(self, seen: Observation) -> None:
-        """Forward one observation."""
+        """Forward one telemetry observation from the engine's host to the agents on other nodes."""
         if self._eyes is not None:
             self._eyes.see(seen)
 
     def remember(self, record: MetricPoint | TraceSpan) -> None:
-        """Forward one metric sample or span."""
+        """Forward one metric sample or trace span from the engine's host to the agents on other nodes."""
         if self._eyes is not None:
             self._eyes.remember(record)
 
     async def run(self, bus: Bus) -> None:
-        """Wait until the key is registered, then publish reports until cancelled."""
+        """Wait until the engine's signing key is registered, then publish telemetry until cancelled."""
         # Another process registers the key, so there is no event to wait for.
         while ENGINE not in amendments_of(self._constitution()).posts:  # noqa: ASYNC110
             await asyncio.sleep(POLL_INTERVAL_S)

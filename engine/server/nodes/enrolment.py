@@ -1,7 +1,7 @@
 """The engine's side of joining: handles join requests and sends enrolled nodes their configuration.
 
-Joins that need an operator go through files in the data directory. Each expected node has a
-one-time key, which ``main.py place add`` writes, and its newest request, which that command reads.
+Joins that need an operator go through files in the data directory. For each invited node, ``main.py
+node add`` writes a one-time key and reads the node's newest request.
 """
 
 from collections.abc import Mapping
@@ -75,10 +75,10 @@ _RETRY_HINT = "give the command for it anew"
 
 
 class Enrolment:
-    """Handles the requests that nodes send to the engine's port."""
+    """The engine's handler for nodes' requests to join the swarm or to fetch their configuration."""
 
     def __init__(self, paths: DataPaths, replay: Replay, verifier: Verifier, clock: Clock) -> None:
-        """Use the effective configuration from ``replay`` to answer requests."""
+        """Answer requests from the cluster configuration in ``replay``, the state rebuilt from the ledger."""
         self._paths = paths
         self._replay = replay
         self._verifier = verifier
@@ -138,7 +138,7 @@ class Enrolment:
         )
 
     def _welcome_invited(self, raw: bytes, request: NodeRequest) -> NodeResponse:
-        """Answer a node that has a one-time invitation, and store its request for ``place add``."""
+        """Answer a node that has a one-time invitation, and store its request for the ``node add`` command."""
         awaited = _awaited(self._paths, request.name)
         if (
             awaited
@@ -177,9 +177,9 @@ class Enrolment:
         return msgspec.structs.replace(welcome, taken=alike | welcome.taken)
 
     def _welcome_new(self, request: NodeRequest) -> NodeResponse:
-        """Answer a node whose key is not in effect yet.
+        """Return the response to a joining node whose key has not taken effect yet.
 
-        The answer uses the next epoch's configuration, because other nodes may be joining too.
+        The response includes pending configuration changes, because other nodes may be joining too.
         """
         council = self._replay.council
         due = council.changes.due
@@ -224,7 +224,7 @@ class Enrolment:
         )
 
     def _note(self, request: NodeRequest, post: EnrolledRole) -> None:
-        """Store the bus keys of the node and its assigned agents, the agents' claims, and any server request.
+        """Store the keys of a node and its agents, and its request to run a message bus server, if any.
 
         Raises:
             Malformed: The request contains something that would keep the bus from starting.
@@ -251,7 +251,10 @@ def _nodes_by_service(fleet: Manifest) -> dict[ServiceName, str]:
 
 
 def store_freeze_command(paths: DataPaths, entry: LedgerEntry, author: AuthorId) -> None:
-    """Store the freeze or unfreeze by ``author`` in ``entry``, for nodes that missed it."""
+    """Save the freeze or unfreeze command that ``author`` signed in a ledger entry.
+
+    The engine later sends it to nodes that missed it.
+    """
     if not paths.awaited.exists():
         return
     for raw in entry.batch:
@@ -277,7 +280,10 @@ def _write_if_changed(file: Path, text: str) -> None:
 
 
 def _store_bus_key(paths: DataPaths, user: str, key: str) -> None:
-    """Store the bus key of ``user``. Reject a duplicate key, which would keep the server from starting."""
+    """Store the public key with which ``user``, a node or agent, connects to the message bus.
+
+    A key that another client already has is rejected, because the bus server would not start.
+    """
     file = paths.bus_member(user)
     validate_bus_key(key, user)
     others = (it for it in file.parent.glob(f"*{file.suffix}") if it != file)
@@ -382,7 +388,10 @@ def server_at(paths: DataPaths, name: str) -> RemoteBusServer | None:
 
 
 def reported_cpu_s(paths: DataPaths, agent: AgentId, generation: int) -> int:
-    """Return the CPU seconds that a node last reported for this successor of ``agent``; 0 if none."""
+    """Return the CPU seconds used by the replacement process for ``agent``, as its node last reported.
+
+    Return 0 if there is no report for the replacement numbered ``generation``.
+    """
     try:
         data = read_bounded_bytes(_progress(paths, agent), MAX_COMMAND_BYTES, _RETRY_HINT)
         progress = msgspec.json.decode(data, type=AgentProgress)

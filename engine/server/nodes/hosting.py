@@ -55,7 +55,7 @@ class HostedProcesses:
 
     @property
     def hosted(self) -> tuple[HostedAgent, ...]:
-        """The agents that run on this node, with their signed claims."""
+        """The agents that run on this node, each with its bus key and signed proof of its signing key."""
         return tuple(
             HostedAgent(agent, generation, _bus_key(self._paths, agent).public, self._claim(agent))
             for agent, generation in self._agents.items()
@@ -69,7 +69,7 @@ class HostedProcesses:
             return b""
 
     async def follow(self, welcome: NodeResponse) -> None:
-        """Start and stop processes so that exactly those assigned in ``welcome`` are running."""
+        """Start and stop this node's agents and bus server to match the engine's response ``welcome``."""
         if welcome.bus_denied and not self._bus_denied:
             fix = f"on the engine's host: main.py place bus {self._papers.known.person}"
             log.warning("bus_server_not_allowed", fix=fix)
@@ -93,7 +93,10 @@ class HostedProcesses:
                 self._reporting = asyncio.create_task(self._report_progress())
 
     async def _report_progress(self) -> None:
-        """Report each local agent's CPU time, because a new agent is silent while it replays the ledger."""
+        """Periodically send each local agent's CPU time to the engine, as a sign of startup progress.
+
+        A new agent sends no messages of its own while it replays the ledger.
+        """
         for _ in range(PROGRESS_REPORTS):
             await asyncio.sleep(REPORT_EVERY_S)
             pids = {it.name: it.pid for it in self._supervisor.states}

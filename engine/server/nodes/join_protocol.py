@@ -52,7 +52,7 @@ class NodeInventory(msgspec.Struct, frozen=True, array_like=True, forbid_unknown
     call: Annotated[tuple[CallSpec, ...], msgspec.Meta(max_length=4 * MAX_SERVICES)] = ()
 
     def packed(self) -> bytes:
-        """Return the compressed encoding that is sent in a request."""
+        """Return this list of services and calls as compressed bytes, for a node's request to the engine."""
         return zlib.compress(encode(self), 9)
 
 
@@ -118,7 +118,10 @@ class ExpectedNode(msgspec.Struct, frozen=True):
 
 
 class AgentProgress(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="agent-progress"):
-    """A node's progress report on a newly started agent. Its only effect is to extend a command's timeout."""
+    """A node's report of the CPU time that a starting agent has used.
+
+    Its only effect is to extend the timeout of the command that is waiting for the agent.
+    """
 
     node: AuthorId
     agent: AgentId
@@ -189,7 +192,10 @@ def is_signed_by(raw: bytes, key: bytes, verifier: Verifier) -> bool:
 
 
 def progress_in(raw: bytes) -> AgentProgress | None:
-    """Return the progress report in ``raw``, with its signature unchecked; None for any other message."""
+    """Decode the message ``raw`` as a node's report on a starting agent, without checking the signature.
+
+    Return None if it is a different kind of message.
+    """
     try:
         return decode(decode(raw, Signed).payload, AgentProgress)
     except Malformed:

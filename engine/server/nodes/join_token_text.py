@@ -15,17 +15,17 @@ _TOKEN = re.compile(rf"(?:^|\s){PREFIX}")
 
 
 def token_text(invitation: OperatorInvitation) -> str:
-    """Encode the token whose name and key are in ``invitation`` as a string to paste."""
+    """Return the text form of a join token, for the user to paste. ``invitation`` holds its name and key."""
     return PREFIX + invitation.word
 
 
 def is_token(text: str) -> bool:
-    """Check whether ``text`` is a join token, or a command line with one."""
+    """Check whether ``text`` is a join token, or a pasted command line that contains one."""
     return _TOKEN.search(text) is not None
 
 
 def read_token(text: str) -> OperatorInvitation:
-    """Return the name, key and engine of the token in ``text``.
+    """Parse the join token in ``text`` into its name, its key and the engine's address.
 
     Raises:
         Malformed: the token is incomplete or damaged.

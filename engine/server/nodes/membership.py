@@ -52,7 +52,7 @@ class NodeCredentials:
         return self._known.exists()
 
     def begin(self, known: SavedEngine) -> None:
-        """Store which engine this node belongs to, and create the node's keys."""
+        """Start joining a swarm: save the engine's connection details ``known`` and create the node's keys."""
         genesis, root = self.paths.genesis, self.paths.root
         if genesis.exists() and (former := genesis_file.read(genesis).cluster) != known.cluster:
             # ``leave`` keeps the old swarm's journal, and a new swarm may have the same name.
@@ -63,13 +63,13 @@ class NodeCredentials:
         BusKey(self._bus_key(known))
 
     def renew_key(self) -> None:
-        """Replace this node's key, which the swarm has retired."""
+        """Generate a new signing key for this node, because the swarm has revoked the old one."""
         self._key.unlink(missing_ok=True)
         Ed25519Signer.load_or_create(self._key)
 
     @property
     def has_joined(self) -> bool:
-        """Whether the engine has sent the files without which this node cannot run."""
+        """Whether this node has finished joining and has received the cluster's configuration files."""
         return self.is_there() and self.paths.genesis.exists()
 
     def find_engine(self, address: str) -> None:
@@ -196,7 +196,7 @@ class NodeCredentials:
         await RemoteEngine(self.known, self.signer).say(lambda: command)
 
     def take(self, welcome: NodeResponse) -> None:
-        """Store the configuration from the engine's response.
+        """Save the cluster configuration from the engine's response ``welcome`` in the node's data directory.
 
         Raises:
             Malformed: The configuration is for a different cluster than the invitation.
@@ -226,7 +226,10 @@ class NodeCredentials:
         replace_file(self._welcome, msgspec.json.encode(kept), mode=PRIVATE)
 
     def follow_names(self, welcome: NodeResponse) -> bool:
-        """Rename local services to match the names in use in the fleet. Return whether any changed."""
+        """Rename services in this node's settings so that they do not clash with those on other nodes.
+
+        The engine's response ``welcome`` lists the names in use. Return whether any service was renamed.
+        """
         file = self.paths.settings
         if not file.exists():
             return False
@@ -250,7 +253,10 @@ class NodeCredentials:
         return self.paths.bus / "welcome.json"
 
     def show_way(self, user: str, far: RemoteBusConfig) -> None:
-        """Write the bus credential file for ``user``, listing this node's own bus server first."""
+        """Write the file that tells ``user``, the node or one of its agents, how to reach the message bus.
+
+        The file lists the bus servers in ``far``, with this node's own server first.
+        """
         if not far.servers:
             return
         engine, *others = far.urls

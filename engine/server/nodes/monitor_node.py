@@ -58,12 +58,12 @@ class MonitorSettings(msgspec.Struct, frozen=True):
 
 
 def save_monitor_settings(paths: DataPaths, watching: MonitorSettings) -> None:
-    """Save ``watching``, which makes the node at ``paths`` an external monitor."""
+    """Save the monitor settings ``watching``, which makes the node at ``paths`` an external monitor."""
     replace_file(_file(paths), msgspec.json.encode(watching), mode=PRIVATE)
 
 
 def check_monitor_settings(watching: MonitorSettings) -> None:
-    """Check that an external monitor could start with ``watching``, whose URL may still be empty.
+    """Check that an external monitor could start with the settings ``watching``. The URL may be empty.
 
     Raises:
         Malformed: An option is missing. The message names it.
@@ -127,7 +127,10 @@ class _MonitorSwarmLink:
         self._said: asyncio.Queue[Operation] = asyncio.Queue(MAX_QUEUED_REPORTS)
 
     def heard_ms(self) -> int | None:
-        """Return the older of the last contacts with a quorum of agents and with the engine."""
+        """Return when both the engine and a quorum of agents were last heard from, or None if never.
+
+        The result is the earlier of the two contact times, in monotonic milliseconds.
+        """
         return min(self._heard.enough_ms, self._engine_ms) or None
 
     def is_telling(self) -> bool | None:
@@ -188,7 +191,7 @@ class _MonitorSwarmLink:
             await submitter.submit([await self._said.get()])
 
     async def _renew(self) -> None:
-        """Fetch new epochs and the current bus address from the engine."""
+        """Fetch any new cluster configurations and the current message bus address from the engine."""
         known = len(read_unverified_epoch_proofs(self._papers.paths.charters))
         try:
             welcome = await self._papers.ask(

@@ -1,7 +1,7 @@
 """Keeps service names unique across the nodes of a fleet. No I/O.
 
-A service whose name is taken gets its node's name as a suffix. It gets its original name back when
-that service has moved to this node.
+If another node already has a service of the same name, the local one is renamed ``SERVICE-NODE``.
+It gets its original name back if the other service is moved to this node.
 """
 
 from collections.abc import Mapping, MutableMapping, MutableSequence
@@ -18,14 +18,21 @@ _BY_SERVICE = ("calls", "health", "host", "resources")
 
 
 def unique_service_name(name: str, place: str, taken: Mapping[ServiceName, str]) -> str:
-    """Return ``name``, with ``-PLACE`` appended if ``taken`` assigns that name to another node."""
+    """Return a name for a service on the node ``place`` that no other node uses.
+
+    This is ``name`` if it is free, otherwise ``NAME-NODE``. ``taken`` maps the service names in use
+    to their nodes.
+    """
     return (
         name if taken.get(ServiceName(internal_name(name)), place) == place else f"{name}-{place}"
     )
 
 
 def resolve_name_conflicts(text: str, place: str, taken: Mapping[ServiceName, str]) -> str:
-    """Return the settings ``text`` of node ``place``, with services renamed to fit the current fleet."""
+    """Return a node's settings ``text`` with services renamed to avoid clashes with other nodes.
+
+    ``place`` is the node's name, and ``taken`` maps the service names in use to their nodes.
+    """
     written = [str(it.get("name", "")) for it in EditableToml(text).rows("service")]
     inside = {internal_name(name) for name in written}
     for name in written:

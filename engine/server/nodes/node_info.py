@@ -1,4 +1,4 @@
-"""The task with which a node or an external monitor publishes its version and resource bindings."""
+"""Publishes a node's software version and how it controls its services (its resource bindings)."""
 
 import asyncio
 from collections.abc import Mapping
@@ -20,9 +20,9 @@ PUBLISH_EVERY_S = 4.0
 async def publish_node_info(
     bus: Bus, cluster: Digest, author: AuthorId, signer: Signer, resources: Mapping[str, Binding]
 ) -> None:
-    """Publish the node's version and resource bindings periodically, until cancelled.
+    """Periodically publish the node's version and how it controls its services, until cancelled.
 
-    A binding names the file that holds a password and never contains the password.
+    The entries in ``resources`` may name a password file, but never contain a password.
     """
     bindings = {name: msgspec.json.encode(binding) for name, binding in resources.items()}
     signed = sign_status(NodeInfo(cluster, author, version_running(), bindings), signer)

@@ -1,4 +1,4 @@
-"""The engine's view of each node: last contact, version, freeze state, bindings and duplicates. No I/O."""
+"""The engine's record of each node: last contact, version, freeze state and services. No I/O."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
@@ -35,7 +35,7 @@ class NodeRegistry:
     """The newest status of every node. Callers have checked the signatures."""
 
     def __init__(self, founding: Manifest, version: str) -> None:
-        """Start with the cluster's first fleet; ``version`` is the engine's."""
+        """Start with ``founding``, the cluster's initial service list, and the engine's software ``version``."""
         self._founding = self._fleet = founding
         self._version = version
         self._epochs = 0
@@ -51,7 +51,7 @@ class NodeRegistry:
         self._duplicates = DuplicateServiceDetector(founding)
 
     def follow(self, constitutions: Sequence[Genesis]) -> None:
-        """Apply the configurations of new epochs, and forget nodes that were removed."""
+        """Update the known nodes from the cluster configurations, and forget nodes that were removed."""
         for constitution in constitutions[self._epochs :]:
             amendments = amendments_of(constitution)
             self._fleet = amendments.fleet_in(self._founding)
@@ -73,7 +73,7 @@ class NodeRegistry:
         self._contact_ms[author] = now_ms
 
     def earlier_contact(self, author: AuthorId, at_ms: int) -> None:
-        """Record a contact that may be older than the newest one."""
+        """Record that the node ``author`` was in contact at ``at_ms``, unless a later contact is known."""
         self._contact_ms[author] = max(at_ms, self._contact_ms.get(author, 0))
 
     def take_freeze(self, status: FreezeStatus, now_ms: int) -> None:
@@ -82,7 +82,7 @@ class NodeRegistry:
         self._freezes[status.author] = status, now_ms
 
     def take_info(self, info: NodeInfo, now_ms: int) -> None:
-        """Record a node's version and bindings."""
+        """Record a node's software version and how it controls its services."""
         self.contact(info.author, now_ms)
         if info != self._infos.get(info.author) and info.author != ACTUATOR:
             self._infos[info.author] = info
@@ -94,7 +94,7 @@ class NodeRegistry:
         self._duplicates.forget_unbound(node, bindings)
 
     def take_services(self, author: AuthorId, status: FleetStatus, now_ms: int) -> None:
-        """Record what runs on the host of ``author``, including services that belong elsewhere."""
+        """Record which services run on the node ``author``, to detect copies left behind after a move."""
         node = "" if author == ENGINE else self._place(author)
         shared = [
             name
@@ -109,7 +109,7 @@ class NodeRegistry:
     # --- Output -----------------------------------------------------------------------------------
 
     def resources(self) -> dict[str, Binding]:
-        """Return each service's binding on the node that runs it, as far as it is known."""
+        """Return how each service is controlled (systemd unit, container and so on), where that is known."""
         found = dict(self._bindings.get("", {}))
         for spec in self._fleet.service:
             if spec.place:
@@ -119,9 +119,9 @@ class NodeRegistry:
         return found
 
     def active_freeze(self, now_ms: int) -> FreezeStatus | None:
-        """Return the freeze that actuators hold, which the ledger may not have.
+        """Return the freeze that the actuators currently report, or None. The ledger may not have it yet.
 
-        The engine's actuator adopts every valid freeze, so its state decides while it is known.
+        The actuator on the engine's host accepts every valid freeze, so its report is used if it is recent.
         """
         fresh = {
             name: it
@@ -136,7 +136,10 @@ class NodeRegistry:
     def rows(
         self, now_ms: int, *, frozen: bool, bus_servers: Collection[str]
     ) -> dict[str, NodeRow]:
-        """Return a row for the engine's host and for each node. ``frozen`` is the fleet's freeze state."""
+        """Return a UI status row for the engine's host and for each node.
+
+        ``frozen`` says whether automation is frozen for the whole fleet.
+        """
         own = NodeRow(
             ENGINE,
             NodeRole.ENGINE,
@@ -177,7 +180,10 @@ class NodeRegistry:
         return tuple(str(it.name) for it in self._fleet.service if it.place == node)
 
     def notices(self, rows: Mapping[str, NodeRow], now_ms: int, *, frozen: bool) -> list[str]:
-        """Return console notices about freeze states and duplicate services. ``frozen`` is the fleet's state."""
+        """Return console notices about frozen nodes and about moved services still on their old node.
+
+        ``frozen`` says whether automation is frozen for the whole fleet.
+        """
         found = []
         if (freeze := self.active_freeze(now_ms)) is not None:
             with suppress(Malformed):
@@ -192,12 +198,12 @@ class NodeRegistry:
         return [*found, *(f"{it.title}; {it.do}" for it in self._duplicate_troubles())]
 
     def troubles(self, now_ms: int) -> tuple[OpenProblem, ...]:
-        """Return the duplicate services that have run long enough to be notified."""
+        """Return a problem to notify for each moved service still on its old node after ``NOTIFY_AFTER_MS``."""
         found = self._duplicate_troubles()
         return tuple(it for it in found if now_ms - it.since_ms >= NOTIFY_AFTER_MS)
 
     def alarms(self, now_ms: int) -> tuple[EscalationAlarm, ...]:
-        """Return the duplicate services that are due for notification, as ``[handover]`` alerts."""
+        """Return an escalation alert for each moved service still on its old node after ``NOTIFY_AFTER_MS``."""
         return tuple(
             EscalationAlarm(
                 it.key, "handed-over", it.title, service=ServiceName(it.fault), remedy=it.do
@@ -222,7 +228,7 @@ class NodeRegistry:
 
 
 def _decode(bindings: Mapping[str, bytes]) -> Iterator[tuple[str, Binding]]:
-    """Yield the bindings that this release can decode and that are safe to print."""
+    """Decode a node's descriptions of how it controls each service, skipping invalid or unprintable ones."""
     for name, raw in bindings.items():
         with suppress(msgspec.DecodeError, RecursionError, UnicodeDecodeError):
             binding: Binding = _BINDING.decode(raw)

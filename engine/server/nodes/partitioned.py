@@ -1,4 +1,7 @@
-"""Restarts services on a node that is cut off from the swarm, within its permits, and reports that later."""
+"""Restarts dead services on a node that cannot reach the swarm, if an operator has permitted that.
+
+The restarts are reported to the swarm once it is reachable again.
+"""
 
 import asyncio
 from collections.abc import Callable, Sequence
@@ -30,9 +33,11 @@ log = structlog.get_logger()
 
 
 class SerializedExecutor:
-    """An executor that runs one action at a time, shared by certified actions and actions under a permit.
+    """An executor that runs one action at a time on a node.
 
-    If both target the same service, the second finds a different process instance and does nothing.
+    It is shared by fixes that the agents agreed on and restarts that the node makes alone while
+    disconnected. If both target the same service, the second finds a different process instance and
+    does nothing.
     """
 
     def __init__(self, executor: Executor) -> None:
@@ -51,12 +56,12 @@ class SerializedExecutor:
 
 
 class PartitionedResponder:
-    """Restarts dead services under their permits while this node is cut off from the swarm."""
+    """A node's fallback while it cannot reach the swarm: restarts dead services, where permitted."""
 
     def __init__(
         self, file: Path, place: str, heard: AgentContacts, executor: Executor, reporter: Reporter
     ) -> None:
-        """Store the actions taken in ``file``, so that they can be reported to the swarm later."""
+        """Set up for the node ``place``. Its restarts are saved in ``file``, to be reported to the swarm later."""
         self._file = file
         self._place = place
         self._heard = heard
@@ -75,7 +80,10 @@ class PartitionedResponder:
     async def run(
         self, clock: Clock, fleet: Callable[[], Manifest], is_frozen: Callable[[], bool]
     ) -> None:
-        """Check the services every second until cancelled. ``fleet`` returns the newest verified fleet."""
+        """Every second, restart dead services if this node is disconnected and has permission to.
+
+        This runs until cancelled. ``fleet`` returns the current service list, which includes the permissions.
+        """
         told = asyncio.create_task(self._tell())
         try:
             while True:
@@ -116,7 +124,7 @@ class PartitionedResponder:
         replace_file(self._file, msgspec.json.encode(self._done), mode=PRIVATE)
 
     async def _tell(self) -> None:
-        """Report the actions once the swarm is reachable. The log ignores repeated reports."""
+        """Report the restarts made while disconnected, once the swarm is reachable. Repeats are ignored."""
         while True:
             await self._untold.wait()
             self._untold.clear()

@@ -22,7 +22,10 @@ class AgentContacts:
     """The time of the last message from each agent, used to detect a network partition."""
 
     def __init__(self, agents: Collection[AgentId], enough: int, now_ms: int) -> None:
-        """Require contact with ``enough`` agents: f + 1 to include a correct one, or a quorum."""
+        """Track contact with ``agents``. The node counts as connected while ``enough`` of them are heard.
+
+        Callers pass either a quorum or one more than the number of faulty agents tolerated.
+        """
         self._heard = dict.fromkeys(agents, now_ms)
         self._enough = enough
 
@@ -33,7 +36,7 @@ class AgentContacts:
 
     @property
     def enough_ms(self) -> int:
-        """The latest time at which enough agents were in contact."""
+        """The most recent time at which the required number of agents had all been heard from."""
         return sorted(self._heard.values(), reverse=True)[self._enough - 1]
 
     def is_cut_off(self, now_ms: int) -> bool:

@@ -1,4 +1,4 @@
-"""The node process: reports on the local services and executes certified actions on them."""
+"""The node process: reports on local services and executes the fixes that the agents have agreed on."""
 
 import asyncio
 import time
@@ -84,7 +84,10 @@ async def _run_until_fleet_changes(
     founding: tuple[Genesis, Rules, Manifest],
     charters: Sequence[Genesis],
 ) -> Sequence[Genesis]:
-    """Monitor and fix the local services until the fleet changes. Return all epoch configurations."""
+    """Monitor and fix this node's services until the fleet's service list changes.
+
+    Return all cluster configurations after the initial one, so that the caller can start again with them.
+    """
     paths, clock, ordered = papers.paths, SystemClock(), DeferredReporter()
     place = _node_name_in(charters[-1] if charters else founding[0], papers.known.person)
     async with open_executor(paths, clock) as hands:
@@ -130,7 +133,9 @@ async def _connect_bus(papers: NodeCredentials, hosting: HostedProcesses) -> Nat
 async def _fetch_config(
     papers: NodeCredentials, hosting: HostedProcesses
 ) -> tuple[HostedAgent, ...]:
-    """Fetch and apply the node's configuration. Return the hosted agents that were reported.
+    """Fetch the node's configuration from the engine and apply it.
+
+    Return the agents running on this node, as they were reported to the engine.
 
     Raises:
         EngineUnavailable: The engine does not respond, or no longer knows this node.
@@ -167,7 +172,7 @@ async def _work(
     bus: NatsBus,
     alone: PartitionedResponder,
 ) -> None:
-    """Publish local telemetry, and execute the certificates that arrive over the bus."""
+    """Publish this node's telemetry, and execute the quorum-signed fixes that arrive over the bus."""
     paths, name, signer, clock = papers.paths, papers.known.person, papers.signer, SystemClock()
     settings, genesis = settings_of(paths), actuator.constitutions[0]
     actuator.bound = binding_digests(settings)

@@ -33,7 +33,10 @@ log = structlog.get_logger()
 
 
 class ReportIntake:
-    """Verifies each node's reports and forwards what they say about that node's own services."""
+    """The receiver of nodes' telemetry reports.
+
+    It verifies each report, and passes on only the data about services that run on the sending node.
+    """
 
     def __init__(
         self,
@@ -45,7 +48,7 @@ class ReportIntake:
         register: SourceRegister | None = None,
         listener: AuthorId = ENGINE,
     ) -> None:
-        """Create the intake for the receiver ``listener``.
+        """Set up to receive nodes' telemetry in the agent or engine whose ID is ``listener``.
 
         ``law`` returns the effective configuration, which determines who may report on which services.
         """
@@ -65,11 +68,11 @@ class ReportIntake:
         self._refused = ""
 
     async def listen(self, bus: Bus) -> None:
-        """Subscribe to the reports on ``bus``."""
+        """Subscribe to the nodes' telemetry reports on ``bus``."""
         await bus.subscribe("seen.*", self._heard)
 
     def await_all(self) -> None:
-        """Add every node to the source register, so that a silent node is noticed."""
+        """Register every node as an expected telemetry source, so that a silent node is noticed."""
         if self._register is None:
             return
         amendments = amendments_of(self._law()[0])
@@ -85,7 +88,7 @@ class ReportIntake:
         return tuple(self.absences.silent(fleet, hands, self._clock.unix_ms()))
 
     def forget_all(self) -> None:
-        """Forget the registered sources, after the source register has been cleared."""
+        """Forget which nodes are registered as telemetry sources. Call this after the register is reset."""
         self._sources.clear()
 
     def _heard(self, _subject: str, payload: bytes) -> None:

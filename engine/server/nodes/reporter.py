@@ -70,7 +70,10 @@ class NodeTelemetryReporter:
     def _reports(
         self, seen: list[Observation], records: list[MetricPoint | TraceSpan]
     ) -> Iterator[bytes]:
-        """Yield the signed reports for the data, split so that each fits the frame size limit."""
+        """Yield signed telemetry reports for the observations ``seen`` and the metrics and spans ``records``.
+
+        The data is split over several reports if it exceeds the maximum message size.
+        """
         # Keep report times increasing, even if the clock was set back.
         self._said_ms = max(self._said_ms + 1, self._clock.unix_ms())
         report = NodeTelemetryReport(

@@ -124,9 +124,10 @@ class NodeClockOffsets:
         return True
 
     def behind_ms(self, report: NodeTelemetryReport, now_ms: int) -> int:
-        """Return the offset to add to the times in ``report``, which arrived at ``now_ms``.
+        """Return the milliseconds to add to the times in a node's ``report`` to match the local clock.
 
-        The smallest observed difference is the best estimate, because network delay only adds to it.
+        ``now_ms`` is when the report arrived. The smallest observed clock difference is the best
+        estimate, because network delay only adds to it.
         """
         behind = now_ms - report.said_ms
         known = self._behind.get(report.author, behind)
@@ -139,7 +140,9 @@ class NodeClockOffsets:
 def unpack_report(
     report: NodeTelemetryReport, constitution: Genesis, fleet: Manifest, behind_ms: int
 ) -> tuple[list[Observation], list[MetricPoint | TraceSpan]]:
-    """Return the observations, samples and spans in ``report`` for the services on its author's node.
+    """Return the observations, metric samples and spans in a node's report, converted to the local clock.
+
+    Data about services that run on other nodes is dropped.
 
     Raises:
         Malformed: An observation cannot be decoded.
@@ -184,9 +187,10 @@ def statuses_in(report: NodeTelemetryReport) -> list[StatusObservation]:
 
 
 def without_moved(seen: Observation, fleet: Manifest, place: str) -> Observation:
-    """Return ``seen`` without the state of services that belong to nodes other than ``place``.
+    """Return the observation ``seen`` without the status of services assigned to other nodes.
 
-    The stopped old copy of a moved service would otherwise make the service look dead.
+    ``place`` is the observing node. The stopped old copy of a moved service would otherwise make
+    the service look dead.
     """
     if not isinstance(seen, StatusObservation):
         return seen

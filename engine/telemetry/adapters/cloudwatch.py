@@ -86,7 +86,10 @@ class MetricDeduplicator:
         self._told = {key: value for key, value in self._told.items() if key[2] >= at}
 
     def news_in(self, results: Iterable[Mapping[str, Any]], part: int) -> list[dict[str, Any]]:
-        """Return ``MetricDataResults`` with only the new or corrected values."""
+        """Return CloudWatch's ``MetricDataResults`` with only the new or corrected values.
+
+        ``part`` identifies the request when the metrics are split over several requests.
+        """
         found: list[dict[str, Any]] = []
         for result in results:
             query = str(result.get("Id", ""))
@@ -156,12 +159,12 @@ def alarm_in(body: str, services: Mapping[str, str], dimension: str) -> AlertRec
 
 
 def is_without_data(body: str) -> bool:
-    """Check whether a message that ``alarm_in`` accepts has the state INSUFFICIENT_DATA."""
+    """Check whether a valid CloudWatch alarm message has the state INSUFFICIENT_DATA."""
     return _parse_alarm(body).NewStateValue == NO_DATA
 
 
 def name_in(body: str) -> str:
-    """Return the alarm name from a message that ``alarm_in`` accepts."""
+    """Return the alarm's name from a valid CloudWatch alarm message."""
     return _parse_alarm(body).AlarmName[:MAX_NAME]
 
 

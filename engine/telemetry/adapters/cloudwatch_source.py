@@ -59,7 +59,7 @@ log = structlog.get_logger()
 
 
 class CloudWatch:
-    """Feeds one AWS account's CloudWatch telemetry into ``intake``."""
+    """Polls one AWS account's CloudWatch metrics, logs and alarms into the ingest queue ``intake``."""
 
     def __init__(
         self,
@@ -109,7 +109,7 @@ class CloudWatch:
         ask: Callable[[Client], Awaitable[None]],
         pause_s: float | None = None,
     ) -> None:
-        """Call ``ask`` repeatedly, as often as the circuit breaker allows."""
+        """Call the polling function ``ask`` in a loop, and back off while AWS returns errors."""
         circuit = self.circuits[what]
         client = await run_in_daemon_thread(self._client, service)
         pause_s = self._settings.poll_s if pause_s is None else pause_s
@@ -130,7 +130,7 @@ class CloudWatch:
             await asyncio.sleep(pause_s)
 
     async def metrics(self, client: Client) -> None:
-        """Fetch all metrics after each completed period, including earlier values that arrived late."""
+        """Fetch the CloudWatch metrics once per aggregation period, including values that arrived late."""
         period = self._settings.period_s
         end = self._clock.unix_ms() / 1_000 // period * period
         if self._metrics_to_s >= end:
@@ -185,7 +185,10 @@ class CloudWatch:
                 return
 
     async def states(self, client: Client) -> None:
-        """Poll the states of all alarms. With very many alarms, continue from the previous poll."""
+        """Poll the states of all CloudWatch alarms.
+
+        If there are too many pages for one poll, the next poll continues where this one stopped.
+        """
         settings = self._settings
         for _ in range(MAX_PAGES):
             # If this request fails, restart from the first page: the token may have expired.
@@ -244,7 +247,7 @@ class CloudWatch:
         return alert
 
     async def _offer(self, batch: Batch) -> None:
-        """Pass ``batch`` to the intake, waiting while the intake is full."""
+        """Add the records in ``batch`` to the ingest queue, waiting while the queue is full."""
         # The intake has no event loop to signal with, and a delay of 0.1 s is acceptable here.
         while not self._intake.offer(batch):  # noqa: ASYNC110
             await asyncio.sleep(0.1)

@@ -49,7 +49,7 @@ log = structlog.get_logger()
 
 
 class HealthChecker:
-    """Runs the services' health checks and passes the results to ``see``."""
+    """Runs the services' health checks and passes the results to the callback ``see``."""
 
     def __init__(
         self,
@@ -77,7 +77,7 @@ class HealthChecker:
         self._never_well: dict[str, int] = {}
 
     def questions(self) -> list[UrlCheck]:
-        """Return one check per URL, for the rotation scheduler."""
+        """Return one health check per URL, for the scheduler that shares the checks among the agents."""
         return [
             UrlCheck(url, {service}, partial(self._hear, service), self._hosts.get(service, ""))
             for service, url in self._urls.items()

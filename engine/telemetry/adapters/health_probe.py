@@ -1,4 +1,4 @@
-"""HTTP and TCP checks, which the processes of the swarm run in rotation.
+"""HTTP and TCP health checks, which the agents take turns to run.
 
 ``engine.telemetry.probe_schedule`` defines the schedule and the timeouts.
 """
@@ -98,10 +98,15 @@ class UrlCheck:
         promise: str = "",
         trust: Trust = SYSTEM,
     ) -> None:
-        """Create a check of ``url`` that reports on the services in ``about``.
+        """Create a check of ``url``.
 
-        ``host`` overrides the Host header. ``promise`` is the probe's name if this is the probe of
-        the user-facing URL.
+        Args:
+            url: The HTTP or TCP address to check.
+            about: The services whose health the check shows.
+            hear: The callback that receives the results.
+            host: The Host header, if it differs from the URL's host.
+            promise: The probe's name if this is the synthetic probe of the user-facing URL, else empty.
+            trust: How the server's TLS certificate is verified.
         """
         self.url = url
         self.host = host
@@ -112,7 +117,7 @@ class UrlCheck:
 
 
 class CheckRunner:
-    """Runs all checks of one process, with a separate schedule for each host and port."""
+    """Runs all health checks of one process, with a separate schedule for each host and port."""
 
     def __init__(
         self,
@@ -121,7 +126,11 @@ class CheckRunner:
         clock: Clock,
         in_question: Callable[[], Collection[str]] = frozenset,
     ) -> None:
-        """Create the runner. ``in_question`` returns the services and probes in open incidents."""
+        """Create a runner for the health checks in ``questions``.
+
+        ``place`` is this process's position in the rotation of agents. ``in_question`` returns the
+        names of the services and probes that are part of an open incident.
+        """
         at: defaultdict[str, dict[str, list[UrlCheck]]] = defaultdict(dict)
         pages = {address_of(it.url): it.url for it in reversed(questions) if not _is_port(it.url)}
         for it in questions:
@@ -196,7 +205,7 @@ class CheckRunner:
 
 
 class _AddressChecks:
-    """The checks and their schedule for one host and port."""
+    """The health checks of one host and port, and their schedule."""
 
     def __init__(
         self, address: str, questions: Mapping[str, list[UrlCheck]], place: RotationSlot
@@ -212,10 +221,11 @@ class _AddressChecks:
 def urls_under_investigation(
     questions: Mapping[str, Sequence[UrlCheck]], names: Collection[str]
 ) -> list[str]:
-    """Return the URLs at one address that check the services or probes in ``names``.
+    """Return the health check URLs of the services and probes in ``names``.
 
-    The probe's URL is included only if no other URL matches. It runs often enough anyway, and would
-    delay the checks of the unhealthy service.
+    ``questions`` holds the checks of one host and port, by URL. The synthetic probe's URL is
+    included only if no other URL matches. It runs often enough anyway, and would delay the checks
+    of the unhealthy service.
     """
     ill = [
         url for url, them in questions.items() if any(not it.about.isdisjoint(names) for it in them)
@@ -226,7 +236,7 @@ def urls_under_investigation(
 
 
 def _newest(said: CheckResponse, heard: RequestOutcome, url: str) -> CheckResponse:
-    """Return the details of the latest result: ``said``, or a timeout if there was no response."""
+    """Return the last response ``said``, or a timeout result if the request ``heard`` got none."""
     is_silent = heard.answer is HealthCheckResult.SILENT
     return _timed_out(url) if is_silent else said
 
@@ -244,7 +254,10 @@ def _is_port(url: str) -> bool:
 def _report_port_result(
     hear: ResultCallback, heard: tuple[RequestOutcome, ...], said: CheckResponse
 ) -> None:
-    """Derive a port's results from an HTTP check. Timeouts are skipped: they may be the page's alone."""
+    """Convert the results of an HTTP check to those of a TCP port check, and pass them to ``hear``.
+
+    Any HTTP response shows that the port is open. Timeouts are skipped, because only the page may be slow.
+    """
     refused = HealthCheckResult.REFUSED
     answers = tuple(
         it
@@ -258,9 +271,10 @@ def _report_port_result(
 
 
 async def accepts_connections(address: str) -> bool:
-    """Connect to ``host:port``, the only check that a database allows without credentials.
+    """Check whether the server at ``address`` (``host:port``) accepts TCP connections.
 
-    Return False if the server's greeting reports that it has no free connections.
+    This is the only check that a database allows without credentials. Return False if the server's
+    greeting reports that it has no free connections.
 
     Raises:
         OSError: The connection failed, or timed out (``TimeoutError``).

@@ -1,4 +1,4 @@
-"""Bounded queue between the ingest endpoints and the sliding window. No I/O."""
+"""Bounded queue for telemetry that was received but is not processed yet. No I/O."""
 
 from collections import deque
 

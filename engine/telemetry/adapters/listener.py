@@ -1,10 +1,10 @@
 """The ingest endpoint: OTLP/HTTP and the Alertmanager webhook on one port.
 
 It listens on loopback unless TLS is configured, and requires a bearer token from a 0600 file. Body
-sizes are limited before and after decompression, and slow or idle clients are disconnected. A full
-intake returns 503 with ``Retry-After``, as the OTLP specification requires, so that the sender
-keeps the data. Requests are parsed one at a time in a worker thread, because the largest take
-seconds.
+sizes are limited before and after decompression, and slow or idle clients are disconnected. If the
+ingest queue is full, it returns 503 with ``Retry-After``, as the OTLP specification requires, so
+that the sender keeps the data. Requests are parsed one at a time in a worker thread, because the
+largest take seconds.
 """
 
 import asyncio
@@ -71,7 +71,7 @@ log = structlog.get_logger()
 
 
 class IngestServer:
-    """HTTP server that parses telemetry requests and adds their records to ``intake``."""
+    """HTTP server that parses telemetry requests and adds their records to the queue ``intake``."""
 
     def __init__(
         self,
@@ -85,11 +85,18 @@ class IngestServer:
         budget: Budget | None = None,
         trusted: tuple[str, Intake] | None = None,
     ) -> None:
-        """Create the server. With the manifest's ``names``, unknown services are reported to senders.
+        """Create the ingest server.
 
-        ``register`` records what is received and dropped. ``copy`` receives each accepted request
-        in its original form. ``budget`` decides which requests are rejected unparsed under
-        overload. ``trusted`` is a second token, with the intake for requests that present it.
+        Args:
+            intake: The queue for parsed records.
+            token: The bearer token that senders must present.
+            listen: The listen address and TLS settings.
+            clock: The source of the current time.
+            names: The monitored services' names. With them, unknown services are reported to senders.
+            register: Records what is received and dropped.
+            copy: Receives each accepted request in its original form.
+            budget: Decides which requests are rejected unparsed under overload.
+            trusted: A second token, with the queue for the requests that present it.
         """
         self.intake = intake
         self.turned_away = 0
@@ -200,7 +207,11 @@ class IngestServer:
         return _success_response(SIGNALS.get(path), batch, json=sent.json)
 
     def _authorize(self, request: web.BaseRequest) -> Intake:
-        """Return the intake for the token that ``request`` presents, or raise ``IngestRejection``."""
+        """Check the request's Host header and bearer token, and return the queue for its records.
+
+        Raises:
+            IngestRejection: The host name or the token is wrong.
+        """
         if not self._listen.answers_to(request.headers.get("Host", "")):
             raise IngestRejection(403, "this host name is not ours; add it to names in [ingest]")
         scheme, _, shown = request.headers.get("Authorization", "").partition(" ")
@@ -252,14 +263,17 @@ class IngestServer:
             raise IngestRejection(503, f"{OVERLOAD_MESSAGE}; send it again later")
 
     def _tell(self, batch: Batch, door: str) -> None:
-        """Record the batch and log why records were rejected, since few senders show the response."""
+        """Count the records received at the URL path ``door``, and log why any were rejected.
+
+        The reason is logged because few senders show the HTTP response.
+        """
         self._sources[door].took(batch, self._clock.unix_ms(), self._names)
         if batch.why and batch.why not in self._reasons and len(self._reasons) < MAX_REASONS:
             self._reasons.add(batch.why)
             log.warning("left_out", door=door, count=batch.rejected, why=batch.why)
 
     def _report_wrong_protocol(self, why: str) -> None:
-        """Show in ``doctor``, and once in the log, that a sender does not use HTTP/1.1."""
+        """Report that a sender does not use HTTP/1.1, in the ``doctor`` command and once in the log."""
         self.turned_away += 1
         for path in SIGNALS:
             self._sources[path].drop(self._clock.unix_ms(), 1, why)
@@ -293,7 +307,10 @@ def _success_response(signal: otlp.OtlpSignal | None, batch: Batch, *, json: boo
 
 
 class _Handler(web.RequestHandler):
-    """An HTTP/1.1 connection that reports a sender's wrong protocol instead of a stack trace."""
+    """An HTTP/1.1 connection handler that explains when a sender uses gRPC or TLS by mistake.
+
+    Without it, aiohttp would log a stack trace.
+    """
 
     def __init__(self, server: web.Server, report: Callable[[str], None]) -> None:
         loop = asyncio.get_running_loop()

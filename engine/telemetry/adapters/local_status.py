@@ -22,7 +22,7 @@ MAX_STATUS_BYTES = 4 << 20
 
 
 class LocalStatus:
-    """Polls the actuator for the services' status once per second and passes it to ``see``."""
+    """Polls the actuator for the services' status every second and passes it to a callback."""
 
     def __init__(
         self,
@@ -32,7 +32,10 @@ class LocalStatus:
         phase_ms: int = 0,
         register: SourceRegister | None = None,
     ) -> None:
-        """Create a poller for ``socket``. ``phase_ms`` staggers the processes within each second."""
+        """Create a poller for the actuator's status ``socket``.
+
+        ``phase_ms`` is this process's offset within each second, so that the agents do not poll at once.
+        """
         every_ms = round(1_000 * POLL_S)
         self._source = (register or SourceRegister()).add("status of processes", every_ms)
         self._socket = socket
@@ -52,7 +55,7 @@ class LocalStatus:
         return (period_ms - (now_ms - self._phase_ms) % period_ms) / 1_000
 
     async def ask(self) -> None:
-        """Poll once."""
+        """Request the services' status from the actuator once, and pass on the result or the failure."""
         try:
             status = await _ask(self._socket)
         except (OSError, TimeoutError) as error:

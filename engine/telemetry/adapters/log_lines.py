@@ -181,7 +181,10 @@ class LogReader:
         return LogRecord(said.at_s, service, severity, body, said.trace_id, stack)
 
     def _with_announced_level(self, said: _ParsedLine) -> _ParsedLine:
-        """Give the level of an empty error line to the next line of the same process."""
+        """Return the line ``said`` with the log level of a preceding error line that had no message.
+
+        Rails logs an exception that way. Both lines must come from the same process.
+        """
         head = self._announced
         if head is None or head.by != said.by or _ONLY_TAGS.fullmatch(said.body):
             return said

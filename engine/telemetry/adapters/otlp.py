@@ -155,7 +155,10 @@ class _Resources:
         self.warning = ""
 
     def read(self, resource: "Resource") -> tuple[str, Step | None]:
-        """Return the service, and for another environment the step that rejects each of its rows."""
+        """Return an OTLP resource's service name, and a function that rejects its records if needed.
+
+        The second value is None unless the resource belongs to an environment that is not monitored.
+        """
         names = self._names
         service = service_of(resource, names)
         if names is None:

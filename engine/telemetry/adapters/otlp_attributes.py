@@ -60,7 +60,7 @@ def environment_labels(resource: "Resource") -> dict[str, str]:
 
 
 class ResourceIdentity:
-    """Checksum of a resource's attributes, computed once for all its scopes."""
+    """Checksum of an OTLP resource's attributes, which tells the senders of a metric apart."""
 
     def __init__(self, resource: "Resource") -> None:
         said = sorted(
@@ -82,7 +82,7 @@ class ResourceIdentity:
 
 
 def source_of(resource: "Resource", scope: str) -> str:
-    """Return the source ID for one resource and scope. See ``ResourceIdentity.source_of``."""
+    """Return a short ID for the sender of a metric: its OTLP resource and instrumentation scope."""
     return ResourceIdentity(resource).source_of(scope)
 
 

@@ -101,7 +101,10 @@ def log_of(service: str, row: "OtlpLog", reader: LogReader, unclear: list[str]) 
 
 
 def _exception_text(fields: Mapping[str, str], body: str) -> str:
-    """Return the exception and its root cause, omitting what ``body`` already contains."""
+    """Return the exception in a log record's ``fields`` and its root cause, as text.
+
+    Text that the log message ``body`` already contains is omitted.
+    """
     new = {key: it for key, it in fields.items() if it not in body and it not in _NON_MESSAGES}
     thrown = exception_in(new)
     stack = fields.get(_STACK, "")[:MAX_LINE_BYTES]
@@ -128,9 +131,10 @@ def _flatten_attributes(
     within: str = "",
     nested: int = MAX_NESTING,
 ) -> dict[str, str]:
-    """Return the first attributes as text by lower-case name, optionally only the ``wanted`` ones.
+    """Return OTLP attributes as a flat dict of strings, keyed by lower-case name.
 
-    Attributes of nested maps are named ``outer.inner``.
+    Only the first ``MAX_SPAN_ATTRIBUTES`` are read, and only the names in ``wanted`` if it is
+    given. Attributes of nested maps are named ``outer.inner``.
     """
     found: dict[str, str] = {}
     for pair in pairs[:MAX_SPAN_ATTRIBUTES]:

@@ -1,8 +1,8 @@
-"""Upper bound on the number of parts in a protobuf OTLP request, before decoding. No I/O.
+"""A cheap estimate of how many nested messages an OTLP protobuf request has. No I/O.
 
-A part (span, point, attribute or value) can be two bytes on the wire but a hundred in memory, so a
-compressed kilobyte could exhaust a machine's memory. Source: Protocol Buffers documentation,
-"Encoding".
+It is an upper bound that is computed before decoding. A part (span, point, attribute or value) can
+be two bytes on the wire but a hundred in memory, so a compressed kilobyte could exhaust a machine's
+memory. Source: Protocol Buffers documentation, "Encoding".
 """
 
 from functools import lru_cache

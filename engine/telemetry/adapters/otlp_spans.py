@@ -101,7 +101,10 @@ def span_of(service: str, row: "OtlpSpan") -> list[Record]:
 # Most spans repeat a few attribute combinations, so the results are cached.
 @lru_cache(maxsize=CACHE_SIZE)
 def _failed(told_by_span: AttributePairs) -> bool | None:
-    """Return whether the status attributes show a failure, or None. A browser's status 0 is ignored."""
+    """Return whether a span's status attributes show a failure, or None if they give no outcome.
+
+    HTTP status 0, which browsers report, is ignored.
+    """
     told = {
         key.replace(".", "_"): value
         for key, value in told_by_span

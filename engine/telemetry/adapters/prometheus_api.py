@@ -114,7 +114,7 @@ def _points(row: _Row, query: Query, names: ServiceNames | None) -> list[MetricP
 
 
 class PrometheusQueries:
-    """Polls one Prometheus server and adds the results to ``intake``."""
+    """Polls one Prometheus server and adds the results to the ingest queue ``intake``."""
 
     def __init__(
         self,
@@ -141,7 +141,7 @@ class PrometheusQueries:
         """For each query, the time up to which results have been received."""
 
     async def run(self) -> None:
-        """Run all queries once per step, until cancelled."""
+        """Run all Prometheus queries once per polling interval, until cancelled."""
         timeout = aiohttp.ClientTimeout(total=TIMEOUT_S)
         async with aiohttp.ClientSession(
             timeout=timeout, headers=headers_of(self._server)
@@ -211,7 +211,7 @@ def requires_tenant(body: bytes) -> bool:
 
 
 async def refusal_reason(response: aiohttp.ClientResponse) -> str:
-    """Return the cause and the fix for a response whose status is in ``REFUSALS``."""
+    """Return the cause and the fix for a 401, 403 or 404 response from Prometheus."""
     if requires_tenant(await response.content.read(MAX_REFUSAL_BYTES)):
         return "it requires a tenant (X-Scope-OrgID). Set tenant in [[prometheus]]"
     return REFUSALS[response.status]

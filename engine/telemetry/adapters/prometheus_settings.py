@@ -48,7 +48,7 @@ class PrometheusConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class ProbeSource(msgspec.Struct, frozen=True):
-    """The data source of the probe: a URL, or a query to a Prometheus server."""
+    """The target of the synthetic probe: a URL to request, or a Prometheus query for the error ratio."""
 
     url: str = ""
     query: str = ""

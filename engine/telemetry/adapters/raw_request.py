@@ -42,7 +42,7 @@ class IngestRejection(Exception):
 
 
 class RawIngestRequest(msgspec.Struct, frozen=True, array_like=True):
-    """An unparsed request to one of the ``PATHS``."""
+    """An OTLP or Alertmanager HTTP request as it was received, before decompression and parsing."""
 
     path: str
     json: bool
@@ -59,7 +59,9 @@ class RawIngestRequest(msgspec.Struct, frozen=True, array_like=True):
 
 
 def read(sent: RawIngestRequest, names: ServiceNames | None) -> Batch:
-    """Parse a request into records. With ``names``, alerts and logs of unknown services are rejected.
+    """Parse the OTLP or Alertmanager request ``sent`` into telemetry records.
+
+    If ``names`` gives the monitored services, alerts and logs of other services are rejected.
 
     Raises:
         IngestRejection: The request is corrupt, too large or invalid.

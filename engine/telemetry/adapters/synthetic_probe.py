@@ -71,7 +71,7 @@ def entry_service(
 
 
 class SyntheticProbe:
-    """Runs the probe and passes cumulative request counts to ``see``."""
+    """Probes the user-facing URL and reports running totals of requests and errors to a callback."""
 
     def __init__(
         self,
@@ -83,9 +83,17 @@ class SyntheticProbe:
         register: SourceRegister,
         before: HealthyOnceUrls | None = None,
     ) -> None:
-        """Create the probe. ``promised`` is the user-facing service and its latency limit in ms.
+        """Create the synthetic probe.
 
-        A target in ``before`` was healthy before this process started, so its failures count immediately.
+        Args:
+            asked: The URL or Prometheus query to probe.
+            promised: The user-facing service, and its latency limit in milliseconds.
+            see: The callback that receives the observations.
+            clock: The source of the current time.
+            phase_ms: The delay before the first request.
+            register: Records whether the probe works.
+            before: The targets that were healthy before this process started. Their failures count
+                immediately.
         """
         self._asked = asked
         self._before = before or HealthyOnceUrls()
@@ -101,7 +109,10 @@ class SyntheticProbe:
         self._is_warned = False
 
     def questions(self) -> list[UrlCheck]:
-        """Return the URL check for the rotation scheduler, or none if the probe is a Prometheus query."""
+        """Return the probe's URL check, for the scheduler that shares the checks among the agents.
+
+        The list is empty if the probe is a Prometheus query.
+        """
         asked = self._asked
         if not asked.url:
             return []
@@ -140,7 +151,7 @@ class SyntheticProbe:
         self._count(REQUESTS_PER_QUERY, bad, 0, self._clock.unix_ms(), "all requests fail")
 
     def _hear(self, heard: tuple[RequestOutcome, ...], said: CheckResponse) -> None:
-        """Count the results of the URL check, oldest first."""
+        """Add the request outcomes in ``heard`` to the probe's request and error counters."""
         now_ms, url = self._clock.unix_ms(), self._asked.url
         # Earlier releases recorded a redirect as a good answer, without requesting its target.
         followed = f"{url} with redirects"
@@ -192,7 +203,7 @@ class SyntheticProbe:
         self._see(LinkObservation(self._told_ms, USERS, self._service, *counted, reason=reason))
 
     async def _failing(self, session: aiohttp.ClientSession) -> int:
-        """Query Prometheus and return how many of ``REQUESTS_PER_QUERY`` requests are failing.
+        """Query Prometheus for the error ratio, and return it as a number of failed requests out of 20.
 
         Raises:
             Malformed: The query fails or does not return one ratio between 0 and 1.

@@ -1,4 +1,4 @@
-"""Inference of the missing side of a call that only one side reports. No I/O.
+"""Identification of the caller or callee of a call that only one of the two reports. No I/O.
 
 A callee that is down, a database or an uninstrumented service reports nothing. It is identified by
 its name, or by an address learned from earlier calls. If a browser or proxy is the caller, the
@@ -74,7 +74,10 @@ class Callees:
     def find(
         self, caller: str, peer: str, names: tuple[str, ...], now_ms: int
     ) -> ServiceName | None:
-        """Return the service that ``caller`` means by an address or names; None if unknown or ambiguous."""
+        """Return the service that ``caller`` called, given its address ``peer`` and other ``names``.
+
+        Return None if the service is unknown or ambiguous.
+        """
         for key in ((caller, peer), ("", peer)) if peer else ():
             known = self._behind.get(key)
             if known is not None and now_ms - known.other_ms >= SHARED_MS:

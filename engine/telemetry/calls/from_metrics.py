@@ -53,7 +53,7 @@ class MetricSampleClock(SourceLiveness):
         """For recent samples, the age of the previous sample when each one arrived."""
 
     def sampled(self, at_ms: int, now_ms: int) -> None:
-        """Record a sample time. All series of a source share the same sample times."""
+        """Record that a sample taken at ``at_ms`` arrived at ``now_ms``, and update the sampling period."""
         if at_ms <= self.newest_ms:
             return
         passed_ms = max(MIN_PERIOD_MS, at_ms - self.newest_ms)
@@ -68,7 +68,7 @@ class MetricSampleClock(SourceLiveness):
         self.until_ms = now_ms + SILENT_PERIODS * self.period_ms
 
     def _follow(self) -> None:
-        """Keep the lag just large enough for the next sample to arrive in time."""
+        """Adjust the delay with which calls are counted, so that the next sample arrives just in time."""
         needed_ms = max(self.reaches)
         slack_ms = min(MAX_SLACK_MS, SLACK_MS + self.period_ms // 10)
         if not needed_ms <= self.lag_ms <= needed_ms + 2 * slack_ms:
@@ -92,7 +92,7 @@ class _Series(NamedTuple):
 
 
 class MetricCalls:
-    """Tracks all request metric series and updates the counters of each link."""
+    """Derives the call counts between each pair of services from their request metrics."""
 
     def __init__(
         self,
@@ -101,7 +101,10 @@ class MetricCalls:
         latency_ms: int,
         link: Callable[[str, ServiceName], LinkCounters],
     ) -> None:
-        """Create the tracker. Calls over ``latency_ms`` are slow; ``link`` returns a link's counters."""
+        """Create the tracker. Calls that take longer than ``latency_ms`` count as slow.
+
+        ``link`` returns the counters for a caller and a callee.
+        """
         self.unknown = 0
         """Number of samples about services that are not in the manifest."""
         self.dropped = 0
@@ -118,7 +121,7 @@ class MetricCalls:
         """The smallest bucket bound at or above the latency limit, by service and metric."""
 
     def take(self, points: Sequence[MetricPoint], now_ms: int) -> None:
-        """Process the points received since the last call."""
+        """Add newly received metric ``points`` to the counts of calls between services."""
         known = [(point, series) for point in points if (series := self._series(point))]
         for point, series in known:
             if self._latency_ms <= series.bound_ms < inf:
@@ -128,7 +131,7 @@ class MetricCalls:
             self._sample(point, series, now_ms)
 
     def _series(self, point: MetricPoint) -> _Series | None:
-        """Return the meaning of a point's series, or None if it does not count calls."""
+        """Return the parsed name and labels of a point's series, or None if it is no request counter."""
         if point.kind is MetricKind.GAUGE:
             return None
         if point.metric not in self._read:
@@ -167,7 +170,10 @@ class MetricCalls:
         track.grow(late, busy_ms, begin_ms, end_ms)
 
     def _source(self, point: MetricPoint, series: _Series, now_ms: int) -> MetricSampleClock | None:
-        """Return the source that sampled ``point``, or None if there are too many sources."""
+        """Return the sampling schedule of the process that reported ``point``, updated with its time.
+
+        Return None if too many such schedules are tracked already.
+        """
         key, at_ms = (point.service, point.source, *series.source), round(point.t * 1_000)
         source = self._sources.get(key)
         if source is None:
@@ -198,7 +204,10 @@ class MetricCalls:
         return point.value if point.source or len(series.source) > 1 else 0.0
 
     def _has_room(self, kept: Sized, now_ms: int) -> bool:
-        """Check whether ``kept`` has room for another entry, after dropping inactive ones if needed."""
+        """Check whether ``kept``, a table of tracked series or senders, has room for another entry.
+
+        If it is full, the inactive entries are dropped first.
+        """
         if len(kept) < MAX_SERIES:
             return True
         over_ms = now_ms - ENDED_MS

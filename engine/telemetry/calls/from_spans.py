@@ -89,7 +89,7 @@ class SpanCalls:
             heapq.heappush(self._ended, (end_ms, self._count, kept))
 
     def due(self, now_ms: int) -> Iterator[TracedCall]:
-        """Yield the calls whose waiting time has passed, including those from late spans."""
+        """Yield the calls between services whose spans have waited long enough for their counterparts."""
         self.lateness.pass_to(now_ms)
         over_ms = now_ms - self.lateness.wait_ms
         while self._ended and self._ended[0][0] <= over_ms:

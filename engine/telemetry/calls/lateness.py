@@ -43,7 +43,7 @@ class SpanWaitTime:
             self._worst_ms = max(self._worst_ms, late_ms)
 
     def pass_to(self, now_ms: int) -> None:
-        """Advance the clock to ``now_ms`` and adjust the waiting time."""
+        """Advance the clock to ``now_ms``, and adapt the wait for late spans to their recent delays."""
         if self._looked_ms is None:
             self._looked_ms = self._now_ms = now_ms
         if now_ms - self._looked_ms >= INTERVAL_MS:

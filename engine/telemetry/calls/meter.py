@@ -1,7 +1,7 @@
-"""Per-link request counters derived from spans and metrics, for fleets without proxies. No I/O.
+"""Request counters for each caller-callee pair, derived from spans and metrics. No I/O.
 
-Detection and diagnosis read each link's counters every second. These counters look the same as a
-proxy's, except that they are delayed by ``lag_ms``.
+They are for fleets without proxies. Detection and diagnosis read each pair's counters every second.
+These counters look the same as a proxy's, except that they are delayed by ``lag_ms``.
 """
 
 from engine.consensus.cluster.fleet_manifest import Manifest
@@ -26,7 +26,10 @@ MAX_WAITING = 200_000
 
 
 class CallMeter:
-    """Counts a fleet's calls. Pass it all spans and points, and read it about four times per second."""
+    """Counts the calls between services from their spans and request metrics.
+
+    Pass it all spans and metric points, and read it about four times per second.
+    """
 
     def __init__(self, manifest: Manifest, names: ServiceNames | None = None) -> None:
         names = names or ServiceNames.of(manifest.service)
@@ -51,14 +54,17 @@ class CallMeter:
         return self._overflowed + self._spans.dropped + self._metrics.dropped
 
     def take(self, record: TraceSpan | MetricPoint) -> None:
-        """Buffer one record until the next reading."""
+        """Buffer one span or metric point until the next call of ``readings``."""
         if len(self._waiting) >= MAX_WAITING:
             self._overflowed += 1
         else:
             self._waiting.append(record)
 
     def readings(self, now_ms: int) -> list[LinkObservation]:
-        """Process the buffered records and, once per second, return the counters of all active links."""
+        """Process the buffered spans and metrics, and return the counters of each caller-callee pair.
+
+        Counters are returned once per second. Other calls within that second return an empty list.
+        """
         waiting, self._waiting = self._waiting, []
         for record in waiting:
             if isinstance(record, TraceSpan):

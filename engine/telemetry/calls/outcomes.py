@@ -92,7 +92,10 @@ KEYS = frozenset(
 
 
 def failed(told: Mapping[str, str]) -> bool | None:
-    """Return whether the call failed, or None if ``told`` contains no outcome."""
+    """Return whether a call failed, from its span attributes or metric labels ``told``.
+
+    Return None if they contain no outcome.
+    """
     if told.get(PROXY_FLAGS) in _CLIENT_DISCONNECT_FLAGS:
         return False
     cause = told.get("error_type", "")
@@ -125,7 +128,10 @@ def failed(told: Mapping[str, str]) -> bool | None:
 
 
 def _has_rpc_failed(status: str, cause: str, *, is_json: bool) -> bool:
-    """Check whether an RPC status is a failure. An unknown status is one if ``cause`` is set."""
+    """Check whether an RPC status is a failure.
+
+    An unknown status counts as a failure only if ``cause``, the reported error type, is not empty.
+    """
     digits = status.removeprefix("-")
     if digits.isascii() and digits.isdigit() and len(digits) < 10 and (is_json or digits != status):
         return int(status) in _JSON_RPC_FAILURES

@@ -1,8 +1,9 @@
 """Smoothing of call counters that are reported in batches. No I/O.
 
-Detection looks at a link's last few seconds, but a source may report a whole minute at once. Each
-batch is therefore spread over the time until the next is expected. The same call may be reported by
-caller and callee, in spans and in metrics; only the most reliable active source is counted.
+Detection looks at the last few seconds of calls between two services, but a source may report a
+whole minute at once. Each batch is therefore spread over the time until the next is expected. The
+same call may be reported by caller and callee, in spans and in metrics; only the most reliable
+active source is counted.
 """
 
 from collections.abc import Sequence
@@ -19,7 +20,7 @@ ROUNDING = 1e-6
 
 
 class SourceLiveness:
-    """The expiry time and the lag of one source of call counts."""
+    """How long a source of call counts stays active without new data, and how late its counts are."""
 
     __slots__ = ("lag_ms", "until_ms")
 
@@ -31,7 +32,10 @@ class SourceLiveness:
 
 
 class SmoothedCounters:
-    """A pair of counters for one link, from one source."""
+    """Two counters, such as calls and errors, whose increases can be spread over time.
+
+    They cover the calls between two services, as one telemetry source reports them.
+    """
 
     __slots__ = ("_done", "_growing", "pulse")
 
@@ -43,18 +47,18 @@ class SmoothedCounters:
         """Pending increments, by the start and end of the interval over which they are spread."""
 
     def add(self, first: float, second: float) -> None:
-        """Increase both counters immediately."""
+        """Add ``first`` and ``second`` to the two counters immediately, without smoothing."""
         self._done[0] += first
         self._done[1] += second
 
     def grow(self, first: float, second: float, begin_ms: int, end_ms: int) -> None:
-        """Increase both counters linearly from ``begin_ms`` to ``end_ms``."""
+        """Add ``first`` and ``second`` to the two counters, spread evenly from ``begin_ms`` to ``end_ms``."""
         growing = self._growing.setdefault((begin_ms, end_ms), [0.0, 0.0])
         growing[0] += first
         growing[1] += second
 
     def at(self, now_ms: int) -> tuple[float, float]:
-        """Return both counters at ``now_ms``, which must not decrease between calls."""
+        """Return the values of the two counters at ``now_ms``, which must not decrease between calls."""
         first, second = 0.0, 0.0
         for (begin_ms, end_ms), (more, others) in list(self._growing.items()):
             if end_ms <= now_ms:
@@ -68,7 +72,10 @@ class SmoothedCounters:
 
 
 class PreferredCounters:
-    """A pair of counters for one link that follows the most reliable active source."""
+    """Two counters, such as calls and errors, taken from the most reliable active telemetry source.
+
+    They cover the calls between two services.
+    """
 
     def __init__(self) -> None:
         self._tracks: dict[Key, SmoothedCounters] = {}
@@ -79,7 +86,10 @@ class PreferredCounters:
         self._last = (0.0, 0.0)
 
     def track(self, key: Key, pulse: SourceLiveness) -> SmoothedCounters:
-        """Return the counters of a source that has just reported, creating them if necessary."""
+        """Return the call counters of the telemetry source ``key``, creating them if necessary.
+
+        ``pulse`` shows how long that source counts as active.
+        """
         track = self._tracks.get(key)
         if track is None:
             track = self._tracks[key] = SmoothedCounters(pulse)
@@ -87,7 +97,10 @@ class PreferredCounters:
         return track
 
     def at(self, now_ms: int) -> tuple[float, float, SourceLiveness] | None:
-        """Return both counters and their source's liveness, or None if no source is active."""
+        """Return the two counter values and the liveness of the telemetry source that they come from.
+
+        Return None if no source is active.
+        """
         speaking = [key for key, track in self._tracks.items() if track.pulse.until_ms >= now_ms]
         if not speaking:
             return None
@@ -102,7 +115,7 @@ class PreferredCounters:
 
 
 class LinkCounters:
-    """All counters of one link, readable in the same form as a proxy's."""
+    """The counts of calls, errors and slow calls, and the total latency, between two services."""
 
     def __init__(self, caller: str, callee: str) -> None:
         self.caller = caller
@@ -119,7 +132,10 @@ class LinkCounters:
         return self.outcomes.chosen is not None and self.outcomes.chosen[0] >= CALLER_METRICS
 
     def reading(self, now_ms: int) -> LinkObservation | None:
-        """Return the counters, or None without an active source, so the link looks stale and not idle."""
+        """Return the current call counts between the two services, or None if no source is active.
+
+        None makes the data look stale. Unchanged counts would look as if there were no traffic.
+        """
         counted = self.outcomes.at(now_ms)
         if counted is None:
             return None
@@ -132,9 +148,10 @@ class LinkCounters:
 
 
 def _next(told: tuple[int, int, int, int], counted: Sequence[float]) -> tuple[int, int, int, int]:
-    """Return integer counters that never decrease and gain no more bad calls than calls.
+    """Round the smoothed call counts ``counted`` to integers that follow on from the previous ``told``.
 
-    Fractions are rounded down, so an error could appear before its request. Such an error is deferred.
+    The counts never decrease, and errors and slow calls grow by no more than requests do. Rounding
+    down could make an error appear before its request, so such an error is deferred.
     """
     requests, errors, late, busy_ms = (floor(value + ROUNDING) for value in counted)
     more = max(0, requests - told[0])

@@ -20,7 +20,10 @@ HEARTBEAT = "heartbeat/engine"
 
 
 def check_agents(sight: DeployCheckContext) -> DeployCheckObservation:
-    """Check the tasks and the heartbeat. Report ``CONTROL_PLANE_ONLY`` if either is unverified."""
+    """Check that the agents' ECS tasks are running and that the engine is alive.
+
+    The verdict is ``CONTROL_PLANE_ONLY`` if there are no ECS services or no heartbeat to check.
+    """
     if "AWS::ECS::Service" not in sight.kinds:
         return DeployCheckObservation("this assembly has no agents", DeployCheckVerdict.NOT_CHECKED)
     services = partial(describe_services, sight.cloud, sight.names.cluster)
@@ -53,7 +56,7 @@ def _pause_message(sight: DeployCheckContext, wanted: dict[str, int]) -> str:
 def _check_tasks(services: Sequence[dict[str, Any]], told: list[str]) -> bool:
     """Check that every ECS service runs its desired number of tasks.
 
-    Return False if there is none.
+    Return False if there are no services, and raise ``DeployCheckFailed`` if tasks are missing.
     """
     missing = [
         f"{service['serviceName']} {service['runningCount']}/{service['desiredCount']}"

@@ -16,7 +16,10 @@ READ_TIMEOUT_S = 6.0
 
 
 def dynamodb_canary(sight: DeployCheckContext) -> DeployCheckObservation:
-    """Put a new key conditionally, check that a second put fails, read the key back and delete it."""
+    """Check DynamoDB by writing a test item, reading it back and deleting it.
+
+    Also check that a second conditional write of the same key is rejected.
+    """
     table = sight.names.state_table
     client = sight.cloud.client("dynamodb")
     key = {"key": {"S": f"canary#{uuid.uuid4()}"}}

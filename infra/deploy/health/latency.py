@@ -26,7 +26,10 @@ CEILING_MS = {"http": 5000.0, "dynamodb": 2000.0}
 def latency_check(
     baseline: Mapping[str, float], keep: Callable[[dict[str, float]], None]
 ) -> Callable[[DeployCheckContext], DeployCheckObservation]:
-    """Return a check that measures latencies, passes them to ``keep`` and compares with ``baseline``."""
+    """Return a health check that compares current latencies with those in ``baseline``.
+
+    The check also passes its measurements to the callback ``keep``.
+    """
 
     def ask(sight: DeployCheckContext) -> DeployCheckObservation:
         measured = measure_latencies(sight)
@@ -37,7 +40,7 @@ def latency_check(
 
 
 def measure_latencies(sight: DeployCheckContext) -> dict[str, float]:
-    """Return the best latency of several attempts for each target, in milliseconds."""
+    """Return the best of several latencies, in milliseconds, for the HTTP API and for DynamoDB."""
     dynamodb = sight.cloud.client("dynamodb")
     table = sight.names.state_table
 

@@ -25,9 +25,9 @@ BUILD_VARIABLE = "IC_BUILD"
 
 
 def registries_of(emulator: Path) -> list[Path]:
-    """Return the directories in which the engine's task registers its instance.
+    """Return the directories in which engines running in the AWS emulator register themselves.
 
-    A task's home directory is its own directory on EFS.
+    They are below the engine task's home directory, which is on the emulated EFS volume.
     """
     place = Path(".local", "state", "incident-commander", "runs")
     return [home / place for home in (emulator / "volumes").glob("*/own/engine")]

@@ -76,7 +76,9 @@ bus = "events"
 
 
 def alarm_figures(told: Callable[[str], None]) -> list[Figure]:
-    """Measure the delay from one alarm to its incident.
+    """Measure the delay from a CloudWatch alarm to the incident that it opens.
+
+    ``told`` receives progress messages.
 
     Raises:
         BenchmarkStepError: The alarm did not lead to an incident.
@@ -178,7 +180,11 @@ def start_service(aws: RunningEmulator) -> None:
 
 
 def make_alarm(aws: RunningEmulator) -> str:
-    """Create an error alarm that notifies one SQS queue per reader. Return the URL prefix."""
+    """Create a CloudWatch error alarm that notifies one SQS queue per consumer, via SNS.
+
+    The consumers are the five agents, the engine and the benchmark itself. Return the common prefix
+    of the queue URLs.
+    """
     sns, sqs = aws.client("sns"), aws.client("sqs")
     topic = sns.create_topic(Name="alarms")["TopicArn"]
     url = ""

@@ -48,7 +48,10 @@ class DeployCycleResult(msgspec.Struct, frozen=True):
 
 
 def run_deploy_cycle(root: Path, told: Callable[[str], None]) -> DeployCycleResult:
-    """Bootstrap, deploy, check, deploy a bad update that is rolled back, check, and destroy.
+    """Run and time a full deployment cycle on the AWS emulator.
+
+    The cycle deploys a good build, deploys a bad update that is rolled back, and destroys the
+    deployment. Health checks run after both deployments. ``told`` receives progress messages.
 
     Raises:
         BenchmarkStepError: A step had an unexpected result.
@@ -152,7 +155,10 @@ def _command(root: Path, code: int, *arguments: str) -> None:
 
 
 def _rollback_s(shelf: DeployRunStore) -> float:
-    """Return the seconds between the two health check suites of the latest deployment."""
+    """Return how many seconds the rollback of the latest deployment took.
+
+    This is the time from the failed health checks to the health checks after the rollback.
+    """
     folder = shelf.newest()
     lines = folder.lines() if folder is not None else []
     checked = [

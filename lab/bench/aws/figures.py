@@ -34,7 +34,10 @@ def _relative_to_reference(
     part: Callable[[Callable[[str], None]], list[Figure]],
     told: Callable[[str], None],
 ) -> Iterator[Figure]:
-    """Yield the results of ``part``, with timings expressed relative to the reference workload."""
+    """Run the benchmark ``part`` and yield its results, with timings adjusted for machine speed.
+
+    Machine speed is measured with a fixed reference workload before and after the benchmark.
+    """
     sitting.reference.run()
     found = part(told)
     sitting.reference.run()

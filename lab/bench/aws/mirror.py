@@ -44,7 +44,10 @@ COPY_TIMEOUT_S = 300.0
 
 
 def mirror_figures(told: Callable[[str], None]) -> list[Figure]:
-    """Measure operations per second, and how many are mirrored exactly once after ten crashes.
+    """Measure how fast and how reliably the ledger is copied to DynamoDB.
+
+    The results are the operations copied per second, and the number of operations that DynamoDB
+    holds exactly once after the copying process was killed ten times.
 
     Raises:
         BenchmarkStepError: Mirroring did not finish.
@@ -110,7 +113,7 @@ def _ledger(path: Path) -> list[LedgerEntry]:
 
 
 def _copy(client: AwsClient, table: str, path: Path) -> tuple[float, float]:
-    """Mirror the missing entries. Return the wall-clock seconds and the CPU seconds used."""
+    """Copy the ledger entries that the DynamoDB table lacks. Return wall-clock and CPU seconds."""
 
     async def whole() -> None:
         ledger = open_ledger(path)
@@ -152,7 +155,10 @@ def _crash(running: RunningEmulator, path: Path, chance: random.Random) -> int:
 def _count_exactly_once(
     client: AwsClient, table: str, entries: list[LedgerEntry], path: Path
 ) -> int:
-    """Count the ``entries`` that the mirror holds exactly once, minus any unexpected entries."""
+    """Count the ledger ``entries`` that the DynamoDB table holds exactly once.
+
+    The number of unexpected entries in the table is subtracted.
+    """
     ledger = open_ledger(path)
     cluster = ledger.genesis.cluster
     ledger.close()

@@ -1,6 +1,7 @@
-"""A ledger mirroring process: ``python -m lab.bench.aws.mirroring_process LEDGER TABLE``.
+"""A process that copies a ledger to DynamoDB, for the crash benchmark.
 
-It prints ``step`` after each step, so that the parent can kill it at a chosen step.
+Usage: ``python -m lab.bench.aws.mirroring_process LEDGER TABLE``. It prints ``step`` after each
+copying step, so that the parent can kill it at a chosen point.
 """
 
 import asyncio

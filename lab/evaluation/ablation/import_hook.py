@@ -1,4 +1,4 @@
-"""An import hook that loads a module with one part removed."""
+"""An import hook that loads a module with one function, table row or condition removed."""
 
 import sys
 from collections.abc import Generator, Sequence
@@ -15,9 +15,10 @@ PROJECT_PACKAGES = ("engine.", "chaos.", "lab.", "tests.")
 
 @contextmanager
 def without(part: AblationPart | None) -> Generator[None]:
-    """Remove ``part`` from modules imported in the block, and unload these modules afterwards.
+    """Within this context, import the project's code with the piece of code ``part`` removed.
 
-    Modules that are already loaded stay unchanged, so the module of ``part`` must not be among them.
+    Project modules that are imported in the context are unloaded afterwards. Modules that are
+    already loaded stay unchanged, so the module that contains ``part`` must not be loaded yet.
     """
     known = frozenset(sys.modules)
     assert part is None or part.module not in known, f"{part.module} is loaded already"
@@ -49,7 +50,10 @@ class _Finder(MetaPathFinder):
     def find_spec(
         self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        """Return the normal spec of the part's module, with a loader that removes the part."""
+        """Return an import spec that loads the module under test with the ablated code removed.
+
+        Return None for all other modules.
+        """
         if fullname != self._part.module:
             return None
         found = PathFinder.find_spec(fullname, path, target)
@@ -65,6 +69,6 @@ class _Loader(SourceFileLoader):
         self._part = part
 
     def get_code(self, fullname: str) -> CodeType:
-        """Compile the modified source. Cached bytecode is ignored because it contains the part."""
+        """Compile the module with the ablated code removed, ignoring any cached bytecode."""
         tree = parts.without(self._part, self.get_data(self.path).decode())
         return compile(tree, self.path, "exec", dont_inherit=True)

@@ -37,7 +37,7 @@ MAX_NAME_CHARS = 60
 
 
 class AblationKind(StrEnum):
-    """The kind of a removable part."""
+    """The kind of code that an ablation test removes: a function, a table row or a condition."""
 
     RULE = "rule"
     ROW = "row"
@@ -72,7 +72,10 @@ class _Removal(NamedTuple):
 
 
 def parts_in(module: str, source: str) -> list[AblationPart]:
-    """Return all removable parts of a module in source order."""
+    """Return the functions, table rows and conditions of a module that ablation can remove.
+
+    They are in source order.
+    """
     return [
         AblationPart(module, place, it.kind, it.name, it.function, _lines(it.node))
         for place, it in enumerate(_removals(module, ast.parse(source)))
@@ -80,7 +83,7 @@ def parts_in(module: str, source: str) -> list[AblationPart]:
 
 
 def without(part: AblationPart, source: str) -> ast.Module:
-    """Return the module's AST with ``part`` removed."""
+    """Parse ``source`` and return its AST with the function, row or condition ``part`` removed."""
     tree = ast.parse(source)
     [*_removals(part.module, tree)][part.place].leave_out()
     return ast.fix_missing_locations(tree)
@@ -107,7 +110,7 @@ def _removals(module: str, tree: ast.Module) -> Iterator[_Removal]:
 
 
 def _within(node: ast.AST, name: str, function: str = "") -> Iterator[_Removal]:
-    """Yield the removable parts of an AST node and its descendants."""
+    """Yield the functions and conditions in an AST node that ablation can remove."""
     if isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant):
         return  # Skip docstrings.
     if isinstance(node, ast.FunctionDef | ast.ClassDef):
@@ -124,7 +127,10 @@ def _within(node: ast.AST, name: str, function: str = "") -> Iterator[_Removal]:
 
 
 def _neutral_result(function: ast.FunctionDef) -> str | None:
-    """Return the neutral return expression for ``function``, or None if it has none."""
+    """Return a Python expression that ``function`` can return to have no effect, or None.
+
+    The expression depends on the return type, such as ``False`` for ``bool`` or ``[]`` for a list.
+    """
     if function.returns is None or function.name.startswith("__"):
         return None
     outer, _, inner = ast.unparse(function.returns).partition("[")
@@ -139,7 +145,10 @@ def _neutral_result(function: ast.FunctionDef) -> str | None:
 
 
 def _rows(value: ast.expr, name: str) -> Iterator[_Removal]:
-    """Yield a removal for each row of a table, including nested rows. A word set is one row."""
+    """Yield one ablation for each entry of a dict, list or tuple literal, including nested ones.
+
+    A literal set of words is removed as a whole.
+    """
     match value:
         case ast.Dict(keys=keys, values=values):
             for key, row in zip(tuple(keys), tuple(values), strict=True):
@@ -168,7 +177,7 @@ def _drop_key(table: ast.Dict, key: ast.expr) -> None:
 
 
 def _regex_alternatives(node: ast.AST, name: str) -> Iterator[_Removal]:
-    """Yield a removal for each alternative of a regular expression literal."""
+    """Yield one ablation for each ``|`` alternative in a regular expression literal."""
     if isinstance(node, ast.Constant) and isinstance(node.value, str):
         for text, rest in alternatives(node.value):
             own = f"{name}: /{text[:MAX_NAME_CHARS]}/"
@@ -176,7 +185,10 @@ def _regex_alternatives(node: ast.AST, name: str) -> Iterator[_Removal]:
 
 
 def _conditions(node: ast.AST, name: str) -> Iterator[_Removal]:
-    """Yield removals that disable an ``if``, drop a filter, or drop an ``and``/``or`` operand."""
+    """Yield one ablation for each condition in an AST node.
+
+    An ablation disables an ``if``, drops a comprehension filter, or drops an operand of ``and`` or ``or``.
+    """
     match node:
         case ast.If(test=test) | ast.IfExp(test=test):
             never = partial(setattr, node, "test", ast.Constant(value=False))

@@ -106,7 +106,11 @@ def _playable(folder: Path) -> Sequence[_LoadedRecording]:
 
 
 def diagnosis_cases(folder: Path) -> Iterator[tuple[str, Right]]:
-    """Yield cases that score the top suspect, the blamed change, and silence without a fault."""
+    """Yield an ablation test case for the diagnosis of each recording in ``folder``.
+
+    A case scores whether the right service and the right change are blamed, and whether nothing is
+    blamed when there is no fault.
+    """
     from lab.evaluation.own_detector import own_diagnosis
 
     def right(case: LabeledRecording, asked: _DiagnosisReached) -> float:
@@ -120,7 +124,10 @@ def diagnosis_cases(folder: Path) -> Iterator[tuple[str, Right]]:
 
 
 def detection_cases(folder: Path) -> Iterator[tuple[str, Right]]:
-    """Yield cases that score timely detection, forecasts and the absence of false alarms."""
+    """Yield an ablation test case for anomaly detection on each recording in ``folder``.
+
+    A case scores timely detection, forecasts and the absence of false alarms.
+    """
     from lab.evaluation.methods import OWN
 
     def right(it: _LoadedRecording) -> float:
@@ -140,7 +147,7 @@ def detection_cases(folder: Path) -> Iterator[tuple[str, Right]]:
 def _mean_score(
     case: LabeledRecording, said: ReportedResult, measures: Sequence[EvaluationMeasure]
 ) -> float:
-    """Return the mean of all ``measures`` that apply to the recording."""
+    """Return the mean score of the result ``said`` over the ``measures`` that apply to ``case``."""
     parts = [part for it in measures if (part := it.part(case, said)) is not None]
     # A zero denominator means no fault and no alarm, which is correct.
     shares = [part.above / part.below if part.below else 1.0 for part in parts]

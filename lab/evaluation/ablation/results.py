@@ -14,7 +14,7 @@ MAX_LINE_BYTES = 64 << 20
 
 
 class AblationResult(msgspec.Struct, frozen=True, tag="part"):
-    """The effect of removing one part."""
+    """The effect on the test cases of removing one function, table row or condition."""
 
     of: str
     """Digest of the rule sources and test cases for which this result is valid."""
@@ -24,12 +24,12 @@ class AblationResult(msgspec.Struct, frozen=True, tag="part"):
 
     @property
     def is_needed(self) -> bool:
-        """Whether any case gets worse or fails to run without the part."""
+        """Whether any test case gets worse or fails to run when this piece of code is removed."""
         return any(it.worse or it.breaks for it in self.changes.values())
 
 
 class AblationBaseline(msgspec.Struct, frozen=True, tag="collection"):
-    """The baseline results of one collection of cases, with no part removed."""
+    """The scores of one collection of test cases on the unchanged code."""
 
     of: str
     name: str
@@ -40,7 +40,9 @@ _DECODER = msgspec.json.Decoder(AblationResult | AblationBaseline)
 
 
 def read_saved_results(path: Path, of: str) -> Iterator[AblationResult | AblationBaseline]:
-    """Yield the saved results for the digest ``of``, skipping truncated lines.
+    """Yield the saved ablation results that were computed for the source code hash ``of``.
+
+    Truncated lines are skipped.
 
     Raises:
         OSError: The file cannot be read.
@@ -66,7 +68,7 @@ def table(found: Iterable[AblationResult]) -> str:
 
 
 def describe_unneeded_parts(found: Iterable[AblationResult]) -> str:
-    """Return a sentence that lists the rows and conditions whose removal makes nothing worse."""
+    """Return a sentence that lists the table rows and conditions that no test case needs."""
     names = [
         f"`{it.part.name}`"
         for it in found
@@ -76,7 +78,10 @@ def describe_unneeded_parts(found: Iterable[AblationResult]) -> str:
 
 
 def _worse(found: AblationResult) -> str:
-    """Format regressions, such as ``3 log lines``. ``all`` means that the cases cannot run."""
+    """Describe how many test cases get worse in each collection, such as ``3 log lines``.
+
+    ``all`` in place of the number means that the collection's cases can no longer run.
+    """
     told = {name: "all" if it.breaks else f"{it.worse:g}" for name, it in found.changes.items()}
     return ", ".join(f"{much} {name}" for name, much in told.items() if much != "0") or "nothing"
 
@@ -86,7 +91,7 @@ def _better(found: AblationResult) -> str:
 
 
 def summary(found: Sequence[AblationResult]) -> str:
-    """Return a summary of how many parts can be removed without making any case worse."""
+    """Summarize how many pieces of code can be removed without making any test case worse."""
     tried = [it for it in found if it.changes]
     idle = [it for it in tried if not it.is_needed]
     lines = sum(it.part.lines for it in idle if it.part.kind is AblationKind.RULE)

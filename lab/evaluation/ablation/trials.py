@@ -1,4 +1,4 @@
-"""An ablation trial: how the scores of test cases change when one part is removed."""
+"""An ablation trial: how test case scores change when one piece of code is removed."""
 
 import sys
 from collections.abc import Callable, Iterable, Mapping
@@ -17,7 +17,7 @@ MAX_ERROR_CHARS = 100
 
 
 class BaselineScores(msgspec.Struct, frozen=True):
-    """The results of one collection of cases with no part removed."""
+    """The scores of one collection of test cases on the unchanged code, and the code each one ran."""
 
     right: Mapping[str, float]
     """The score of each case."""
@@ -27,14 +27,14 @@ class BaselineScores(msgspec.Struct, frozen=True):
     """All modules that were loaded while the collection ran."""
 
     def touched_by(self, part: AblationPart) -> Mapping[str, float]:
-        """Return the baseline scores of the cases that removing ``part`` can affect."""
+        """Return the baseline scores of the test cases that run the piece of code ``part``."""
         if part.function:
             return {it: self.right[it] for it, of in self.called.items() if part.function in of}
         return self.right if part.module in self.loaded else {}
 
 
 class ScoreChange(msgspec.Struct, frozen=True, omit_defaults=True):
-    """The effect of a removed part on one collection, summed over its cases."""
+    """How much the scores of a collection of test cases fall and rise when some code is removed."""
 
     worse: float = 0.0
     better: float = 0.0
@@ -43,7 +43,7 @@ class ScoreChange(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def run_baseline(cases: Cases) -> BaselineScores:
-    """Run all cases with no part removed, and record the functions that each one calls."""
+    """Run all test cases on the unchanged code, and record their scores and the functions called."""
     right: dict[str, float] = {}
     called: dict[str, frozenset[str]] = {}
     codes: set[tuple[str, str]] = set()
@@ -71,10 +71,10 @@ def run_trial(
     *,
     is_quick: bool = False,
 ) -> dict[str, ScoreChange]:
-    """Remove ``part`` and return the change in each collection's scores.
+    """Run test cases with the piece of code ``part`` removed, and return how their scores change.
 
-    Each collection comes with the baseline scores of the cases to run. With ``is_quick``, the trial
-    stops at the first case that gets worse.
+    ``collections`` maps each collection's name to its cases and to the baseline scores of those to
+    run. With ``is_quick``, the trial stops at the first case that gets worse.
     """
     found: dict[str, ScoreChange] = {}
     with without(part):

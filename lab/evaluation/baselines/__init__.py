@@ -1,1 +1,1 @@
-"""Simple implementations of published or obvious methods, for comparison on the same recordings."""
+"""Simple or published detection and diagnosis methods, as baselines to compare ours with."""

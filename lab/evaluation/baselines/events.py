@@ -83,7 +83,10 @@ def constant(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
 
 
 def _blaming(choose: Callable[[History, DiagnosisQuery], str]) -> Diagnose:
-    """Build a method that blames the change from ``choose`` and ranks by robust deviation."""
+    """Build a baseline diagnosis method that blames the change that ``choose`` selects.
+
+    The method ranks services by how far their metrics deviate from the median.
+    """
 
     def diagnose(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
         ref = choose(history, question) if history.changes else None

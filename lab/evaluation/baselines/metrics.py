@@ -98,7 +98,10 @@ def _answer(scores: dict[str, float]) -> DiagnosisAnswer:
 def _anomalous(
     history: History, question: DiagnosisQuery
 ) -> tuple[dict[str, SplitSeries], dict[str, float]]:
-    """Return each service's alerting metric, and the deviation of those that are anomalous."""
+    """Find the services in which the metric that triggered the alert is anomalous.
+
+    Return that metric's samples for every service, and its deviation for the anomalous services only.
+    """
     assert question.page is not None
     stretch = analysis_window(history, question)
     falls = family(question.page.metric).measure is MetricCategory.AVAILABILITY
@@ -121,7 +124,10 @@ def _anomalous(
 
 
 def traversal(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
-    """Rank the deepest anomalous services on anomalous call paths from the alerting service."""
+    """Diagnose by following calls from the alerting service through anomalous services.
+
+    The suspects are the services reached that have no anomalous callee.
+    """
     if question.page is None:
         return robust_floor(history, question)
     _, strange = _anomalous(history, question)
@@ -138,7 +144,11 @@ def traversal(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
 
 
 def ranked_correlation(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
-    """Rank anomalous dependencies by their metric's correlation with the alerting service's."""
+    """Rank the anomalous dependencies of the alerting service as root cause suspects.
+
+    The score is how strongly the alerting metric in a dependency correlates with that in the
+    alerting service.
+    """
     if question.page is None:
         return robust_floor(history, question)
     cuts, strange = _anomalous(history, question)

@@ -49,7 +49,7 @@ class CommandBinding(OrchestratorBinding, frozen=True, forbid_unknown_fields=Tru
 
     @property
     def commands(self) -> dict[str, tuple[str, ...]]:
-        """All commands, by field name."""
+        """The ``status``, ``restart`` and ``roll_back`` commands, by name."""
         return {"status": self.status, "restart": self.restart, "roll_back": self.roll_back}
 
     @property

@@ -21,7 +21,7 @@ class _ContainerBinding(OrchestratorBinding, frozen=True):
 
     @property
     def read_with(self) -> str:
-        """A constant key, because the ``docker`` tool connects to a single daemon."""
+        """The key that groups services into one status query. All Docker containers share one key."""
         return "docker"
 
 

@@ -26,7 +26,7 @@ async def change(binding: Docker | Compose, action: Action, effect: ActionContex
 
     Raises:
         ActionRefusedError: The action was refused and nothing was changed.
-        Unreadable: Docker does not respond.
+        StateUnavailableError: Docker does not respond.
     """
     if isinstance(action, RestartService):
         return await restart(binding, effect)
@@ -40,7 +40,7 @@ async def restart(binding: Docker | Compose, effect: ActionContext) -> str:
 
     Raises:
         ActionRefusedError: The restart was refused and nothing was changed.
-        Unreadable: Docker does not respond.
+        StateUnavailableError: Docker does not respond.
     """
     containers = await containers_of(binding)
     # "docker restart" ignores depends_on: it would start a container in the middle of a migration.

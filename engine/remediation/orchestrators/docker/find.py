@@ -147,7 +147,10 @@ def _sockets(pid: int, table: str) -> list[list[str]]:
 
 
 def _is_local_process(container: dict[str, Any]) -> bool:
-    """Check whether the container's PID belongs to it on this host. Docker may run in a VM."""
+    """Check whether the PID that Docker reports is really the container's process on this host.
+
+    It is not if Docker runs in a VM.
+    """
     pid, name = container.get("State", {}).get("Pid"), str(container.get("Id") or "")
     try:
         return bool(name) and name in Path(f"/proc/{pid}/cgroup").read_text(errors="replace")

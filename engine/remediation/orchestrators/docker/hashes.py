@@ -23,7 +23,7 @@ _GO_JSON_ESCAPES = {"&": b"\\u0026", "<": b"\\u003c", ">": b"\\u003e", "\u2028":
 
 
 def hashes_of(definition: Mapping[str, Any], containers: Mapping[str, str]) -> Iterator[str]:
-    """Yield the hashes that different Compose versions compute for a service.
+    """Yield the config hashes that different Compose versions compute for a service's definition.
 
     ``containers`` maps service names to container IDs.
     """

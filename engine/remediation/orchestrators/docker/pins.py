@@ -22,7 +22,7 @@ ALL_PROFILES = ("--profile", "*")
 
 
 class Pin(msgspec.Struct, frozen=True):
-    """The override file's entry for one service."""
+    """An entry in the Compose override file that pins one service to a specific image."""
 
     image: str
     labels: dict[str, str]
@@ -46,7 +46,10 @@ class ComposeServiceDefinition(msgspec.Struct, frozen=True):
 
     @property
     def is_alone(self) -> str:
-        """The resource that prevents a second container, or an empty string if the service can scale."""
+        """The fixed name, network or port that prevents a second container of this service.
+
+        It is an empty string if the service can be scaled.
+        """
         if self.container_name:
             return f"the name {self.container_name}"
         if self.network_mode == "host" or self.network_mode.startswith(("service:", "container:")):
@@ -61,7 +64,7 @@ class Project(msgspec.Struct, frozen=True):
     services: dict[str, ComposeServiceDefinition] = {}
 
     def needed_by(self, service: str) -> list[str]:
-        """Return ``service`` and all its dependencies, which is what ``up`` may recreate."""
+        """Return ``service`` and all its dependencies, which ``docker compose up`` may recreate."""
         found = [service]
         for name in found:
             needs = self.services.get(name, ComposeServiceDefinition()).depends_on

@@ -115,7 +115,10 @@ class ContainerReader:
         return looks
 
     def _remember(self, seen: Mapping[str, DockerContainer], listed: str, now_ms: int) -> None:
-        """Update the stored state of the containers in ``seen``, and forget removed containers."""
+        """Record which containers in ``seen`` have passed a health check or are suspended.
+
+        Forget the containers that are no longer in ``listed``, the output of ``docker ps``.
+        """
         existing = {line.partition("\t")[0] for line in listed.splitlines()}
         self._passed &= existing
         self._passed |= {it.id for it in seen.values() if it.has_passed_check}

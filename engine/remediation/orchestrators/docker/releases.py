@@ -124,7 +124,7 @@ async def scale(binding: Compose, action: SetParameter, effect: ActionContext) -
 async def _scale(
     compose: Sequence[str], binding: Compose, number: str, effect: ActionContext
 ) -> str:
-    """Scale the service to ``number`` without recreating its running containers."""
+    """Scale the service to ``number`` containers without recreating the running ones."""
     up = ("up", "--detach", "--no-build", "--no-recreate", "--scale", f"{binding.service}={number}")
     return (await tools.run((*compose, *up, binding.service), UP_TIMEOUT_S, effect.begun)).why
 
@@ -138,7 +138,10 @@ class ComposeFiles(NamedTuple):
     """The path of the override file."""
 
     def with_pins(self, pins: Mapping[str, Pin]) -> tuple[str, ...]:
-        """Return the Compose command. If there are ``pins``, write the override file and add it."""
+        """Return the Compose command, with an override file if ``pins`` fixes any service's image.
+
+        The override file is written first.
+        """
         if not pins:
             return self.compose
         self.pins.parent.mkdir(mode=0o700, exist_ok=True)
@@ -159,7 +162,11 @@ async def _refuse_other_changes(
     pins: Mapping[str, Pin],
     containers: Sequence[DockerContainer],
 ) -> None:
-    """Raise ``ActionRefusedError`` if ``up`` would also apply changes that the user has not deployed yet."""
+    """Refuse the action if ``docker compose up`` would also deploy the user's pending edits.
+
+    Raises:
+        ActionRefusedError: The Compose files have undeployed changes or cannot be read.
+    """
     compose = (*files.with_pins(pins), *ALL_PROFILES)
     said = await tools.run((*compose, "config", "--format", "json"), CONFIG_TIMEOUT_S)
     by_hand = f"docker compose -p {binding.project} up -d {binding.service}"

@@ -1,4 +1,4 @@
-"""The health of each container of a service, and the containers that Compose holds back. No I/O."""
+"""Detection of failing containers, and of those that Compose created but has not started. No I/O."""
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
@@ -26,7 +26,10 @@ TOGETHER_MS = 60_000
 
 
 def current(containers: Sequence[DockerContainer], now_ms: int) -> Sequence[DockerContainer]:
-    """Return ``containers`` without those that an aborted deployment left beside started ones."""
+    """Return ``containers`` without the never-started leftovers of an aborted deployment.
+
+    If none of the containers has ever started, return them all.
+    """
     if all(it.is_held_back for it in containers):
         return containers
     return [it for it in containers if not it.is_held_back or _is_recent(it, now_ms)]
@@ -50,8 +53,11 @@ def findings(
 ) -> tuple[OrchestratorFinding, ...]:
     """Return a finding for each failing container of one service.
 
-    ``halted`` maps container IDs to the time since which a signal has suspended their processes.
-    ``passed`` has the IDs of the containers that were seen to pass their health check.
+    Args:
+        containers: The service's containers.
+        ends: How each container last exited, by ID.
+        halted: For each container that a signal has suspended, the time since when, by ID.
+        passed: The IDs of the containers that were seen to pass their health check.
     """
     alive = [it for it in containers if it.alive]
     if not alive:
@@ -107,14 +113,17 @@ def _works(container: DockerContainer, halted: Collection[str]) -> bool:
 
 
 def _has_crashed(container: DockerContainer, end: ContainerExit) -> bool:
-    """Check whether a container has failed and stays down. Restarts count as a crash loop instead."""
+    """Check whether a container has failed and stays down.
+
+    A container that Docker is restarting does not count, because that is reported as a crash loop.
+    """
     state = container.state
     has_failed = bool(state.exit_code or state.error) and not state.restarting
     return not container.alive and has_failed and not was_stopped(container, end)
 
 
 def _awaited(container: DockerContainer) -> str:
-    """Return ``depends on db, migrate``, from Compose's ``db:service_healthy:false,migrate:...``."""
+    """Return a text such as ``depends on db, migrate``, from the container's ``depends_on`` label."""
     label = container.labels.get("com.docker.compose.depends_on", "")
     names = sorted(filter(None, (_plain(it.partition(":")[0]) for it in label.split(","))))
     return f"depends on {', '.join(names)}"[:MAX_NAME] if names else ""

@@ -41,7 +41,10 @@ class HealthResult(msgspec.Struct, frozen=True, rename="pascal"):
 
     @property
     def could_not_run(self) -> bool:
-        """Whether the check's own command is missing, so the result does not reflect the service."""
+        """Whether the health check could not run because its command is missing or not executable.
+
+        Such a result does not reflect the service's health.
+        """
         is_missing = self.exit_code != 0 and (
             "executable file not found" in self.output
             or _NO_SUCH_COMMAND.search(self.output) is not None
@@ -50,7 +53,7 @@ class HealthResult(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class HealthCheck(msgspec.Struct, frozen=True, rename="pascal"):
-    """``DockerContainerState.Health`` of a container that has a health check."""
+    """The ``State.Health`` section in ``docker inspect``, for a container with a health check."""
 
     status: str = ""
     log: list[HealthResult] | None = None
@@ -64,7 +67,7 @@ class HealthCheck(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class DockerContainerState(msgspec.Struct, frozen=True, rename="pascal"):
-    """``DockerContainerState`` of a container."""
+    """The ``State`` section of a container in the output of ``docker inspect``."""
 
     status: str
     running: bool
@@ -96,7 +99,7 @@ class DockerContainerState(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class Config(msgspec.Struct, frozen=True, rename="pascal"):
-    """``Config`` of a container."""
+    """The ``Config`` section of a container in the output of ``docker inspect``."""
 
     image: str = ""
     """The image reference with which the container was created."""
@@ -112,7 +115,7 @@ class RestartPolicy(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class HostConfig(msgspec.Struct, frozen=True, rename="pascal"):
-    """``HostConfig`` of a container."""
+    """The ``HostConfig`` section of a container in the output of ``docker inspect``."""
 
     restart_policy: RestartPolicy = RestartPolicy()
     network_mode: str = ""
@@ -177,7 +180,7 @@ class DockerContainer(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class ContainerExit(msgspec.Struct, frozen=True):
-    """How a container last exited, as far as Docker still has the events."""
+    """How a container last exited, according to the events that Docker still has."""
 
     how: str = ""
     by_hand: bool | None = None
@@ -267,8 +270,9 @@ def state_from_docker(
 ) -> ObservedState:
     """Return the state of the service that consists of ``containers``.
 
-    ``ends`` maps container IDs to their last exits. With ``grows``, the oldest container identifies
-    the process instance, so that scaling does not look like a restart.
+    ``ends`` maps container IDs to their last exits. Set ``grows`` if the service may be scaled. The
+    oldest container then identifies the process instance, so that scaling does not look like a
+    restart.
     """
     hold = ActionHold.DEPLOYMENT if any(it.is_held_back for it in containers) else ActionHold.NONE
     if hold and not any(it.alive for it in containers):

@@ -82,9 +82,10 @@ def count_address_owners(ways: Iterable[Mapping[str, Any]]) -> Counter[str]:
 def service_endpoints(
     fronts: Iterable[Mapping[str, Any]], shared: Mapping[str, int]
 ) -> Iterator[tuple[str, int]]:
-    """Yield the hosts and ports of the Services ``fronts``, in the form of ``Found.leading``.
+    """Yield the (host, port) pairs at which the Kubernetes Services ``fronts`` are reachable.
 
-    ``shared`` is the result of ``count_address_owners`` for all Services.
+    Port 0 means all ports. ``shared`` gives the number of Services at each address, as
+    ``count_address_owners`` returns it.
     """
     for front in fronts:
         ports = (front.get("spec") or {}).get("ports") or ()
@@ -158,7 +159,10 @@ def _by_node(
 def _cluster_internal_addresses(
     service: Mapping[str, Any], pod: Mapping[str, Any], probes: Iterable[_Probe]
 ) -> Iterator[ExposedAddress]:
-    """Yield a Service's internal URLs for ports that look like HTTP. They cannot be tested here."""
+    """Yield a Service's cluster-internal URLs, for the ports that appear to serve HTTP.
+
+    These URLs cannot be tested from outside the cluster.
+    """
     pages = {it.port: it.path for it in probes}
     host = f"{service['metadata']['name']}.{service['metadata'].get('namespace', 'default')}.svc"
     for port in _ports(service):

@@ -15,7 +15,7 @@ _CONTEXT = re.compile(r"([^\s\x00-\x1f\x7f-][^\s\x00-\x1f\x7f]{0,511})?")
 
 
 class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag="kubernetes"):
-    """A workload in a cluster."""
+    """The settings that map a service to a Kubernetes workload."""
 
     uses_host_packages: ClassVar[bool] = False
 
@@ -60,12 +60,15 @@ class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, t
 
     @property
     def is_left_alone(self) -> bool:
-        """Whether the workload is only monitored, because it is a job or has no revisions."""
+        """Whether the workload is never remediated: true for a Job, CronJob or ReplicationController."""
         return self.is_job or self.kind == "ReplicationController"
 
     @property
     def read_with(self) -> tuple[str, ...]:
-        """The namespace. Jobs use a separate query, which needs other permissions."""
+        """The key that groups workloads into one status query: one per cluster and namespace.
+
+        Jobs get a separate key, because their query needs other permissions.
+        """
         return (*self.kubectl, "jobs") if self.is_job else self.kubectl
 
     @property

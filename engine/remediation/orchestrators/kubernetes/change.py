@@ -206,7 +206,10 @@ async def _delete_stuck_pods(binding: Kubernetes, before: Rollout) -> str:
 
 
 def _step_timeout_s(before: Rollout) -> int:
-    """Return how long to wait for a new pod. Without a measured start time, use the pod spec."""
+    """Return how many seconds to wait for a new pod to become ready.
+
+    The timeout is based on how long the existing pods took to start, or else on their probe settings.
+    """
     spec, usual_ms = before.deployment.spec, measured_startup_ms(before.pods)
     needed_ms = step_ms(spec, usual_ms) if usual_ms else configured_startup_ms(spec)
     # A progress deadline above the default means that the pods need the extra time.

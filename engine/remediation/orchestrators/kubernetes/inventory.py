@@ -146,7 +146,10 @@ def _service(
 
 
 def _is_safe_to_scale(workload: Mapping[str, Any], program: str) -> bool:
-    """Check whether adding a pod is safe: the workload has several, is stateless and not GitOps."""
+    """Check whether a workload can safely be scaled up.
+
+    It must already have several replicas, store no data, and not be managed by a GitOps tool.
+    """
     volumes = workload["spec"]["template"]["spec"].get("volumes") or ()
     keeps_data = any("persistentVolumeClaim" in it for it in volumes) or kind_of(program)[1]
     several = workload["spec"].get("replicas", 1) > 1

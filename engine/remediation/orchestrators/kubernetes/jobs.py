@@ -54,7 +54,7 @@ class Job(msgspec.Struct, frozen=True, tag_field="kind", tag="Job"):
     status: JobStatus = JobStatus()
 
     def condition(self, kind: str) -> Condition | None:
-        """Return the condition ``kind`` (``Complete`` or ``VerificationFailed``) if it is true, else None."""
+        """Return the Job's condition ``kind`` (``Complete`` or ``Failed``) if it is true, else None."""
         said = (it for it in self.status.conditions if (it.type, it.status) == (kind, "True"))
         return next(said, None)
 

@@ -13,7 +13,7 @@ def follow(
 ) -> tuple[str, Callable[[int], Sequence[str]]]:
     """Return the name of a workload's log and a function that builds the command to follow it.
 
-    ``speaks`` returns the pod to follow. Without it, ``kubectl`` chooses a pod.
+    The callback ``speaks`` returns the name of the pod to follow. Without it, ``kubectl`` chooses a pod.
     """
     kind, name = binding.kind.lower(), binding.deployment
 

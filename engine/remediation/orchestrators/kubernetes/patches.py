@@ -68,7 +68,10 @@ def manager_for(deployment: Deployment) -> str:
 def objection_to(
     rollout: Rollout, action: Action, binding: Kubernetes, now_ms: int | None = None
 ) -> str:
-    """Return why ``action`` is left to an operator, with the next step, or an empty string."""
+    """Return why ``action`` must not run automatically, and what an operator can do instead.
+
+    Return an empty string if the action may run.
+    """
     rollouts = f"{' '.join(binding.kubectl)} rollout"
     name = binding.workload
     if rollout.deployment.spec.paused:

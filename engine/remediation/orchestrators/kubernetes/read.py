@@ -83,7 +83,7 @@ def source(binding: Kubernetes) -> tuple["WorkloadReader", Sequence[str]]:
 
 
 class WorkloadReader:
-    """Reads the state of all bound workloads of one namespace."""
+    """Reads the state of all monitored workloads of one Kubernetes namespace."""
 
     def __init__(self) -> None:
         self._around: dict[str, str] = {}
@@ -178,10 +178,12 @@ class WorkloadReader:
         return why
 
     def _is_due(self, name: str, now_s: float, *, ail: bool) -> bool:
-        """Check whether an additional query is due: once a minute, or every poll for a new failure.
+        """Check whether it is time to rerun the diagnostic query ``name``, such as events or nodes.
 
-        ConfigMaps may be megabytes, so they are read when a failure begins and then once a minute.
-        Other workloads and webhooks are read only while pods fail, and at most once a minute.
+        ``ail`` is true while any pod is failing. Most queries run once a minute, and on every poll
+        during a new failure. ConfigMaps may be megabytes, so they are read when a failure begins
+        and then once a minute. Other workloads and webhooks are read only while pods fail, and at
+        most once a minute.
         """
         if name == _OTHERS:
             return (
@@ -193,7 +195,10 @@ class WorkloadReader:
         return now_s - self._asked_s.setdefault(name, now_s) >= CONTEXT_INTERVAL_S
 
     async def _ask_around(self, one: Kubernetes, name: str) -> str:
-        """Run an additional query. Return an empty string if it fails, since it is optional."""
+        """Run the diagnostic ``kubectl get`` query ``name``, such as events, and return its output.
+
+        Return an empty string if it fails, because these queries are optional.
+        """
         asked, *flags = CONTEXT_QUERIES[name]
         kinds = [it for it in asked.split(",") if _without_groups(it).isdisjoint(self._own)]
         try:
@@ -208,7 +213,10 @@ class WorkloadReader:
         return said.output  # If only some kinds are readable, this contains those.
 
     def _say(self, name: str, why: str) -> None:
-        """Log once that ``name`` cannot be read. An empty ``why`` resets that."""
+        """Log once that the cluster data ``name`` cannot be read, with the reason ``why``.
+
+        An empty ``why`` marks the data as readable, so that the next failure is logged again.
+        """
         if why and name not in self._unread:
             mend = "main.py connect --rights"
             log.warning("cluster_unread", what=name, why=why, mend=mend)
@@ -216,7 +224,7 @@ class WorkloadReader:
 
 
 class JobReader(WorkloadReader):
-    """Reads the state of all bound Jobs and CronJobs of one namespace."""
+    """Reads the state of all monitored Jobs and CronJobs of one namespace."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -280,7 +288,10 @@ def _diagnose_output(
     is_whole: bool,
     unheeded: Mapping[str, int],
 ) -> tuple[dict[str, tuple[OrchestratorFinding, ...]], int]:
-    """Return the findings for each service, and the number of objects that were skipped."""
+    """Diagnose a namespace from the ``kubectl`` outputs in ``printed``.
+
+    Return the findings for each service, and the number of Kubernetes objects that were skipped.
+    """
     things = msgspec.structs.replace(
         parse_objects(filter(None, printed)), is_whole=is_whole, unheeded=unheeded
     )
@@ -292,7 +303,10 @@ def _diagnose_output(
 
 
 def _kinds_to_query(bindings: Iterable[Kubernetes]) -> str:
-    """Return the kinds to query for the bound workloads, including their pods and revisions."""
+    """Return the resource types to pass to ``kubectl get`` for the workloads in ``bindings``.
+
+    Their pods and revisions are included.
+    """
     asked = "deployments,replicasets,pods"
     kinds = {it.kind for it in bindings}
     if not kinds.isdisjoint(("StatefulSet", "DaemonSet")):
@@ -306,7 +320,7 @@ def _without_groups(asked: str) -> frozenset[str]:
 
 
 async def _query_workloads(one: Kubernetes, *bindings: Kubernetes) -> str:
-    """Return the ``kubectl get`` output for the bound kinds of workload, with pods and revisions."""
+    """Return the ``kubectl get`` JSON for the monitored workload types, with pods and revisions."""
     argv = (*one.kubectl, "get", _kinds_to_query(bindings or (one,)))
     try:
         said = await tools.run((*argv, "--output=json"), REQUEST_TIMEOUT_S)

@@ -14,7 +14,7 @@ DIGEST_DIGITS = 8
 
 
 def release_of(template: Mapping[str, Any]) -> str:
-    """Return a template's release name: the first image's tag and a digest of the template.
+    """Return a pod template's release name: the first image's tag and a hash of the template.
 
     Changed settings make a new release, but a restart does not. The tag alone is not enough,
     because tags can move: ``latest`` would be rolled back to itself.
@@ -43,7 +43,7 @@ def without_template_hash(template: Mapping[str, Any]) -> Template:
 
 
 def templates_differ(before: Mapping[str, Any], after: Mapping[str, Any]) -> bool:
-    """Check whether two templates differ, even if only by a restart."""
+    """Check whether two pod templates differ. A changed restart annotation counts as a difference."""
     return _plain(before) != _plain(after)
 
 

@@ -1,4 +1,4 @@
-"""RBAC manifests for an account that reads namespaces and changes only bound workloads. No I/O."""
+"""RBAC manifests for an account that reads namespaces and changes only monitored workloads. No I/O."""
 
 import json
 import shlex
@@ -97,14 +97,15 @@ def without_rights(bindings: Iterable[Kubernetes]) -> Iterator[str]:
 
 
 def role(namespace: str, deployments: Iterable[str]) -> str:
-    """Return an account and a Role that reads a namespace and changes only ``deployments``."""
+    """Return the YAML for a service account that reads ``namespace`` and changes only ``deployments``."""
     return _roles({namespace: {"deployment": deployments}}, namespace)
 
 
 def role_for(bindings: Sequence[Kubernetes], home: str = "") -> str:
-    """Return an account and Roles for workloads of any kind, in one or more namespaces.
+    """Return the YAML for a service account and the Roles that it needs for ``bindings``.
 
-    The account is created in ``home``, or else in the namespace of the first binding.
+    The workloads may be of any kind and in several namespaces. The account is created in the
+    namespace ``home``, or else in that of the first binding.
     """
     names: dict[str, dict[str, list[str]]] = {}
     for it in bindings:

@@ -74,7 +74,11 @@ class Rollout(msgspec.Struct, frozen=True):
 
     @property
     def live(self) -> ReplicaSet | None:
-        """The revision that serves traffic. It is the newest only if its pods are up or no others are."""
+        """The revision that serves traffic, or None if there are no revisions.
+
+        During a rollout, this is the latest older revision that has available pods, until the
+        newest revision has all of its own.
+        """
         if not self.sets:
             return None
         *older, newest = self.sets
@@ -168,9 +172,9 @@ def _by_owner(things: Iterable[Owned]) -> Mapping[str, Sequence[Owned]]:
 def find_unobserved_changes(
     found: Mapping[tuple[str, str], Rollout], before: Mapping[str, UnobservedChange], now_ms: int
 ) -> dict[str, UnobservedChange]:
-    """Return the workloads with an unobserved change, by title such as ``Deployment orders``.
+    """Return the workloads whose latest spec change no Kubernetes controller has picked up yet.
 
-    ``before`` is the result of the previous poll.
+    The keys are titles such as ``Deployment orders``. ``before`` is the result of the previous poll.
     """
     now = {}
     for (kind, name), it in found.items():
@@ -186,7 +190,10 @@ def find_unobserved_changes(
 
 
 def state_from_kubernetes(rollout: Rollout, usual_ms: int = 0) -> ObservedState:
-    """Return the state of a workload's service. ``usual_ms`` is its pods' previous start time."""
+    """Return the state of the service that a Kubernetes workload runs.
+
+    ``usual_ms`` is how long its pods last took to start, or 0 if that is unknown.
+    """
     live, wanted = rollout.live, rollout.deployment.spec.replicas
     if live is None:
         phase = (

@@ -53,9 +53,10 @@ def objection_to_scaling(
     binding: Kubernetes,
     autoscalers: tuple[Autoscaler, ...] | None,
 ) -> str:
-    """Return why scaling is left to an operator, with the next step, or an empty string.
+    """Return why the workload must not be scaled automatically, and what an operator can do instead.
 
-    ``autoscalers`` are those of the namespace, or None if they cannot be read.
+    Return an empty string if it may be scaled. ``autoscalers`` are those of the namespace, or None
+    if they cannot be read.
     """
     owner = owner_of(rollout.deployment)
     if owner:

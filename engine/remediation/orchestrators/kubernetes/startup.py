@@ -57,9 +57,10 @@ def measured_startup_ms(pods: Sequence[Pod]) -> int:
 def startup_timeout_ms(spec: Spec, pods: Sequence[Pod], usual_ms: int) -> int:
     """Return how long ``pods`` may take to start, counted from their creation.
 
-    While some pods serve, this is the workload's progress deadline. Otherwise the service is down,
-    so the limit is tighter. Running pods may take only somewhat longer than before, and pods that
-    are not running yet get the default for an unknown start.
+    ``usual_ms`` is how long they took before. If any pod is ready, the limit is the workload's
+    progress deadline. Otherwise the service is down, so the limit is tighter: running pods get a
+    multiple of ``usual_ms``, and pods that are not running yet get at least the default startup
+    timeout.
     """
     most_ms = spec.progress_deadline_seconds * 1_000
     if any(it.serves for it in pods):
@@ -79,7 +80,10 @@ def startup_timeout_ms(spec: Spec, pods: Sequence[Pod], usual_ms: int) -> int:
 
 
 def step_ms(spec: Spec, usual_ms: int) -> int:
-    """Return how long a running pod may take to get ready. ``usual_ms`` is 0 if unknown."""
+    """Return how long a running pod may take to become ready, in milliseconds.
+
+    ``usual_ms`` is how long the workload's pods took before, or 0 if that is unknown.
+    """
     known_ms = max(MIN_START_MS, START_TIME_FACTOR * usual_ms) if usual_ms else UNKNOWN_START_MS
     return max(known_ms, configured_startup_ms(spec))
 

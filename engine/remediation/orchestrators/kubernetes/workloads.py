@@ -115,7 +115,7 @@ NonDeploymentObject = StatefulSet | DaemonSet | ReplicationController | Controll
 
 
 class NormalizedWorkload(NamedTuple):
-    """A workload of another kind, represented as a Deployment with ReplicaSets."""
+    """A StatefulSet, DaemonSet or ReplicationController, represented as a Deployment."""
 
     workload: Deployment
     sets: tuple[ReplicaSet, ...]
@@ -127,7 +127,10 @@ class NormalizedWorkload(NamedTuple):
 def as_rollouts(
     kind: str, counted: Iterable[NonDeploymentObject], pods: Sequence[Pod]
 ) -> Iterator[NormalizedWorkload]:
-    """Yield each workload of ``kind`` in ``counted`` as a Deployment with its revisions and pods."""
+    """Yield each workload of ``kind`` as a Deployment with its revisions and pods.
+
+    ``counted`` holds the listed StatefulSets, DaemonSets, ReplicationControllers and their revisions.
+    """
     things = list(counted)
     if kind == "ReplicationController":
         yield from (
@@ -172,7 +175,7 @@ def _normalize_workload(
 def _normalize_replication_controller(
     it: ReplicationController, pods: Sequence[Pod]
 ) -> NormalizedWorkload:
-    """Convert a ReplicationController, which serves as its own single revision."""
+    """Represent a ReplicationController as a Deployment that has a single revision."""
     own = tuple(one for one in pods if one.metadata.belongs_to(it.metadata.uid))
     spec = Spec(it.spec.replicas, template=it.spec.template)
     status = WorkloadStatus(it.status.observed_generation, sum(one.serves for one in own))

@@ -49,7 +49,10 @@ class Supervisord(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, 
         return shlex.join(("supervisorctl", "-s", f"unix://{self.socket}", "start", self.program))
 
     def line_for(self, action: Action) -> str:
-        """Return a description of ``action``, which is sent over the socket and has no command."""
+        """Return a description of ``action`` for display.
+
+        There is no shell command to show, because the action is sent over supervisord's socket.
+        """
         if isinstance(action, RestartService):
             return f"supervisord restarts {self.program}"
         return "nothing: supervisord knows no releases"

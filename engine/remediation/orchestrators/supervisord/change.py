@@ -28,7 +28,7 @@ async def change(binding: Supervisord, action: Action, effect: ActionContext) ->
 
     Raises:
         ActionRefusedError: The action needs releases, which supervisord does not have.
-        Unreadable: supervisord does not respond.
+        StateUnavailableError: supervisord does not respond.
     """
     if not isinstance(action, RestartService):
         raise ActionRefusedError("supervisord knows no releases")
@@ -40,10 +40,11 @@ async def restart(binding: Supervisord, runs: Sequence[PastInstance] = ()) -> st
     """Stop and start the program. Return the failure reason, or an empty string on success.
 
     It is not an error if either step has already happened. supervisord kills a process that does
-    not stop, but not its children, so leftover processes of ``runs`` are killed before the start.
+    not stop, but not its children. So the children left by ``runs``, the program's earlier
+    processes, are killed before the start.
 
     Raises:
-        Unreadable: supervisord does not respond.
+        StateUnavailableError: supervisord does not respond.
     """
     to_stop_s, to_start_s = await _program_timeouts(binding)
     try:

@@ -33,7 +33,7 @@ class LocalProcess(msgspec.Struct, frozen=True):
 def find_leftovers(
     runs: Iterable[PastInstance], processes: Sequence[LocalProcess]
 ) -> dict[int, list[int]]:
-    """Return the leftover PIDs of the ``runs`` that have ended, by process group. No I/O."""
+    """Return the PIDs of the children that outlived a program's processes ``runs``, by process group."""
     alive = {it.pid for it in processes}
     found = {}
     for run in runs:
@@ -44,7 +44,10 @@ def find_leftovers(
 
 
 def prune_instances(runs: Sequence[PastInstance], most: int) -> list[PastInstance]:
-    """Return at most ``most`` of ``runs``: the newest, and older ones that still have leftovers."""
+    """Trim ``runs``, the history of a program's processes, to at most ``most`` entries.
+
+    Keep the newest entries, and older ones whose child processes are still running.
+    """
     return _prune_instances(runs, most, find_leftovers(runs, _processes({run.pid for run in runs})))
 
 
@@ -56,12 +59,12 @@ def _prune_instances(
 
 
 def has_leftovers(runs: Sequence[PastInstance]) -> bool:
-    """Check whether any of the ``runs`` that have ended has leftover processes."""
+    """Check whether any of a program's exited processes in ``runs`` left child processes running."""
     return bool(find_leftovers(runs, _processes({run.pid for run in runs})))
 
 
 async def end_leftovers(runs: Sequence[PastInstance]) -> str:
-    """Kill the leftover processes of ``runs``.
+    """Kill the child processes that outlived a program's earlier processes ``runs``.
 
     If that is not permitted, return a message with the command that kills them. Otherwise return an
     empty string.

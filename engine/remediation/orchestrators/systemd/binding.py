@@ -38,7 +38,7 @@ class Systemd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag=
 
     @property
     def read_with(self) -> tuple[str, ...]:
-        """The ``systemctl`` command, because all units of one systemd are read together."""
+        """The key that groups units into one status query: one for system units, one for user units."""
         return self.systemctl
 
     @property

@@ -23,7 +23,7 @@ async def change(binding: Systemd, action: Action, effect: ActionContext) -> str
 
     Raises:
         ActionRefusedError: The action was refused and nothing was changed.
-        Unreadable: systemd does not respond.
+        StateUnavailableError: systemd does not respond.
     """
     link = Path(binding.release_link)
     back = None if isinstance(action, RestartService) else _release_target(link, action.to_release)

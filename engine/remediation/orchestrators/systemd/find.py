@@ -21,7 +21,7 @@ def questions(
 
 
 async def _units(*, of_user: bool = False) -> DiscoveryResult:
-    """Discover the units of the system's systemd, or with ``of_user`` those of the user's."""
+    """Discover systemd's system services, or the current user's services if ``of_user`` is set."""
     tool = ("systemctl", "--user") if of_user else ("systemctl",)
     properties = f"--property={','.join(inventory.PROPERTIES)}"
     try:

@@ -27,12 +27,12 @@ __all__ = ["UnitReader", "source"]
 
 
 def source(_binding: Systemd) -> tuple["UnitReader", Sequence[str]]:
-    """Return the reader and no watch command, so units are polled every second."""
+    """Return the reader of unit states and an empty watch command, so units are polled every second."""
     return UnitReader(), ()
 
 
 class UnitReader:
-    """Reads the state of all bound units of one systemd."""
+    """Reads the state of all monitored units of one systemd instance."""
 
     def __init__(self) -> None:
         self._last_exits: dict[str, tuple[str, str]] = {}
@@ -67,7 +67,11 @@ class UnitReader:
         return found
 
     async def _complete(self, binding: Systemd, seen: ObservedState) -> ObservedState:
-        """Add the release from the symlink, and the exit details that systemd forgets at each start."""
+        """Return the unit state ``seen`` with its release and the details of its last exit added.
+
+        The release comes from the symlink. The exit comes from the journal, because systemd resets
+        it at each start.
+        """
         release = _live_release(binding, seen.started_ms) if binding.release_link else ""
         by_hand = seen.on_purpose and not await self._ended_by_itself(binding, seen)
         return replace(

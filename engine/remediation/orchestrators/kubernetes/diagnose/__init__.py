@@ -1,1 +1,1 @@
-"""Diagnosis of Kubernetes faults from objects and events. Start with ``complaints.py``."""
+"""Diagnosis of Kubernetes faults from objects and events. The entry point is ``findings.py``."""

@@ -88,7 +88,7 @@ class AdmissionDiagnoser:
     def _asked(
         self, named: str, service: str, message: str, maker: KubernetesObject
     ) -> ObjectFault:
-        """Return the finding for a failed webhook: a fault in its pods, or else its configuration."""
+        """Return the cause of a failed admission webhook call: the webhook's pods or its configuration."""
         asked = self._cluster.named.get(f"Service {service}")
         behind = self._cluster.found_by(asked) if asked else ()
         ill = next(((it, why) for it in behind if (why := self._pods.why(it))), None)

@@ -34,7 +34,7 @@ class CauseAnalyzer:
     def __init__(
         self, cluster: NamespaceSnapshot, routes: RouteDiagnoser, told: Mapping[str, _Findings]
     ) -> None:
-        """Take the findings of each workload, by title, from ``told``."""
+        """Store ``told``, the findings of each workload under a title such as ``Deployment orders``."""
         self._cluster = cluster
         self._routes = routes
         self._told = told
@@ -127,7 +127,11 @@ class CauseAnalyzer:
                 yield title
 
     def _rights(self, maker: KubernetesObject) -> Iterator[str]:
-        """Yield bindings with a missing role or the wrong account, and roles with list but no watch."""
+        """Yield the RBAC objects that may deny the workload ``maker`` a permission that it needs.
+
+        These are bindings with a missing role or the wrong account, and roles that allow ``list``
+        but not ``watch``.
+        """
         kinds, named = self._cluster.kinds, self._cluster.named
         pods = (maker.pattern, *self._cluster.pods[maker.title])
         account = next(filter(None, (it.spec.service_account_name for it in pods)), "default")
@@ -146,7 +150,10 @@ class CauseAnalyzer:
             yield from (it.title for it in bindings if it.metadata.name == account)
 
     def _left_over(self, maker: KubernetesObject, first: OrchestratorFinding) -> Iterator[str]:
-        """For a new installation, yield leftover volume claims whose data has the old passwords."""
+        """Yield the volume claims that a newly installed workload reuses from an earlier installation.
+
+        Their data may still expect the old passwords, while the Secrets are new.
+        """
         own = self._used[maker.title]
         secrets = {it for it in own if it.startswith("Secret ")}
         own = own.union(*(it for it in self._used.values() if secrets & it))

@@ -88,17 +88,23 @@ class NamespaceSnapshot:
         return [it for it in self.said(title) if self.is_late(it.until_ms)]
 
     def is_late(self, at_ms: int) -> bool:
-        """Check whether ``at_ms`` is recent."""
+        """Check whether the time ``at_ms`` is at most ten minutes before this snapshot."""
         return self.now_ms - at_ms <= RECENT_MS
 
     def lacks(self, title: str) -> bool:
-        """Check whether an object is missing although objects of its kind could be read."""
+        """Check whether the object ``title``, such as ``Secret db``, is known not to exist.
+
+        That is known only if objects of its kind could be listed.
+        """
         kind = title.partition(" ")[0]
         is_read = bool(self.kinds.get(kind)) or (kind == "ConfigMap" and self.things.is_whole)
         return is_read and title not in self.named
 
     def is_there(self, found: ObjectFault, said_ms: int = 0) -> bool:
-        """Check whether an object that was reported missing has been created since ``said_ms``."""
+        """Check whether the object that ``found`` reports as missing exists by now.
+
+        It must have been created after ``said_ms``, the time of the report.
+        """
         it = self.named.get(found.thing)
         is_absent = found.kind is OrchestratorFindingKind.MISSING and not found.detail
         return is_absent and it is not None and it.made_ms > said_ms
@@ -151,7 +157,10 @@ class NamespaceSnapshot:
         return self.ill_nodes.get(node) or next(filter(_UNHEALTHY_NODE_EVENT.search, told), "")
 
     def lacking_on(self, node: str, text: str, maker: str) -> str:
-        """Return a DaemonSet that has no pod on ``node``, preferring one that ``text`` mentions."""
+        """Return a DaemonSet that has pods on other nodes but none on ``node``, or an empty string.
+
+        One that the event message ``text`` mentions is preferred. The workload ``maker`` is excluded.
+        """
         absent = []
         for it in self.kinds["DaemonSet"] if node in self.nodes else ():
             pods = self.pods[it.title] if it.title != maker else ()

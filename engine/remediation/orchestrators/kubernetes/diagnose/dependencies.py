@@ -30,7 +30,10 @@ _SOURCES = {
 
 
 def _sources_of(part: Mapping[str, Any]) -> Iterator[str]:
-    """Yield each object that a volume or variable requires. Optional ones are skipped."""
+    """Yield each Secret, ConfigMap or volume claim that a pod's volume or variable requires.
+
+    Optional references are skipped.
+    """
     for field, (kind, key) in _SOURCES.items():
         told = part.get(field)
         if isinstance(told, dict) and not told.get("optional"):
@@ -77,9 +80,10 @@ def mentioned_config_maps(pod: Pod) -> set[str]:
 
 
 def called_services(pod: Pod) -> dict[str, int]:
-    """Return the possible Service names in a pod's environment and commands, with port or 0.
+    """Return the names of the Services that a pod may call, each with its port (0 if none is given).
 
-    Only names in the pod's own namespace are included.
+    The names come from the pod's environment and commands. Only names in the pod's own namespace
+    are included.
     """
     words = [str(it.get("value") or "") for it in _variables(pod)]
     for it in containers(pod):

@@ -91,7 +91,7 @@ def parse_object_fault(message: str) -> ObjectFault | None:
 
 
 def volume_key_in(message: str) -> str:
-    """Return the key that a volume needs and its Secret or ConfigMap lacks, or an empty string."""
+    """Return the Secret or ConfigMap key that a mount error reports as missing, or an empty string."""
     found = _VOLUME_KEY.search(message[:MAX_CHARACTERS])
     return f"key {found[1]}" if found else ""
 

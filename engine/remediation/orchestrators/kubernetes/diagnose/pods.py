@@ -1,4 +1,4 @@
-"""Diagnosis of one failing pod, from its last exit or the object that Kubernetes names. No I/O."""
+"""Diagnosis of one failing pod, from its container states and its events. No I/O."""
 
 from collections.abc import Iterator, Sequence
 
@@ -131,13 +131,16 @@ class PodDiagnoser:
             yield from self._of_making(pod)
 
     def _hangs(self, pod: Pod) -> str:
-        """Return a note if all of a pod's failed probes timed out, else an empty string."""
+        """Return ``does not answer in time`` if all of a pod's failed probes timed out, else ""."""
         told = [it.text for it in self._about(pod) if it.reason == "Unhealthy"]
         is_silent = told and all(any(one in it for one in _TIMES_OUT) for it in told)
         return "does not answer in time" if is_silent else ""
 
     def _end(self, status: ContainerStatus, *, may_end: bool) -> Terminated | None:
-        """Return a container's unexpected exit. If it is running again, the exit must be recent."""
+        """Return how a container exited unexpectedly, or None if it did not.
+
+        An old exit is ignored if the container is running again. With ``may_end``, exit code 0 is expected.
+        """
         end = status.state.terminated or status.last_state.terminated
         if end is None or (may_end and status.state.terminated and not end.exit_code):
             return None
@@ -169,7 +172,7 @@ class PodDiagnoser:
         return ObjectFault(OrchestratorFindingKind.ENDS, "", code)
 
     def _named(self, texts: Sequence[str], said_ms: int = 0) -> ObjectFault | None:
-        """Return the object that ``texts`` report as missing, if it is still missing."""
+        """Return the Kubernetes object that the messages ``texts`` report as missing, if it still is."""
         found = (it for it in map(parse_object_fault, texts) if it)
         return next((it for it in found if not self._cluster.is_there(it, said_ms)), None)
 
@@ -205,7 +208,10 @@ class PodDiagnoser:
             yield found or _node_finding(pod, ails)
 
     def _holding(self, pod: Pod, claim: str) -> ObjectFault | None:
-        """Return why another node still holds a volume: a terminating pod, or the previous release."""
+        """Return why the volume of ``claim`` is still attached to another node, or None.
+
+        The cause is either a terminating pod or a pod of the previous release.
+        """
         others = [
             it
             for it in self._cluster.things.pods

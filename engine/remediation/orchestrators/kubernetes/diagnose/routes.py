@@ -66,7 +66,10 @@ class RouteDiagnoser:
         return not any(map(self._cluster.works, self._cluster.found_by(service)))
 
     def astray(self, maker: KubernetesObject, well: Sequence[Pod]) -> Iterator[ObjectFault]:
-        """Yield the routing problems of a workload's healthy pods, most certain first."""
+        """Yield why traffic to or from the workload ``maker`` fails, most certain first.
+
+        ``well`` holds the workload's healthy pods.
+        """
         leading = self.leading[maker.title]
         if not leading:
             meant = self._meant_for(maker, well[0])
@@ -119,7 +122,10 @@ class RouteDiagnoser:
         return there, all(self._has(*it) for it in named)
 
     def _has(self, name: str, port: object) -> bool:
-        """Check whether a Service exists and has ``port``. Headless and ExternalName ones have any."""
+        """Check whether the Service ``name`` exists and exposes ``port``.
+
+        A headless or ExternalName Service counts as exposing every port.
+        """
         it = self.services.get(name)
         if it is None:
             return False
@@ -127,14 +133,15 @@ class RouteDiagnoser:
         return is_any or any(port in one.values() for one in it.spec.get("ports") or ())
 
     def cutting_off(self, maker: KubernetesObject, pods: Sequence[Pod]) -> str:
-        """Return the policy that blocks pods from their dependencies or DNS, or an empty string."""
+        """Return the NetworkPolicy that blocks ``pods`` from their dependencies or DNS, or ""."""
         called = [one for name in self.calls[maker.title] for one in self.behind.get(name, ())]
         return self._closing(pods, "Egress", called) if called else ""
 
     def _closing(self, pods: Sequence[Pod], way: str, others: Sequence[KubernetesObject]) -> str:
-        """Return the policy that blocks traffic between ``pods`` and ``others``, or an empty string.
+        """Return the NetworkPolicy that blocks traffic between ``pods`` and the workloads ``others``.
 
-        ``way`` is ``Ingress`` or ``Egress``. A policy that allows no traffic at all also counts.
+        Return an empty string if there is none. ``way`` is ``Ingress`` or ``Egress``. A policy that
+        allows no traffic at all also counts.
         """
         there = self._cluster.kinds["NetworkPolicy"] if pods else ()
         there = [it for it in there if way in (it.spec.get("policyTypes") or ("Ingress",))]

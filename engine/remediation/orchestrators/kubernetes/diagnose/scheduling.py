@@ -1,4 +1,4 @@
-"""Diagnosis of unscheduled pods and unbound volume claims from nodes and claims. No I/O."""
+"""Diagnosis of pods that cannot be scheduled and of unbound PersistentVolumeClaims. No I/O."""
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
@@ -51,7 +51,10 @@ class SchedulingDiagnoser:
         return ObjectFault(OrchestratorFindingKind.NOT_STARTED, "", "no scheduler has looked at it")
 
     def _by_count(self, pod: Pod, text: str) -> ObjectFault | None:
-        """Return the reason that rules out the most nodes, ignoring control-plane nodes."""
+        """Return why a pod cannot be scheduled, from the node counts in the scheduler message ``text``.
+
+        The reason that rules out the most nodes is chosen. Control-plane nodes are ignored.
+        """
         lacks, nodes = count_unschedulable_reasons(text), [*self._cluster.nodes.values()]
         if (
             lacks[UnschedulableReason.CORDON]
@@ -100,7 +103,7 @@ class SchedulingDiagnoser:
         return ObjectFault(OrchestratorFindingKind.NO_NODE_FITS)
 
     def _has_grown(self, maker: str) -> bool:
-        """Check whether the newest release requests more resources than the previous one."""
+        """Check whether the newest ReplicaSet of ``maker`` requests more resources than the one before."""
         sets = [it for it in self._cluster.parts[maker] if it.kind == "ReplicaSet"]
         sets.sort(key=lambda it: it.metadata.revision)
         asked: list[Mapping[str, float]] = [{}, {}, *(total_requests(it.pattern) for it in sets)]
@@ -116,7 +119,10 @@ class SchedulingDiagnoser:
         return bool(nodes) and not own and len(nodes) in (1, len(choosy))
 
     def source(self, pod: Pod, volumes: Sequence[str]) -> str:
-        """Return the object behind one of ``volumes``, preferring claims, or an empty string."""
+        """Return the volume claim, Secret or ConfigMap behind one of a pod's ``volumes``.
+
+        Volume claims are preferred. Return an empty string if there is no such object.
+        """
         own = {str(it.get("name")): volume_source(pod, it) for it in pod.spec.volumes}
         found = [it for it in ((self._holders | own).get(name, "") for name in volumes) if it]
         if not found and not own.keys() & set(volumes):
@@ -124,7 +130,7 @@ class SchedulingDiagnoser:
         return min(found, key=lambda it: not it.startswith(CLAIM), default="")
 
     def claim(self, pod: Pod) -> str:
-        """Return the pod's unbound claim, or else its first claim.
+        """Return the pod's unbound PersistentVolumeClaim, or else its first one.
 
         If the pod lists no volumes, the claims of the namespace are considered.
         """
@@ -134,7 +140,7 @@ class SchedulingDiagnoser:
         return min(claims, key=self.is_bound, default="")
 
     def of_claim(self, claim: str) -> ObjectFault:
-        """Return the finding for a claim without a volume, using its events to name what is missing."""
+        """Return why a PersistentVolumeClaim provides no volume, based on its state and events."""
         if claim and self._cluster.lacks(claim):
             return ObjectFault(OrchestratorFindingKind.MISSING, claim)
         if not claim or self.is_bound(claim):
@@ -144,7 +150,7 @@ class SchedulingDiagnoser:
         return next(absent, ObjectFault(OrchestratorFindingKind.NO_VOLUME, claim, "not bound"))
 
     def is_bound(self, claim: str) -> bool:
-        """Check whether a claim is bound to a volume."""
+        """Check whether a PersistentVolumeClaim is bound to a volume."""
         return claim in self._holders.values()
 
     @cached_property
