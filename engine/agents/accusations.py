@@ -14,32 +14,35 @@ class Accusations:
     """
 
     def __init__(self, replay: Replay) -> None:
-        """Check proofs against the current state of ``replay``."""
+        """Start with no proofs. ``replay`` holds the ledger state that new proofs are checked against."""
         self._replay = replay
         self._found: dict[AgentId, EquivocationProven] = {}
         self._under_way: set[AgentId] = set()
 
     def bring(self, charge: EquivocationProven) -> None:
-        """Add a locally found proof, unless it concerns a key that has been replaced."""
+        """Add a proof of misbehaviour that this agent found, unless the signing key was replaced."""
         if self._counts(charge):
             self._found.setdefault(charge.culprit, charge)
 
     def begin_epoch(self) -> None:
-        """Drop proofs against replaced keys, which do not apply to an agent's successor."""
+        """At the start of an epoch, drop the proofs against agents whose keys have been replaced."""
         self._found = {it.culprit: it for it in self._found.values() if self._counts(it)}
 
     def due(self) -> Sequence[EquivocationProven]:
-        """Return the proofs to submit now, whether found locally or in an earlier epoch's ledger."""
+        """Return the proofs of misbehaviour that this agent should submit to the ledger now.
+
+        They were found by this agent or in the ledger of an earlier epoch.
+        """
         known = {**self._replay.proofs, **self._found}
         settled = self._replay.council.proven | self._under_way
         return [charge for culprit, charge in known.items() if culprit not in settled]
 
     def say(self, charge: EquivocationProven) -> None:
-        """Record that ``charge`` has been submitted."""
+        """Record that the proof ``charge`` has been submitted, so that it is not submitted twice."""
         self._under_way.add(charge.culprit)
 
     def ordered(self, charge: EquivocationProven) -> None:
-        """Record that ``charge`` is in the ledger, where it takes effect for all agents."""
+        """Record that the proof ``charge`` is in the ledger, where it takes effect for all agents."""
         self._under_way.remove(charge.culprit)
         if self._found.get(charge.culprit) == charge:
             del self._found[charge.culprit]

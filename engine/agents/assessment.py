@@ -1,4 +1,4 @@
-"""An agent's assessment of a plan, by common checks and the method of its role. No I/O."""
+"""An agent's vote on a repair plan: checks common to all agents, then those of its role. No I/O."""
 
 from engine.agents import communication, detection, diagnosis, prediction, repair_planning
 from engine.agents.firsthand import is_relayed_only
@@ -20,7 +20,7 @@ def assess_plan(
     window: SlidingWindow,
     now_ms: int,
 ) -> PlanJudgement:
-    """Return the assessment of ``plan`` by an agent with the given role and window."""
+    """Return an agent's vote on a repair plan, based on its role and its recent telemetry."""
     if not has_valid_expiry(plan, council, now_ms):
         return PlanJudgement(AssessmentVerdict.REJECT, 0)
     told = reject_if_operator_needed(window, plan, now_ms)
@@ -45,7 +45,7 @@ def _by_role(
     window: SlidingWindow,
     now_ms: int,
 ) -> PlanJudgement:
-    """Assess the plan with the method of ``role``. The five methods are independent."""
+    """Assess the plan with the checks specific to ``role``. Each of the five roles has its own."""
     if role is AgentRole.DIAGNOSIS:
         among = suspects(incident, council.open_incidents, council.manifest)
         return diagnosis.assess(
@@ -63,7 +63,10 @@ def _by_role(
 def rests_on_relayed(
     plan: RemediationPlan, council: IncidentStateMachine, window: SlidingWindow, now_ms: int
 ) -> bool:
-    """Check whether a plan would run without approval on relayed telemetry alone."""
+    """Check whether a plan would run without approval although its evidence is second-hand.
+
+    Evidence is second-hand if this agent has it only from the relay that copies telemetry to all agents.
+    """
     if council.mode(plan) is not Policy.AUTO:
         return False
     return is_relayed_only(window, plan.reached, now_ms)

@@ -34,7 +34,10 @@ KNOWN_AFTER_MS = 10_000
 def due(
     council: IncidentStateMachine, window: SlidingWindow, agent: AgentId, now_ms: int
 ) -> Iterator[Operation]:
-    """Yield the operations that are due now. The caller removes duplicates."""
+    """Yield the reports of new services, service changes and expirations to submit now.
+
+    The caller removes duplicates.
+    """
     if council.law.fold == 1:
         return
     for timed in active_timed_commands(council):

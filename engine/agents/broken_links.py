@@ -81,7 +81,7 @@ def _is_degraded(counts: Counts) -> bool:
 def _is_healthy(
     window: SlidingWindow, service: ServiceName, now_ms: int, *, is_asked: bool
 ) -> bool:
-    """Check whether all replicas are up, nothing is blocked, and health checks pass in time."""
+    """Check whether a service's replicas are all up, nothing blocks it, and its health checks pass."""
     status = window.status(service)
     if status is None or not status.alive or not window.knows_status(service, now_ms):
         return False
@@ -98,7 +98,10 @@ def _is_healthy(
 def _unanswered_callers(
     window: SlidingWindow, store: ServiceName, callers: Sequence[ServiceName], now_ms: int
 ) -> tuple[ServiceName, ...]:
-    """Return the callers whose new connections to ``store`` get no response while others do."""
+    """Return the callers whose new connections get no response from the datastore ``store``.
+
+    Return none unless the datastore responds to some other caller.
+    """
     counts = {it: _recent_counts(window, it, store, now_ms) for it in callers}
     if not any(it.answered_bytes for it in counts.values()):
         return ()
@@ -113,7 +116,7 @@ def _unanswered_callers(
 def _worked_normally(
     window: SlidingWindow, service: ServiceName, callers: Sequence[ServiceName], now_ms: int
 ) -> bool:
-    """Check whether a service's own metrics were normal while its ``callers`` were affected."""
+    """Check whether a service's own metrics were normal while ``callers`` saw failed or slow calls."""
     said = window.said(service)
     if said is None or now_ms - said.at_ms > 2 * SCRAPE_SPAN_MS:
         return False
@@ -168,13 +171,13 @@ def _missing_callee(window: SlidingWindow, caller: ServiceName, now_ms: int) -> 
 
 
 def _per_second_before(series: LinkSeries, now_ms: int) -> float:
-    """Return the baseline calls per second, or the recent rate if there is no baseline yet."""
+    """Return the usual calls per second on a link: its baseline, or else its rate a few seconds ago."""
     earlier = series.counts(now_ms - EARLIER_MS, now_ms - 2 * RECENT_MS)
     return series.habit.per_second or 1_000 * earlier.attempts / max(1_000, earlier.span_ms)
 
 
 def _has_other_cause(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Check whether a change, its log or one of its datastores explains why ``service`` fails."""
+    """Check whether a recent release, a logged error or a datastore explains why ``service`` fails."""
     if window.changed_ms(service, now_ms - RECENT_CHANGE_MS) is not None:
         return True
     if any(it.level in ERROR_LEVELS for it in window.logs(service, now_ms - RECENT_MS, now_ms)):

@@ -1,4 +1,4 @@
-"""What the reason of a failed probe or health check means for the diagnosis and for a repair. No I/O."""
+"""Interpretation of why a probe or health check failed, such as whether a restart helps. No I/O."""
 
 from collections.abc import Iterable
 
@@ -17,10 +17,10 @@ from engine.telemetry.sliding_window import SlidingWindow
 
 
 def own_failure(window: SlidingWindow, service: str, now_ms: int) -> CheckFailure | None:
-    """Return the failed check that concerns ``service`` itself, if there is one.
+    """Return the failed health check or probe that points to ``service`` itself, or None.
 
-    A failed probe concerns the service at the entrance only when TLS fails: any other failure may come from
-    a service behind it.
+    A failed probe of the user-facing URL counts only if TLS failed. Any other probe failure may
+    come from a service further down the call path.
     """
     if window.dead_for(service, now_ms)[0]:
         return None  # Every check of a stopped service fails, so the reason is not informative.
@@ -52,7 +52,10 @@ def needs_operator(window: SlidingWindow, service: ServiceName, now_ms: int) -> 
 def with_reason(
     evidence: Iterable[HypothesisEvidence], window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> list[HypothesisEvidence]:
-    """Return ``evidence`` with the reason of the failed check attached to the liveness of ``service``."""
+    """Return ``evidence`` with the reason why the check of ``service`` failed added as text.
+
+    The text goes into the evidence item about the liveness of ``service``.
+    """
     failure = own_failure(window, service, now_ms)
     liveness = SignalId(service, SignalKind.LIVENESS)
     return [

@@ -38,7 +38,7 @@ def has_quit_unmissed(window: SlidingWindow, service: ServiceName, now_ms: int) 
 
 
 def is_missed(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Check whether this agent sees ``service`` or one of its possible callers failing."""
+    """Check whether a stopped service is needed: it or a possible caller shows failures."""
     everybody = () if window.manifest.call else (it.name for it in window.manifest.service)
     needing = {service, *window.manifest.callers_of(service), *everybody}
     if any(logs_errors_without(window, it, service, now_ms) for it in needing):
@@ -73,7 +73,8 @@ def misses_stopped(
 ) -> bool:
     """Check whether ``caller`` logs errors because a dependency has been stopped for too long.
 
-    With ``recently``, a stop counts only if the window may still have log lines from before it.
+    If ``recently`` is true, a stop counts only if it is recent enough for the agent to still have
+    log lines from before it.
     """
     return any(
         (view := window.life(it.callee)) is not None

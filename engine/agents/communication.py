@@ -89,7 +89,10 @@ def _is_coherent(plan: RemediationPlan, manifest: Manifest) -> bool:
 
 
 def _change_happened(plan: RemediationPlan, window: SlidingWindow) -> bool:
-    """Check whether the status confirms the change that the plan refers to, if there is one."""
+    """Check whether the release or settings change that the plan blames really took place.
+
+    The orchestrator's status is the reference. Return True if the plan blames no change.
+    """
     for action in plan.actions:
         if isinstance(action, SetParameter) and action.knob is RuntimeParameterKind.SETTINGS:
             dial = find_parameter(window, action.service, RuntimeParameterKind.SETTINGS)
@@ -111,7 +114,10 @@ def _change_happened(plan: RemediationPlan, window: SlidingWindow) -> bool:
 
 
 def _quotes_unknown_template(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> bool:
-    """Check whether the evidence quotes a template that is not in a log that this agent follows."""
+    """Check whether the plan's evidence quotes a log template that this agent has never seen.
+
+    Only the logs that this agent follows are considered.
+    """
     for evidence in plan.hypothesis.evidence:
         service = evidence.signal.service
         if evidence.signal.kind is SignalKind.EVENTS:
@@ -129,7 +135,7 @@ def _quotes_unknown_template(plan: RemediationPlan, window: SlidingWindow, now_m
 def _assess_by_logs(
     window: SlidingWindow, manifest: Manifest, plan: RemediationPlan, now_ms: int
 ) -> PlanJudgement:
-    """Return the verdict from the logs: reject, accept, or abstain if they show nothing."""
+    """Vote on a plan by comparing it with the logs. Abstain if the logs show nothing."""
     suspect, kind = plan.hypothesis.service, plan.hypothesis.kind
     lately = window.logs(suspect, now_ms - SILENCE_MS, now_ms)
     # If only one of several replicas is unresponsive, the others keep logging.
@@ -190,9 +196,10 @@ def _is_down(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
 def _suspicious_callee(
     window: SlidingWindow, manifest: Manifest, suspect: ServiceName, now_ms: int
 ) -> ServiceName | None:
-    """Return a service that the suspect calls and whose log has also changed, or None.
+    """Return a dependency of the suspect whose log suggests that it is the real cause, or None.
 
-    Its log has changed if it has many new errors, or has gone silent while the suspect still logs.
+    That is the case if the dependency logs many new errors, or has stopped logging while the
+    suspect still logs.
     """
     talks = (
         sum(it.count for it in window.logs(suspect, now_ms - SILENCE_MS, now_ms))

@@ -29,9 +29,10 @@ _SYMPTOM_ONLY_KINDS = (FaultKind.ERRORS, FaultKind.SLOW, FaultKind.UNREACHABLE)
 def is_conclusive(
     suspected: Sequence[Hypothesis], window: SlidingWindow, since: Now, now: Now
 ) -> bool:
-    """Check whether to report a cause now for an incident whose current phase began at ``since``.
+    """Check whether the diagnosis is certain enough to report now, without more telemetry.
 
-    ``suspected`` is sorted with the most probable hypothesis first.
+    ``suspected`` holds the hypotheses, most probable first. The required probability falls with the
+    time elapsed after ``since``, the start of the incident's current phase.
     """
     waited_ms = now.monotonic_ms - since.monotonic_ms
     wanted = min(wanted for since_ms, wanted in CONCLUSIVE_PERMILLE if waited_ms >= since_ms)
@@ -44,7 +45,7 @@ def is_conclusive(
 
 
 def _required_wait_ms(best: Hypothesis, window: SlidingWindow, since: Now, now: Now) -> int:
-    """Return how long to wait for telemetry that may explain why requests are affected."""
+    """Return how long to wait for more telemetry before reporting the hypothesis ``best``."""
     if best.kind is FaultKind.HANG:
         return METRICS_WAIT_MS if may_be_only_slow(window, best.service, now.unix_ms) else 0
     if best.kind not in _SYMPTOM_ONLY_KINDS:
@@ -56,9 +57,9 @@ def _required_wait_ms(best: Hypothesis, window: SlidingWindow, since: Now, now: 
 def is_restart_premature(
     plan: RemediationPlan, window: SlidingWindow, opened_ms: int, now_ms: int
 ) -> bool:
-    """Check whether it is too early to rule out a fault in the network path to the service.
+    """Check whether a restart should wait, because the fault may still turn out to be in the network.
 
-    The service's own metrics show the difference, and each agent scrapes them at a different time.
+    The service's own metrics tell the two cases apart, and each agent scrapes them at a different time.
     """
     return (
         plan.hypothesis.kind in _SYMPTOM_ONLY_KINDS
@@ -69,6 +70,9 @@ def is_restart_premature(
 
 
 def _has_fresh_metrics(window: SlidingWindow, suspected: Hypothesis, since_ms: int) -> bool:
-    """Check whether the suspect has reported its own metrics since ``since_ms``, or has none."""
+    """Check whether the suspected service's metrics were scraped since ``since_ms``.
+
+    Also return True if the service exposes no metrics.
+    """
     said = window.said(suspected.service)
     return said is None or said.at_ms >= since_ms

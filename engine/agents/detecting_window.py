@@ -1,4 +1,4 @@
-"""Construction of an agent's telemetry window with a detector attached. No I/O."""
+"""Creation of an agent's sliding window of recent telemetry, with its anomaly detector. No I/O."""
 
 from engine.analysis.detection.live_detector import LiveDetector
 from engine.consensus.cluster.fleet_manifest import Manifest
@@ -6,7 +6,10 @@ from engine.telemetry.sliding_window import SlidingWindow
 
 
 def create_window(manifest: Manifest, *, awaits_all: bool = True) -> SlidingWindow:
-    """Return an empty window. See ``SlidingWindow`` for ``awaits_all``."""
+    """Return an empty sliding window of telemetry, with an anomaly detector attached.
+
+    ``awaits_all`` is true if telemetry is expected from every service, as in the demo.
+    """
     calls = [(call.caller, call.callee) for call in manifest.call]
     watch = LiveDetector([spec.name for spec in manifest.service], calls)
     window = SlidingWindow(manifest, awaits_all=awaits_all, watch=watch)

@@ -83,10 +83,10 @@ _GUARDS = {
 def anomalies(
     window: SlidingWindow, manifest: Manifest, now_ms: int, over_ms: int = 0
 ) -> tuple[Anomaly, ...]:
-    """Return the current anomalies, most likely first.
+    """Return the anomalies in the agent's recent telemetry, most likely first.
 
-    While the window has too little data, only alerts count. Calls and log lines up to ``over_ms``
-    belong to a closed incident and are ignored.
+    While there is too little telemetry, only external alerts count. Calls and log lines up to the
+    time ``over_ms`` belong to a closed incident and are ignored.
     """
     found = fast_anomalies(window, manifest, now_ms, over_ms)
     if _has_enough_data(window, now_ms):
@@ -107,7 +107,7 @@ def anomalies(
 def fast_anomalies(
     window: SlidingWindow, manifest: Manifest, now_ms: int, over_ms: int = 0
 ) -> list[Anomaly]:
-    """Return the anomalies that are detected within seconds, and the forecast ones."""
+    """Return the anomalies that show within seconds, and those from resource forecasts."""
     found = _alert_anomalies(window, manifest)
     if _has_enough_data(window, now_ms):
         calm = suppressed_until_ms(window, manifest, now_ms)
@@ -130,9 +130,10 @@ def fast_anomalies(
 def incident_subject(
     found: Sequence[Anomaly], manifest: Manifest, taken: Collection[str] = ()
 ) -> str | None:
-    """Return the subject for a new incident: the affected SLO, else a service, else None.
+    """Return what a new incident should be about: the affected SLO, else a failing service.
 
-    Subjects in ``taken`` already have an incident.
+    Return None if no anomaly in ``found`` is likely enough. The SLOs and services in ``taken`` are
+    skipped, because they already have an incident.
     """
     loud = [anomaly for anomaly in found if anomaly.likelihood_permille >= ALARM_PERMILLE]
     if not loud:
@@ -149,9 +150,9 @@ def incident_subject(
 def assess(
     window: SlidingWindow, manifest: Manifest, plan: RemediationPlan, now_ms: int
 ) -> PlanJudgement:
-    """Assess whether calls and health checks show an anomaly in the plan's target itself.
+    """Vote on a plan by whether the service that it would change shows an anomaly itself.
 
-    Affected callers only show that some dependency is failing, not which one.
+    Failures in its callers only show that some dependency is failing, not which one.
     """
     if not _has_enough_data(window, now_ms):
         return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
@@ -216,10 +217,11 @@ def _link_anomalies(
 def _probe_anomalies(
     window: SlidingWindow, manifest: Manifest, now_ms: int, over_ms: int, calm: Mapping[str, int]
 ) -> list[Anomaly]:
-    """Return anomalies for the probes that failed after the suppression times in ``calm``.
+    """Return anomalies for failed probes of user-facing URLs, ignoring suppressed failures.
 
-    If a start or stop is overdue, one such failure makes the earlier failures count too, because
-    the outage began with them.
+    ``calm`` maps each service to the time until which its failures are suppressed. If a service has
+    been starting or stopped for too long, one later failure makes the suppressed ones count too,
+    because the outage began with them.
     """
     found = user_probe_anomalies(window, now_ms, over_ms, calm)
     overdue = {
@@ -317,7 +319,7 @@ def _liveness_anomalies(
 
 
 def _alert_anomalies(window: SlidingWindow, manifest: Manifest) -> list[Anomaly]:
-    """Return an anomaly for each service with a firing external alert, which is trusted as is."""
+    """Return an anomaly for each service with a firing external alert. Alerts are not verified."""
     return [
         Anomaly(SignalId(spec.name, SignalKind.ALERT), 0, 1_000, len(firing), ALERT_PERMILLE)
         for spec in manifest.service
@@ -362,7 +364,7 @@ def _finding_anomalies(
 
 
 def _may_follow_manual_change(said: OrchestratorFinding, calm_ms: int, now_ms: int) -> bool:
-    """Check whether a container may still be marked as failing after a manual restart or deploy."""
+    """Check whether Docker's finding ``said`` may be left over from a manual restart or deployment."""
     is_docker_symptom = said.meaning.is_symptom and said.meaning.incident_after_ms is not None
     return is_docker_symptom and now_ms - calm_ms < HEALTH_CHECK_MS
 
@@ -370,7 +372,7 @@ def _may_follow_manual_change(said: OrchestratorFinding, calm_ms: int, now_ms: i
 def _failed_checks_since(
     window: SlidingWindow, service: ServiceName, now_ms: int, calm_ms: int
 ) -> int:
-    """Count the consecutive failed health checks since ``calm_ms``.
+    """Count the consecutive failed health checks of ``service`` since the time ``calm_ms``.
 
     Return 0 for a service that was stopped on purpose.
     """
@@ -396,14 +398,14 @@ def _failed_check_streak(window: SlidingWindow, service: ServiceName, now_ms: in
 
 
 def _has_enough_data(window: SlidingWindow, now_ms: int) -> bool:
-    """Check whether the window is fresh and past its warm-up time."""
+    """Check whether the agent's telemetry is up to date and covers at least the warm-up time."""
     return not window.is_stale(now_ms) and window.watched_ms(now_ms) >= WARM_UP_MS
 
 
 def _healthy_link_evidence(
     window: SlidingWindow, manifest: Manifest
 ) -> tuple[HypothesisEvidence, ...]:
-    """Return the user-facing links as evidence that nothing is wrong."""
+    """Return evidence against a plan: one "no errors" item for each call path from users."""
     return tuple(
         HypothesisEvidence(SignalId(callee, SignalKind.ERRORS, caller), -3_000)
         for (caller, callee) in window.links

@@ -90,14 +90,17 @@ _SIGNALS = {
 
 
 class Diagnosis(msgspec.Struct, frozen=True):
-    """Hypotheses, best first (none if inconclusive), and the suspects that were ruled out."""
+    """The result of a root-cause analysis: the hypotheses and the services that were ruled out.
+
+    The most probable hypothesis comes first. There are none if the analysis is inconclusive.
+    """
 
     hypotheses: tuple[Hypothesis, ...] = ()
     ruled_out: tuple[Hypothesis, ...] = ()
 
 
 class _DiagnosisInput(msgspec.Struct, frozen=True):
-    """Everything that is known about the services."""
+    """The input of a root-cause analysis: symptoms, facts about each service and the call graph."""
 
     troubles: Mapping[str, CallSymptoms]
     facts: Mapping[str, ServiceFacts]
@@ -131,7 +134,10 @@ class _DiagnosisInput(msgspec.Struct, frozen=True):
 def _apply_strongest_reason(
     trouble: CallSymptoms, reasons: Sequence[CauseEvidence]
 ) -> CallSymptoms:
-    """Take the symptom from the strongest reason if the service's call counts look normal."""
+    """Return a service's symptoms ``trouble``, filled in from other evidence if its calls look normal.
+
+    The strongest evidence of failures or latency in ``reasons`` is used.
+    """
     suffers = [
         it
         for it in reasons
@@ -202,7 +208,7 @@ def rank(
 
 
 def _restrict_ranking(ranking: Ranking, among: Collection[str]) -> Ranking:
-    """Return the ranking renormalized to the services in ``among``."""
+    """Return the ranking of suspects limited to the services in ``among``, with probabilities rescaled."""
     kept = [suspect for suspect in ranking.suspects if suspect.service in among]
     left = ranking.nothing + sum(suspect.probability for suspect in kept)
     if not kept or left <= 0:
@@ -221,7 +227,7 @@ def assess(
     among: Collection[ServiceName] | None = None,
     replaced: Collection[ServiceName] = (),
 ) -> PlanJudgement:
-    """Assess whether this agent's own ranking supports the plan's target and remedy."""
+    """Vote on a plan by whether this agent's own diagnosis supports its target and its action."""
     diagnosis = rank(window, manifest, now_ms, among, replaced)
     if not diagnosis.hypotheses:
         return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
@@ -291,7 +297,10 @@ def _collect_input(
 
 
 def _was_changed(window: SlidingWindow, caller: str, now_ms: int) -> bool:
-    """Check whether ``caller`` changed recently, which would explain an unreachable healthy callee."""
+    """Check whether the release or the settings of ``caller`` changed recently.
+
+    Such a change would explain why it cannot reach a healthy service.
+    """
     name = ServiceName(caller)
     return (
         changed_ms(window, name, now_ms) is not None
@@ -316,7 +325,7 @@ def graph_of(manifest: Manifest) -> DependencyGraph:
 def _with_broken_links(
     graph: DependencyGraph, window: SlidingWindow, now_ms: int
 ) -> DependencyGraph:
-    """Return the graph with the links marked on which calls do not reach a healthy callee."""
+    """Return the call graph, marking each link on which calls do not reach a healthy service."""
     ill = {name: cut_off_callers(window, ServiceName(name), now_ms) for name in graph.reached_by}
     # Callers that reach a datastore are no evidence about the links of those that do not.
     hidden = {
@@ -329,9 +338,10 @@ def _with_broken_links(
 def _without_healthy_store_callers(
     graph: DependencyGraph, facts: Mapping[str, ServiceFacts], seen: Mapping[str, CallSymptoms]
 ) -> DependencyGraph:
-    """Return the graph adjusted so that healthy callers cannot clear a datastore that logs a cause.
+    """Return the call graph without the healthy callers of each datastore that logs a known fault.
 
-    For example, a full disk fails writers but not readers.
+    Healthy callers do not prove that such a datastore works. For example, a full disk fails writers
+    but not readers.
     """
     suffering = frozenset(name for name, trouble in seen.items() if trouble.weight > 0)
     hidden = {
@@ -348,9 +358,9 @@ def _with_unobserved_calls(
     window: SlidingWindow,
     now_ms: int,
 ) -> DependencyGraph:
-    """Return the graph adjusted so that a service that was down can explain its callers' failures.
+    """Return the call graph, adjusted so that a service that was down is blamed for its callers.
 
-    This applies to calls without telemetry, whose failures cannot be traced otherwise.
+    This applies only to calls without telemetry, whose failures cannot be traced otherwise.
     """
     hidden = dict(graph.hidden)
     for call in manifest.call:
@@ -428,7 +438,10 @@ def _evidence(
 
 
 def _broken_link_signal(callee: str, caller: str, window: SlidingWindow) -> SignalId:
-    """Return the signal for a caller that cannot reach a callee although no call is seen to fail."""
+    """Return the ID of the signal to cite when ``caller`` cannot reach ``callee``.
+
+    This is for broken links on which no failed call was counted.
+    """
     name = ServiceName(callee)
     # A datastore's queries are not counted, and a service whose name does not resolve gets no
     # calls.
@@ -439,7 +452,7 @@ def _broken_link_signal(callee: str, caller: str, window: SlidingWindow) -> Sign
 def _reason_as_evidence(
     reason: CauseEvidence, fact: ServiceFacts, window: SlidingWindow
 ) -> HypothesisEvidence:
-    """Convert a reason to evidence, using this window's template for a log line."""
+    """Convert one finding of the root-cause analysis to the evidence type stored in the ledger."""
     weight = round(1_000 * reason.weight)
     service = ServiceName(reason.service)
     if reason.ground is EvidenceKind.LINES:
@@ -453,7 +466,7 @@ def _reason_as_evidence(
 
 
 def _template(reason: CauseEvidence, window: SlidingWindow) -> str:
-    """Return the window's template for the log lines of ``reason``, or an empty string if expired."""
+    """Return the text of the log template that ``reason`` cites, or "" if it is no longer kept."""
     miner = window.history.templates
     for count in window.logs(reason.service, 0, 1 << 62):
         if miner.number_of_typed(count.template) == reason.template:

@@ -76,7 +76,10 @@ def is_client_error(template: str) -> bool:
 
 
 def find_error_spike(window: SlidingWindow, service: ServiceName, now_ms: int) -> LogCount | None:
-    """Return the log line of an error spike in ``service``, whatever the cause, or None."""
+    """Return the exception line that ``service`` has newly begun to log repeatedly, or None.
+
+    The cause may lie in ``service`` or in one of its dependencies.
+    """
     if now_ms - window.logged_ms(service) > LOOK_BACK_MS:
         return None
     lately = [
@@ -136,7 +139,10 @@ def last_new_exception(window: SlidingWindow, service: ServiceName, now_ms: int)
 
 
 def _new_burst_bins(window: SlidingWindow, service: ServiceName, line: LogCount) -> list[int]:
-    """Return the bins of a line's current burst, or none if the line was frequent before it."""
+    """Return the indexes of the time bins in which a log line's current burst occurred.
+
+    Return an empty list if the line was already frequent before the burst.
+    """
     history = window.history
     number = history.templates.number_of_typed(line.template)
     counted = history.logs.get(LogKey(service, number, HIGH_SEVERITY))

@@ -1,4 +1,4 @@
-"""Facts about each service other than its calls, as evidence for a diagnosis. No I/O."""
+"""Collection of each service's state for a diagnosis: downtime, alerts, releases, logs. No I/O."""
 
 from collections.abc import Collection, Mapping
 
@@ -42,10 +42,11 @@ def facts_of(
     replaced: Collection[ServiceName] = (),
     cut_off: Collection[str] | None = None,
 ) -> dict[str, ServiceFacts]:
-    """Return the facts about every service, in manifest order.
+    """Return each service's downtime, health checks, alerts and other diagnostic facts.
 
-    The services in ``replaced`` were restarted by a fix, so their brief downtime is ignored.
-    ``cut_off`` lists the services that their callers cannot reach, and is computed if omitted.
+    The result is in manifest order. The services in ``replaced`` were restarted by a fix, so their
+    brief downtime is ignored. ``cut_off`` lists the services that their callers cannot reach, and
+    is computed if omitted.
     """
     names = [spec.name for spec in manifest.service]
     # Telemetry about callers' failures arrives later than the process status.
@@ -109,10 +110,10 @@ def _fact(
 def _downtime(
     window: SlidingWindow, service: ServiceName, now_ms: int, back_ms: int
 ) -> tuple[int, int]:
-    """Return in how many polls and for how long (ms) a service was down.
+    """Return the number of status polls that found a service down, and its downtime in ms.
 
-    A service that came back by itself within ``back_ms`` still counts, because its callers are
-    still failing and nothing else would explain that. An exit caused by a new release is not a
+    A service that came back by itself within the last ``back_ms`` still counts, because its callers
+    are still failing and nothing else would explain that. An exit caused by a new release is not a
     crash and does not count.
     """
     gone, for_ms = window.dead_for(service, now_ms)
@@ -141,7 +142,11 @@ def _answer_streak(
     now_ms: int,
     calm_ms: int,
 ) -> int:
-    """Return the weighted count of consecutive health checks since ``calm_ms`` with ``answer``."""
+    """Count how many of a service's latest health checks in a row had the result ``answer``.
+
+    On a user's fleet, where checks are rare, each counts ``PROBE_WEIGHT`` times, and those before
+    the time ``calm_ms`` are ignored.
+    """
     run = 0
     if not window.awaits_all:
         for given in window.bad_answers(service, calm_ms, now_ms):

@@ -25,8 +25,8 @@ ERROR_LEVELS = ("error", "critical")
 def has_direct_evidence(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     """Check whether this agent directly observes a problem with ``service``.
 
-    That can be a failed health check, an exit, failed or slow calls in its own queries or on its
-    own port, a new error in a log that it follows, or an alert or level that it fetched.
+    That can be a failed health check, an exit, failed or slow calls in telemetry that it fetched or
+    received directly, a new error in a log that it follows, or an alert or metric that it fetched.
     """
     if not all(window.alive_since(service, now_ms - RECENT_MS, now_ms)):
         return True
@@ -43,14 +43,17 @@ def has_direct_evidence(window: SlidingWindow, service: ServiceName, now_ms: int
 
 
 def is_relayed_only(window: SlidingWindow, services: Collection[ServiceName], now_ms: int) -> bool:
-    """Check whether ``services`` have a problem that this agent knows only from the relay."""
+    """Check whether this agent knows of a problem in ``services`` only from relayed telemetry.
+
+    Relayed telemetry is the copy that all agents receive from one shared relay.
+    """
     found = _anomalies_with_origin(window, now_ms)
     told = any(it.signal.service in services and copied for it, copied in found)
     return told and not any(has_direct_evidence(window, service, now_ms) for service in services)
 
 
 def _anomalies_with_origin(window: SlidingWindow, now_ms: int) -> Iterator[tuple[Anomaly, bool]]:
-    """Yield each anomaly, and whether it is based on relayed telemetry."""
+    """Yield each anomaly, and whether it rests on telemetry from the relay shared by all agents."""
     for anomaly in detection.fast_anomalies(window, window.manifest, now_ms):
         yield anomaly, _is_relayed(window, anomaly, now_ms)
     for anomaly in find_sustained_anomalies(window, window.manifest, now_ms):
@@ -62,7 +65,7 @@ def _anomalies_with_origin(window: SlidingWindow, now_ms: int) -> Iterator[tuple
 
 
 def _is_relayed(window: SlidingWindow, anomaly: Anomaly, now_ms: int) -> bool:
-    """Check whether ``anomaly`` is based on relayed telemetry."""
+    """Check whether ``anomaly`` rests on telemetry from the relay shared by all agents."""
     signal = anomaly.signal
     if signal.kind is SignalKind.ALERT:
         return all(alert.relayed for alert in window.alerts(signal.service))

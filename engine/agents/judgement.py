@@ -15,7 +15,7 @@ from engine.core.types import (
 
 
 class PlanJudgement(msgspec.Struct, frozen=True):
-    """A verdict (accept, reject or abstain) with its score and evidence."""
+    """An agent's vote on a repair plan (accept, reject or abstain), with a score and evidence."""
 
     verdict: AssessmentVerdict
     score_permille: int
@@ -25,7 +25,10 @@ class PlanJudgement(msgspec.Struct, frozen=True):
 def reject_plan(
     plan: RemediationPlan, score_permille: int = 0, service: ServiceName | None = None
 ) -> PlanJudgement:
-    """Return a rejection that cites the plan's claimed signal on its suspect or on ``service``."""
+    """Return a vote against ``plan``, with evidence that the fault it claims was not seen.
+
+    The evidence names ``service``, or by default the service that the plan suspects.
+    """
     signal = SignalId(service or plan.hypothesis.service, claimed_signal(plan))
     return PlanJudgement(
         AssessmentVerdict.REJECT, score_permille, (HypothesisEvidence(signal, -5_000),)
@@ -33,7 +36,7 @@ def reject_plan(
 
 
 def claimed_signal(plan: RemediationPlan) -> SignalKind:
-    """Return the kind of signal in which the fault that ``plan`` addresses would show."""
+    """Return the kind of signal, such as latency, that would show the fault that ``plan`` claims."""
     kind = plan.hypothesis.kind
     if kind is FaultKind.BAD_DEPLOY or any(isinstance(it, RollBack) for it in plan.actions):
         return SignalKind.RELEASE

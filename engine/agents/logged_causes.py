@@ -80,7 +80,11 @@ def _cause_line_within(
 
 
 def _is_store(window: SlidingWindow, service: ServiceName) -> bool:
-    """Check whether a service is a datastore, by its kind or, if it calls nothing, its name."""
+    """Check whether a service is a datastore.
+
+    The service's kind decides. An HTTP service that calls nothing also counts if its name suggests
+    a datastore.
+    """
     spec = window.manifest.spec(service)
     if spec is None or spec.kind != "http":
         return spec is not None
@@ -90,9 +94,9 @@ def _is_store(window: SlidingWindow, service: ServiceName) -> bool:
 
 
 def _refuses_a_caller(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Check whether a datastore's access-denied lines point to a caller, not to the datastore.
+    """Check whether the "access denied" lines in a datastore's log should not be blamed on it.
 
-    That is so if a caller logs the same denial, or if the datastore is down, which a denial cannot cause.
+    That is the case if a caller logs a denial too, or if the datastore is down, which a denial cannot cause.
     """
     if not _is_store(window, service):
         return False
@@ -106,12 +110,15 @@ def _refuses_a_caller(window: SlidingWindow, service: ServiceName, now_ms: int) 
 
 
 def is_unmanaged(window: SlidingWindow, service: ServiceName) -> bool:
-    """Check whether no configured source reports on ``service``, so it cannot be restarted."""
+    """Check whether no configured orchestrator reports on ``service``, so it cannot be restarted."""
     return not window.awaits_all and window.status(service) is None
 
 
 def logs_cause_repeatedly(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Check whether a service logs a known cause repeatedly, which alone opens an incident."""
+    """Check whether a service repeatedly logs a known cause of failure, such as a full disk.
+
+    That is enough to open an incident.
+    """
     said = find_cause_line(window, service, now_ms)
     if said is None or (said.cause == DEPENDENCY_FAILURE and _http_dependencies(window, service)):
         return False  # Logs arrive before the call data that would show which service is at fault.
@@ -124,9 +131,9 @@ def logs_cause_repeatedly(window: SlidingWindow, service: ServiceName, now_ms: i
 def still_logs_cause(
     window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int
 ) -> bool:
-    """Check whether a service has logged a cause of its own since ``since_ms``.
+    """Check whether a service has logged a known fault of its own, such as a full disk.
 
-    A cause that a restart fixes counts only if it was logged recently.
+    Only lines since ``since_ms`` count. A fault that a restart fixes counts only if it was logged recently.
     """
     asks, is_store = _http_dependencies(window, service), _is_store(window, service)
     said = [
@@ -150,7 +157,7 @@ def _http_dependencies(window: SlidingWindow, service: ServiceName) -> list[Serv
 
 
 def _has_failing_dependency(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Check whether a direct or indirect dependency of ``service`` is down or fails its callers.
+    """Check whether a direct or indirect dependency of ``service`` is down or returns errors.
 
     A dependency that is down is known at once. Failing calls are known only when their telemetry arrives.
     """

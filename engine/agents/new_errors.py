@@ -1,7 +1,7 @@
-"""New errors in the log of a service while the probe gets server errors. No I/O.
+"""Search of the logs for the service that makes the user-facing probe fail with HTTP 5xx. No I/O.
 
-Behind a proxy, a service may pass its health check and fail every request. Nobody counts those requests, so
-the service's log is the only evidence of where the failed probes end.
+Behind a proxy, a service may pass its health check and fail every request. Without request metrics,
+new errors in its log are the only evidence that it is the one failing.
 """
 
 from itertools import pairwise
@@ -52,7 +52,7 @@ def new_errors(window: SlidingWindow, now_ms: int) -> dict[ServiceName, LogCount
 def _new_error(
     window: SlidingWindow, service: ServiceName, probe: LinkSeries, now_ms: int
 ) -> LogCount | None:
-    """Return the error that ``service`` repeats now and did not log between two good probes."""
+    """Return an error that ``service`` now logs repeatedly but did not log while probes passed."""
     answers = recent_streak(probe, 0, now_ms)
     errors = [
         it

@@ -1,7 +1,7 @@
-"""An agent's record of when entries were ordered and what its probes found. No I/O.
+"""An agent's record of when ledger entries were committed and what its probes found. No I/O.
 
 The record goes into the ledger, so that an incident's times and user impact do not depend on the
-engine: it may be down, fetch the ledger again or have a wrong clock.
+engine, which may be down, fetch the ledger again or have a wrong clock.
 """
 
 from collections import deque
@@ -46,10 +46,10 @@ class _ProbeResult(NamedTuple):
 
 
 class ObservationRecorder:
-    """The source of one agent's ``EntryTimes`` and ``ProbeSummary`` operations."""
+    """Collects one agent's ledger-entry timestamps and probe results for submission to the ledger."""
 
     def __init__(self, agent: AgentId, council: IncidentStateMachine) -> None:
-        """Start with nothing recorded. The caller applies entries to ``council``."""
+        """Start with nothing recorded. The caller keeps the state machine ``council`` up to date."""
         self._agent = agent
         self._council = council
         self._times: deque[EntryTime] = deque(maxlen=HORIZON)
@@ -64,7 +64,10 @@ class ObservationRecorder:
         self._summaries: deque[ProbeSummary] = deque(maxlen=MAX_ITEMS)
 
     def record_submission(self, operation: Operation, now: Now) -> None:
-        """Remember when this agent claimed an incident: without a quorum, ordering takes long."""
+        """Remember when this agent reported a new incident, if ``operation`` is such a report.
+
+        Without a quorum, the report may reach the ledger much later.
+        """
         if isinstance(operation, IncidentOpened) and len(self._claimed_ms) < MAX_CLAIMS:
             self._claimed_ms.setdefault(operation.incident, now.monotonic_ms)
 
@@ -82,9 +85,9 @@ class ObservationRecorder:
     def record_entry(
         self, number: int, happenings: Sequence[StateEvent], now: Now, *, is_live: bool = True
     ) -> None:
-        """Record the time of the entry that was just applied, unless it is only bookkeeping.
+        """Record the time of the ledger entry that was just applied, unless it is only bookkeeping.
 
-        ``is_live`` is false while the agent catches up: it did not witness those entries.
+        ``is_live`` is false while the agent catches up on old entries, whose times it does not know.
         """
         waited_ms = self._claim_waited_ms(happenings, now)
         if not is_live or self._council.law.fold < EntryTimes.SINCE:
@@ -108,7 +111,7 @@ class ObservationRecorder:
                 self._close(it.incident, it.note, now)
 
     def _claim_waited_ms(self, happenings: Sequence[StateEvent], now: Now) -> int:
-        """Return how long ago this agent claimed the incident that the entry opens, or 0."""
+        """Return how long ago this agent reported the incident that ``happenings`` open, or 0."""
         waited_ms = 0
         for it in happenings:
             if isinstance(it.operation, IncidentOpened):
@@ -129,7 +132,7 @@ class ObservationRecorder:
             self._summaries.append(ProbeSummary(key, runs))
 
     def due(self, now: Now) -> list[Operation]:
-        """Return the operations to submit now. Each is returned once."""
+        """Return the recorded timestamps and probe summaries that are due for submission, once each."""
         is_full = len(self._times) >= MAX_ITEMS
         if not self._times or not (is_full or now.monotonic_ms >= self._send_at_ms):
             return []
@@ -143,9 +146,9 @@ class ObservationRecorder:
 def _runs(
     probes: Iterable[_ProbeResult], opened_ms: int | None, closed_ms: int
 ) -> tuple[ProbeRun, ...]:
-    """Group consecutive equal results into ``ProbeRun`` values, oldest first.
+    """Group consecutive probes with the same result into ``ProbeRun`` values, oldest first.
 
-    No group spans the opening of the incident.
+    A new group starts at ``opened_ms``, when the incident opened.
     """
     runs: list[ProbeRun] = []
     previous: _ProbeResult | None = None

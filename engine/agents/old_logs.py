@@ -21,7 +21,10 @@ BEFORE_ONSET_MS = 30_000
 
 
 def logs_a_fault(window: SlidingWindow, service: ServiceName, ended_ms: int, now_ms: int) -> bool:
-    """Check whether ``service`` repeats a known cause or a new exception, also after ``ended_ms``."""
+    """Check whether ``service`` keeps logging a known fault or a new exception.
+
+    Only lines after ``ended_ms``, the end of the last incident, count.
+    """
     ended_ms = max(ended_ms, _dependencies_back_ms(window, service, now_ms))
     if logs_cause_repeatedly(window, service, now_ms) and (
         named := find_cause_line(window, service, now_ms)
@@ -41,7 +44,10 @@ def logs_errors(window: SlidingWindow, service: ServiceName, ended_ms: int, now_
 
 
 def rests_on_old_lines(window: SlidingWindow, signal: SignalId, ended_ms: int, now_ms: int) -> bool:
-    """Check whether a lasting log anomaly has had no unusual line since ``ended_ms``."""
+    """Check whether a sustained log anomaly is based only on lines from before ``ended_ms``.
+
+    ``ended_ms`` is the time at which the last incident ended.
+    """
     if signal.kind is not SignalKind.LOGS:
         return False
     ended_ms = max(ended_ms, _dependencies_back_ms(window, signal.service, now_ms))
@@ -54,9 +60,10 @@ def rests_on_old_lines(window: SlidingWindow, signal: SignalId, ended_ms: int, n
 
 
 def _dependencies_back_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int:
-    """Return when the last restarted dependency of ``service`` served again; ``now_ms`` while one is starting.
+    """Return when the most recently restarted dependency of ``service`` began serving again.
 
-    Earlier error lines are explained by that dependency, even if its incident is still open. 0 without a restart.
+    That dependency explains earlier error lines, even if its incident is still open. Return
+    ``now_ms`` while a dependency is still starting, and 0 if none was restarted.
     """
     views = [window.life(it.callee) for it in window.manifest.call if it.caller == service]
     return max(

@@ -1,4 +1,4 @@
-"""How an agent warns of forecast problems, opens incidents and confirms others' claims. No I/O.
+"""How an agent warns of forecast problems, opens incidents and confirms those of others. No I/O.
 
 ``engine.consensus.state_machine.incident_opening`` applies these operations to the state machine.
 """
@@ -48,7 +48,10 @@ class IncidentOpener:
     def __init__(
         self, agent: AgentId, role: AgentRole, council: IncidentStateMachine, window: SlidingWindow
     ) -> None:
-        """Start without history. The caller keeps ``council`` and ``window`` up to date."""
+        """Start with no history.
+
+        The caller keeps the state machine ``council`` and the recent telemetry in ``window`` up to date.
+        """
         self._agent = agent
         self._role = role
         self._council = council
@@ -64,7 +67,11 @@ class IncidentOpener:
         self._closed_seen = council.closed
 
     def watch(self, now: Now) -> Iterator[Operation]:
-        """Yield warnings, and open an incident for an unexplained anomaly or a near forecast."""
+        """Yield forecast warnings and, if needed, an operation that opens an incident.
+
+        An incident is opened for an anomaly that no open incident explains, or for a resource that
+        will soon run out.
+        """
         if self._council.closed != self._closed_seen:
             self._closed_seen, self._closed_at = self._council.closed, now.monotonic_ms
             self._over_ms = now.unix_ms
@@ -104,7 +111,7 @@ class IncidentOpener:
             yield IncidentOpened(self._council.next_key(subject), tuple(anomalies[:MAX_ITEMS]))
 
     def _taken(self, waiting: Sequence[IncidentLifecycleState]) -> set[str]:
-        """Return the subjects that already have an incident or have joined one."""
+        """Return the services and SLOs that the open incidents in ``waiting`` already cover."""
         taken = {incident.subject for incident in waiting}
         for incident in waiting:
             taken.update(joined_subjects(incident, self._council))
@@ -138,7 +145,7 @@ class IncidentOpener:
         return detection.anomalies(self._window, manifest, now.unix_ms, self._over_ms)
 
     def _warn(self, now: Now) -> Iterator[Operation]:
-        """Yield a warning for each forecast, until the state machine has it for the next incident key."""
+        """Yield a warning for each resource forecast that the ledger does not yet have from this agent."""
         told = set[IncidentKey]()
         for forecast in prediction.forecasts(self._window, now.unix_ms):
             service = forecast.signal.service
@@ -157,7 +164,11 @@ class IncidentOpener:
             )
 
     def _foretold(self, now: Now, scopes: Sequence[IncidentScope]) -> ServiceName | None:
-        """Return a service near its limit about which this agent and at least f others have warned."""
+        """Return a service that will soon exhaust a resource, or None.
+
+        This agent and at least f others must have warned about it, where f is the number of faulty
+        agents tolerated.
+        """
         for forecast in prediction.forecasts(self._window, now.unix_ms):
             service = forecast.signal.service
             if any(service in scope.shows_at for scope in scopes):

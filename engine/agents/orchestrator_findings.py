@@ -1,4 +1,7 @@
-"""Evaluation of the orchestrator findings in an agent's window, and of who can fix them. No I/O."""
+"""Evaluation of the problems that an orchestrator such as Kubernetes reports ("findings"). No I/O.
+
+It decides which findings open an incident and which need an operator.
+"""
 
 from msgspec.structs import replace
 
@@ -30,7 +33,7 @@ _UNHEALTHY = frozenset({OrchestratorFindingKind.UNHEALTHY, OrchestratorFindingKi
 def current_findings(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> tuple[OrchestratorFinding, ...]:
-    """Return the current findings for a service, strongest first.
+    """Return the problems that the orchestrator currently reports for a service, strongest first.
 
     Findings about a new release that may still start are left out during a grace period.
     """
@@ -48,7 +51,10 @@ def current_findings(
 def _by_dependencies(
     window: SlidingWindow, service: ServiceName, found: OrchestratorFinding
 ) -> OrchestratorFinding:
-    """Return ``found``, without the claim of a shared cause if ``service`` has no dependency."""
+    """Change an "all replicas unhealthy" finding to "unhealthy" if ``service`` has no dependency.
+
+    The former suggests a failing shared dependency. Other findings are returned unchanged.
+    """
     if found.kind is not OrchestratorFindingKind.ALL_UNHEALTHY:
         return found
     has_dependency = any(it.caller == service for it in window.manifest.call)
@@ -56,7 +62,10 @@ def _by_dependencies(
 
 
 def _may_be_stale(window: SlidingWindow, found: OrchestratorFinding, now_ms: int) -> bool:
-    """Check whether an ``unhealthy`` mark dates from an outage that ended before Docker's next check."""
+    """Check whether Docker's ``unhealthy`` status may be left over from an outage that has ended.
+
+    Docker updates the status only at its next health check.
+    """
     if found.kind not in _UNHEALTHY or user_impact_since_ms(window, now_ms) is not None:
         return False
     for link, series in window.links.items():
@@ -78,10 +87,11 @@ def _may_be_stale(window: SlidingWindow, found: OrchestratorFinding, now_ms: int
 def persistent_finding(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> OrchestratorFinding | None:
-    """Return a finding that alone is an incident: a service is down or a release does not start.
+    """Return an orchestrator finding that is serious enough to open an incident, or None.
 
-    One failing pod among several is left to Kubernetes. Docker does not replace replicas, so there
-    one failing replica is enough.
+    Examples are a service that is down and a release that does not start. One failing pod among
+    several is left to Kubernetes. Docker does not replace replicas, so there one failing replica is
+    enough.
     """
     for it in current_findings(window, service, now_ms):
         after_ms = it.meaning.incident_after_ms
@@ -110,7 +120,7 @@ def has_failing_replica(window: SlidingWindow, service: ServiceName, now_ms: int
 def finding_needing_operator(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> OrchestratorFinding | None:
-    """Return a finding that neither a restart nor a rollback can fix, or None."""
+    """Return a problem reported by the orchestrator that no restart or rollback can fix, or None."""
     said = next(iter(_service_wide_findings(window, service, now_ms)), None)
     if said is None or said.is_new_release:
         return said  # The live release works. It is the new rollout that must be withdrawn.
@@ -141,7 +151,11 @@ def reject_if_operator_needed(
 def _service_wide_findings(
     window: SlidingWindow, service: ServiceName, now_ms: int
 ) -> list[OrchestratorFinding]:
-    """Return the findings about the whole service, a new release, or an unreplaced replica."""
+    """Return the orchestrator's findings about ``service`` that may need a fix.
+
+    They concern the whole service, a new release, or a failing replica that the orchestrator will
+    not replace.
+    """
     said = current_findings(window, service, now_ms)
     return [it for it in said if it.is_new_release or not it.serves or it.is_of_one_replica]
 

@@ -1,4 +1,4 @@
-"""Analysis of an incident's attempts: exhausted actions, failed fixes and load shedding. No I/O."""
+"""Analysis of an incident's repair attempts: what was tried, what failed, what is active. No I/O."""
 
 from collections import Counter
 from collections.abc import Collection, Iterator
@@ -48,7 +48,7 @@ def exhausted_actions(
 
 
 def did_not_hold(attempt: Attempt, window: SlidingWindow, acted_ms: int = 0) -> bool:
-    """Check whether a process instance that this attempt started has gone down again.
+    """Check whether a process that this repair attempt started has gone down again.
 
     Status reports up to ``acted_ms`` are ignored, because the process was still starting.
     """
@@ -67,7 +67,7 @@ def restarted_services(incident: IncidentLifecycleState) -> frozenset[ServiceNam
 
 
 def revert_after_ms(attempt: Attempt) -> int:
-    """Return how long an attempt's parameter changes last before reverting; 0 if permanent."""
+    """Return how long a repair attempt's parameter changes last before they revert; 0 if permanent."""
     return max((1_000 * it.lapses_s for it in _adjustments(attempt)), default=0)
 
 
@@ -138,7 +138,10 @@ def _steps_with_outcome(outcome: OutcomeKind, attempt: Attempt) -> Iterator[tupl
 
 
 def _is_gone(service: ServiceName, run: InstanceId, window: SlidingWindow) -> bool:
-    """Check whether the orchestrator reports that ``run`` has ended. Return False if unknown."""
+    """Check whether the orchestrator reports that the process instance ``run`` has ended.
+
+    Return False if that is unknown.
+    """
     status = window.status(service)
     if status is None or status.generation is None or is_stopped(window, service):
         return False

@@ -1,8 +1,9 @@
-"""The planner, which chooses an agent's next operations from the state and its window. No I/O.
+"""The planner, which chooses an agent's next operations. No I/O.
 
-The planner has no clock. Wall time and monotonic time are passed to every step. Its statements are
-remembered, because a contradictory one would be proof of misbehaviour. The agent process stores
-them on disk (``StatementLog``).
+Its input is the replicated state and the agent's recent telemetry. The planner has no clock. Wall
+time and monotonic time are passed to every step. Its statements are remembered, because a
+contradictory one would be proof of misbehaviour. The agent process stores them on disk
+(``StatementLog``).
 
 This module decides which agent submits an operation and when, and that it does so only once. The
 content comes from ``opening``, ``diagnosis``, ``conclusive``, ``repair_planning``, ``assessment``
@@ -117,7 +118,7 @@ MAX_BACKGROUND_OPERATIONS = 8
 
 
 class StatementLog(Protocol):
-    """Crash-safe record of the statements that this agent must never contradict."""
+    """Crash-safe record of this agent's votes on plans, so that it never contradicts one."""
 
     def recall(self, identity: str) -> Operation | None:
         """Return the operation stored under ``identity``, or None."""
@@ -129,7 +130,7 @@ class StatementLog(Protocol):
 
 
 class AgentPlanner:
-    """Decides which operations one agent submits, from its window and the state machine."""
+    """Decides what one agent submits to the ledger, from its telemetry and the replicated state."""
 
     def __init__(
         self,
@@ -139,7 +140,11 @@ class AgentPlanner:
         window: SlidingWindow,
         spoken: StatementLog,
     ) -> None:
-        """Start without history. The caller keeps ``council`` and ``window`` up to date."""
+        """Start with no history.
+
+        The caller keeps the state machine ``council`` and the recent telemetry in ``window`` up to
+        date. ``spoken`` is the durable record of this agent's votes.
+        """
         role = role_of(agent, council.genesis)
         assert role is not None, f"{agent} is no agent of this cluster"
         self.agent = agent
@@ -157,7 +162,7 @@ class AgentPlanner:
     # --- One step ---------------------------------------------------------------------------------
 
     def step(self, now: Now) -> list[Operation]:
-        """Return the operations to submit now. Each is returned only once."""
+        """Return the operations that this agent should submit to the ledger now, each only once."""
         self._window.forget_alerts(now.unix_ms)
         said: list[Operation] = list(self._lookout.watch(now))
         for operation in said:
@@ -187,9 +192,9 @@ class AgentPlanner:
                 yield operation
 
     def _once(self, *identity: str) -> bool:
-        """Record ``identity`` and return whether it is new.
+        """Return True the first time that the key ``identity`` is passed, and False afterwards.
 
-        Its second element must be the incident key or the epoch.
+        This prevents duplicate submissions. The key's second element must be the incident key or the epoch.
         """
         if identity in self._said:
             return False
@@ -197,7 +202,7 @@ class AgentPlanner:
         return True
 
     def _attend(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
-        """Yield the operations that the status of an open incident calls for."""
+        """Yield this agent's next operations for an open incident, depending on the incident's status."""
         self._stopwatch.entered(incident, now)
         yield from self._corroborate(incident, now)
         yield from self._cite(incident)
@@ -227,7 +232,7 @@ class AgentPlanner:
         yield from self._elapse(incident, now)
 
     def _comes_back(self, incident: IncidentLifecycleState, now: Now) -> bool:
-        """Check whether the suspect is starting up, in which case no plan is needed yet."""
+        """Check whether the suspected service is starting up, in which case no plan is needed yet."""
         diagnosed = incident.last_diagnosis
         if incident.status is not IncidentStatus.DIAGNOSED or diagnosed is None:
             return False
@@ -255,7 +260,10 @@ class AgentPlanner:
         return self._council.says_enough(incident.attempt.elapsed.get(step, ()))
 
     def _peers_ahead(self, attempt: int) -> int:
-        """Return how many agents of this role go first. The order rotates with each attempt."""
+        """Return how many agents with the same role may propose a plan before this one does.
+
+        The order rotates with each repair attempt.
+        """
         peers = [it.id for it in self._council.genesis.agents if it.role == self.role]
         return (peers.index(self.agent) - attempt + 1) % len(peers)
 
@@ -271,7 +279,10 @@ class AgentPlanner:
             yield IncidentCorroborated(incident.key, signs)
 
     def _cite(self, incident: IncidentLifecycleState) -> Iterator[Operation]:
-        """Cite the sources that showed this agent the incident, so that they survive its restart."""
+        """Yield an operation that records which alerts, checks or probes showed the incident.
+
+        With that in the ledger, this agent still knows what must recover after it restarts.
+        """
         seen = self._seen.get(incident.key)
         if self._council.law.fold < SymptomSourcesCited.SINCE or seen is None:
             return
@@ -406,7 +417,7 @@ class AgentPlanner:
     def _has_yet_to_look(
         self, services: set[ServiceName], incident: IncidentLifecycleState, now: Now
     ) -> bool:
-        """Check whether this agent has yet to probe ``services`` since the incident began."""
+        """Check whether this agent should first probe ``services``, as it has not since the incident began."""
         if not self._may_look(services, incident, now):
             return False
         opened_ms = self._stopwatch.opened_ms(incident, now)
@@ -424,9 +435,9 @@ class AgentPlanner:
                 yield PlanOutdated(incident.key, proposal.digest)
 
     def _renew(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
-        """Request a new plan if a freeze used up the end of the current plan's lifetime.
+        """Request a new plan if the current one expired because a freeze blocked its execution.
 
-        Nothing failed, so this does not use up an attempt.
+        Nothing failed, so this does not count as a repair attempt.
         """
         live = incident.attempt.live
         if live is None or self._council.law.fold < PlanOutdated.SINCE:
@@ -502,7 +513,10 @@ class AgentPlanner:
             yield IncidentWorsened(incident.key, attempt.number)
 
     def _elapse(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
-        """Yield ``StepTimedOut`` for each step that has timed out on this agent's monotonic clock."""
+        """Yield ``StepTimedOut`` for each step of handling the incident that has timed out.
+
+        Time is measured on this agent's monotonic clock.
+        """
         attempt, waited_ms = incident.attempt, self._stopwatch.waited_ms(incident, now)
         entered_ms = self._stopwatch.entered(incident, now).unix_ms
         is_for_people = self._is_for_people(incident, now)

@@ -1,8 +1,8 @@
 """The prediction role, which forecasts resource exhaustion and self-recovery. No I/O.
 
-Forecasts come from the agent's own window (``engine.core.stats.exhaustion_forecasts``), by the same method that is
-used for recordings. A forecast is reported to the state machine at once. It justifies an action
-only if the limit is too near for an operator to respond in time.
+Forecasts are computed from the agent's own recent telemetry by
+``engine.core.stats.exhaustion_forecasts``. A forecast is reported to the state machine at once. It
+justifies an action only if the resource will run out too soon for an operator to respond.
 """
 
 import msgspec
@@ -45,7 +45,7 @@ GROWTH_FACTOR = 1.2
 
 
 class LimitForecast(msgspec.Struct, frozen=True):
-    """A limit that will be reached if the trend continues. Times are in Unix milliseconds."""
+    """A forecast of when a resource will reach its limit. Times are in Unix milliseconds."""
 
     signal: SignalId
     began_ms: int
@@ -58,7 +58,7 @@ class LimitForecast(msgspec.Struct, frozen=True):
 
 
 def forecasts(window: SlidingWindow, now_ms: int) -> tuple[LimitForecast, ...]:
-    """Return the expected limit crossings, soonest first."""
+    """Return the forecasts of resources that will reach their limit, soonest first."""
     if window.is_stale(now_ms):
         return ()
     return tuple(map(_forecast, window.outlook.standing(now_ms / 1_000)))
@@ -107,7 +107,7 @@ def expects_recovery(
 def assess(
     window: SlidingWindow, manifest: Manifest, plan: RemediationPlan, now_ms: int
 ) -> PlanJudgement:
-    """Assess whether the plan is needed, since the fault will not heal itself, and is not too late."""
+    """Vote on a plan by whether it is needed (the fault will not go away by itself) and in time."""
     signal = SignalId(plan.hypothesis.service, SignalKind.ERRORS)
     if plan.not_after_ms - now_ms < MIN_TIME_LEFT_MS:
         return PlanJudgement(AssessmentVerdict.REJECT, 0, (HypothesisEvidence(signal, -5_000),))
@@ -140,10 +140,10 @@ def assess(
 
 
 def _onset_contradicts_plan(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> bool:
-    """Check whether the onset of the failure contradicts the plan's action.
+    """Check whether the time at which the failure began suggests that the plan will not help.
 
-    A rollback does not help if the change worked at first. A restart does not help if the change
-    never worked.
+    A rollback does not help if the service worked at first after its last change. A restart does
+    not help if it never worked after that change.
     """
     for action in plan.actions:
         is_turned_back = (
@@ -180,7 +180,7 @@ def _assess_leak(window: SlidingWindow, service: ServiceName, now_ms: int) -> Pl
 
 
 def _load_has_grown(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Check whether ``service`` is up and has more load than recently or than its baseline."""
+    """Check whether ``service`` is up and gets clearly more requests than earlier or than usual."""
     if window.dead_for(service, now_ms)[0]:
         return False
     into = [it for (_, callee), it in window.links.items() if callee == service]

@@ -1,9 +1,9 @@
 """Evaluation of an agent's own probes and health checks on a user's fleet. No I/O.
 
-Agents probe in rotation (``engine.telemetry.probe_schedule``), so results are few and each has had a
-generous timeout. Two failures in a row open an incident, and one confirms another agent's claim. A
-check that never did better is not a fault, and neither is the response of a service that has just
-started.
+Agents probe in rotation (``engine.telemetry.probe_schedule``), so results are few and each has had
+a generous timeout. Two failures in a row open an incident, and one confirms an incident that
+another agent reported. A check that has never passed is not a fault, and neither is the response of
+a service that has just started.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -60,7 +60,7 @@ NO_SUPPRESSION: Mapping[str, int] = MappingProxyType({})
 
 
 class ProbeStreak(NamedTuple):
-    """The latest consecutive results of the user-facing probe that are bad in the same way."""
+    """The latest consecutive probes of a user-facing URL that all failed or were all slow."""
 
     errors: int
     late: int
@@ -117,7 +117,7 @@ def suspects_of(incident: IncidentLifecycleState) -> set[ServiceName]:
 
 
 def reported_unhealthy(incident: IncidentLifecycleState) -> set[ServiceName]:
-    """Return the services that the incident's witnesses report as failing health checks."""
+    """Return the services that fail health checks according to the agents that saw the incident."""
     seen = (anomaly.signal for found in incident.witnesses.values() for anomaly in found)
     return {it.service for it in seen if it.kind is SignalKind.LIVENESS}
 
@@ -125,7 +125,7 @@ def reported_unhealthy(incident: IncidentLifecycleState) -> set[ServiceName]:
 def has_yet_to_probe(
     window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int
 ) -> bool:
-    """Check whether this agent's latest check of ``service`` passed but predates ``since_ms``."""
+    """Check whether ``service`` looks healthy only by a health check from before ``since_ms``."""
     if window.awaits_all or not window.is_asked(service):
         return False
     is_ill = bool(window.bad_answers(service, 0, now_ms))
@@ -218,7 +218,7 @@ def user_impact_since_ms(window: SlidingWindow, now_ms: int) -> int | None:
 def latest_probe_results(
     agent: AgentId, window: SlidingWindow, now_ms: int
 ) -> tuple[AgentProbeReport, ...]:
-    """Return the latest result of each user-facing probe of ``agent``, whatever the cause."""
+    """Return a report of the latest result of each of the agent's probes of user-facing URLs."""
     found = []
     for (caller, callee), series in window.links.items():
         newest = series.newest
@@ -272,9 +272,9 @@ def _is_waited_for(series: LinkSeries, now_ms: int) -> bool:
 def probes_show_recovery(
     window: SlidingWindow, anomalies: Collection[Anomaly], since_ms: int, *, doubts: bool = True
 ) -> bool:
-    """Check whether this agent's checks of the signals in ``anomalies`` passed after ``since_ms``.
+    """Check whether the probes and health checks behind ``anomalies`` passed after ``since_ms``.
 
-    With ``doubts``, a check that has never passed also counts as failing.
+    If ``doubts`` is true, a check that has never passed also counts as failing.
     """
     for signal in {it.signal for it in anomalies}:
         if signal.caller == USERS:
@@ -317,7 +317,11 @@ def recent_streak(series: LinkSeries, since_ms: int, now_ms: int) -> ProbeStreak
 
 
 def _intermittent(series: LinkSeries, since_ms: int, now_ms: int) -> ProbeStreak | None:
-    """Return the recent failures if successes separate them and the probe is not steady again."""
+    """Return the recent failed probes as one streak if the probe is flapping, otherwise None.
+
+    A probe is flapping if failures and successes alternate and it has not yet passed
+    ``STEADY_AFTER`` times in a row.
+    """
     failures = runs = good = begins_ms = asked_ms = 0
     for step in reversed(series.steps(now_ms - INTERMITTENT_MS, now_ms)):
         if step.end_ms <= since_ms or good >= STEADY_AFTER:

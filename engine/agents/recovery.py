@@ -48,12 +48,12 @@ def has_recovered(
     apart: Collection[ServiceName] = (),
     felt: Collection[Link] = (),
 ) -> bool:
-    """Check whether everything has been back at its baseline in a window after ``since_ms``.
+    """Check whether the services and their calls have returned to normal since ``since_ms``.
 
     The services in ``about`` and all their callers are checked, or the whole fleet if ``about`` is
-    empty. Services in ``apart`` belong to another incident and are skipped. The links in ``felt``,
-    which this incident affected, are always checked, because their callers are still failing
-    whichever incident is responsible.
+    empty. Services in ``apart`` belong to another incident and are skipped. ``felt`` holds the
+    caller-to-callee links that this incident affected. They are always checked, whichever incident
+    now makes them fail.
     """
     if window.is_stale(now_ms) or now_ms - since_ms < MIN_RECOVERY_MS:
         return False
@@ -76,7 +76,10 @@ def has_recovered(
 def are_healthy(
     window: SlidingWindow, services: Collection[ServiceName], since_ms: int, now_ms: int
 ) -> bool:
-    """Check the status, health checks, logs and alerts of ``services``, but not the calls to them."""
+    """Check whether ``services`` are healthy by their status, health checks, logs and alerts.
+
+    Failed or slow calls to them are not considered.
+    """
     return all(_is_healthy(window, name, since_ms, now_ms) for name in services)
 
 
@@ -88,11 +91,12 @@ def has_worsened(
     now_ms: int,
     about: Collection[ServiceName] = (),
 ) -> bool:
-    """Check whether things are clearly worse since ``since_ms`` than in the 10 s to ``before_ms``.
+    """Check whether the services are clearly worse after a fix than before it.
 
-    Worse means a significantly higher share of failed or slow calls on a link, or a service that
-    was up and is now down. If ``about`` names the services that were acted on, only their incoming
-    calls are checked. For a datastore, the incoming calls of its callers are used.
+    The time since ``since_ms`` is compared with the 10 s up to ``before_ms``. Worse means a
+    significantly higher share of failed or slow calls on a link, or a service that was up and is
+    now down. If ``about`` names the services that were acted on, only their incoming calls are
+    checked. For a datastore, the incoming calls of its callers are used.
     """
     if window.is_stale(now_ms) or now_ms - since_ms < MIN_RECOVERY_MS + 1_000:
         return False
@@ -134,14 +138,20 @@ def has_worsened(
 
 
 def _with_callers(manifest: Manifest, about: Collection[ServiceName]) -> set[ServiceName]:
-    """Return ``about`` and all direct and indirect callers, or all services if it is empty."""
+    """Return the services in ``about`` and all their direct and indirect callers.
+
+    Return all services if ``about`` is empty.
+    """
     if not about:
         return {spec.name for spec in manifest.service}
     return {*about, *(caller for name in about for caller in manifest.callers_of(name))}
 
 
 def _indicator_services(manifest: Manifest, about: Collection[ServiceName]) -> set[ServiceName]:
-    """Return the services whose incoming calls show the health of ``about`` (all if empty)."""
+    """Return the services whose incoming calls show the health of the services in ``about``.
+
+    Return all services if ``about`` is empty.
+    """
     if not about:
         return {spec.name for spec in manifest.service}
     hidden = {
@@ -244,13 +254,13 @@ def _is_link_normal(
 def _own_failures(
     link: LinkSeries, counts: Counts, below: Collection[LinkSeries], span: tuple[int, int]
 ) -> int:
-    """Count the failures on ``link`` that failed calls on the links ``below`` do not explain."""
+    """Count the failed calls on ``link``, minus the failures on the downstream links ``below``."""
     explained = sum(series.failures(series.counts(*span)) for series in below)
     return max(0, link.failures(counts) - explained)
 
 
 def _own_late(counts: Counts, below: Collection[LinkSeries], span: tuple[int, int]) -> int:
-    """Count the slow calls that slow calls on the links ``below`` do not explain."""
+    """Count the slow calls in ``counts``, minus the slow calls on the downstream links ``below``."""
     return max(0, counts.late - sum(series.counts(*span).late for series in below))
 
 

@@ -89,11 +89,11 @@ def plan(
     tried: frozenset[tuple[ServiceName, str]],
     catalogue: Catalogue = NEWEST,
 ) -> RemediationPlan | None:
-    """Return a plan for the most probable hypothesis that has an untried remedy, or None.
+    """Return a repair plan for the most probable hypothesis that has an untried fix, or None.
 
-    ``tried`` holds the (service, action tag) pairs of earlier attempts, and ``catalogue`` the
-    permitted actions. Return None while the window is stale, because the current process instance
-    is then unknown. Also return None while actions on the target are suppressed.
+    ``tried`` holds the (service, action name) pairs of earlier attempts, and ``catalogue`` the
+    permitted actions. Return None while the agent's telemetry is out of date, because the current
+    process instance is then unknown. Also return None while actions on the target are suppressed.
     """
     if window.is_stale(now_ms):
         return None
@@ -261,7 +261,10 @@ def _is_store(service: ServiceName, manifest: Manifest) -> bool:
 def _remedies_for_exhaustion(
     status: ServiceStatus, of_run: list[Repair], *, may_empty: bool
 ) -> list[Repair]:
-    """Return the fixes for an exhausted resource, or ``of_run`` if the process itself holds it."""
+    """Return the fixes for an exhausted resource: end a session, or enlarge or flush a cache.
+
+    If neither a session nor a cache is responsible, return ``of_run``, the actions that replace the process.
+    """
     holders = [it for it in status.blockers if not it.waiting]
     if holders:
         return [EndSession(status.name, it.session, it.started_ms) for it in holders[:1]]
@@ -275,7 +278,7 @@ def _remedies_for_exhaustion(
 def _adjustments_for(
     status: ServiceStatus, knob: RuntimeParameterKind, lapses_s: int = 0
 ) -> list[Repair]:
-    """Return actions that set a runtime parameter to its best allowed value, if it has one."""
+    """Return actions that set each runtime parameter of the kind ``knob`` to its best allowed value."""
     return [
         SetParameter(status.name, knob, dial.now, dial.may_be[0], dial.about, lapses_s)
         for dial in status.dials
@@ -292,10 +295,10 @@ def _roll_back(status: ServiceStatus, manifest: Manifest) -> list[Repair]:
 
 
 def _earlier_releases(status: ServiceStatus) -> list[str]:
-    """Return the releases that ran before the live one first did, oldest first.
+    """Return the releases that a rollback may target, oldest first.
 
-    After a rollback, the second-newest change is the bad release. Rolling "back" to it would deploy
-    it again, so it is left out.
+    These are the releases from before the current one was first deployed. A bad release that was
+    already rolled back is therefore left out.
     """
     ran = [change.release for change in status.changes]
     return ran[: ran.index(ran[-1])] if ran else []
@@ -328,7 +331,7 @@ def _is_current(action: Repair, status: ServiceStatus) -> bool:
 
 
 def _contradicts_internal_state(plan: RemediationPlan, window: SlidingWindow, now_ms: int) -> bool:
-    """Check whether the service's internal state contradicts the plan."""
+    """Check whether what is known of the service's locks, load and resources contradicts the plan."""
     service = plan.hypothesis.service
     inside, status = internal_state(window, service, now_ms), window.status(service)
     turned = [it for it in plan.actions if isinstance(it, SetParameter)]

@@ -1,4 +1,4 @@
-"""The mapping from resource metrics to the state machine's signal kinds. No I/O."""
+"""Classification of metrics by resource, such as CPU or memory, for use as evidence. No I/O."""
 
 import re
 from collections.abc import Sequence
@@ -33,10 +33,13 @@ def resource_kind(metric: str) -> SignalKind:
 def known_evidence(
     evidence: Sequence[HypothesisEvidence], fold: int
 ) -> tuple[HypothesisEvidence, ...]:
-    """Return the evidence that ledger format ``fold`` supports. Format 1 has fewer signal kinds."""
+    """Return the evidence that can be stored in version ``fold`` of the ledger format.
+
+    Version 1 has fewer signal kinds.
+    """
     return tuple(it for it in evidence if fold > 1 or not needs_newer_format(it))
 
 
 def known_hypotheses(hypotheses: Sequence[Hypothesis], fold: int) -> tuple[Hypothesis, ...]:
-    """Return ``hypotheses`` with only the evidence that ledger format ``fold`` supports."""
+    """Return ``hypotheses`` with only the evidence that version ``fold`` of the ledger format allows."""
     return tuple(replace(it, evidence=known_evidence(it.evidence, fold)) for it in hypotheses)

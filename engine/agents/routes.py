@@ -1,6 +1,6 @@
-"""The health of callers' routes to a service, and their retries, in an agent's window. No I/O.
+"""Checks of the network routes from callers to a service, and of callers' retries. No I/O.
 
-A link may have an alternate route to the same callee. Switching helps only the callers that are
+A caller may have an alternate route to the same service. Switching helps only the callers that are
 affected on the current route.
 """
 
@@ -31,7 +31,7 @@ def degraded_callers(window: SlidingWindow, service: ServiceName, now_ms: int) -
 
 
 def reroute_actions(window: SlidingWindow, service: ServiceName, now_ms: int) -> list[Repair]:
-    """Return an action that switches routes for each affected caller that has an alternate one."""
+    """Return actions that move each failing caller of ``service`` to its alternate route, if any."""
     status = window.status(service)
     ill = degraded_callers(window, service, now_ms)
     if status is None:

@@ -44,7 +44,10 @@ class IncidentScope(NamedTuple):
 def scope_of(
     incident: IncidentLifecycleState, manifest: Manifest, joined: Iterable[ServiceName] = ()
 ) -> IncidentScope:
-    """Return the scope of ``incident``, including the services that have ``joined`` it."""
+    """Return the services that belong to ``incident``: its causes, suspects and affected services.
+
+    ``joined`` holds further services whose failures were merged into the incident.
+    """
     own = _own_scope(incident, manifest)
     return own._replace(shows_at=own.shows_at | _with_callers(joined, manifest))
 
@@ -64,7 +67,7 @@ def _own_scope(incident: IncidentLifecycleState, manifest: Manifest) -> Incident
 def other_scopes(
     incident: IncidentLifecycleState, waiting: Iterable[IncidentLifecycleState], manifest: Manifest
 ) -> list[IncidentScope]:
-    """Return the scopes of the other incidents in ``waiting`` that have a named cause."""
+    """Return the scopes of the other open incidents (``waiting``) whose cause has been diagnosed."""
     apart = (other for other in waiting if other.key != incident.key)
     return [scope_of(other, manifest) for other in apart if causes_of(other)]
 
@@ -74,8 +77,8 @@ def affected_by_others(
 ) -> frozenset[ServiceName]:
     """Return the services affected by other open incidents, which ``incident`` should ignore.
 
-    For an incident without a named cause, these are the services where it began, unless
-    ``incident`` also began there.
+    If another incident has no diagnosed cause yet, the services where it began count as affected,
+    unless ``incident`` also began there.
     """
     manifest, waiting = council.manifest, council.open_incidents
     named = (scope.shows_at for scope in other_scopes(incident, waiting, manifest))
@@ -94,8 +97,8 @@ def split_off_services(
 ) -> frozenset[ServiceName]:
     """Return the services that have an incident of their own and are unrelated to this one's cause.
 
-    Services that fail together are first claimed as one incident. Once its cause is known, the
-    others get their own, and their anomalies no longer keep this one open.
+    Services that fail together are first reported as one incident. Once its cause is known, the
+    unrelated ones get their own incidents, and their anomalies no longer keep this one open.
     """
     manifest, causes = council.manifest, causes_of(incident)
     if not causes:
@@ -116,7 +119,8 @@ def suspects(
 ) -> frozenset[ServiceName]:
     """Return the services that may be the cause of ``incident``, except other incidents' causes.
 
-    If the subject is down, only it and its dependencies are suspects, because a caller cannot bring it down.
+    If the incident is about a service that is down, only that service and its dependencies are
+    suspects, because a caller cannot bring it down.
     """
     elsewhere = frozenset[ServiceName]().union(
         *(scope.causes for scope in other_scopes(incident, waiting, manifest))
@@ -140,7 +144,10 @@ def _is_down(service: ServiceName, incident: IncidentLifecycleState, manifest: M
 def joined_subjects(
     incident: IncidentLifecycleState, council: IncidentStateMachine
 ) -> tuple[str, ...]:
-    """Return the subjects that f+1 agents merged into ``incident`` because too many were open."""
+    """Return the services and SLOs that were merged into ``incident`` because too many were open.
+
+    A merge counts once f+1 agents have reported it, so that at least one of them is honest.
+    """
     case = council.cases.get(incident.key)
     joined = case.joined.items() if case is not None else ()
     return tuple(subject for subject, voices in joined if council.says_enough(voices))
@@ -149,7 +156,10 @@ def joined_subjects(
 def joined_services(
     incident: IncidentLifecycleState, council: IncidentStateMachine
 ) -> frozenset[ServiceName]:
-    """Return the services of the subjects merged into ``incident``; for an SLO, the entry services."""
+    """Return the services that were merged into ``incident``.
+
+    A merged SLO stands for the services that users call directly.
+    """
     manifest = council.manifest
     found = set[ServiceName]()
     for subject in joined_subjects(incident, council):
@@ -162,7 +172,10 @@ def joined_services(
 
 
 def causes_of(incident: IncidentLifecycleState) -> frozenset[ServiceName]:
-    """Return the targets of the latest plan, or else the top suspect of the latest diagnosis."""
+    """Return the services believed to cause ``incident``.
+
+    These are the targets of its latest plan, or else the top suspect of its latest diagnosis.
+    """
     for attempt in reversed(incident.attempts):
         if attempt.live is not None:
             return frozenset(action.service for action in attempt.live.plan.actions)
@@ -187,7 +200,7 @@ def initial_services(
 
 
 def _connected(incident: IncidentLifecycleState, manifest: Manifest) -> frozenset[ServiceName]:
-    """Return the initial services, their callers, and everything that those call.
+    """Return the services where the incident began, their callers, and everything that those call.
 
     Return all services if no calls are known.
     """

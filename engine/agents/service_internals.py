@@ -1,4 +1,4 @@
-"""Facts about a service's internal state from an agent's window, for diagnosis and fixes. No I/O."""
+"""A service's internal state as an agent sees it: locks, full resources, load, settings. No I/O."""
 
 from math import sqrt
 
@@ -25,7 +25,10 @@ MIN_ATTEMPTS = 15
 def internal_state(
     window: SlidingWindow, service: ServiceName, now_ms: int, is_cut_off: bool | None = None
 ) -> ServiceInternals:
-    """Return the internal state of a service. Pass ``is_cut_off`` if it is already known."""
+    """Return what is known of a service's locks, full resources, load and settings changes.
+
+    ``is_cut_off`` is whether its callers cannot reach it, and is computed if omitted.
+    """
     status = window.status(service)
     if status is None or not window.knows_status(service, now_ms):
         return ServiceInternals()
@@ -47,7 +50,10 @@ def internal_state(
 
 
 def settings_changed_ms(window: SlidingWindow, service: ServiceName, now_ms: int) -> int | None:
-    """Return when the current configuration went live, or None if long ago or at startup."""
+    """Return when a service's settings were last changed.
+
+    Return None if that was long ago, or if they have not changed since it started.
+    """
     dial = find_parameter(window, service, RuntimeParameterKind.SETTINGS)
     if dial is None or not dial.since_ms or dial.since_ms < now_ms - RECENT_CHANGE_MS:
         return None
@@ -63,7 +69,10 @@ def find_parameter(
 
 
 def _load_factor(window: SlidingWindow, service: ServiceName, now_ms: int) -> float:
-    """Return the load of a live but failing service as a multiple of its healthy load, else 0."""
+    """Return how many times its normal load an overloaded service receives, or 0 if not overloaded.
+
+    A service counts as overloaded only if it passes its health check while calls to it fail or are slow.
+    """
     answers = window.answers(service, now_ms - RECENT_MS, now_ms)
     if not answers or answers[-1] is not HealthCheckResult.WELL:
         return 0.0
@@ -86,7 +95,7 @@ def _load_factor(window: SlidingWindow, service: ServiceName, now_ms: int) -> fl
 
 
 def _healthy_call_rate(series: LinkSeries, now_ms: int) -> float:
-    """Return the calls per second while few calls failed, or 0 without enough such data.
+    """Return a link's calls per second during recent healthy periods, or 0 without enough data.
 
     The baseline (``LinkSeries.habit``) is not used, because it adapts to a lasting overload.
     """

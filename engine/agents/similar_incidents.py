@@ -64,7 +64,10 @@ def weigh_by_history(
 
 
 def combined_weight(likes: Iterable[SimilarIncident]) -> float:
-    """Return the total weight of similar incidents in natural-log odds, below ``MAX_WEIGHT``."""
+    """Return how much the similar past incidents ``likes`` raise the log odds of a hypothesis.
+
+    The result is always below ``MAX_WEIGHT``.
+    """
     total = sum(it.likeness for it in likes)
     return MAX_WEIGHT * total / (total + 1)
 

@@ -1,9 +1,10 @@
-"""The sources that showed an incident to an agent, and whether they have recovered. No I/O.
+"""The alerts, checks and probes ("sources") that revealed an incident, and their recovery. No I/O.
 
 An agent that has just started has seen no failure and could mistake that for recovery. The sources
-that opened an incident are therefore recorded in the ledger (``engine.consensus.state_machine.sources``). An agent
-reports recovery only after a good result from each of them. Where all telemetry is expected, as in
-the demo, missing data never counts as healthy, so no sources are cited.
+that opened an incident are therefore recorded in the ledger
+(``engine.consensus.state_machine.sources``). An agent reports recovery only after a good result
+from each of them. Where all telemetry is expected, as in the demo, missing data never counts as
+healthy, so no sources are recorded.
 """
 
 from collections.abc import Iterable, Iterator
@@ -36,7 +37,7 @@ DIGEST_BYTES = 8
 
 
 def sources_of(window: SlidingWindow, anomalies: Iterable[Anomaly]) -> tuple[SymptomSource, ...]:
-    """Return the sources in which this agent saw ``anomalies``."""
+    """Return the alerts, health checks, probes and orchestrator reports that showed ``anomalies``."""
     if window.awaits_all:
         return ()
     found = dict.fromkeys(
@@ -60,14 +61,14 @@ def _signal_sources(window: SlidingWindow, signal: SignalId) -> Iterator[Symptom
 
 
 def alert_digest(fingerprint: str) -> bytes:
-    """Return the digest that the ledger stores instead of an alert's text."""
+    """Return the short hash of an alert's fingerprint, which the ledger stores instead of its text."""
     return digest_of("alert", fingerprint.encode())[:DIGEST_BYTES]
 
 
 def is_source_healthy(
     window: SlidingWindow, source: SymptomSource, since_ms: int, now_ms: int
 ) -> bool:
-    """Check whether ``source`` has given this agent a healthy result after ``since_ms``."""
+    """Check whether an alert, check or probe has shown this agent a healthy result after ``since_ms``."""
     service = source.service
     is_owners = source.kind in (SourceKind.HEALTH, SourceKind.ORCHESTRATOR)
     if is_owners and is_stopped(window, service):
@@ -105,7 +106,10 @@ def unrecovered_sources(
     since_ms: int,
     now_ms: int,
 ) -> tuple[SymptomSource, ...]:
-    """Return the sources that f+1 agents cited for ``incident`` and this one has not seen recover."""
+    """Return the alerts, checks and probes of ``incident`` that this agent has not seen recover.
+
+    Only those that at least f+1 agents reported count, so that at least one reporter is honest.
+    """
     case = council.cases.get(incident.key)
     known = case.sources.items() if case is not None else ()
     unrelated = split_off_services(incident, council)
@@ -122,6 +126,6 @@ def unrecovered_sources(
 def cited_by(
     agent: AgentId, incident: IncidentLifecycleState, council: IncidentStateMachine
 ) -> tuple[SymptomSource, ...]:
-    """Return the sources that ``agent`` has cited and not yet cleared."""
+    """Return the alerts, checks and probes that ``agent`` reported as failing and has not cleared."""
     case = council.cases.get(incident.key)
     return tuple(it for it, who in case.sources.items() if agent in who) if case is not None else ()

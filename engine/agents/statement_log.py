@@ -1,4 +1,4 @@
-"""On-disk record of the statements that an agent must never contradict."""
+"""On-disk record of an agent's votes on plans, so that it never contradicts one after a restart."""
 
 import zlib
 from pathlib import Path
@@ -29,7 +29,7 @@ class _StatementRecord(msgspec.Struct, frozen=True, array_like=True):
 
 
 class StatementFile:
-    """An append-only file of checksummed statements, each written before it is sent."""
+    """An append-only, checksummed file of an agent's votes. Each is written before it is sent."""
 
     def __init__(self, path: Path) -> None:
         """Load the stored statements. A partly written last record was never sent and is ignored.
@@ -50,7 +50,7 @@ class StatementFile:
             self._rewrite()
 
     def _parse(self, data: bytes) -> tuple[int, int]:
-        """Load all records. Return their number and the end offset of the last complete one."""
+        """Load the records in ``data``. Return their count and the end offset of the last complete one."""
         records = position = 0
         while position < len(data):
             head = data[position : position + _FRAME]
@@ -104,7 +104,7 @@ class StatementFile:
             self._rewrite()
 
     def _rewrite(self) -> None:
-        """Atomically rewrite the file with only the statements that are still kept."""
+        """Compact the file: atomically rewrite it with only the newest ``MAX_KEPT`` statements."""
         try:
             self._file.replace(_record(identity, it) for identity, it in self._said.items())
         except OSError as error:

@@ -1,4 +1,4 @@
-"""Timing of each open incident's statuses on one agent's own clocks. No I/O."""
+"""Timers for how long each open incident has been in each status, on one agent's clocks. No I/O."""
 
 from collections.abc import Collection
 
@@ -33,7 +33,7 @@ class Stopwatch:
         return self._since.setdefault(_stage(incident), now)
 
     def certified_ms(self, incident: IncidentLifecycleState, now: Now) -> int:
-        """Return the Unix time at which this agent saw the attempt certified, before any action ran."""
+        """Return the Unix time at which this agent saw the plan get its certificate, before it ran."""
         stage = (incident.key, incident.attempt.number, str(IncidentStatus.CERTIFIED))
         return self._since.get(stage, self.entered(incident, now)).unix_ms
 
@@ -47,9 +47,10 @@ class Stopwatch:
         return min(seen, default=now.unix_ms)
 
     def watched_since(self, incident: IncidentLifecycleState, now: Now) -> Now:
-        """Return when this agent began to observe the situation that is being diagnosed.
+        """Return when this agent began to observe the incident's current repair attempt.
 
-        Earlier attempts without a plan are included, because they changed nothing.
+        If the attempts just before it proposed no plan, and so changed nothing, return the start of
+        the first of them.
         """
         first = incident.attempt.number
         for before in reversed(incident.attempts[:-1]):
@@ -69,19 +70,19 @@ class Stopwatch:
         return now.monotonic_ms - min(seen, default=now.monotonic_ms)
 
     def let_in(self, incident: IncidentLifecycleState, now: Now) -> Now:
-        """Return when the attempt stopped shedding load, recording ``now`` on the first call."""
+        """Return when the current fix stopped shedding load, recording ``now`` on the first call."""
         return self._since.setdefault((incident.key, incident.attempt.number, _SHEDDING_ENDED), now)
 
     def awaited(self, incident: IncidentLifecycleState, now: Now) -> Now:
-        """Return when the suspect was first seen starting up, recording ``now`` on the first call."""
+        """Return when the suspected service was first seen starting, recording ``now`` on the first call."""
         return self._since.setdefault((incident.key, 0, _AWAITING_STARTUP), now)
 
     def hold_up(self, incident: IncidentLifecycleState, now: Now) -> None:
-        """Record that the current attempt's plans are losing time while no decision is possible."""
+        """Record that the incident's current plans are delayed, for example by a freeze."""
         self._since.setdefault((incident.key, incident.attempt.number, _HELD_UP), now)
 
     def was_held_up(self, incident: IncidentLifecycleState) -> bool:
-        """Check whether ``hold_up`` was called for the current attempt."""
+        """Check whether the incident's current plans were marked as delayed, for example by a freeze."""
         return (incident.key, incident.attempt.number, _HELD_UP) in self._since
 
     def begin_anew(self, incident: IncidentLifecycleState, now: Now) -> None:

@@ -54,11 +54,13 @@ def suppressed_until_ms(
 ) -> Mapping[str, int]:
     """Return until when symptoms are suppressed, for each service affected by a restart or deploy.
 
-    If no calls are known, every service counts as a caller of the restarted one, unless that is a
-    job. With ``is_mending``, the swarm's own restarts are evaluated from their beginning. Callers
-    are suppressed until the service is overdue. With ``of_requests``, so is the service itself. Its
-    own health check and log are suppressed for the whole grace period, unless it responds with
-    errors.
+    Symptoms in callers are suppressed until the restarted service has been down for too long. If no
+    calls are known, every service counts as a caller, unless the restarted one is a job. The
+    service's own health check and log are suppressed for the whole grace period, unless it responds
+    with errors.
+
+    If ``of_requests`` is true, the service gets the same shorter period as its callers. If
+    ``is_mending`` is true, the swarm's own restarts suppress nothing after they begin.
     """
     found: dict[str, int] = {}
     for spec in manifest.service:
@@ -82,7 +84,10 @@ def _is_still_down(view: ObservedLifecycle) -> bool:
 
 
 def dependents_of(manifest: Manifest, service: ServiceName) -> Sequence[ServiceName]:
-    """Return the services that need ``service``: all of them if no calls are known, unless it is a job."""
+    """Return the services that depend on ``service``, directly or indirectly.
+
+    If no calls are known, return all services, unless ``service`` is a job.
+    """
     spec = manifest.spec(service)
     if manifest.call or spec is None or spec.job:
         return manifest.callers_of(service)
@@ -90,13 +95,16 @@ def dependents_of(manifest: Manifest, service: ServiceName) -> Sequence[ServiceN
 
 
 def is_overdue(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Check whether ``service`` has been stopped or starting for longer than requests may fail."""
+    """Check whether ``service`` has been stopped or starting for long enough to count as an outage."""
     view = window.life(service)
     return view is not None and view.is_overdue(now_ms)
 
 
 def overdue_starts(window: SlidingWindow, now_ms: int) -> list[ServiceName]:
-    """Return the services whose start is overdue, except those that need another overdue or dead service."""
+    """Return the services that are taking too long to start.
+
+    A service is left out if it depends on another one that is down or also taking too long.
+    """
     names = [it.name for it in window.manifest.service]
     away = [it for it in names if is_overdue(window, it, now_ms) or window.dead_for(it, now_ms)[0]]
     waiting = {
@@ -204,7 +212,7 @@ def is_plan_blocked(window: SlidingWindow, plan: RemediationPlan, now_ms: int) -
 def should_keep_waiting(
     window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int
 ) -> bool:
-    """Check whether to keep waiting, having begun at ``since_ms``, for ``service`` to recover."""
+    """Check whether to keep waiting for ``service`` to start. The wait began at ``since_ms``."""
     view = window.life(service)
     if (
         view is not None

@@ -1,6 +1,6 @@
 """Anomalies that have lasted a minute or longer, in any of the fleet's telemetry. No I/O.
 
-The window's detector (``engine.analysis.detection.live_detector``) reports lasting deviations from the
+The detector in ``engine.analysis.detection.live_detector`` reports lasting deviations from the
 baseline. Not all of them justify a page. A service may be three times slower than usual but well
 within its SLO, stop making calls because a cache is warm, or log a harmless new error. An anomaly
 therefore opens an incident only if it has an impact. Otherwise it is supporting evidence.
@@ -43,7 +43,10 @@ _MS_PER_UNIT = {
 def find_sustained_anomalies(
     window: SlidingWindow, manifest: Manifest, now_ms: int
 ) -> list[Anomaly]:
-    """Return the active sustained anomalies, or none if the window has no detector."""
+    """Return the current anomalies that have lasted a minute or longer.
+
+    Return an empty list if no anomaly detector is attached to ``window``.
+    """
     found = []
     for sign in _active_anomalies(window, now_ms):
         permille = int(1_000 * sign.likelihood)
@@ -119,7 +122,7 @@ def _is_slow(window: SlidingWindow, sign: ActiveAnomaly, now_s: float, most_ms: 
 
 
 def _added_latency_ms(binned: Binned, since_s: float, now_s: float) -> float:
-    """Return the increase in the median duration since ``since_s``."""
+    """Return by how many ms the median call duration has risen since ``since_s``."""
     before = _values(binned, since_s - BEFORE_S, since_s - BIN_S)
     since = _values(binned, since_s, now_s)
     if min(len(before), len(since)) < MIN_VALUES:

@@ -32,7 +32,7 @@ SymptomLocation = tuple[str, str]
 
 
 class _IncidentSymptoms(msgspec.Struct):
-    """The symptom locations seen so far for one incident."""
+    """The services and calls in which one incident's symptoms have been seen so far."""
 
     stirred: int
     """Number of actions taken for the incident plus subjects that have joined it."""
@@ -54,7 +54,7 @@ class SymptomAttributor:
         """The scope of each open incident at the last update."""
 
     def look(self, anomalies: Sequence[Anomaly], now: Now) -> None:
-        """Update the attribution with the current anomalies."""
+        """Work out which open incident explains each of the current anomalies, and store the result."""
         waiting, manifest = self._council.open_incidents, self._council.manifest
         live = {incident.key for incident in waiting}
         self._known = {key: it for key, it in self._known.items() if key in live}
@@ -72,7 +72,7 @@ class SymptomAttributor:
             )
 
     def explains(self, incident: IncidentLifecycleState, anomaly: Anomaly) -> bool:
-        """Check whether ``anomaly``, from the last update, is a symptom of ``incident``."""
+        """Check whether the last call of ``look`` attributed ``anomaly`` to ``incident``."""
         return anomaly.signal in self._explained.get(incident.key, ())
 
     def _known_of(self, incident: IncidentLifecycleState, now: Now) -> _IncidentSymptoms:
@@ -90,7 +90,10 @@ class SymptomAttributor:
         began: Mapping[SignalId, int],
         now: Now,
     ) -> Iterator[SymptomLocation]:
-        """Yield the locations of anomalies that began with the incident, even if reported later."""
+        """Yield the (caller, service) pair of each anomaly that began together with the incident.
+
+        The onset counts, even if the anomaly was reported later.
+        """
         soon_ms = SYMPTOM_DELAY_MS if self._window.awaits_all else PROBED_SYMPTOM_DELAY_MS
         for it in anomalies:
             signal = it.signal
@@ -106,7 +109,11 @@ def _explained_signals(
     places: Collection[SymptomLocation],
     manifest: Manifest,
 ) -> frozenset[SignalId]:
-    """Return the signals at ``places`` or at the root cause, and those that follow from them."""
+    """Return the anomalous signals that an incident explains.
+
+    These are the signals at its root cause or at ``places``, its known (caller, service) pairs, and
+    the signals that follow from those.
+    """
     found = {
         it.signal
         for it in anomalies
@@ -123,7 +130,7 @@ def _explained_signals(
 
 
 def _is_consequence(signal: SignalId, found: Collection[SignalId], manifest: Manifest) -> bool:
-    """Check whether ``signal`` is a consequence of the signals in ``found``."""
+    """Check whether the anomalous ``signal`` is a knock-on effect of the signals in ``found``."""
     if any(it.caller == signal.service and it.kind in _PROPAGATED_KINDS for it in found):
         return True  # The service's own outgoing calls fail or are slow.
     if not signal.caller or is_external_caller(signal.caller, manifest):

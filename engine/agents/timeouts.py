@@ -17,9 +17,10 @@ MIN_APPROVAL_TIME_MS = 120_000
 def deadlines(
     incident: IncidentLifecycleState, patience: StepTimeouts, entered_ms: int
 ) -> list[tuple[IncidentStep, int]]:
-    """Return the pending steps with their timeouts, counted from the start of the current status.
+    """Return each step that an incident is waiting for, such as diagnosis, with its timeout in ms.
 
-    ``entered_ms`` is the Unix time at which the agent saw the incident enter that status.
+    Timeouts count from ``entered_ms``, the Unix time at which the agent saw the incident enter its
+    current status.
     """
     match incident.status:
         case IncidentStatus.CLAIMED:
@@ -71,12 +72,13 @@ def adjust_deadlines(
     is_blind: bool = False,
     renewal_ms: int = 0,
 ) -> list[tuple[IncidentStep, int]]:
-    """Return the deadlines in ``awaited``, adjusted for this incident.
+    """Return the (step, timeout) pairs in ``awaited``, adjusted for this incident's situation.
 
-    A fault that needs an operator does not wait for a plan. ``lag_ms`` is the delay before a
-    recovery is visible, due to late telemetry or load shedding. With ``is_blind``, planning gets
-    its full timeout, because a plan may be found once telemetry returns. ``renewal_ms`` is extra
-    time to renew a plan that was held up, before its expiry counts as a failure.
+    If ``is_for_people`` is true, the fault needs an operator, so there is no wait for a plan.
+    ``lag_ms`` is the delay before a recovery is visible, due to late telemetry or load shedding. If
+    ``is_blind`` is true, telemetry is missing, and planning gets its full timeout in case it
+    returns. ``renewal_ms`` is extra time to renew a plan that was delayed, before its expiry counts
+    as a failure.
     """
     found: list[tuple[IncidentStep, int]] = []
     for step, after_ms in awaited:
@@ -100,7 +102,7 @@ def _last_attempt_had_no_plan(incident: IncidentLifecycleState) -> bool:
 
 
 def until_expiry_ms(incident: IncidentLifecycleState, entered_ms: int) -> int:
-    """Return the time from ``entered_ms`` until the live plan can no longer be executed."""
+    """Return the time from ``entered_ms`` until the incident's current plan expires, plus a margin."""
     live = incident.attempt.live
     if live is None:
         return EXPIRY_MARGIN_MS

@@ -1,7 +1,7 @@
 """Verification of whether an incident is resolved or its fix has failed. No I/O.
 
-``aftermath`` compares the telemetry before and after. This module applies that to one of several
-open incidents.
+``engine.agents.recovery`` compares the telemetry before and after a fix. This module applies that
+to one of several open incidents.
 """
 
 from engine.agents import prediction, recovery

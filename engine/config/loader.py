@@ -181,7 +181,7 @@ class ProbeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             raise ValueError(f"ca_file {self.ca_file!r} is a relative path. Write the whole path")
 
     def asked(self, server: PrometheusConfig | None) -> ProbeSource:
-        """Return the probe's request. A query is sent to ``server``."""
+        """Return the URL or Prometheus query that the probe sends. A query goes to ``server``."""
         return ProbeSource(
             self.url, self.query, server, self.host or "", self.ca_file, self.verify_tls
         )
@@ -353,7 +353,11 @@ def read_policy(path: Path) -> Rules:
 
 
 def _parse(path: Path) -> tuple[EngineSettings, Manifest | None, AliasedToml]:
-    """Parse the settings file. Also return the fleet if it is defined inline, and the file's spellings."""
+    """Parse the settings file.
+
+    Return the settings, the fleet manifest if it is defined inline, and the raw file, whose key
+    spellings are used in error messages.
+    """
     try:
         file = read_aliased_toml(path, "settings")
     except OSError as error:
@@ -394,7 +398,7 @@ def _with_known_names(settings: EngineSettings, manifest: Manifest) -> EngineSet
         return msgspec.structs.replace(found, service=known(found.service))
 
     def callers(binding: Binding) -> Binding:
-        """Normalize the caller names in a binding's runtime parameters."""
+        """Normalize the service names in the runtime parameters of a ``[resources]`` entry."""
         if not isinstance(binding, ParameterizedBinding) or not binding.dial:
             return binding
         dials = (msgspec.structs.replace(it, caller=known(it.caller)) for it in binding.dial)
@@ -459,7 +463,7 @@ def _settings_error(settings: EngineSettings, manifest: Manifest) -> str:
 def prepare(settings_file: Path, paths: DataPaths) -> EngineSettings:
     """Copy the settings, manifest and policy into the data directory, where all processes read them.
 
-    An existing instance keeps the manifest that its genesis pins and the policy that is in effect.
+    An instance that is already bootstrapped keeps its existing manifest and policy.
 
     Raises:
         Malformed: A file is missing or invalid.
@@ -494,7 +498,10 @@ def repository_of(settings: EngineSettings | None, paths: DataPaths) -> Path | N
 
 
 def binding_digests(settings: EngineSettings | None) -> dict[str, str]:
-    """Return the digest of each service's resource binding in ``settings``, including its commands."""
+    """Return a hash of each service's ``[resources]`` entry, which says what runs the service.
+
+    The hash covers the entry's commands too.
+    """
     found = settings.resources if settings is not None else {}
     return {name: _digest_of_binding(binding) for name, binding in found.items()}
 
@@ -508,14 +515,20 @@ def _digest_of_binding(binding: Binding) -> str:
 def services_with_unapplied_bindings(
     manifest: Manifest, settings: EngineSettings | None
 ) -> list[str]:
-    """Return the services whose binding in ``settings`` differs from the pinned one. No action runs on them."""
+    """Return the services whose ``[resources]`` entry no longer matches its hash in the manifest.
+
+    No action runs on these services until an operator applies the change.
+    """
     bound = binding_digests(settings)
     here = (it for it in manifest.service if it.bound and not it.place)
     return [it.name for it in here if it.bound != bound.get(it.name, "")]
 
 
 def with_bindings(manifest: Manifest, settings: EngineSettings) -> Manifest:
-    """Return ``manifest`` with each service's binding digest pinned, so that only operators can change it."""
+    """Return ``manifest`` with the hash of each service's ``[resources]`` entry stored in it.
+
+    After that, only an operator's command can change how a service is controlled.
+    """
     bound = binding_digests(settings)
     services = tuple(
         msgspec.structs.replace(spec, bound=bound.get(spec.name, "")) for spec in manifest.service

@@ -17,10 +17,11 @@ log = structlog.get_logger()
 async def watch_settings(
     paths: DataPaths, known: Callable[[], EngineSettings | None], changed: asyncio.Event
 ) -> None:
-    """Set ``changed`` whenever the settings on disk differ from ``known``. Return at once for the demo.
+    """Set the event ``changed`` whenever the settings on disk differ from those in use.
 
-    It watches the file with the settings' original path, which is written after the settings, so
-    they are complete by then.
+    ``known`` returns the settings in use. The demo has none, so this returns at once there. The
+    file that is polled is the one that records the settings' original path. It is written after the
+    settings, so they are complete by then.
     """
     seen = (0, 0)  # Force a first check: the settings may have changed since they were read.
     while known() is not None:

@@ -101,7 +101,10 @@ def take_fleet(found: Tables, default_name: str) -> tuple[Manifest | None, Table
 
 
 def _resource_with_parameters(service: str, row: Tables) -> object:
-    """Remove a service's resource and runtime parameters from ``row``, and return them as one table."""
+    """Remove the resource and the runtime parameters from a ``[[service]]`` table (``row``).
+
+    Return them combined as one ``[resources]`` entry.
+    """
     resource, dials = row.pop("resource", None), row.pop("dial", None)
     if dials is None:
         return resource
@@ -114,7 +117,10 @@ def _resource_with_parameters(service: str, row: Tables) -> object:
 
 
 def _calls_of(caller: str, callees: object) -> list[Tables]:
-    """Convert ``calls`` to call tables. It is ``[NAME]``, or ``{ NAME = HOW }`` with how each was found."""
+    """Convert a service's ``calls`` setting to ``[[call]]`` tables.
+
+    The setting is a list of service names, or a table that maps each name to how the call was discovered.
+    """
     if isinstance(callees, dict):
         return [{"caller": caller, "callee": it, "known_by": how} for it, how in callees.items()]
     if not isinstance(callees, list):
@@ -180,7 +186,7 @@ def _manifest(found: Tables, rows: list[Tables], calls: list[Tables], name: str)
 
 
 def _named(row: Tables) -> Tables:
-    """Return ``row`` with its name normalized, and the original spelling added as an alias."""
+    """Return a ``[[service]]`` table with its name normalized and the original kept as an alias."""
     written, aliases = row["name"], _list(row, "aliases")
     name = internal_name(written)
     if written != name and written not in aliases:
@@ -193,7 +199,10 @@ def _internal(name: object) -> object:
 
 
 def _put(rest: Tables, table: str, service: str, value: object) -> None:
-    """Add ``value`` to ``[table]`` under the key ``service``, as if the user had written it there."""
+    """Move a service's setting into the section ``[table]`` of the parsed settings ``rest``.
+
+    ``value`` is stored under the key ``service``, as if the user had written it there.
+    """
     if value is None:
         return
     there = _table(table, rest.get(table, {}))

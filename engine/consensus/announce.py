@@ -6,7 +6,7 @@ from engine.core.types import AgentId, LedgerEntry
 
 
 class EntryAnnouncement(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """An entry that an agent executed. Its commit certificate proves that it is valid."""
+    """An agent's announcement of a ledger entry that it executed, with its commit certificate."""
 
     entry: LedgerEntry
     chain: bytes
@@ -14,7 +14,7 @@ class EntryAnnouncement(msgspec.Struct, frozen=True, array_like=True, forbid_unk
 
 
 class LedgerFetch(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """A follower's request that one agent announce its entries again, starting at ``first``."""
+    """A request that an agent resend its ledger entries, starting at sequence number ``first``."""
 
     agent: AgentId
     first: int

@@ -27,7 +27,7 @@ class CatchUp:
     """Broadcasts this replica's status, fetches missing entries and helps lagging peers."""
 
     def __init__(self, state: ReplicaState, execution: Execution) -> None:
-        """Operate on ``state``, and pass fetched entries to ``execution``."""
+        """Operate on the replica's ``state``, and pass fetched ledger entries to ``execution``."""
         self._state = state
         self._execution = execution
         self._peers: dict[int, tuple[ReplicaStatusMessage, bytes]] = {}
@@ -45,7 +45,10 @@ class CatchUp:
         self._answered: dict[int, int] = {}
 
     def behind(self) -> bool:
-        """Check whether f + 1 peers, so at least one honest peer, have executed more than this replica."""
+        """Check whether this replica lags: at least f + 1 peers have executed more ledger entries.
+
+        At most f replicas are faulty, so at least one of those peers is honest.
+        """
         return len(self._ahead()) >= self._state.committee.weak_quorum
 
     def shun(self) -> None:
@@ -55,7 +58,10 @@ class CatchUp:
             self._heard_ms.pop(place, None)
 
     def in_touch(self) -> bool:
-        """Check whether a quorum, including this replica, sent a status within two idle intervals."""
+        """Check whether this replica has recently received status messages from enough peers for a quorum.
+
+        "Recently" means within twice the interval at which an idle replica sends its status.
+        """
         s = self._state
         since = s.now_ms - 2 * s.settings.idle_status_ms
         heard = sum(heard_ms >= since for heard_ms in self._heard_ms.values())
@@ -168,7 +174,11 @@ class CatchUp:
         self._execution.settle()
 
     def on_other_epoch(self, peer: int, epoch: int, handover: StableCheckpoint | None) -> None:
-        """Send a peer in an older epoch that epoch's final checkpoint. Send our status if the peer is ahead."""
+        """Handle a message from a peer that is in a different epoch.
+
+        If the peer is behind, send it ``handover``, the final checkpoint of its epoch. If it is
+        ahead, broadcast this replica's status again.
+        """
         s = self._state
         if epoch > s.committee.epoch:
             self._further.add(peer)
@@ -186,7 +196,7 @@ class CatchUp:
             s.out.append(Serve(s.committee.ids[peer], packet.first, limit))
 
     def on_entries(self, peer: int, packet: Entries) -> None:
-        """Verify and execute the fetched entries that are next in sequence.
+        """Verify the ledger entries fetched from a peer, and execute those that are next in sequence.
 
         Raises:
             FrameRejected: An entry's commit certificate is invalid.
@@ -216,7 +226,10 @@ class CatchUp:
             self._fetch(peer)
 
     def on_fetch_batches(self, peer: int, packet: FetchBatches) -> None:
-        """Send a peer the requested batches that this replica has, up to the size limit of one batch."""
+        """Send a peer the batches of submissions that it requested by digest, if this replica has them.
+
+        The reply is limited to the maximum size of one batch.
+        """
         s = self._state
         if self._answers_enough(peer):
             return

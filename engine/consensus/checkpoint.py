@@ -13,10 +13,10 @@ class ReplicaDiverged(RuntimeError):
 
 
 class Checkpoints:
-    """The CHECKPOINT votes above the stable checkpoint, and this replica's own chain digests for them."""
+    """One replica's PBFT checkpoints: the latest stable one, and the votes for newer ones."""
 
     def __init__(self, committee: Committee) -> None:
-        """Start at the beginning of the epoch, which is stable without votes."""
+        """Treat the start of the epoch as the first stable checkpoint. It needs no votes."""
         self._committee = committee
         self.stable = StableCheckpoint(*committee.base, ())
         self.votes: dict[int, dict[int, Ballot]] = {}
@@ -24,7 +24,7 @@ class Checkpoints:
         self._offered: StableCheckpoint | None = None
 
     def reach(self, number: int, chain: bytes) -> None:
-        """Record that this replica has executed up to the checkpoint ``number``."""
+        """Record that this replica has executed up to entry ``number``, with the ledger hash ``chain``."""
         self._reached[number] = chain
 
     def offer(self, stable: StableCheckpoint) -> None:
@@ -34,7 +34,10 @@ class Checkpoints:
             self._offered = stable
 
     def count(self, number: int) -> None:
-        """Offer ``number`` as the stable checkpoint if a quorum has voted for it."""
+        """If a quorum has voted for the checkpoint at entry ``number``, make it the next stable one.
+
+        It takes effect once this replica has executed that entry.
+        """
         votes = self.votes.get(number, {})
         for chain in sorted({ballot.digest for ballot in votes.values()}):
             if proof := certificate_of(
@@ -43,10 +46,12 @@ class Checkpoints:
                 self.offer(StableCheckpoint(number, chain, proof))
 
     def advance(self) -> bool:
-        """Adopt the offered checkpoint if this replica has reached it. Return True if it was adopted.
+        """Make the newest quorum-signed checkpoint stable, if this replica has executed up to it.
+
+        Return True if the stable checkpoint changed.
 
         Raises:
-            ReplicaDiverged: This replica reached the checkpoint with a different chain digest.
+            ReplicaDiverged: This replica reached the checkpoint with a different ledger hash.
         """
         offered = self._offered
         if offered is None or offered.sequence_number not in self._reached:
@@ -61,7 +66,7 @@ class Checkpoints:
         return True
 
     def adopt(self, stable: StableCheckpoint) -> None:
-        """Set the stable checkpoint, and discard the votes and digests up to it."""
+        """Set the stable checkpoint, and discard the data kept for it and for earlier checkpoints."""
         self.stable = stable
         number = stable.sequence_number
         self.votes = {key: value for key, value in self.votes.items() if key > number}

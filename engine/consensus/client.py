@@ -29,7 +29,7 @@ class Overloaded(RuntimeError):
 
 @dataclass
 class _InFlightSubmission:
-    """A submission in flight, with the sequence number that each replica reported for it."""
+    """A submission that awaits consensus, with the sequence number that each replica reported."""
 
     done: asyncio.Event = field(default_factory=asyncio.Event)
     said: dict[int, int] = field(default_factory=dict)
@@ -37,7 +37,7 @@ class _InFlightSubmission:
 
 
 class Submitter:
-    """Submits one author's operations to the log."""
+    """A client that submits operations to the consensus log for one author, such as an agent."""
 
     def __init__(
         self,
@@ -50,10 +50,11 @@ class Submitter:
         *,
         after: int = 0,
     ) -> None:
-        """Submit as ``author``, with counters that exceed both the wall clock and ``after``.
+        """Create a client that signs and submits as ``author``.
 
-        ``after`` is a counter that the author is known to have used. It keeps counters increasing
-        even if the wall clock was set back across a restart.
+        Each submission gets an increasing counter, based on the wall clock. ``after`` is a counter
+        that the author has already used. New counters exceed it even if the clock was set back
+        across a restart.
         """
         self._bus = bus
         self._signer = signer
@@ -122,7 +123,7 @@ class Submitter:
         return encode(Signed(payload, self._signer.sign(Domain.SUBMISSION, payload)))
 
     def follow(self, began: EpochStartProof) -> None:
-        """Switch to the epoch that ``began`` proves, if it is the next one."""
+        """Switch to the next epoch if ``began`` is a valid proof that it has started."""
         if began.charter.epoch > self._committee.epoch + 1:
             # An epoch was missed: catch up from the stored proofs.
             for earlier in self.charters():
@@ -139,7 +140,10 @@ class Submitter:
         self.on_charter(began)
 
     def speak_in(self, constitution: Genesis) -> None:
-        """Switch to the epoch of ``constitution``, which the caller has verified."""
+        """Sign future submissions for the epoch with the configuration ``constitution``.
+
+        The caller must have verified that configuration.
+        """
         self._committee = self._committee.amended(constitution)
         for waiting in self._under_way.values():
             # Replies from the old epoch must not be counted together with those from the new one.

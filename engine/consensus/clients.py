@@ -1,4 +1,4 @@
-"""Deduplication of ordered submissions, and the queue of pending ones."""
+"""Tracking of submissions: those already in the ledger, to drop duplicates, and those waiting."""
 
 from collections.abc import Callable, Iterable
 from contextlib import suppress
@@ -51,7 +51,7 @@ def _no_cached_key(_frame: bytes) -> None:
 
 
 class AuthorCounters(msgspec.Struct, frozen=True):
-    """One author's entry in a ``ClientTable``, in serializable form."""
+    """The counters of one author's submissions that are in the ledger, in serializable form."""
 
     author: AuthorId
     floor: int
@@ -62,10 +62,11 @@ class AuthorCounters(msgspec.Struct, frozen=True):
 
 
 class ClientTable:
-    """The submissions that were already ordered, derived from the ledger alone.
+    """A record of which submissions are already in the ledger, used to drop duplicates.
 
-    A submission can appear in the ledger twice, because two views may both have put it in a batch.
-    Only the first occurrence takes effect, and ``fresh`` is the single place that decides this.
+    It is derived from the ledger alone. A submission can appear in the ledger twice, because two
+    views may both have put it in a batch. Only the first occurrence takes effect, and ``fresh`` is
+    the single place that decides this.
     """
 
     def __init__(self) -> None:
@@ -75,7 +76,7 @@ class ClientTable:
         self._floor: dict[AuthorId, int] = {}
 
     def kept(self) -> tuple[AuthorCounters, ...]:
-        """Return the table's contents in a deterministic order."""
+        """Export each author's recorded submission counters, in a deterministic order."""
         found = []
         for author in sorted(self._ordered):
             pairs = sorted(self._ordered[author].items())
@@ -85,7 +86,7 @@ class ClientTable:
 
     @classmethod
     def knowing(cls, kept: Iterable[AuthorCounters]) -> "ClientTable":
-        """Restore a table from the output of ``kept``."""
+        """Rebuild the record of committed submissions from the counters that ``kept()`` exported."""
         table = cls()
         for it in kept:
             table._ordered[it.author] = dict(zip(it.counters, it.numbers, strict=True))
@@ -95,11 +96,11 @@ class ClientTable:
         return table
 
     def number_of(self, key: Key) -> int | None:
-        """Return the sequence number at which ``key`` was ordered, or None if it is not in the table."""
+        """Return the sequence number of the ledger entry that holds the submission ``key``, or None."""
         return self._ordered.get(key[0], {}).get(key[1])
 
     def knows(self, key: Key) -> bool:
-        """Check whether ``key`` was ordered, or is so old that it counts as ordered."""
+        """Check whether the submission ``key`` is in the ledger, or is so old that it counts as such."""
         author, counter = key
         counters = self._ordered.get(author)
         return counters is not None and (
@@ -107,30 +108,30 @@ class ClientTable:
         )
 
     def floor(self, author: AuthorId) -> int:
-        """Return the counter up to which all submissions of ``author`` count as ordered."""
+        """Return the counter at or below which all submissions of ``author`` count as duplicates."""
         return self._floor.get(author, -1)
 
     def newest(self, author: AuthorId) -> int:
-        """Return the highest ordered counter of ``author``, or 0 if there is none."""
+        """Return the highest counter among the submissions of ``author`` in the ledger, or 0."""
         return max(self._ordered.get(author, {}), default=0)
 
     def note(
         self, entry: LedgerEntry, known: SubmissionKeyLookup = _no_cached_key
     ) -> tuple[Key, ...]:
-        """Record the next ``entry``, and return the keys of its submissions that were not ordered before.
+        """Record the next ledger entry, and return the (author, counter) keys of its new submissions.
 
-        ``known`` is a cache that avoids decoding frames again.
+        ``known`` is a cache lookup that avoids decoding a submission again.
         """
         return tuple(self._fresh(entry, known))
 
     def fresh(self, entry: LedgerEntry) -> tuple[Submission, ...]:
-        """Record the next ``entry``, and return its new submissions, skipping malformed ones."""
+        """Record the next ledger entry, and return its submissions except duplicates and malformed ones."""
         return tuple(submission for submission, _ in self.fresh_frames(entry))
 
     def fresh_frames(
         self, entry: LedgerEntry, known: SubmissionKeyLookup = _no_cached_key
     ) -> tuple[tuple[Submission, bytes], ...]:
-        """Record the next ``entry``, and return each new submission with its encoded ``Signed`` frame."""
+        """Record the next ledger entry, and return each new submission with its signed, encoded form."""
         found = []
         for frame in self._fresh(entry, known).values():
             with suppress(Malformed):
@@ -165,7 +166,7 @@ class ClientTable:
 
 
 class PendingSubmission(msgspec.Struct, gc=False):
-    """A submission that is not ordered yet."""
+    """A submission that is waiting to be committed to the ledger."""
 
     frame: bytes
     since_ms: int
@@ -178,7 +179,7 @@ class PendingSubmission(msgspec.Struct, gc=False):
 
 @dataclass
 class SubmissionQueue:
-    """The submissions that are not ordered yet, oldest first. Bounded in total and per author."""
+    """The submissions that await consensus, oldest first. Bounded in total and per author."""
 
     most: int
     most_per_author: int
@@ -214,14 +215,14 @@ class SubmissionQueue:
             self._bytes[key[0]] -= len(item.frame)
 
     def discard_up_to(self, author: AuthorId, floor: int) -> None:
-        """Remove the submissions of ``author`` with counters up to ``floor``."""
+        """Remove the queued submissions of ``author`` whose counter is at most ``floor``."""
         if floor < 0 or not self._by_author.get(author):
             return
         for key in [key for key in self.waiting if key[0] == author and key[1] <= floor]:
             self.discard(key)
 
     def mark(self, keys: Iterable[Key]) -> None:
-        """Mark these submissions as included in a batch of the current view."""
+        """Mark the submissions with these keys as already proposed in the current PBFT view."""
         for key in keys:
             if (item := self.waiting.get(key)) is not None:
                 self.unproposed -= not item.proposed
@@ -234,7 +235,10 @@ class SubmissionQueue:
         self.unproposed = len(self.waiting)
 
     def cut(self, count: int, size: int) -> tuple[tuple[Key, ...], tuple[bytes, ...]]:
-        """Return the next batch: the oldest unproposed submissions, up to ``count`` and ``size`` bytes."""
+        """Return the keys and the bytes of the oldest submissions that have not been proposed yet.
+
+        They form the next batch, which has at most ``count`` submissions and ``size`` bytes.
+        """
         keys: list[Key] = []
         frames: list[bytes] = []
         for key, item in self.waiting.items():

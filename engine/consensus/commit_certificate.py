@@ -1,4 +1,4 @@
-"""Verification of a ledger's commit certificates and seals, using only the genesis. No I/O."""
+"""Verification that a quorum signed each ledger entry and the ledger's end (its seal). No I/O."""
 
 from collections.abc import Iterable
 
@@ -12,11 +12,11 @@ from engine.core.types import LedgerEntry
 
 
 class InvalidProof(ValueError):
-    """The proof of an entry or a seal is invalid. The message gives the reason."""
+    """The signatures that prove a ledger entry, or the ledger's end, are invalid."""
 
 
 class Seal(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """Proof of where a ledger ends: a quorum's signed Status messages for the same head."""
+    """Proof of where a ledger ends: signed status messages from a quorum, all for the same entry."""
 
     sequence_number: int
     chain: bytes
@@ -55,10 +55,10 @@ def check_entry(entry: LedgerEntry, committee: Committee) -> None:
 
 
 def verify_seal(seal: Seal, head: int, chain: bytes, genesis: Genesis, verifier: Verifier) -> None:
-    """Check that a quorum attests that the ledger ends at ``head`` with the digest ``chain``.
+    """Check that a quorum signed that the ledger ends at entry ``head`` with the hash ``chain``.
 
     Raises:
-        InvalidProof: The seal is for another head, or a quorum did not sign it.
+        InvalidProof: ``seal`` is for another entry or hash, or a quorum did not sign it.
     """
     if (seal.sequence_number, seal.chain) != (head, chain):
         raise InvalidProof(
@@ -74,7 +74,10 @@ def verify_seal(seal: Seal, head: int, chain: bytes, genesis: Genesis, verifier:
 def seal_from(
     frames: Iterable[bytes], head: int, chain: bytes, committee: Committee
 ) -> Seal | None:
-    """Build a seal for ``head`` from the signed Status messages in ``frames``. None without a quorum."""
+    """Build a proof that the ledger ends at entry ``head``, from the status messages in ``frames``.
+
+    Return None unless a quorum signed that entry number and the ledger hash ``chain``.
+    """
     good: dict[int, bytes] = {}
     for frame in frames:
         try:

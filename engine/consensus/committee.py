@@ -1,4 +1,4 @@
-"""The replicas of an epoch, and verification of their signed frames."""
+"""The set of voting replicas in an epoch (the committee), and checks of their signed messages."""
 
 from collections.abc import Callable
 from functools import lru_cache
@@ -26,14 +26,17 @@ MAX_CACHED_DIGESTS = 32
 
 
 class FrameRejected(ValueError):
-    """A frame was rejected, for the reason in the message. This is not evidence against its sender."""
+    """A received message was rejected, for the reason in the error text.
+
+    This is not evidence against its sender.
+    """
 
 
 class OtherEpoch(FrameRejected):
-    """The frame belongs to another epoch of this cluster. Its signature was not verified."""
+    """A received message belongs to another epoch of this cluster. Its signature was not verified."""
 
     def __init__(self, epoch: int) -> None:
-        """Record ``epoch``, the epoch that the frame belongs to."""
+        """Record ``epoch``, the epoch that the rejected message belongs to."""
         super().__init__("of another epoch")
         self.epoch = epoch
 
@@ -47,7 +50,7 @@ class Committee:
         verifier: Verifier,
         unpack: Callable[[bytes], Packet] = decode_packet,
     ) -> None:
-        """Take the members from ``genesis``. ``unpack`` decodes packets."""
+        """Take the replicas and their keys from ``genesis``. ``unpack`` decodes received packets."""
         self.genesis = genesis
         self.n = genesis.n
         self.f = genesis.f
@@ -75,7 +78,10 @@ class Committee:
         """Return the submission key of an already verified frame, or None for any other frame."""
 
     def amended(self, charter: Genesis) -> "Committee":
-        """Return the committee of the epoch ``charter``. Keys may change, but n, f and the quorum do not."""
+        """Return the committee for the epoch configuration ``charter``.
+
+        Keys may change between epochs, but the number of replicas and the quorum size do not.
+        """
         following = self._following
         if following is None or following.genesis != charter:
             following = self._following = Committee(charter, self.verifier, self.unpack)
@@ -88,7 +94,10 @@ class Committee:
         return self._keys[replica]
 
     def primary_of(self, view: int) -> int:
-        """Return the primary of ``view``. The rotation is fixed, even if a replica is quarantined."""
+        """Return the number of the replica that leads the PBFT view ``view`` (its primary).
+
+        The rotation is fixed, even if a replica is quarantined.
+        """
         return view % self.n
 
     def sign(self, signer: Signer, message: ConsensusMessage) -> bytes:
@@ -115,7 +124,7 @@ class Committee:
         return message
 
     def signed(self, frame: bytes, message: AnyMessage) -> bool:
-        """Check whether the sender named in ``message`` signed ``frame``, from which it was decoded."""
+        """Check whether ``frame``, the signed form of ``message``, has a valid signature of its sender."""
         if self._known_message(frame) is not None:
             return True
         payload, signature = split_signed(frame)
@@ -140,7 +149,7 @@ class Committee:
         return message
 
     def read_submission(self, frame: bytes) -> Key:
-        """Return the key of the submission in ``frame`` without verifying its signature.
+        """Return the (author, counter) ID of an encoded submission without verifying its signature.
 
         Raises:
             FrameRejected: The frame is malformed, from another cluster or epoch, or from an unknown author.
@@ -161,7 +170,9 @@ class Committee:
         return heading.author, heading.counter
 
     def check_submission(self, frame: bytes, key: Key) -> None:
-        """Check that the author in ``key`` signed ``frame``, from which the key was decoded.
+        """Check that the encoded submission ``frame`` was signed by its author.
+
+        ``key`` is the submission's (author, counter) ID.
 
         Raises:
             FrameRejected: The signature is invalid.
@@ -175,7 +186,7 @@ class Committee:
         self._submissions.keep(frame, key)
 
     def open_submission(self, frame: bytes) -> Key:
-        """Verify the submission in ``frame`` and return its key.
+        """Verify the signature of an encoded submission and return its (author, counter) ID.
 
         Raises:
             FrameRejected: The frame cannot be decoded or its signature is invalid.

@@ -1,4 +1,4 @@
-"""Batch digests, which replicas vote on, and the hash chain that identifies a history. No I/O.
+"""The hash of a batch of submissions, which replicas vote on, and the ledger's hash chain. No I/O.
 
 A batch digest depends only on cluster, epoch and content, never on view or sequence number. The
 chain digest is ``chain_k = H(chain_(k-1), k, digest of batch k)``, where ``chain_0`` is the cluster
@@ -16,22 +16,25 @@ _link = make_digester("chain")
 
 
 def batch_digester(cluster: bytes, epoch: int) -> Callable[[Batch], Digest]:
-    """Return a function that computes batch digests for one cluster and epoch."""
+    """Return a function that hashes a batch of submissions for one cluster and epoch."""
     digest = make_digester("batch", cluster, epoch.to_bytes(8, "big"))
     return lambda batch: digest(*batch)
 
 
 def batch_digest(cluster: bytes, epoch: int, batch: Batch) -> Digest:
-    """Return the digest of ``batch``, which is the value that replicas vote on."""
+    """Return the hash of a batch of submissions, which is the value that replicas vote on."""
     return batch_digester(cluster, epoch)(batch)
 
 
 def chain_link(previous: bytes, sequence_number: int, digest: bytes) -> Digest:
-    """Return the chain digest after appending the batch ``digest`` at ``sequence_number``."""
+    """Extend the ledger's hash chain by one entry and return the new hash.
+
+    ``previous`` is the hash so far, and ``digest`` is the hash of the entry's batch of submissions.
+    """
     return _link(previous, sequence_number.to_bytes(8, "big"), digest)
 
 
 def chain_after(previous: bytes, entry: LedgerEntry, cluster: bytes, epoch: int) -> Digest:
-    """Return the chain digest after appending ``entry``."""
+    """Return the ledger's running hash after ``entry``, given the hash ``previous`` before it."""
     digest = batch_digest(cluster, epoch, entry.batch)
     return chain_link(previous, entry.sequence_number, digest)

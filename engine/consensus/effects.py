@@ -21,14 +21,14 @@ class Value(msgspec.Struct, frozen=True, gc=False):
 
 
 class Receive(Value, frozen=True):
-    """A packet arrived on the channel that only ``peer`` can write to."""
+    """Event: a packet arrived from the replica ``peer``, on a bus subject that only it can use."""
 
     peer: AgentId
     frame: bytes
 
 
 class Submit(Value, frozen=True):
-    """A client submitted an encoded ``Signed`` submission for ordering."""
+    """Event: a client sent a signed submission to be committed to the ledger."""
 
     submission: bytes
 
@@ -48,7 +48,7 @@ Event = Receive | Submit | Tick
 class VoteLogRecord(
     msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True
 ):
-    """Base class of the records in the vote log."""
+    """Base class of the records in a replica's write-ahead log of its votes."""
 
 
 class VoteRecord(VoteLogRecord, frozen=True, tag="voted"):
@@ -58,26 +58,35 @@ class VoteRecord(VoteLogRecord, frozen=True, tag="voted"):
 
 
 class PrePrepareRecord(VoteLogRecord, frozen=True, tag="accepted"):
-    """A PRE-PREPARE that this replica accepted, with its batch."""
+    """Write-ahead log record of a PBFT proposal (PRE-PREPARE) that this replica accepted.
+
+    It includes the proposed batch of submissions.
+    """
 
     frame: bytes
     batch: tuple[bytes, ...]
 
 
 class PreparedRecord(VoteLogRecord, frozen=True, tag="certified"):
-    """A prepared certificate. It is written to disk before the COMMIT that depends on it."""
+    """Write-ahead log record of the proof that a quorum accepted a proposal (PBFT "prepared").
+
+    It is written to disk before the COMMIT vote that depends on it.
+    """
 
     proof: PreparedCertificate
 
 
 class NewViewRecord(VoteLogRecord, frozen=True, tag="entered"):
-    """The NEW-VIEW with which this replica entered its view."""
+    """Write-ahead log record of the PBFT NEW-VIEW message that began this replica's current view."""
 
     frame: bytes
 
 
 class StableCheckpointRecord(VoteLogRecord, frozen=True, tag="settled"):
-    """The stable checkpoint. Votes at or below it are no longer needed."""
+    """Write-ahead log record of the latest checkpoint that a quorum signed.
+
+    Votes on entries up to that checkpoint are no longer needed.
+    """
 
     checkpoint: StableCheckpoint
 
@@ -117,19 +126,22 @@ AnyRecord = (
 
 
 class Persist(Value, frozen=True):
-    """Append records to the vote log. They must be durable before any later effect."""
+    """Effect: append records to the write-ahead vote log, durably and before any later effect."""
 
     records: tuple[AnyRecord, ...]
 
 
 class Compact(Value, frozen=True):
-    """Atomically replace the whole vote log with these records."""
+    """Effect: atomically replace the whole write-ahead vote log with these records."""
 
     records: tuple[AnyRecord, ...]
 
 
 class Broadcast(Value, frozen=True):
-    """Send a packet to all other replicas. If ``status`` is set, followers receive it too."""
+    """Effect: send a packet to all other replicas.
+
+    If ``status`` is set, the non-voting processes that follow the ledger receive it too.
+    """
 
     frame: bytes
     status: bool = False
@@ -151,14 +163,17 @@ class Serve(Value, frozen=True):
 
 
 class Execute(Value, frozen=True):
-    """Append the next entry to the ledger and announce it. ``chain`` is the chain digest after it."""
+    """Effect: append the next entry to the ledger and announce it.
+
+    ``chain`` is the ledger's running hash after the entry.
+    """
 
     entry: LedgerEntry
     chain: bytes
 
 
 class Acknowledge(Value, frozen=True):
-    """Send a signed ``Ordered`` reply to the clients."""
+    """Effect: send clients a signed confirmation that their submissions are in the ledger."""
 
     frame: bytes
 
@@ -185,7 +200,7 @@ class ReplicaRetired(Value, frozen=True):
 
 
 class PacketTrace(Value, frozen=True):
-    """The outcome of one received packet, for display."""
+    """A trace record of one received packet and whether it was rejected, for display in the UI."""
 
     sender: AgentId
     kind: str

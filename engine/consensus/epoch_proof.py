@@ -14,7 +14,9 @@ __all__ = ["next_committee"]
 
 
 def next_committee(began: EpochStartProof, committee: Committee) -> Committee:
-    """Verify ``began`` and return the committee of the epoch that follows that of ``committee``.
+    """Verify the proof ``began`` that a new epoch has started, and return that epoch's replicas.
+
+    ``committee`` holds the replicas of the previous epoch, whose signatures make up the proof.
 
     Raises:
         FrameRejected: ``began`` is not for the next epoch, or a quorum did not sign it.

@@ -49,7 +49,11 @@ class Epochs:
         head: tuple[int, bytes] | None = None,
         kept: SavedEpochState | None = None,
     ) -> None:
-        """Start with the genesis ``committee``, or resume at ``head`` from the saved state ``kept``."""
+        """Start tracking epochs at the genesis, whose replicas are ``committee``.
+
+        To resume instead, pass the last processed entry's number and hash as ``head``, and the
+        saved epoch state as ``kept``.
+        """
         chosen = settings or settings_of(committee.genesis)
         self.committees: list[Committee] = [committee]
         """The committee of each epoch, indexed by epoch number."""
@@ -68,7 +72,7 @@ class Epochs:
 
     @property
     def committee(self) -> Committee:
-        """The committee that must sign the next entry."""
+        """The set of replicas whose keys must sign the next ledger entry."""
         return self.committees[-1]
 
     @property
@@ -89,18 +93,21 @@ class Epochs:
 
     @property
     def revision(self) -> tuple[int, int]:
-        """A value that increases whenever the result of ``kept`` changes."""
+        """A version number of the epoch state. It increases whenever that state needs to be saved again."""
         return len(self.committees), len(self._changes.ordered)
 
     def committee_at(self, number: int) -> Committee:
-        """Return the committee that must sign entry ``number``, which may be at most the next entry."""
+        """Return the set of replicas whose keys must sign the ledger entry ``number``.
+
+        ``number`` must not be beyond the next entry.
+        """
         for committee in reversed(self.committees):
             if committee.base[0] < number:
                 return committee
         return self.committees[0]
 
     def follows(self, previous: bytes, entry: LedgerEntry, chain: bytes) -> bool:
-        """Check whether appending ``entry`` to the chain digest ``previous`` results in ``chain``."""
+        """Check whether ``chain`` is the ledger's hash after ``entry``, given the hash ``previous``."""
         number, committee = entry.sequence_number, self.committee_at(entry.sequence_number)
         linked = chain_link(previous, number, committee.digest_of(entry.batch))
         newest = self.constitution
@@ -109,9 +116,9 @@ class Epochs:
         return linked == chain
 
     def take(self, entry: LedgerEntry) -> bool:
-        """Process the next entry. Return True if a new epoch begins after it.
+        """Process the next ledger entry. Return True if a new epoch begins after it.
 
-        The caller must have verified the entry's number and certificate.
+        The caller must have verified the entry's sequence number and commit certificate.
         """
         digest = self.committee.digest_of(entry.batch)
         linked = chain_link(self.head[1], entry.sequence_number, digest)
@@ -130,7 +137,7 @@ class Epochs:
         return True
 
     def kept(self) -> SavedEpochState:
-        """Return the state that must be saved in addition to the head."""
+        """Return the epoch configurations and pending changes to save, so that tracking can resume."""
         charters = tuple(it for it in self.constitutions if isinstance(it, EpochConfig))
         changes = self._changes
         ordered = tuple(changes.ordered)

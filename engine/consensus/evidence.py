@@ -50,7 +50,10 @@ Only two NEW-VIEWs that start with the same batches can exceed it.
 
 
 class ByzantineEvidence(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """Two signed frames that no honest replica would both send. ``second`` is empty for ``bad-new-view``."""
+    """Proof that a replica is faulty: two signed messages that no honest replica would both send.
+
+    For the kind ``bad-new-view``, one inconsistent message is the proof, and ``second`` is empty.
+    """
 
     culprit: AgentId
     kind: str
@@ -60,7 +63,7 @@ class ByzantineEvidence(msgspec.Struct, frozen=True, array_like=True, forbid_unk
 
     @property
     def is_orderable(self) -> bool:
-        """Whether the evidence fits in a submission. Larger evidence is still valid locally."""
+        """Whether the evidence is small enough to submit to the ledger. If not, it counts only locally."""
         return len(self.first) + len(self.second) <= MAX_EVIDENCE_BYTES
 
 
@@ -99,7 +102,11 @@ def make_evidence_checker(
 
 
 def subject_of(message: AnyMessage) -> tuple[str, int, int] | None:
-    """Return the (kind, view, number) for which a replica may sign only one value, or None if unrestricted."""
+    """Return what a consensus message votes on, as (message kind, view, sequence number).
+
+    An honest replica signs only one value for each such tuple. Return None for a message without
+    that restriction.
+    """
     match message:
         case OrderedReply():
             return None
@@ -114,7 +121,7 @@ def subject_of(message: AnyMessage) -> tuple[str, int, int] | None:
 
 
 def content_of(message: AnyMessage) -> bytes:
-    """Return the value that the message asserts, for comparison with another of the same subject."""
+    """Return the value that a consensus message votes for, such as a hash, to detect conflicts."""
     match message:
         case PrePrepare() | Prepare() | Commit():
             return message.digest
@@ -125,7 +132,7 @@ def content_of(message: AnyMessage) -> bytes:
 
 
 def conflict(first: bytes, second: bytes, committee: Committee) -> ByzantineEvidence | None:
-    """Return evidence if one replica signed both frames and they conflict, or else None."""
+    """Return evidence if one replica signed both messages and they conflict, or else None."""
     try:
         one, other = committee.open(first), committee.open(second)
     except FrameRejected:
@@ -142,7 +149,11 @@ def conflict(first: bytes, second: bytes, committee: Committee) -> ByzantineEvid
 def shortest_conflict(
     first: bytes, second: bytes, committee: Committee
 ) -> ByzantineEvidence | None:
-    """Return the same as ``conflict``, but reduce two NEW-VIEWs to two conflicting PRE-PREPAREs if possible."""
+    """Return evidence, as small as possible, that one replica signed two conflicting messages.
+
+    Two conflicting NEW-VIEW messages are reduced to two conflicting PRE-PREPAREs in them, if
+    possible. Return None if the messages do not conflict.
+    """
     whole = conflict(first, second, committee)
     if whole is None or whole.kind != f"double-{NewView.kind}":
         return whole
@@ -155,7 +166,7 @@ def shortest_conflict(
 
 
 def _headers(frames: Sequence[bytes], committee: Committee) -> dict[int, bytes]:
-    """Return the PRE-PREPAREs among unverified frames, by sequence number."""
+    """Return the PBFT PRE-PREPARE messages in ``frames`` by sequence number, without verifying them."""
     found: dict[int, bytes] = {}
     for frame in frames:
         with suppress(FrameRejected):
@@ -218,7 +229,11 @@ def is_evidence(
     window: int,
     contradiction: Contradiction,
 ) -> bool:
-    """Check whether ``evidence`` is valid in ``committees``, in all of which the culprit has the same key."""
+    """Check whether ``evidence`` proves that an agent is faulty.
+
+    ``committees`` holds the replica sets of the epochs to check against. The accused agent must
+    have the same key in all of them.
+    """
     first, second = evidence.first, evidence.second
     if evidence.kind == BAD_NEW_VIEW:
         found = [bad_new_view(first, it, window) for it in committees]

@@ -1,4 +1,4 @@
-"""Execution of committed batches in sequence, with client replies and checkpoints."""
+"""Execution of committed ledger entries in order, with replies to clients and checkpoints."""
 
 from engine.consensus.clients import Key
 from engine.consensus.committee import FrameRejected
@@ -11,10 +11,13 @@ from engine.core.types import LedgerEntry
 
 
 class Execution:
-    """Executes entries that this replica committed or fetched."""
+    """Executes, in order, the ledger entries that this replica committed or fetched from peers."""
 
     def __init__(self, state: ReplicaState, application: Application) -> None:
-        """Operate on ``state``. ``application`` receives each entry and returns the quarantined agents."""
+        """Operate on the replica's ``state``.
+
+        The callback ``application`` applies each ledger entry and returns the quarantined agents.
+        """
         self._state = state
         self._application = application
 
@@ -55,13 +58,13 @@ class Execution:
             self.checkpoint()
 
     def acknowledge(self, number: int, keys: tuple[Key, ...]) -> None:
-        """Reply to the clients that the submissions ``keys`` were ordered at ``number``."""
+        """Confirm to clients that the submissions with the IDs ``keys`` are in ledger entry ``number``."""
         s = self._state
         notice = OrderedReply(s.committee.cluster, s.committee.epoch, s.me, number, keys)
         s.out.append(Acknowledge(s.sign(notice)))
 
     def checkpoint(self) -> None:
-        """Sign and broadcast a CHECKPOINT for this replica's current chain digest."""
+        """Sign and broadcast a PBFT CHECKPOINT vote with this replica's current ledger hash."""
         s = self._state
         vote = Checkpoint(s.committee.cluster, s.committee.epoch, s.me, s.executed, s.chain)
         ballot = Ballot(s.chain, s.sign(vote))
@@ -73,10 +76,10 @@ class Execution:
         self.settle()
 
     def on_checkpoint(self, vote: Checkpoint, frame: bytes) -> None:
-        """Count a peer's CHECKPOINT vote.
+        """Count a peer's PBFT CHECKPOINT vote.
 
         Raises:
-            FrameRejected: The vote is outside the window or its signature is invalid.
+            FrameRejected: The vote's sequence number is out of range or its signature is invalid.
         """
         s = self._state
         number = vote.sequence_number
@@ -96,7 +99,7 @@ class Execution:
         self.settle()
 
     def settle(self) -> None:
-        """If there is a new stable checkpoint, advance the low watermark and compact the vote log."""
+        """If a new checkpoint has become stable, discard the votes up to it, in memory and on disk."""
         s = self._state
         if s.checkpoints.advance():
             s.log.collect(s.checkpoints.stable.sequence_number)

@@ -1,7 +1,7 @@
-"""Cache of verified frames, so that no frame is decoded or verified twice. No I/O.
+"""Cache of signed messages, so that none is decoded or has its signature checked twice. No I/O.
 
 A VIEW-CHANGE repeats votes that were already seen, and a batch repeats submissions that arrived
-separately. The cache is bounded in memory, and an evicted frame is verified again.
+separately. The cache is bounded in memory, and an evicted message is verified again.
 """
 
 from itertools import islice
@@ -17,7 +17,10 @@ ENTRY_OVERHEAD_BYTES = 300
 
 
 class VerifiedFrameCache(Generic[DecodedT]):
-    """Maps verified frames to their decoded values. When it is full, the older half is evicted."""
+    """A cache from the bytes of messages with a verified signature to their decoded values.
+
+    When it is full, the older half is evicted.
+    """
 
     def __init__(self, most_bytes: int = MAX_CACHE_BYTES) -> None:
         self._known: dict[bytes, DecodedT] = {}
@@ -30,7 +33,10 @@ class VerifiedFrameCache(Generic[DecodedT]):
         return len(self._known)
 
     def keep(self, frame: bytes, meaning: DecodedT) -> None:
-        """Add a verified ``frame``, which must not be cached yet, with its decoded value."""
+        """Cache ``meaning``, the decoded value of ``frame``, a message whose signature was verified.
+
+        The message must not be cached yet.
+        """
         self._known[frame] = meaning
         self._room -= len(frame) + ENTRY_OVERHEAD_BYTES
         while self._room < 0:

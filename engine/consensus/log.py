@@ -1,4 +1,7 @@
-"""The PBFT message log: one slot per sequence number between the stable checkpoint and high watermark."""
+"""The in-memory PBFT message log: the proposals and votes since the last stable checkpoint.
+
+It has one slot for each sequence number, up to a limit (the high watermark).
+"""
 
 from collections.abc import Callable, Iterator
 
@@ -16,7 +19,10 @@ MAX_ACCEPTED_PER_SLOT = 4
 
 
 class LogSlot(msgspec.Struct, gc=False):
-    """The consensus state of one sequence number. Votes are reset with each view, but proofs are kept."""
+    """The PBFT proposal and votes for one sequence number.
+
+    Votes are reset when the view changes, but the proof that a quorum accepted a proposal is kept.
+    """
 
     number: int
     opened_ms: int
@@ -69,7 +75,7 @@ class LogSlot(msgspec.Struct, gc=False):
         self.resend_at_ms = self.resend_pause_ms = 0
 
     def digests(self) -> Iterator[bytes]:
-        """Yield the digests of the batches that this slot may still need."""
+        """Yield the hashes of the proposed batches that must be kept for this sequence number."""
         for ballot in (self.header, self.first_header):
             if ballot is not None:
                 yield ballot.digest
@@ -81,7 +87,7 @@ class LogSlot(msgspec.Struct, gc=False):
 def certificate_of(
     votes: dict[int, Ballot], digest: bytes, wanted: int, is_signed: IsSigned
 ) -> tuple[bytes, ...]:
-    """Return ``wanted`` validly signed votes for ``digest``, or an empty tuple if there are too few.
+    """Return ``wanted`` validly signed votes for the hash ``digest``, or ``()`` if there are too few.
 
     Signatures that were not verified on arrival are verified here, only as many as needed.
     """
@@ -97,10 +103,13 @@ def certificate_of(
 
 
 class Log:
-    """The window of slots above the stable checkpoint, and the batches they need."""
+    """The PBFT state of each sequence number after the last stable checkpoint, with its batch."""
 
     def __init__(self, window: int, null_digest: bytes, low: int = 0) -> None:
-        """Start with no slots above ``low``. The null batch is always known."""
+        """Start an empty log that accepts the ``window`` sequence numbers after ``low``.
+
+        ``null_digest`` is the hash of the empty batch, which is always available.
+        """
         self._window = window
         self._null_digest = null_digest
         self.low = low
@@ -123,7 +132,10 @@ class Log:
         self.high = high if self.last is None else min(high, self.last)
 
     def slot(self, number: int, now_ms: int) -> LogSlot | None:
-        """Return the slot for ``number``, creating it if needed. Return None outside the watermarks."""
+        """Return the voting state for sequence number ``number``, creating it if needed.
+
+        Return None if the number is outside the range that is currently open for voting.
+        """
         if not self.low < number <= self.high:
             return None
         found = self.slots.get(number)
@@ -133,26 +145,30 @@ class Log:
         return found
 
     def undecided(self, executed: int) -> Iterator[LogSlot]:
-        """Yield the pre-prepared but uncommitted slots above ``executed``, in order."""
+        """Yield, in order, the slots after entry ``executed`` that have a proposal but are not committed."""
         for number in range(max(executed, self.low) + 1, self._top + 1):
             slot = self.slots.get(number)
             if slot is not None and slot.entry is None and slot.header is not None:
                 yield slot
 
     def keys_in_flight(self, executed: int, but: int) -> set[Key]:
-        """Return the keys of the submissions in this view's batches above ``executed``, except in slot ``but``."""
+        """Return the IDs of the submissions that are proposed in this view but not executed yet.
+
+        ``executed`` is the last executed sequence number. The proposal with the sequence number
+        ``but`` is left out.
+        """
         above = range(max(executed, self.low) + 1, self._top + 1)
         slots = (self.slots.get(number) for number in above if number != but)
         return {key for slot in slots if slot is not None for key in slot.keys}
 
     def enter_view(self, now_ms: int) -> None:
-        """Discard the votes of the previous view. Keep the proofs and their batches."""
+        """Discard the votes of the previous PBFT view. Keep the prepared certificates and their batches."""
         for slot in self.slots.values():
             slot.enter_view(now_ms)
         self._drop_batches()
 
     def collect(self, stable: int) -> None:
-        """Discard all slots and batches up to the stable checkpoint."""
+        """Discard the votes and proposals up to the stable checkpoint at sequence number ``stable``."""
         self.low = max(self.low, stable)
         self._bound()
         for number in [number for number in self.slots if number <= self.low]:

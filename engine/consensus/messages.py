@@ -50,21 +50,27 @@ class SlotMessage(ConsensusMessage, frozen=True):
 
 
 class PrePrepare(SlotMessage, frozen=True, tag="pre-prepare"):
-    """The primary's assignment of a batch to a sequence number. It also counts as the primary's PREPARE."""
+    """PBFT PRE-PREPARE: the primary's proposal of a batch of submissions for a sequence number.
+
+    It also counts as the primary's PREPARE vote.
+    """
 
 
 @final
 class Prepare(SlotMessage, frozen=True, tag="prepare"):
-    """A backup's vote that it accepted this batch for this view and sequence number."""
+    """PBFT PREPARE: a non-primary replica's vote that it accepts the primary's proposal."""
 
 
 @final
 class Commit(SlotMessage, frozen=True, tag="commit"):
-    """A replica's vote that a quorum prepared this batch. A quorum of these is the commit certificate."""
+    """PBFT COMMIT: a replica's vote that it saw a quorum accept a proposal.
+
+    A quorum of these votes commits the entry and forms its commit certificate.
+    """
 
 
 class Checkpoint(ConsensusMessage, frozen=True, tag="checkpoint"):
-    """A replica's vote that it executed up to this sequence number and reached this chain digest."""
+    """PBFT CHECKPOINT: a replica's vote on what the ledger's hash is at a sequence number."""
 
     sequence_number: Count
     chain: Hash
@@ -78,7 +84,7 @@ class Checkpoint(ConsensusMessage, frozen=True, tag="checkpoint"):
 class PreparedCertificate(
     msgspec.Struct, frozen=True, gc=False, array_like=True, forbid_unknown_fields=True
 ):
-    """Proof that a batch was prepared: the PRE-PREPARE and q - 1 PREPAREs of distinct backups."""
+    """Proof that a quorum accepted a proposal: the primary's PRE-PREPARE and the others' PREPAREs."""
 
     pre_prepare: bytes
     prepares: tuple[bytes, ...]
@@ -95,7 +101,10 @@ class StableCheckpoint(
 
 
 class ViewChange(ConsensusMessage, frozen=True, tag="view-change"):
-    """The sender has left all views below ``view``, and lists the batches that it prepared in them."""
+    """PBFT VIEW-CHANGE: a replica's vote to replace the primary by moving to ``view``.
+
+    It carries the proposals that the replica saw a quorum accept in earlier views.
+    """
 
     view: Count
     stable: StableCheckpoint
@@ -109,7 +118,10 @@ class ViewChange(ConsensusMessage, frozen=True, tag="view-change"):
 
 
 class NewView(ConsensusMessage, frozen=True, tag="new-view"):
-    """The new primary's proof that a view begins, with the batches that it must propose again."""
+    """PBFT NEW-VIEW: a new primary's proof that a quorum voted for its view.
+
+    It also repeats the proposals that must carry over from earlier views.
+    """
 
     view: Count
     view_changes: tuple[bytes, ...]
@@ -122,7 +134,10 @@ class NewView(ConsensusMessage, frozen=True, tag="new-view"):
 
 
 class ReplicaStatusMessage(ConsensusMessage, frozen=True, tag="status"):
-    """A replica's report of its progress. A quorum of these for the same head seals a ledger."""
+    """A replica's signed report of its current view and its last executed ledger entry.
+
+    A quorum of matching reports proves where the ledger ends.
+    """
 
     view: Count
     entered: bool
@@ -138,7 +153,7 @@ class ReplicaStatusMessage(ConsensusMessage, frozen=True, tag="status"):
 
 
 class OrderedReply(ConsensusMessage, frozen=True, tag="ordered"):
-    """A reply to clients that their submissions (author, counter) were ordered at a sequence number."""
+    """A replica's confirmation to clients that their submissions are in a given ledger entry."""
 
     sequence_number: Count
     submissions: tuple[tuple[AuthorId, Count], ...]
@@ -178,7 +193,7 @@ class Vote(BasePacket, frozen=True, tag="vote"):
 
 
 class ProposalPacket(BasePacket, frozen=True, tag="proposal"):
-    """A signed PRE-PREPARE together with its batch."""
+    """A packet with the primary's signed proposal (PRE-PREPARE) and the proposed submissions."""
 
     frame: bytes
     batch: Batch
@@ -191,26 +206,26 @@ class RelayPacket(BasePacket, frozen=True, tag="relay"):
 
 
 class Fetch(BasePacket, frozen=True, tag="fetch"):
-    """A request for up to ``limit`` entries, starting at ``first``."""
+    """A request to a peer for up to ``limit`` ledger entries, starting at number ``first``."""
 
     first: Count
     limit: Count
 
 
 class Entries(BasePacket, frozen=True, tag="entries"):
-    """Ordered entries, each with its commit certificate."""
+    """A reply with ledger entries, each with the quorum's votes that committed it."""
 
     entries: tuple[LedgerEntry, ...]
 
 
 class FetchBatches(BasePacket, frozen=True, tag="fetch-batches"):
-    """A request for batches by digest."""
+    """A request to peers for the proposed batches of submissions that have the given hashes."""
 
     digests: tuple[Hash, ...]
 
 
 class Batches(BasePacket, frozen=True, tag="batches"):
-    """The response to ``FetchBatches``. The receiver identifies each batch by its digest."""
+    """A reply with requested batches of submissions. The receiver identifies each by its hash."""
 
     batches: tuple[Batch, ...]
 
@@ -227,7 +242,7 @@ Packet = Vote | ProposalPacket | Request
 
 
 class Ballot(msgspec.Struct, frozen=True, gc=False):
-    """A stored vote: the digest that was voted for, and the signed frame."""
+    """A stored consensus vote: the hash that was voted for, and the signed message."""
 
     digest: bytes
     frame: bytes

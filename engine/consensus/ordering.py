@@ -27,10 +27,10 @@ MAX_RESENT = 12
 
 
 class NormalCaseProtocol:
-    """Accepts submissions and drives batches through the three PBFT phases."""
+    """Accepts submissions and commits them in batches by PBFT's pre-prepare, prepare and commit."""
 
     def __init__(self, state: ReplicaState, execution: Execution) -> None:
-        """Operate on ``state``, and pass committed batches to ``execution``."""
+        """Operate on the replica's ``state``, and pass committed ledger entries to ``execution``."""
         self._state = state
         self._execution = execution
         self._fetch_batches_ms = 0
@@ -38,7 +38,7 @@ class NormalCaseProtocol:
     # --- submissions -------------------------------------------------------------------------
 
     def submit(self, frame: bytes) -> None:
-        """Queue a submission for ordering, or repeat the reply if it is already ordered.
+        """Queue a submission for consensus. If it is already in the ledger, confirm that again.
 
         Raises:
             FrameRejected: The submission is malformed or wrongly signed, or the queue is full.
@@ -80,7 +80,10 @@ class NormalCaseProtocol:
     # --- pre-prepare -------------------------------------------------------------------------
 
     def propose(self) -> None:
-        """If this replica is the primary, propose batches of pending submissions while the window has room."""
+        """If this replica is the primary, propose batches of the pending submissions.
+
+        It stops when the limit on uncommitted proposals is reached.
+        """
         s = self._state
         if not (s.entered and s.is_primary) or s.executed < s.plan_stable:
             return
@@ -103,10 +106,10 @@ class NormalCaseProtocol:
             self._vote_to_prepare(slot, slot.header, announce=True)
 
     def on_proposal(self, proposal: ProposalPacket, header: PrePrepare) -> None:
-        """As a backup, validate the primary's proposal and accept it.
+        """Validate a proposal from the primary and, if it is valid, vote for it.
 
         Raises:
-            FrameRejected: The proposal is invalid or outside the window.
+            FrameRejected: The proposal is invalid or its sequence number is out of range.
         """
         s = self._state
         slot = s.slot(header.sequence_number)
@@ -129,7 +132,9 @@ class NormalCaseProtocol:
         self.take_header(slot, slot.first_header)
 
     def on_header(self, header: PrePrepare, frame: bytes) -> None:
-        """Compare a PRE-PREPARE that a peer forwarded with the one received from the primary.
+        """Check a proposal (PRE-PREPARE) that a peer forwarded against the one the primary sent here.
+
+        If the two differ, they are reported as evidence against the primary.
 
         Raises:
             FrameRejected: The primary did not sign it.
@@ -171,7 +176,7 @@ class NormalCaseProtocol:
     # --- prepare and commit ------------------------------------------------------------------
 
     def take_header(self, slot: LogSlot, header: Ballot) -> None:
-        """Accept a PRE-PREPARE from the primary or a NEW-VIEW, and vote for it if its batch is known."""
+        """Accept the proposal (PRE-PREPARE) ``header``, and vote for it if its submissions are available."""
         s = self._state
         slot.header = header
         if slot.first_header is None:
@@ -202,9 +207,10 @@ class NormalCaseProtocol:
         self._commit(slot, header.digest)
 
     def vote_again(self) -> None:
-        """After a restart, cast the votes that a crash prevented for batches that were already accepted.
+        """After a restart, cast any votes that are missing for proposals accepted before the crash.
 
-        A batch is written to disk before its PREPARE, and a prepared certificate before its COMMIT.
+        A proposal is written to disk before its PREPARE vote, and a prepared certificate before its
+        COMMIT vote.
         """
         s = self._state
         if not s.entered or s.quarantine.is_violated:
@@ -221,10 +227,12 @@ class NormalCaseProtocol:
                 s.cast(Commit, slot, header.digest)
 
     def on_vote(self, vote: Prepare | Commit, frame: bytes) -> bool:
-        """Count a PREPARE or COMMIT of this view. Return False if no follow-up work is needed.
+        """Count a PBFT PREPARE or COMMIT vote of the current view.
+
+        Return False if the vote was only stored, so that the caller can skip further processing.
 
         Raises:
-            FrameRejected: The vote is invalid or outside the window.
+            FrameRejected: The vote is invalid or its sequence number is out of range.
         """
         s = self._state
         slot = s.log.slots.get(vote.sequence_number) or s.slot(vote.sequence_number)
@@ -285,10 +293,12 @@ class NormalCaseProtocol:
             self._state.broadcast(Vote(frame))
 
     def on_shown_vote(self, vote: Prepare | Commit, frame: bytes) -> None:
-        """Compare a forwarded vote with the one received from its signer. Forwarded votes are not counted.
+        """Check a vote that a peer forwarded against the one that its signer sent here.
+
+        If the two differ, they are reported as evidence against the signer. Forwarded votes are not counted.
 
         Raises:
-            FrameRejected: The vote is outside the window.
+            FrameRejected: The vote's sequence number is out of range.
         """
         slot = self._state.slot(vote.sequence_number)
         if slot is None:
@@ -299,7 +309,10 @@ class NormalCaseProtocol:
             self._state.accuse(kept.frame, frame)
 
     def _prepare(self, slot: LogSlot) -> bool:
-        """If a quorum accepted the batch, persist the prepared certificate, send COMMIT and return True."""
+        """Send a COMMIT vote if a quorum has accepted the proposal in ``slot``. Return whether it did.
+
+        The proof of that quorum is written to disk first.
+        """
         s = self._state
         wanted = s.committee.quorum - 1  # The PRE-PREPARE counts as the primary's vote.
         if len(slot.prepares) < wanted or "commit" in slot.own:
@@ -317,7 +330,10 @@ class NormalCaseProtocol:
         return bool(prepares)
 
     def _commit(self, slot: LogSlot, digest: bytes) -> bool:
-        """If a quorum sent COMMIT for ``digest``, commit the slot, execute what is ready and return True."""
+        """Commit the proposal in ``slot`` if a quorum sent COMMIT votes for its hash ``digest``.
+
+        Then execute the entries that are next in sequence. Return whether the proposal was committed.
+        """
         s = self._state
         quorum = s.committee.quorum
         if len(slot.commits) < quorum or slot.entry is not None or digest not in s.log.batches:
@@ -339,7 +355,10 @@ class NormalCaseProtocol:
         ]
 
     def resend(self) -> None:
-        """Resend this replica's messages for overdue slots, and request missing batches."""
+        """Resend this replica's votes on proposals that are slow to commit.
+
+        Also request any proposed batch of submissions that this replica lacks.
+        """
         s = self._state
         if not s.entered:
             return
@@ -365,7 +384,7 @@ class NormalCaseProtocol:
                 s.broadcast(Vote(slot.own[word].frame))
 
     def on_batches(self, packet: Batches) -> None:
-        """Accept batches that the NEW-VIEW referred to and this replica was missing."""
+        """Accept batches of submissions that this replica lacked after a view change, and vote on them."""
         s = self._state
         wanted = set(self._missing())
         for batch in packet.batches[:MAX_RESENT]:

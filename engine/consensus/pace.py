@@ -14,7 +14,7 @@ class PrimaryPaceMonitor:
     """One replica's measurement of the current primary's throughput."""
 
     def __init__(self, settings: ConsensusSettings) -> None:
-        """Start with the allowance from ``settings``."""
+        """Start measuring the primary's throughput against the minimum in ``settings``."""
         self._settings = settings
         self._batches = 0
         self._waited_ms = 0
@@ -22,30 +22,33 @@ class PrimaryPaceMonitor:
 
     @property
     def allowed_ms(self) -> int:
-        """The total time that work may wait until ``pace_batches`` batches are executed."""
+        """How long the primary may take, while submissions wait, to commit ``pace_batches`` entries."""
         return self._settings.pace_ms << self._relaxed
 
     @property
     def is_missed(self) -> bool:
-        """Whether the view has used up its allowance."""
+        """Whether the primary has exceeded the time allowed for its minimum number of ledger entries."""
         return self._waited_ms >= self.allowed_ms
 
     def waited(self, ms: int) -> None:
-        """Add ``ms`` to the time that work has waited."""
+        """Add ``ms`` to the time that submissions have waited for the primary in this interval."""
         self._waited_ms += ms
 
     def executed(self) -> None:
-        """Count an executed batch. After ``pace_batches`` of them, start a new interval."""
+        """Count one executed ledger entry towards the primary's minimum throughput.
+
+        After ``pace_batches`` entries, a new measurement interval starts.
+        """
         self._batches += 1
         if self._batches >= self._settings.pace_batches:
             self._relaxed = max(0, self._relaxed - 1)
             self.begin()
 
     def begin(self) -> None:
-        """Start a new measurement interval, as at the start of a view."""
+        """Start a new interval for measuring the primary's throughput."""
         self._batches = self._waited_ms = 0
 
     def give_up(self) -> None:
-        """Record that the view was abandoned as too slow, and double the allowance."""
+        """Record that the primary is being replaced as too slow, and allow the next one twice the time."""
         self._relaxed = min(self._relaxed + 1, self._settings.backoff_doublings)
         self.begin()

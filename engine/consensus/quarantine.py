@@ -21,7 +21,7 @@ The result must depend only on the log.
 
 
 def no_application(_entry: LedgerEntry) -> Collection[AgentId]:
-    """Ignore the entry and quarantine no agent. This is the default application."""
+    """Ignore the ledger entry and quarantine no agent. This is the default callback for entries."""
     return ()
 
 
@@ -47,7 +47,7 @@ class Quarantine:
         return self._convicted | {culprit for culprit, _ in self._accused}
 
     def convict(self, agents: Collection[AgentId]) -> None:
-        """Set the agents that the log has quarantined. Non-members are ignored."""
+        """Set the quarantined agents to ``agents``, as decided in the ledger. Unknown IDs are ignored."""
         if not agents and not self._convicted:
             return
         places = {agent: self._committee.place_of(agent) for agent in agents}
@@ -59,7 +59,10 @@ class Quarantine:
         self._count()
 
     def accuse(self, evidence: ByzantineEvidence) -> bool:
-        """Record evidence that this replica found. Return False if its culprit and kind are already known."""
+        """Record evidence that this replica found against a faulty peer.
+
+        Return False if evidence of the same kind against that peer is already recorded.
+        """
         key = (evidence.culprit, evidence.kind)
         if key in self._accused:
             return False

@@ -76,9 +76,10 @@ class Replica:
         resume: ReplicaStartState,
         application: Application = no_application,
     ) -> None:
-        """Start as ``agent``, a member of the genesis committee, from the saved state ``resume``.
+        """Start the replica of ``agent`` from the saved state ``resume``.
 
-        ``application`` must already have applied every entry up to the head in ``resume``.
+        ``committee`` holds the replicas of the genesis. The callback ``application`` must already
+        have applied every ledger entry that ``resume`` covers.
 
         Raises:
             ValueError: ``agent`` is not a member, or the settings do not suit the committee.
@@ -130,7 +131,10 @@ class Replica:
         self._shunned: frozenset[int] = frozenset()
 
     def _leave_renounced(self) -> None:
-        """Skip the views in which this key may have cast votes that a restored vote log lacks."""
+        """After a restore from backup, skip the PBFT views in which this replica may already have voted.
+
+        The backup may lack those votes, so voting there again could contradict them.
+        """
         s = self._state
         if s.view < s.renounced:
             self._succession.start(s.renounced)
@@ -163,7 +167,7 @@ class Replica:
 
     @property
     def chain(self) -> bytes:
-        """Chain digest at ``executed``."""
+        """The ledger's running hash after the last executed entry."""
         return self._state.chain
 
     @property
@@ -189,7 +193,7 @@ class Replica:
 
     @property
     def pending(self) -> int:
-        """Number of submissions that are not ordered yet."""
+        """The number of submissions that are waiting to be committed to the ledger."""
         return len(self._state.pending.waiting)
 
     @property
@@ -200,19 +204,22 @@ class Replica:
 
     @property
     def remembers(self) -> bool:
-        """Whether the vote log is complete, or the replica has entered a view that began after votes were lost."""
+        """Whether this replica knows every vote that it has cast in the current PBFT view.
+
+        It is False after a restore from backup, until the replica enters a new view.
+        """
         return not self._state.renounced or self._state.entered
 
     @property
     def ready(self) -> bool:
-        """Whether the replica is in a view, in recent contact with a quorum, and not lagging."""
+        """Whether the replica can vote: no view change is running, a quorum is reachable, it does not lag."""
         if self._state.quarantine.is_violated or self._retired:
             return False
         return self._state.entered and self._catch_up.in_touch() and not self._catch_up.behind()
 
     @property
     def phase(self) -> str:
-        """The phase of the oldest batch, or the replica's special state.
+        """The PBFT phase of the oldest unexecuted proposal, or the replica's special state.
 
         Phases: idle, pre-prepared, prepared, committed. Special states: view-change, halted, retired.
         """
@@ -262,7 +269,11 @@ class Replica:
         return out
 
     def _follow_up(self) -> None:
-        """Run the follow-up work for any event other than a vote that was merely counted."""
+        """React to the state changes that an event caused.
+
+        Apply new quarantines, replay messages buffered for a new view, and then halt, start the
+        next epoch or propose pending submissions.
+        """
         s = self._state
         if s.quarantine.places is not self._shunned:
             self._shun()
@@ -277,7 +288,7 @@ class Replica:
             self._ordering.propose()
 
     def _shun(self) -> None:
-        """Inform all components of the replicas that were quarantined in this step."""
+        """Discard the buffered messages and reports of any newly quarantined replicas."""
         places = self._state.quarantine.places
         if self._state.quarantine.is_violated:
             return
@@ -330,7 +341,10 @@ class Replica:
             self._state.out.append(ReplicaHalted(tuple(sorted(self._state.quarantine.proven))))
 
     def _step_halted(self, event: Event) -> None:
-        """Handle an event while halted or retired: only send status and serve what peers lack."""
+        """Handle an event after this replica has stopped voting.
+
+        It only sends its status and serves the ledger entries that peers request.
+        """
         self._halt()
         if isinstance(event, Tick):
             self._pass_time(event.now_ms)
@@ -340,7 +354,10 @@ class Replica:
             self._receive(event)
 
     def _say_farewell(self) -> None:
-        """Periodically broadcast the final checkpoint after retiring, so that no peer waits for our vote."""
+        """After this replica's key was replaced, periodically broadcast its epoch's final checkpoint.
+
+        Peers can then start the next epoch without waiting for this replica's vote.
+        """
         s = self._state
         if self._farewell is not None and s.now_ms >= self._farewell_ms:
             self._farewell_ms = s.now_ms + s.settings.idle_status_ms
@@ -369,7 +386,7 @@ class Replica:
             self._state.out.append(PacketTrace(me, "submission", refused=str(error)))
 
     def _receive(self, event: Receive) -> bool:
-        """Process a packet. Return False if its only result was that a vote was counted."""
+        """Process a packet from a peer. Return False if it was just a vote that changed nothing else."""
         s = self._state
         peer, frame = s.quarantine.heard.get(event.peer), event.frame
         kind, message, refused = "unknown", None, ""
@@ -445,7 +462,10 @@ class Replica:
         proposal: ProposalPacket | None,
         event: Receive,
     ) -> None:
-        """Handle a message that the peer signed itself. ``proposal`` holds the batch, if one came with it."""
+        """Pass a consensus message that a peer signed itself to the handler for its type.
+
+        ``proposal`` holds the batch of submissions, if one came with the message.
+        """
         match message:
             case PrePrepare():
                 self._check_view(message.view, event)

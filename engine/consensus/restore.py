@@ -25,7 +25,10 @@ from engine.consensus.state import ReplicaState
 
 
 def snapshot(state: ReplicaState) -> tuple[AnyRecord, ...]:
-    """Return all records that the vote log must hold now, omitting votes up to the stable checkpoint."""
+    """Return the records for a compacted write-ahead vote log that reproduces the replica's state.
+
+    Votes up to the stable checkpoint are omitted.
+    """
     records: list[AnyRecord] = [] if state.began is None else [state.began]
     if state.renounced:
         records.append(MinViewRecord(state.renounced))
@@ -52,7 +55,10 @@ def _slot_records(state: ReplicaState, slot: LogSlot) -> Iterable[AnyRecord]:
 
 
 def restore(state: ReplicaState, records: Iterable[AnyRecord]) -> None:
-    """Restore a fresh ``state`` from the vote log. The frames are the replica's own and are trusted."""
+    """Rebuild a replica's fresh ``state`` from the records of its write-ahead vote log.
+
+    The records are the replica's own, so their signatures are not verified.
+    """
     kept = list(records)
     for record in kept:
         _restore_view(state, record)

@@ -21,9 +21,10 @@ class ReplicaStartState:
         convicted: Collection[AgentId] = (),
         epochs: Epochs | None = None,
     ) -> None:
-        """Hold the loaded state. ``records`` is the vote log.
+        """Store the state that a replica loaded from disk. ``records`` is its write-ahead vote log.
 
-        ``clients``, ``epochs`` and ``convicted`` must reflect every entry up to ``head``.
+        ``head`` is the last ledger entry's number and hash. ``clients``, ``epochs`` and
+        ``convicted`` (the quarantined agents) must reflect every entry up to it.
         """
         self.convicted = convicted
         self.head = head
@@ -33,9 +34,10 @@ class ReplicaStartState:
 
 
 def vote_log_committee(epochs: Epochs, began: Sequence[EpochStartProof]) -> Committee | None:
-    """Return the committee of the epoch recorded in the vote log, or None if it records none.
+    """Return the set of replicas for the newest epoch in the vote log, or None if it records none.
 
-    The ledger may be behind the vote log, for example after it was lost.
+    ``began`` holds the vote log's epoch records. The ledger may be behind the vote log, for example
+    after it was lost.
     """
     if not began:
         return None
@@ -51,7 +53,10 @@ def vote_log_committee(epochs: Epochs, began: Sequence[EpochStartProof]) -> Comm
 
 
 def first_committee_with_key(public_key: bytes, agent: AgentId, epochs: Epochs) -> Committee:
-    """Return the first committee in which ``agent`` has this key, for a vote log that records no epoch."""
+    """Return the set of replicas of the first epoch in which ``agent`` has ``public_key``.
+
+    This is used when the vote log does not record an epoch.
+    """
     for committee in epochs.committees:
         if committee.genesis.agent_keys()[agent] == public_key:
             return committee

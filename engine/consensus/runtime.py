@@ -72,7 +72,7 @@ OnEvidence = Callable[[ByzantineEvidence], None]
 
 
 class ApplicationState(NamedTuple):
-    """The application that a replica passes entries to, with its state at the head of the ledger."""
+    """The callback that applies committed entries, with its state after the ledger's last entry."""
 
     apply: Application = no_application
     convicted: Collection[AgentId] = ()
@@ -150,10 +150,10 @@ class ReplicaRuntime:
     ) -> "ReplicaRuntime":
         """Create the runtime of ``agent``, resuming from its ledger and vote log.
 
-        ``fold`` must already have applied every entry in ``store``. It receives each new entry in
-        the step that commits it, and ``on_execute`` receives the entry once it is in the ledger.
-        ``may_begin`` states that this key has never signed a vote. By default that is assumed if
-        the ledger is empty.
+        ``fold`` is the application state, and must already reflect every entry in ``store``. Its
+        callback receives each new entry as it is committed, and ``on_execute`` receives the entry
+        once it is stored. ``may_begin`` states that this key has never signed a vote. By default
+        that is assumed if the ledger is empty.
 
         Raises:
             VotesDamaged: The vote log is unusable, so this agent must not vote.
@@ -207,7 +207,10 @@ class ReplicaRuntime:
 
     @property
     def remembers(self) -> bool:
-        """False while an agent that was restored alone from a backup may be missing votes that it cast."""
+        """Whether this agent knows every vote that it has cast in the current PBFT view.
+
+        It is False for a while after this agent alone was restored from a backup.
+        """
         return self._replica.remembers
 
     @property
@@ -266,7 +269,10 @@ class ReplicaRuntime:
             timer.cancel()
 
     def hear_from(self, authors: Iterable[str]) -> None:
-        """Also accept submissions from ``authors``. Each key added after bootstrap has its own subject."""
+        """Also accept submissions from ``authors``, such as operators added after bootstrap.
+
+        Each author publishes on its own bus subject.
+        """
         self._authors = tuple(dict.fromkeys((*self._authors, *authors)))
 
     async def _hear_newcomers(self) -> None:
@@ -417,7 +423,7 @@ class ReplicaRuntime:
 
 
 def _scan_ledger(store: EntryStore, epochs: Epochs) -> tuple[ClientTable, Epochs]:
-    """Rebuild the client table and the epochs by reading the whole ledger."""
+    """Read the whole ledger to rebuild the record of committed submissions and the epoch history."""
     clients, following = ClientTable(), 1
     while entries := store.read(following, 256):
         for entry in entries:

@@ -79,11 +79,13 @@ class ConsensusSettings(msgspec.Struct, frozen=True):
 
     @property
     def window(self) -> int:
-        """Distance between the low and high watermarks: two checkpoint periods."""
+        """How many sequence numbers past the stable checkpoint may be voted on: two checkpoint periods."""
         return 2 * self.checkpoint_period
 
     def checked_for(self, n: int, f: int) -> "ConsensusSettings":
-        """Return these settings after checking that a NEW-VIEW of ``n`` replicas fits its size limit.
+        """Return these settings after checking that they work for a cluster of ``n`` replicas.
+
+        The checkpoint period must be short enough for a PBFT NEW-VIEW message to fit its size limit.
 
         Raises:
             ValueError: The checkpoint period is too long. The message gives the maximum.
@@ -129,6 +131,6 @@ def settings_for(n: int, f: int) -> ConsensusSettings:
 
 
 def settings_of(founding: Genesis) -> ConsensusSettings:
-    """Return the settings for the cluster with the genesis ``founding``."""
+    """Return the consensus timeouts and limits for the cluster whose genesis is ``founding``."""
     usual = settings_for(founding.n, founding.f)
     return msgspec.structs.replace(usual, checkpoint_period=cluster_checkpoint_period(founding))

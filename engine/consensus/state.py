@@ -45,7 +45,10 @@ class ReplicaState:
         settings: ConsensusSettings,
         epochs: Epochs,
     ) -> None:
-        """Start the epoch of ``committee`` in view 0. ``epochs`` has processed the log so far."""
+        """Create the state of replica number ``me`` at the start of the epoch of ``committee``.
+
+        ``epochs`` is the epoch tracker, which has processed all ledger entries so far.
+        """
         self.committee = committee
         self.me = me
         self.signer = signer
@@ -117,19 +120,19 @@ class ReplicaState:
         self.is_primary = self.primary == self.me
 
     def slot(self, number: int) -> LogSlot | None:
-        """Return the slot for ``number``, or None outside the watermarks."""
+        """Return the voting state for sequence number ``number``, or None if it is out of range."""
         return self.log.slot(number, self.now_ms)
 
     def digest_of(self, batch: Batch) -> bytes:
-        """Return the digest of ``batch``, which is the value that replicas vote on."""
+        """Return the hash of a batch of submissions, which is the value that replicas vote on."""
         return self.committee.digest_of(batch)
 
     def timeout_ms(self, base: int) -> int:
-        """Return ``base``, doubled for each view that made no progress."""
+        """Return the timeout ``base``, doubled for each PBFT view in a row that made no progress."""
         return base << min(self.failed_views, self.settings.backoff_doublings)
 
     def persist(self, *records: AnyRecord) -> None:
-        """Make ``records`` durable before any later effect."""
+        """Queue ``records`` for the write-ahead vote log. They reach the disk before any later effect."""
         self.out.append(Persist(records))
 
     def broadcast(self, packet: Packet) -> None:
@@ -145,7 +148,10 @@ class ReplicaState:
         return self.committee.sign(self.signer, message)
 
     def sign_for(self, kind: SlotVoteKind, slot: LogSlot, digest: bytes) -> Ballot:
-        """Return this replica's vote of ``kind`` for ``slot`` in this view. It is signed only once."""
+        """Sign and return this replica's vote for the hash ``digest`` at the slot's sequence number.
+
+        If it has already signed a vote of this ``kind`` there in this view, that vote is returned.
+        """
         committee = self.committee
         vote = kind(committee.cluster, committee.epoch, self.me, self.view, slot.number, digest)
         word = vote.kind
@@ -161,18 +167,24 @@ class ReplicaState:
         self.out += (Persist((VoteRecord(ballot.frame),)), Broadcast(ballot.frame))
 
     def accuse(self, first: bytes, second: bytes) -> None:
-        """Report two frames as evidence if they conflict, at most once per culprit and kind."""
+        """Report two signed messages of one replica as evidence against it, if they conflict.
+
+        Each kind of conflict is reported only once per replica.
+        """
         evidence = shortest_conflict(first, second, self.committee)
         if evidence is not None:
             self.report(evidence)
 
     def report(self, evidence: ByzantineEvidence) -> None:
-        """Report ``evidence`` for submission to the log, at most once per culprit and kind."""
+        """Queue ``evidence`` against a faulty replica for submission to the ledger.
+
+        Each kind of evidence is reported only once per replica.
+        """
         if self.quarantine.accuse(evidence):
             self.out.append(ReportEvidence(evidence))
 
     def oldest_work_ms(self) -> int | None:
-        """Return when the oldest unexecuted work arrived, or None if the replica is idle."""
+        """Return when the oldest pending submission or proposal arrived, or None if there is none."""
         if self.is_at_end:
             return None  # Only CHECKPOINTs are missing, and they do not depend on the primary.
         started = [slot.opened_ms for slot in self.log.undecided(self.executed)]

@@ -25,7 +25,7 @@ from engine.consensus.messages import (
 
 
 class NewViewPlan(msgspec.Struct, frozen=True):
-    """The stable checkpoint and the batches that a new view starts with."""
+    """What a new PBFT view starts from: a stable checkpoint and the proposals to repeat after it."""
 
     stable: StableCheckpoint
     slots: tuple[tuple[int, bytes], ...]
@@ -106,10 +106,11 @@ def check_view_change(message: ViewChange, committee: Committee, window: int) ->
 
 
 def select(view_changes: Sequence[ViewChange], committee: Committee) -> NewViewPlan:
-    """Compute the start of a new view from a quorum of verified VIEW-CHANGEs, deterministically.
+    """Compute which checkpoint and proposals a new PBFT view starts with.
 
-    The highest stable checkpoint wins. For each number above it, the proof from the highest view
-    wins. Gaps below the highest prepared number get the null batch.
+    The result depends only on ``view_changes``, a quorum of verified VIEW-CHANGE messages. The
+    highest stable checkpoint wins. For each sequence number above it, the prepared proposal from
+    the highest view wins. Gaps between those get an empty batch.
     """
     stable = max((vote.stable for vote in view_changes), key=lambda it: it.sequence_number)
     chosen: dict[int, PrePrepare] = {}
@@ -132,12 +133,13 @@ def select(view_changes: Sequence[ViewChange], committee: Committee) -> NewViewP
 
 
 def verify_new_view(message: NewView, committee: Committee, window: int) -> NewViewPlan:
-    """Verify a NEW-VIEW by recomputing its plan, and return the plan.
+    """Verify that a PBFT NEW-VIEW message follows from the VIEW-CHANGE messages that it contains.
 
-    The caller must verify the message's own signature.
+    Return the checkpoint and the proposals that the view starts with. The caller must verify the
+    message's own signature.
 
     Raises:
-        FrameRejected: A VIEW-CHANGE in it is invalid, or its PRE-PREPAREs do not match the plan.
+        FrameRejected: A VIEW-CHANGE in it is invalid, or its PRE-PREPAREs do not follow from them.
     """
     if message.replica != committee.primary_of(message.view):
         raise FrameRejected("new-view of the wrong primary")

@@ -21,7 +21,10 @@ from engine.consensus.view_change import NewViewPlan, check_view_change, select,
 
 
 class ViewChanger:
-    """Runs view changes for one replica. ``behind`` reports whether this replica is provably lagging."""
+    """One replica's part in PBFT view changes, which replace a failed or slow primary.
+
+    The callback ``behind`` reports whether this replica is provably lagging.
+    """
 
     def __init__(
         self,
@@ -41,7 +44,7 @@ class ViewChanger:
         self._paced_ms = state.now_ms
 
     def restored(self) -> None:
-        """Count this replica's own VIEW-CHANGE if the vote log contained one."""
+        """After a restart, count this replica's own VIEW-CHANGE vote if it had cast one before."""
         frame = self._state.view_change_frame
         if frame:
             message = self._state.committee.read(frame)
@@ -94,9 +97,9 @@ class ViewChanger:
             self.start(s.view + 1)
 
     def start(self, view: int) -> None:
-        """Permanently leave all views below ``view`` and broadcast a VIEW-CHANGE for it.
+        """Vote to replace the primary: broadcast a PBFT VIEW-CHANGE for ``view``.
 
-        Views whose primary is quarantined are skipped.
+        This replica never votes in an earlier view again. Views whose primary is quarantined are skipped.
         """
         s = self._state
         assert view > s.view, "views only rise"

@@ -21,7 +21,10 @@ _decoder = msgspec.msgpack.Decoder(tuple[AnyRecord, ...])
 
 
 class VoteGroupCorrupt(ValueError):
-    """A group other than the last is corrupt. ``position`` is its byte offset."""
+    """A group of records in the vote log is corrupt, and is not just an interrupted last write.
+
+    ``position`` is its byte offset.
+    """
 
     def __init__(self, position: int) -> None:
         super().__init__(f"damaged at byte {position}")
@@ -29,13 +32,15 @@ class VoteGroupCorrupt(ValueError):
 
 
 def encode_record_group(records: Sequence[AnyRecord]) -> bytes:
-    """Encode ``records`` as one group with its header."""
+    """Encode ``records`` for one write to the vote log, preceded by their length and checksum."""
     group = encode(tuple(records))
     return len(group).to_bytes(4, "big") + zlib.crc32(group).to_bytes(4, "big") + group
 
 
 def parse_vote_log(data: bytes) -> tuple[tuple[AnyRecord, ...], int]:
-    """Return the records in ``data``, which starts with ``MAGIC``, and the end of the last complete group.
+    """Parse the contents of a vote log file. Return its records and the length of the intact part.
+
+    ``data`` must start with ``MAGIC``. A partly written group of records at the end is ignored.
 
     Raises:
         VoteGroupCorrupt: A group other than the last is corrupt.

@@ -84,7 +84,7 @@ def _without_shared_variables(
 
 
 def _supervisor(service: DiscoveredService) -> tuple[str, object]:
-    """Return a key for the supervisor of ``service``. There may be several supervisord instances."""
+    """Return a key that identifies the process manager, such as a supervisord, that runs ``service``."""
     return service.place, service.resource.get("socket")
 
 
@@ -136,6 +136,9 @@ def _is_named(
 def _host_mentions(
     caller: DiscoveredService, host: str, namespaces: Collection[str]
 ) -> frozenset[int]:
-    """Return the caller's mentions of ``host``, except those qualified with another namespace."""
+    """Return markers for where the caller's configuration mentions ``host``.
+
+    Mentions that are qualified with another Kubernetes namespace are left out.
+    """
     others = (f"{host}.{it}" for it in namespaces if it != _namespace_of(caller))
     return caller.told.marks(host, 0).difference(*(caller.told.marks(it, 0) for it in others))

@@ -20,7 +20,7 @@ _ACTIONS: dict[str, Action] = {
 
 
 def binding_of(resource: Mapping[str, str | int]) -> Binding | None:
-    """Parse ``resource`` as a ``[resources]`` entry, or return None if it is not valid."""
+    """Parse a ``[resources]`` entry of the settings, which says what runs a service. None if invalid."""
     try:
         return _parse_binding("service", resource)
     except (Malformed, msgspec.ValidationError):
@@ -28,7 +28,7 @@ def binding_of(resource: Mapping[str, str | int]) -> Binding | None:
 
 
 def with_resource_error(service: DiscoveredService) -> DiscoveredService:
-    """Return ``service``, with the error added to ``missing`` if its resource is not valid."""
+    """Validate the entry that says what runs ``service``, and add any error to its ``missing`` list."""
     try:
         if service.resource:
             _parse_binding(service.name, service.resource)

@@ -40,7 +40,10 @@ SET_URL = (
 async def front_page(
     session: aiohttp.ClientSession, service: DiscoveredService
 ) -> FrontPage | None:
-    """Return the best page that ``service`` has at ``/`` on any of its ports, or None."""
+    """Return the home page (``/``) of ``service`` that is best suited for a probe, or None.
+
+    The service's ports are tried in turn. A working page from the application is preferred.
+    """
     best: SiteVisit | None = None
     async for found in _visits(session, service):
         if best is None or _rank(found, service) < _rank(best, service):
@@ -53,7 +56,10 @@ async def front_page(
 async def page_through(
     session: aiohttp.ClientSession, proxy: DiscoveredService, backends: Sequence[DiscoveredService]
 ) -> FrontPage | None:
-    """Return a page of ``proxy`` that one of its ``backends`` serves, under any name and on any port."""
+    """Return a page of ``proxy`` that really comes from one of its ``backends``, or None.
+
+    The proxy's ports and host names are tried in turn.
+    """
     async for found in _visits(session, proxy):
         if found.is_good:
             theirs = await _backend_pages(session, backends, found.target.name)
@@ -72,7 +78,10 @@ def _rank(found: SiteVisit, service: DiscoveredService) -> tuple[bool, bool, boo
 async def _visits(
     session: aiohttp.ClientSession, service: DiscoveredService
 ) -> AsyncIterator[SiteVisit]:
-    """Yield the visits that end on a page or on a redirect, those with a host name first."""
+    """Request ``/`` on each port of ``service``, and yield the results that are a page or a redirect.
+
+    For each port, requests with one of the service's host names come first.
+    """
     candidates = await asyncio.to_thread(candidate_names, service.certificates)
     for port in sorted(service.ports, key=lambda it: it != HTTPS_PORT)[:MAX_PORTS]:
         async for found in _visits_at(session, service, port, candidates):
@@ -119,7 +128,10 @@ async def _visits_at(
 async def _named_visits(
     session: aiohttp.ClientSession, url: str, names: tuple[str, ...], *, is_silent: bool
 ) -> AsyncIterator[SiteVisit]:
-    """Visit ``url`` under each name: in turn, or all at once where each request may time out."""
+    """Request ``url`` with each host name in ``names``, and yield the results.
+
+    If ``is_silent`` is true, the requests may time out, so they are sent concurrently.
+    """
     for batch in [names] if is_silent else [(it,) for it in names]:
         for found in await asyncio.gather(
             *(visit(session, RequestTarget(url, it), names) for it in batch)
@@ -150,7 +162,10 @@ def _is_front(found: SiteVisit) -> bool:
 
 
 def _needs_name(named: SiteVisit, plain: SiteVisit | None) -> bool:
-    """Check whether the host name matters: for the certificate, or for the page."""
+    """Check whether a site must be requested by host name, for TLS or to get the right page.
+
+    ``named`` is the result of a request with the host name, and ``plain`` that of one without.
+    """
     return named.is_tls or plain is None or not is_same_page(named.answer, plain.answer)
 
 
@@ -234,7 +249,10 @@ async def _backend_pages(
 async def is_stable(
     session: aiohttp.ClientSession, page: FrontPage, proxy: DiscoveredService
 ) -> bool:
-    """Check whether two requests for ``page`` return the same. Otherwise a comparison with it proves nothing."""
+    """Check whether a second request for ``page`` returns the same content as the first.
+
+    Only such a page can be compared with the response of a proxy.
+    """
     again = await visit(session, RequestTarget(page.url, page.host))
     return (
         again is not None

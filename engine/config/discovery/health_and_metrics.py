@@ -73,7 +73,10 @@ async def _with_page(
 
 
 async def _fetch_with_slash(session: aiohttp.ClientSession, url: str) -> tuple[str, PageResponse]:
-    """Return ``url`` and its response, after a redirect that only appends a slash, as Django's does."""
+    """Request ``url`` and return the final URL and the response.
+
+    A redirect is followed only if it just appends a slash, as Django's does.
+    """
     page = await fetch_or_raise(session, RequestTarget(url))
     if page.leads_to and urljoin(url, page.leads_to) == f"{url}/":
         return f"{url}/", await fetch_or_raise(session, RequestTarget(f"{url}/"))
@@ -95,7 +98,10 @@ async def query_best_prometheus(
 async def query_prometheus_metrics(
     url: str, services: tuple[str, ...], aliases: Iterable[tuple[str, Iterable[str]]] = ()
 ) -> tuple[DiscoveryResult, Metrics]:
-    """Return a status message and the request metrics that the server has for ``services``."""
+    """Ask the Prometheus server at ``url`` which request metrics it has for ``services``.
+
+    Return a status message for the user, and the metrics.
+    """
     url = url.rstrip("/")
     timeout = aiohttp.ClientTimeout(total=2 * TIMEOUT_S)
     try:

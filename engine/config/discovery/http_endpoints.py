@@ -1,4 +1,4 @@
-"""Discovery of user-facing pages, and of health endpoints that are only proxied.
+"""Discovery of the user-facing pages to probe, and of each service's own health endpoint.
 
 Only GET requests are sent, and only to addresses on which a service listens or that its cluster exposes.
 """
@@ -99,7 +99,11 @@ async def cluster_pages(services: Iterable[DiscoveredService]) -> dict[str, Fron
 async def _first_working_address(
     session: aiohttp.ClientSession, addresses: Sequence[ExposedAddress]
 ) -> FrontPage | None:
-    """Return the first address that returns a page, or None if those that respond have no page."""
+    """Return the page at the first of a Kubernetes service's ``addresses`` that serves one.
+
+    Return None if the service responds but has no page. If no address responds, return the first
+    one, marked as unreachable.
+    """
     inside = [it.url for it in addresses if it.way is ExposureKind.WITHIN]
     within = next(iter(inside), "")
     silent: set[str] = set()
@@ -160,7 +164,10 @@ async def with_proxy_warning(
     services: Iterable[DiscoveredService],
     calls: Iterable[DiscoveredCall],
 ) -> DiscoveredEntryPoint:
-    """Return ``promise`` with a warning if a proxy answers its ``page`` without the application."""
+    """Return the probe ``promise``, with a warning if its page comes from a proxy alone.
+
+    Such a probe would keep passing while the application is down.
+    """
     by_name = {it.name: it for it in services}
     callees = [by_name[it.callee] for it in calls if it.caller == promise.service]
     backends = [it for it in callees if not kind_of(it.program)[1]]
@@ -176,7 +183,10 @@ async def choose_probe(
     pages: Mapping[str, FrontPage],
     watchers: Container[str],
 ) -> DiscoveredEntryPoint | None:
-    """Return the probe for the fleet: through its proxy if possible, and else at the application's own port."""
+    """Choose the URL with which to probe the fleet, or return None if there is none.
+
+    A URL that reaches the application through its reverse proxy is preferred to the application's own port.
+    """
     probe = choose_probe_target(services, calls, pages, watchers)
     if probe is not None:
         probe = await with_proxy_warning(probe, pages[probe.service], services, calls)
@@ -204,7 +214,10 @@ def _backends(
     calls: Iterable[DiscoveredCall],
     page: FrontPage | None,
 ) -> list[DiscoveredService]:
-    """Return the web services that ``proxy`` calls. If it has no page and no known calls, return all of them."""
+    """Return the web services that ``proxy`` forwards to.
+
+    If the proxy serves no page and has no known calls, return all web services.
+    """
     web = [it for it in services if it is not proxy and not it.state and not kind_of(it.program)[1]]
     callees = {it.callee for it in calls if it.caller == proxy.name}
     return [it for it in web if it.name in callees or not (callees or _has_page(page))][:MAX_PORTS]
@@ -216,7 +229,10 @@ async def _better_probe(
     page: FrontPage | None,
     backends: Sequence[DiscoveredService],
 ) -> DiscoveredEntryPoint | None:
-    """Return a probe that reaches one of ``backends``, or None if ``page`` is the best there is."""
+    """Return a probe that reaches the application behind ``proxy``, if the proxy's ``page`` does not.
+
+    Return None if ``page`` is good enough or nothing better is found.
+    """
     if not backends:
         return None
     if (
@@ -249,9 +265,10 @@ async def _better_probe(
 async def with_own_health(
     services: tuple[DiscoveredService, ...], calls: Iterable[DiscoveredCall]
 ) -> tuple[DiscoveredService, ...]:
-    """Return ``services`` without the health endpoints that are proxied to one of their callees.
+    """Return ``services``, each with a health endpoint that it answers itself, if it has one.
 
-    A service that requires a Host header is requested with the site names of its callers.
+    An endpoint that a service only forwards to a backend is dropped. A service that requires a Host
+    header is requested with the site names of its callers.
     """
     by_name = {it.name: it for it in services}
     behind: dict[str, list[DiscoveredService]] = {}
@@ -271,7 +288,11 @@ async def with_own_health(
 async def _by_name(
     session: aiohttp.ClientSession, service: DiscoveredService, sites: Mapping[str, Sequence[str]]
 ) -> DiscoveredService:
-    """Return ``service`` with the first common health endpoint that works with a site's Host header."""
+    """Look for a health endpoint of a service that requires a Host header.
+
+    Common health paths are tried with the host names of the service and its callers. Return
+    ``service`` with the first that works, or else unchanged.
+    """
     names = tuple(dict.fromkeys((*service.sites, *sites.get(service.name, ()))))[:MAX_NAMES]
     if service.state or kind_of(service.program)[1] or not names:
         return service
@@ -319,7 +340,7 @@ async def _fetch_url(
 async def _is_health_page(
     session: aiohttp.ClientSession, target: RequestTarget, page: PageResponse | None
 ) -> bool:
-    """Check whether ``page`` is a good answer, and not the HTML that every path returns."""
+    """Check whether ``page`` is a real health response: HTTP 200, and not a catch-all HTML page."""
     if page is None or page.status != HTTPStatus.OK:
         return False
     return page.kind != "text/html" or not await is_catch_all(session, target, page)

@@ -56,7 +56,11 @@ def choose_log(files: Iterable[WrittenFile]) -> WrittenFile | None:
 
 
 def _is_log(file: WrittenFile) -> bool:
-    """Check whether a file is a log. A supervisor's file always is; stdout may have one-word lines."""
+    """Check whether a file that a service writes is a log.
+
+    An empty file and one that the supervisor writes always count. Standard output and standard
+    error count if they contain text. Other files must look like a log.
+    """
     if not file.end or file.descriptor == BY_SUPERVISOR:
         return True
     return not _CONTROL.search(file.end) if file.descriptor <= STDERR else looks_like_log(file.end)

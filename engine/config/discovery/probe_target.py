@@ -116,7 +116,10 @@ def _rank(page: FrontPage) -> tuple[bool, ExposureKind, bool]:
 
 
 def for_in_cluster_engine(promise: DiscoveredEntryPoint) -> DiscoveredEntryPoint:
-    """Switch the probe to the cluster-internal URL if its URL is local or was unreachable."""
+    """Return the probe ``promise`` adapted for an engine that runs inside the Kubernetes cluster.
+
+    A URL that is local or was unreachable is replaced by the cluster-internal one.
+    """
     here = urlsplit(promise.url).hostname or ""
     if not promise.within or (promise.is_reached and not is_local_host(here)):
         return promise

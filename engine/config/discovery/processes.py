@@ -42,7 +42,7 @@ CONTAINERS = {"docker", "compose"}
 
 
 def with_processes(service: DiscoveredService, proc: Path = PROC) -> DiscoveredService:
-    """Return ``service`` with the details from its processes, if it runs on this machine."""
+    """Return ``service`` with the ports, log file and configuration found in its local processes."""
     if not service.pid:
         return service
     family = _process_tree(service.pid, proc)
@@ -75,7 +75,7 @@ def with_processes(service: DiscoveredService, proc: Path = PROC) -> DiscoveredS
 def _proxy_settings(
     service: DiscoveredService, family: Iterable[int], proc: Path, root: Path
 ) -> ProxySettings:
-    """Return the configuration of the first proxy among the processes, which a script may have started."""
+    """Return the configuration of the first reverse proxy among a service's processes (``family``)."""
     started = [(it, Path(_link(proc / str(it) / "exe")).name) for it in family]
     for pid, program in (*started, (service.pid, service.program)):
         if is_proxy(program):
@@ -129,7 +129,10 @@ def _listening(pid: int, family: Iterable[int], proc: Path = PROC) -> dict[int, 
 
 
 def _programs(listening: Mapping[int, int], family: Iterable[int], proc: Path) -> tuple[str, ...]:
-    """Return the names of the listening executables, which identify a database under any service name."""
+    """Return the executable names of a service's processes that listen on a port.
+
+    They identify a database whatever the service is called.
+    """
     sockets = set(listening.values())
     found = (_link(proc / str(it) / "exe") for it in family if sockets & _socket_inodes([it], proc))
     return tuple(dict.fromkeys(Path(it).name for it in found if it))
@@ -157,7 +160,10 @@ def _environment_and_arguments(pid: int, proc: Path) -> Iterator[str]:
 
 
 def _written_files(family: Iterable[int], proc: Path) -> Iterator[WrittenFile]:
-    """Yield the files that the processes have open for appending or write-only, as logs are."""
+    """Yield the files that the processes with the PIDs in ``family`` have open for writing only.
+
+    Files that are open for appending count too. These are the candidates for the service's log.
+    """
     seen: set[str] = set()
     for pid in family:
         folder = proc / str(pid)
@@ -229,7 +235,8 @@ def shares_our_network(pid: int) -> bool:
 def listening_addresses(service: DiscoveredService) -> dict[int, list[str]]:
     """Return, by port, the addresses of this machine on which ``service`` listens.
 
-    The published port of a container is held by a process of its runtime, so any listener on it counts.
+    If no process of the service holds the sockets, any listener on its ports counts, because a
+    container's published port is held by the container runtime.
     """
     listeners = [it for it in _sockets(os.getpid()) if it.listens and it.port in service.ports]
     held = _socket_inodes(_process_tree(service.pid)) if service.pid else set[int]()

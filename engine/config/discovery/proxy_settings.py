@@ -69,7 +69,7 @@ _NAME_LISTS = tuple(
 
 
 class ProxyProcess(NamedTuple):
-    """How a proxy was started."""
+    """The program, arguments, environment and directories of a running reverse proxy."""
 
     program: str
     arguments: Sequence[str]
@@ -81,7 +81,7 @@ class ProxyProcess(NamedTuple):
 
 
 class ProxySettings(NamedTuple):
-    """What the configuration of a proxy contains."""
+    """The lines, site names and certificate paths in a reverse proxy's configuration."""
 
     lines: tuple[str, ...] = ()
     """They may contain passwords."""
@@ -91,7 +91,7 @@ class ProxySettings(NamedTuple):
 
 
 def read_proxy_settings(process: ProxyProcess) -> ProxySettings:
-    """Read the configuration that the arguments name, or else the one in the default location."""
+    """Read a reverse proxy's configuration, from the files on its command line or the default ones."""
     # nginx joins its arguments into one title.
     words = [it for text in process.arguments for it in re.split(r"[\s=]+", text)]
     options = [*pairwise(process.arguments), *pairwise(words)]
@@ -156,7 +156,10 @@ def _configurations(process: ProxyProcess, bases: Sequence[Path], pattern: str) 
 def _files(
     process: ProxyProcess, bases: Sequence[Path], pattern: str, wanted: re.Pattern[str]
 ) -> list[Path]:
-    """Return the files for ``pattern`` under the first base that has any. A directory yields its ``wanted`` files."""
+    """Return the files that match ``pattern`` in the first directory of ``bases`` that has any.
+
+    If the pattern matches a directory, the files in it whose names match ``wanted`` are returned.
+    """
     for base in bases:
         found: list[Path] = []
         for path in files_matching(process.root, str(base / pattern).lstrip("/")):

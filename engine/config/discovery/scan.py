@@ -81,7 +81,10 @@ async def discover_services(
 def _orchestrator_queries(
     where: DiscoveryOptions, tell: Callable[[DiscoveryResult], None]
 ) -> list[Awaitable[DiscoveryResult]]:
-    """Return the queries for each orchestrator. Unavailable ones are reported to ``tell`` at once."""
+    """Return the discovery queries to run against the selected orchestrators.
+
+    Unavailable orchestrators are reported at once through the callback ``tell``.
+    """
     wanted = (it for it in ORCHESTRATORS if it in where.tools)
     return [
         _query_result(it, one)
@@ -171,7 +174,10 @@ def _with_unique_names(found: Iterable[DiscoveredService]) -> tuple[DiscoveredSe
 async def _sample_connections(
     services: tuple[DiscoveredService, ...],
 ) -> tuple[tuple[DiscoveredService, ...], Mapping[str, frozenset[str]]]:
-    """Return the services with their health endpoints, and the connections seen in the meantime."""
+    """Find the services' health endpoints while sampling their TCP connections.
+
+    Return the updated services and, for each caller, the services that it was connected to.
+    """
     if not services:
         return services, {}
     from engine.config.discovery.health_and_metrics import with_health

@@ -20,7 +20,7 @@ def new_and_missing_services(
 ) -> tuple[tuple[DiscoveredService, ...], tuple[str, ...]]:
     """Return the newly discovered services, and the names of configured ones that were not found.
 
-    A service that the user has renamed is recognized by its resource binding.
+    A service that the user has renamed is recognized by the container, unit or workload that runs it.
     """
     names = ServiceNames.of(manifest.service)
     bound = {_key(fields_of(it)): name for name, it in resources.items()}

@@ -92,7 +92,10 @@ def node_settings_text(
 
 
 def probe_table_text(promise: DiscoveredEntryPoint, known: Container[str]) -> str:
-    """Return the probe's settings table. It names the probed service only if that is in ``known``."""
+    """Return the ``[probe]`` section of the settings file for the probe target ``promise``.
+
+    The section names the probed service only if that is among the service names in ``known``.
+    """
     who = f"\nservice = {toml(promise.service)}" if promise.service in known else ""
     who += f"\nhost = {toml(promise.host)}" if promise.host else ""
     who += f"\nca_file = {toml(promise.ca_file)}" if promise.ca_file else ""
@@ -104,7 +107,7 @@ url = {toml(promise.url)}{who}
 
 
 def _automation(mode: str) -> str:
-    """Return a new table that sets ``mode`` for every risk."""
+    """Return an ``[automation]`` section that sets ``mode`` for every risk level."""
     allowed = "\n".join(f"{risk} = {toml(mode)}" for risk in _RISKS)
     return f"[automation]            {_mode_comment(mode)}\n{allowed}"
 
@@ -114,10 +117,10 @@ def _mode_comment(mode: str) -> str:
 
 
 def with_mode(text: str, mode: str) -> str | None:
-    """Return ``text`` with ``mode`` set for every risk level, or None if it has no policy table.
+    """Return the settings ``text`` with the automation ``mode`` set for every risk level.
 
-    If ``mode`` was also the last one requested, the user's later edits are kept unless they are
-    more permissive.
+    Return None if there is no ``[automation]`` section. If the previous ``connect`` set the same
+    mode, the user's later edits are kept unless they are more permissive.
     """
     document = EditableToml(text)
     table = _automation_in(document)
@@ -141,7 +144,10 @@ def with_mode(text: str, mode: str) -> str | None:
 
 
 def is_last_requested_mode(text: str, mode: str) -> bool:
-    """Check whether ``mode`` was the last one requested, according to the policy table's comment."""
+    """Check whether ``mode`` is the automation mode that ``connect`` last wrote to the settings.
+
+    The comment on the ``[automation]`` section in ``text`` records that mode.
+    """
     try:
         return _names_mode(_automation_in(EditableToml(text)), mode)
     except Malformed:
@@ -175,9 +181,10 @@ def services_text(
     calls: Sequence[DiscoveredCall],
     old_names: Container[str] = (),
 ) -> str:
-    """Return the ``[[service]]`` tables, in a form that can be appended to an existing file.
+    """Return the TOML ``[[service]]`` tables for ``services``, to append to a settings file.
 
-    ``old_names`` are the old keys in that file. They are kept, because a file must not have both spellings.
+    ``old_names`` holds the deprecated key names that the file already uses. They are used here too,
+    because a file must not mix old and new spellings.
     """
     return "\n".join("\n".join([*_service(it, calls, old_names), ""]) for it in services)
 

@@ -57,7 +57,7 @@ async def fetch(
 async def fetch_or_raise(
     session: aiohttp.ClientSession, target: RequestTarget, trust: Trust | None = SYSTEM
 ) -> PageResponse:
-    """Return the response to one request. The errors are those of aiohttp."""
+    """Send one GET request and return the response. aiohttp's errors are not caught."""
     async with get(session, target, trust) as response:
         headers = response.headers
         is_file = "Last-Modified" in headers and bool(_FILE_ETAG.fullmatch(headers.get("ETag", "")))
@@ -69,7 +69,7 @@ async def fetch_or_raise(
 async def is_catch_all(
     session: aiohttp.ClientSession, target: RequestTarget, page: PageResponse
 ) -> bool:
-    """Check whether a path that cannot exist returns ``page`` too, as in a single-page application."""
+    """Check whether a site returns ``page`` for any path, as a single-page application does."""
     unknown = urljoin(target.url, f"/no-such-page-{secrets.token_hex(4)}")
     other = await fetch(session, RequestTarget(unknown, target.host))
     if other is None or (other.status, other.kind) != (page.status, page.kind):
@@ -105,9 +105,10 @@ class SiteVisit(NamedTuple):
 async def visit(
     session: aiohttp.ClientSession, target: RequestTarget, names: tuple[str, ...] = ()
 ) -> SiteVisit | None:
-    """Request ``target`` on this machine and follow its redirects. ``names`` are those of the server.
+    """Request ``target`` on this machine and follow its redirects. Return None without a response.
 
-    Certificates are not verified here: ``trust_for`` finds out afterwards how they can be.
+    ``names`` holds the server's host names. Certificates are not verified here; ``trust_for`` later
+    finds out how to verify them.
     """
     result = None
     for count in range(MAX_REDIRECTS + 1):
@@ -223,9 +224,11 @@ def _names_of_this_machine() -> Iterator[str]:
 async def trust_for(
     session: aiohttp.ClientSession, target: RequestTarget, certificates: Iterable[str]
 ) -> tuple[Trust, str]:
-    """Return the strictest verification that ``target`` passes, and the reason if its dates are wrong.
+    """Return the strictest TLS verification setting with which a request to ``target`` works.
 
-    A private certificate authority is searched for beside the server's ``certificates``, and in Caddy's storage.
+    Also return the error if the certificate has expired or is not valid yet, or else an empty
+    string. A private certificate authority is searched for next to the server's ``certificates``
+    and in Caddy's storage.
     """
     authorities = await asyncio.to_thread(
         lambda: list(islice(filter(_is_usable, _authority_files(certificates)), MAX_AUTHORITIES))

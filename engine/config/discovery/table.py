@@ -30,7 +30,10 @@ _NO_CALLS = (
 
 
 def tool_status_lines(looked: DiscoveryResult) -> Iterator[str]:
-    """Yield one tool's status line, followed by the command that fixes a problem, if any."""
+    """Yield the line that shows what discovery found in one tool, such as Docker.
+
+    If there is a problem, a second line gives the command that fixes it.
+    """
     yield f"{'✓' if looked.answered else '○'} {looked.tool:<12}{looked.said}"
     if looked.mend:
         yield f"  {'':<12}{looked.mend}"
@@ -82,7 +85,10 @@ def _has_orchestrator_log(service: DiscoveredService) -> bool:
 def calls_lines(
     calls: Iterable[DiscoveredCall], services: Sequence[DiscoveredService] = ()
 ) -> Iterator[str]:
-    """Yield each service's callees with the evidence, or a hint if several services have no calls."""
+    """Yield one line per calling service, listing what it calls and how that was discovered.
+
+    If there are several services but no calls, yield a hint on how to declare them.
+    """
     by_caller: dict[str, list[str]] = {}
     for call in calls:
         by_caller.setdefault(call.caller, []).append(f"{call.callee} ({call.known_by.in_words})")

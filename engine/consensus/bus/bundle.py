@@ -22,7 +22,7 @@ _decoder = msgspec.msgpack.Decoder(
 
 
 class PayloadBundler:
-    """Payloads, by subject, that are queued until the end of the event loop iteration."""
+    """A queue that combines the outgoing payloads of one event loop iteration, by NATS subject."""
 
     def __init__(self, most_bytes: int) -> None:
         """Queue at most ``most_bytes`` bytes."""
@@ -59,7 +59,7 @@ class PayloadBundler:
 
 
 def split_bundle(data: bytes) -> tuple[bytes, ...]:
-    """Return the payloads of one bundle, in order.
+    """Split a bus message that bundles several payloads, and return them in order.
 
     Raises:
         Malformed: The data is not a bundle, or has more than ``MAX_PAYLOADS`` payloads.

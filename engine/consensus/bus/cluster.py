@@ -49,7 +49,10 @@ class BusServerAddresses:
 
 
 def bus_members(genesis: Genesis) -> tuple[str, ...]:
-    """Return the names whose keys the servers need: the agents, the actuator and the engine."""
+    """Return the names of the bus clients, whose public keys the NATS servers need.
+
+    These are the agents, the actuator and the engine.
+    """
     return (*(member.id for member in genesis.agents), ACTUATOR, ENGINE)
 
 
@@ -108,7 +111,10 @@ def exec_server(argv: Sequence[str]) -> None:
 
 
 def _shared_password(path: Path) -> str:
-    """Return the password that the servers share. The first server generates it."""
+    """Return the password with which the NATS servers authenticate to each other.
+
+    The first server to call this generates it and stores it at ``path``.
+    """
     scratch = path.with_name(f"{path.name}.{secrets.token_hex(4)}")
     replace_file(scratch, secrets.token_urlsafe(32), mode=PRIVATE)
     try:

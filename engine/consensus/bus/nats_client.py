@@ -20,7 +20,10 @@ class NatsClient(Client):
     """A client that authenticates with our own key, and closes cleanly while the server restarts."""
 
     def use_public_key(self, nkey: str) -> None:
-        """Send ``nkey`` with the signature. The library otherwise derives it with one more package."""
+        """Set the public key to send when authenticating to the server.
+
+        nats-py would otherwise need an additional package to derive it.
+        """
         self._public_nkey = nkey
 
     async def _connect_to_server(self, s: Srv) -> None:
@@ -65,7 +68,7 @@ class NatsClient(Client):
             await asyncio.wait({task}, timeout=CANCEL_AGAIN_S)
 
     async def abandon(self) -> None:
-        """Release everything after a ``connect`` that was cancelled."""
+        """Close the connection and its transport after a ``connect`` call was cancelled."""
         await self.close()
         # nats-py considers itself closed once it starts to abandon a server, and leaves the
         # transport open.

@@ -80,7 +80,7 @@ def read_remote_bus(paths: DataPaths) -> RemoteBusConfig:
 
 
 def write_remote_bus(paths: DataPaths, far: RemoteBusConfig) -> None:
-    """Save ``far`` for later starts, and write the certificate file that the server reads."""
+    """Save the remote bus configuration ``far``, and write the certificates for the NATS server."""
     replace_file(paths.bus / "far.json", msgspec.json.encode(far), mode=PRIVATE)
     replace_file(paths.bus / "servers.pem", far.certificates)
 

@@ -131,7 +131,10 @@ def prepare_remote_server(paths: DataPaths, agents: Sequence[str], name: str) ->
 
 
 def own_server(paths: DataPaths, callers: str) -> RemoteBusServer:
-    """Describe this machine's server: clients connect to ``callers``, other servers to the next port."""
+    """Return the addresses and the certificate of this machine's NATS server.
+
+    Clients connect to ``callers`` (``HOST:PORT``), and other servers to the next port.
+    """
     host, _, port = callers.rpartition(":")
     certificate, _ = own_certificate(paths.bus, CERTIFICATE, host.strip("[]"))
     return RemoteBusServer(callers, f"{host}:{int(port) + 1}", read_pem(certificate))
@@ -168,10 +171,10 @@ def is_address_free(address: str) -> bool:
 
 
 def disable_remote_if_port_taken(paths: DataPaths) -> str:
-    """Disable remote access if one of its addresses is in use. Return that address, or an empty string.
+    """Disable remote access to the bus if one of its listen addresses is already in use.
 
-    Call this only while the instance's own server is stopped. The server would not start with a
-    port that is in use.
+    Return that address, or an empty string. Call this only while the instance's own NATS server is
+    stopped. The server would not start with a port that is in use.
     """
     far = read_remote_bus(paths)
     ports = [it for own in far.servers[:1] for it in (own.callers, own.servers)]
@@ -184,7 +187,10 @@ def disable_remote_if_port_taken(paths: DataPaths) -> str:
 def _remote_users(
     far: RemoteBusConfig, agents: Sequence[str], proofs: dict[str, Mapping[str, object]]
 ) -> dict[str, "BusPermissions"]:
-    """Return the permissions of the remote users, and add their credentials to ``proofs``."""
+    """Return the permissions of the bus users on other machines.
+
+    Their authentication settings are added to the dict ``proofs``.
+    """
     rights = {}
     for name, member in far.members.items():
         user = f"{name} from elsewhere"  # An agent may also have a local process.

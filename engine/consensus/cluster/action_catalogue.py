@@ -47,7 +47,7 @@ _RANK = {RiskLevel.LOW: 0, RiskLevel.MEDIUM: 1, RiskLevel.HIGH: 2}
 
 
 def catalogue_digest() -> Digest:
-    """Return the digest of the newest catalogue, which the genesis of a new cluster pins."""
+    """Return the hash of the newest action catalogue, for the genesis of a new cluster."""
     return NEWEST.digest
 
 
@@ -57,7 +57,7 @@ def tag_of(action: Repair) -> str:
 
 
 def rule_of(action: Repair, catalogue: Catalogue = NEWEST) -> ActionRule | None:
-    """Return the catalogue's rule for ``action``, or None if the catalogue lacks that action."""
+    """Return the action catalogue's entry (risk and undo) for ``action``, or None if it has none."""
     return catalogue.rule(tag_of(action))
 
 

@@ -1,9 +1,9 @@
-"""An agent's generations on disk: which keys exist and which key is active.
+"""The on-disk record of an agent's replacements: which keys exist and which one is active.
 
-A successor is a new process that replaces an agent under a new key. Each successor has its own
-directory, key, votes and ledger, so nothing that an older key signed can be attributed to a newer
-one. A successor publishes a claim: its public key and its signature over the agent ID that it wants
-to take over.
+A successor is a new process that replaces an agent under a new key. The original agent is
+generation 0, and each successor has a higher number. Each has its own directory, key, votes and
+ledger, so nothing that an older key signed can be attributed to a newer one. A successor publishes
+a claim: its public key and its signature over the agent ID that it wants to use.
 """
 
 from pathlib import Path
@@ -24,7 +24,7 @@ MAX_GENERATIONS = 64
 
 
 class SuccessorClaim(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A successor's signed request to take over an agent ID with a new key."""
+    """A replacement process's signed request to act as an existing agent, with a new key."""
 
     agent: AgentId
     epoch: int
@@ -33,7 +33,7 @@ class SuccessorClaim(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     signature: bytes
 
     def holds(self, constitution: Genesis, verifier: Verifier) -> bool:
-        """Check that the claim is signed by its own key, for the current epoch of this cluster."""
+        """Check that this request is signed with the key that it names, for this cluster and epoch."""
         claimed = KeyClaim(constitution.cluster, constitution.epoch, self.agent, self.public_key)
         return self.epoch == constitution.epoch and verifier.verify(
             self.public_key, Domain.CLAIM, encode(claimed), self.signature
@@ -43,7 +43,10 @@ class SuccessorClaim(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 def publish_claim(
     paths: DataPaths, agent: AgentId, generation: int, constitution: Genesis, signer: Signer
 ) -> None:
-    """Atomically write a successor's claim to the file that operator commands read."""
+    """Sign a replacement process's request to become ``agent``, and write it to a file.
+
+    The file is written atomically. Operator commands read it.
+    """
     claimed = KeyClaim(constitution.cluster, constitution.epoch, agent, signer.public_key)
     signature = signer.sign(Domain.CLAIM, encode(claimed))
     publish_key(paths, AuthorId(f"{agent}.{generation}"), signer)
@@ -52,7 +55,7 @@ def publish_claim(
 
 
 def read_claim(path: Path) -> SuccessorClaim | None:
-    """Read the claim at ``path``, or return None if the file does not exist yet.
+    """Read a replacement process's signed request to become an agent. None if there is no file.
 
     Raises:
         Malformed: The file is invalid. The message gives the file and the fix.
@@ -66,14 +69,17 @@ def read_claim(path: Path) -> SuccessorClaim | None:
 
 
 def generations(paths: DataPaths, agent: AgentId) -> list[int]:
-    """Return the generation numbers of all successors of ``agent`` ever started, oldest first."""
+    """Return the numbers of all processes ever started here to replace ``agent``, oldest first."""
     prefix = f"{agent}."
     found = (it.name.removeprefix(prefix) for it in paths.agents.glob(f"{prefix}*") if it.is_dir())
     return sorted(int(name) for name in found if name.isdecimal())
 
 
 def claimed_generations(paths: DataPaths, agent: AgentId) -> list[int]:
-    """Return the generations of ``agent`` that were started here or sent a claim from another machine."""
+    """Return the numbers of all replacement processes of ``agent``, on this or another machine.
+
+    Those on other machines are known by the signed requests that they sent.
+    """
     prefix = f"{agent}."
     claims = (
         it.name.removeprefix(prefix).removesuffix(".claim")
@@ -83,7 +89,10 @@ def claimed_generations(paths: DataPaths, agent: AgentId) -> list[int]:
 
 
 def active_generation(paths: DataPaths, agent: AgentId, constitution: Genesis) -> int:
-    """Return the generation of ``agent`` whose key is in ``constitution``. The original agent is 0."""
+    """Return the number of the replacement process that now acts as ``agent``; 0 for the original.
+
+    That is the process whose key is in the epoch configuration ``constitution``.
+    """
     wanted = constitution.agent_keys()[agent]
     for generation in claimed_generations(paths, agent):
         try:

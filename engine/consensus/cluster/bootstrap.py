@@ -228,7 +228,7 @@ def _pin_first_genesis(paths: DataPaths) -> None:
 
 
 def _is_group_writable(folder: Path) -> bool:
-    """Check whether we own ``folder`` and its group may write to it."""
+    """Check whether the current user owns the directory ``folder`` and its group may write to it."""
     found = folder.stat()
     return found.st_uid == os.geteuid() and bool(found.st_mode & stat.S_IWGRP)
 

@@ -39,13 +39,13 @@ class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
 
     @property
     def digest(self) -> Digest:
-        """The digest that a genesis or an epoch configuration pins."""
+        """The catalogue's hash, by which a genesis or an epoch configuration refers to it."""
         if self.fold == 1:
             return digest_of("catalogue", encode(self.rules), self.most_actions.to_bytes(2, "big"))
         return digest_of("catalogue", encode(self))
 
     def rule(self, action: str) -> ActionRule | None:
-        """Return the rule for the action with this name, or None if there is none."""
+        """Return the catalogue entry (risk and undo) for the named action, or None if there is none."""
         return next((rule for rule in self.rules if rule.action == action), None)
 
 
@@ -87,7 +87,7 @@ MAX_CATALOGUE_BYTES = 16 << 10
 
 
 def genesis_catalogue(digest: bytes) -> Catalogue:
-    """Return the released catalogue with the digest that a genesis pins.
+    """Return the built-in action catalogue with the hash ``digest``, which comes from a genesis.
 
     Raises:
         Malformed: The cluster was bootstrapped by a newer release.

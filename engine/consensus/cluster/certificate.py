@@ -12,7 +12,7 @@ def plan_digest(plan: RemediationPlan) -> Digest:
 
 
 def undo_digest(plan: RemediationPlan) -> Digest:
-    """Return the digest of the plan's undo. A certificate authorizes both the plan and its undo."""
+    """Return the hash of the actions that undo ``plan``. A certificate authorizes those too."""
     return digest_of("undo", encode(plan.undo))
 
 
@@ -22,7 +22,7 @@ def approval_digest(approved: PlanApproved | None) -> Digest:
 
 
 def certificate_digest(body: CertificateBody) -> Digest:
-    """Return the ID of a certificate. Each step is executed at most once per ID."""
+    """Return a certificate's hash, which is its ID. Each action runs at most once per ID."""
     return digest_of("certificate", encode(body))
 
 

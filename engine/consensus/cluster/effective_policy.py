@@ -1,7 +1,8 @@
-"""The effective policy of an epoch: catalogue, rules, fleet and operator roles. No I/O.
+"""The action catalogue, policy rules, fleet and operator roles in effect in an epoch. No I/O.
 
-A cluster is bootstrapped with three files that its genesis pins. Each epoch configuration holds all
-changes since then as ``Amendments``, so it and those files together determine the effective policy.
+A cluster is bootstrapped with three files whose hashes are in its genesis. Each epoch configuration
+holds all changes since then as ``Amendments``, so it and those files together determine the
+effective policy.
 """
 
 from collections.abc import Mapping
@@ -97,9 +98,10 @@ class EffectivePolicy(NamedTuple):
         return self.catalogue.fold
 
     def mode(self, plan: RemediationPlan) -> Policy:
-        """Return the mode for ``plan``: the strictest that the policy and its target services allow.
+        """Return the automation mode (observe, ask or auto) that applies to ``plan``.
 
-        If the fleet grants autonomy service by service, a service's own mode overrides the policy.
+        It is the strictest mode that the policy and the plan's target services set. If the fleet
+        grants autonomy service by service, a service's own mode overrides the policy.
         """
         general = self.rules.automation.mode(plan.risk)
         words = []
@@ -109,13 +111,16 @@ class EffectivePolicy(NamedTuple):
         return reduce(Policy.stricter, words) if words else general
 
     def mode_at(self, spec: ServiceSpec, repair: str, general: Policy) -> Policy:
-        """Return the mode for ``repair`` on one service. ``general`` is the policy's mode for the risk."""
+        """Return the automation mode (observe, ask or auto) for the action ``repair`` on one service.
+
+        ``general`` is the mode that the policy sets for the plan's risk level.
+        """
         if self.fleet.earns_trust:
             return spec.word(repair) or general
         return general.stricter(spec.mode(repair))
 
     def in_words(self) -> str:
-        """Return the policy as text, with the number of services that have their own modes."""
+        """Describe the policy's automation modes, and how many services have modes of their own."""
         own = sum(bool(spec.may) for spec in self.fleet.service)
         more = f"; otherwise at {own} service{'s' if own > 1 else ''}" if own else ""
         return f"{self.rules.in_words()}{more}"

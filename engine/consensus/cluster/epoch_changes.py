@@ -91,7 +91,10 @@ class EpochChanges(PendingEpoch):
     """
 
     def order(self, number: int, author: AuthorId, epoch: int, change: Change) -> str:
-        """Record a change from entry ``number``. Return why it is rejected, or an empty string."""
+        """Accept a configuration change from ledger entry ``number`` for the next epoch.
+
+        Return the reason if the change is rejected, or else an empty string.
+        """
         objection = self.objection(number, author, epoch, change)
         if objection:
             return objection
@@ -118,7 +121,7 @@ class EpochChanges(PendingEpoch):
     # --- validation -------------------------------------------------------------------------------
 
     def objection(self, number: int, author: AuthorId, epoch: int, change: Change) -> str:
-        """Return why ``order`` would reject this change, or an empty string if it would accept it."""
+        """Return why this configuration change would be rejected, or an empty string if it is valid."""
         if not self._may_order(author, change):
             return "its author has no authority for it"
         if epoch != self.constitution.epoch:

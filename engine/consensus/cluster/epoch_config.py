@@ -25,7 +25,7 @@ from engine.core.types import AgentId, AuthorId, Digest
 
 
 class PolicyEpochStart(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The previous chain digest and the rules of an epoch whose policy differs from the genesis.
+    """How an epoch starts after a policy change: the previous epoch's ledger hash and the new rules.
 
     Only clusters of format 1 use it. Later formats use ``AmendedEpochStart``.
     """
@@ -35,7 +35,7 @@ class PolicyEpochStart(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class AmendedEpochStart(NamedTuple):
-    """The previous chain digest and all changes since bootstrap, for an epoch that has any."""
+    """How an epoch starts: the previous epoch's ledger hash and all changes since bootstrap."""
 
     chain: Digest
     amendments: Amendments
@@ -64,7 +64,7 @@ class EpochConfig(Genesis, frozen=True, forbid_unknown_fields=True):
 
     @property
     def chain(self) -> Digest:
-        """The final chain digest of the previous epoch."""
+        """The hash of the ledger at the end of the previous epoch."""
         return self.begins if isinstance(self.begins, bytes) else self.begins.chain
 
     @property
@@ -90,7 +90,7 @@ class EpochConfig(Genesis, frozen=True, forbid_unknown_fields=True):
 
     @property
     def base(self) -> tuple[int, Digest]:
-        """The number of the entry before this epoch, and the chain digest that this epoch starts from."""
+        """The epoch's starting point: the previous entry's number and the hash chain's initial value."""
         return self.after, digest_of("charter", encode(self))
 
     def author_keys(self) -> dict[AuthorId, bytes]:
@@ -102,14 +102,15 @@ NO_AMENDMENTS = Amendments()
 
 
 def amendments_of(constitution: Genesis) -> Amendments:
-    """Return the changes since bootstrap that are in effect in ``constitution``."""
+    """Return the configuration changes since bootstrap that the epoch ``constitution`` includes."""
     return constitution.amendments if isinstance(constitution, EpochConfig) else NO_AMENDMENTS
 
 
 def has_weak_quorum(voices: Iterable[AuthorId], constitution: Genesis) -> bool:
-    """Check whether ``voices`` has f+1 independent authors, so that at least one is honest.
+    """Check whether the authors in ``voices`` are enough to include at least one honest one.
 
-    Authors on the same node count as one, because an attacker who controls the node controls them all.
+    That takes f+1, where f is the number of faulty agents tolerated. Authors on the same node count
+    as one, because an attacker who controls the node controls them all.
     """
     places = amendments_of(constitution).places
     apart = {("place", places[it]) if it in places else ("alone", it) for it in voices}
@@ -122,7 +123,7 @@ def effective_policy_of(constitution: Genesis, founding: EffectivePolicy) -> Eff
 
 
 def catalogue_of(constitution: Genesis) -> Catalogue:
-    """Return the catalogue in effect in ``constitution``.
+    """Return the action catalogue of the epoch with the configuration ``constitution``.
 
     Raises:
         Malformed: The cluster was bootstrapped by a newer release.
@@ -142,7 +143,7 @@ def rules_of(constitution: Genesis, founding: Rules) -> Rules:
 
 
 def describe_epoch_changes(charter: Genesis, before: Genesis, founding: Rules) -> str:
-    """Describe how ``charter`` differs from the previous epoch's configuration ``before``."""
+    """Describe how the epoch configuration ``charter`` differs from the previous one, ``before``."""
     old, keys = before.agent_keys(), charter.agent_keys()
     replaced = sorted(agent for agent, key in keys.items() if old[agent] != key)
     words = [f"another key for {', '.join(replaced)}"] if replaced else []
@@ -184,11 +185,17 @@ class KeyClaim(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fiel
 
 
 def claim(agent: AgentId, constitution: Genesis, signer: Signer) -> bytes:
-    """Return the signature with which ``signer`` asks to take over ``agent`` in the next epoch."""
+    """Return the signature with which ``signer`` asks to become the new key of ``agent``.
+
+    It proves possession of the key, and is valid only in the epoch configured by ``constitution``.
+    """
     return sign_key_claim(AuthorId(agent), constitution.cluster, constitution.epoch, signer)
 
 
 def sign_key_claim(name: AuthorId, cluster: Digest, epoch: int, signer: Signer) -> bytes:
-    """Sign a key claim from the cluster ID and epoch number alone, without the epoch configuration."""
+    """Return a signature that proves that ``name`` holds the key of ``signer``.
+
+    It is valid only for the given cluster ID and epoch number.
+    """
     claimed = KeyClaim(cluster, epoch, AgentId(name), signer.public_key)
     return signer.sign(Domain.CLAIM, encode(claimed))

@@ -16,7 +16,7 @@ MAX_FINDINGS = 4
 
 
 class OrchestratorFindingKind(StrEnum):
-    """The kinds of problem that an object can have.
+    """The kinds of problem that a Kubernetes object or a Docker container can have.
 
     ``HAS_PORT``, ``HAS_PLACE``, ``FULL``, ``HIDES``, ``FORGETS`` and ``CHANGED_BESIDE`` are no
     longer produced. They remain so that stored data can be read.
@@ -113,7 +113,7 @@ class OrchestratorFindingKind(StrEnum):
 
 
 class FindingExplanation(msgspec.Struct, frozen=True):
-    """The description, suggested fix and properties of one kind of finding."""
+    """The description, suggested fix and properties of one kind of Kubernetes or Docker problem."""
 
     says: str
     """The phrase that follows the object's name. It is unique to this kind."""
@@ -437,15 +437,16 @@ class OrchestratorFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=Tru
 
 
 def explanation_for(words: str) -> FindingExplanation | None:
-    """Return the explanation that matches a finding's text, or None if the text is not a finding."""
+    """Return the explanation of the Kubernetes or Docker problem that ``words`` describes, or None."""
     return next((it for it in FINDING_EXPLANATIONS.values() if f" {it.says}" in words), None)
 
 
 def remedy_for_finding(words: str, tool: str = "kubectl", undo: str = "") -> str:
-    """Return the suggested fix and command for a finding's text, or an empty string if there is none.
+    """Return the suggested fix and command for the Kubernetes or Docker problem in ``words``.
 
-    ``tool`` is the command prefix that selects the object's namespace. ``undo`` is the command that
-    rolls back the new release, if that release is at fault.
+    Return an empty string if the text describes no known problem. ``tool`` is the command prefix
+    that selects the object's namespace. ``undo`` is the command that rolls back the new release, if
+    that release is at fault.
     """
     meaning = explanation_for(words)
     if meaning is None:

@@ -39,9 +39,11 @@ def differences(before: Manifest, after: Manifest) -> Iterator[str]:
 
 
 def merge_remote_services(wanted: Manifest, before: Manifest) -> Manifest:
-    """Return ``wanted``, from the engine's settings, plus the services that ``before`` has on other nodes.
+    """Return the manifest ``wanted``, plus the services that the old manifest has on other nodes.
 
-    A service in ``wanted`` that was moved to another node stays there. The nodes' permits are kept.
+    ``wanted`` comes from the engine's settings, and ``before`` is the old manifest. A service that
+    was moved to another node stays there. The nodes' permissions to act while disconnected are
+    kept.
     """
     away = {it.name: it for it in before.service if it.place}
     if not away:

@@ -36,7 +36,7 @@ class Edit(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=T
 
 
 class Edits(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """All edits of one command."""
+    """All the changes to the fleet manifest that one operator command makes."""
 
     edits: tuple[Edit, ...]
     fleet: bytes = ABSENT
@@ -98,7 +98,7 @@ def apply_edits(fleet: Manifest, edits: Sequence[Edit]) -> Manifest:
 
 
 def _rows_of(fleet: Manifest, table: str) -> dict[tuple[str, ...], Any]:
-    """Return the rows of a manifest table, indexed by their key."""
+    """Return the manifest's services or its calls, as ``table`` selects, indexed by their names."""
     if table == "service":
         return {(spec.name,): spec for spec in fleet.service}
     return {(call.caller, call.callee, call.protocol): call for call in fleet.call}
@@ -156,7 +156,11 @@ def _row(table: str, value: object, edit: Edit) -> Any:  # noqa: ANN401 -- of ei
 
 
 def _compare_and_swap(edit: Edit, stands: Any) -> Any:  # noqa: ANN401 -- any value of a fleet
-    """Return the edit's new value. Raise ``Malformed`` if ``stands`` is not its old value."""
+    """Return the edit's new value, provided that the current value ``stands`` is the expected one.
+
+    Raises:
+        Malformed: The current value differs from the edit's old value.
+    """
     if _bytes_of(stands) != edit.old:
         now = "nothing" if stands is None else msgspec.json.encode(stands).decode()[:80]
         raise Malformed(f"{_edit_path(edit)} is {now} by now; look again, and order it anew")

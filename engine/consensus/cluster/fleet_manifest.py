@@ -91,11 +91,11 @@ class ServiceSpec(ManifestSection, frozen=True):
         return hash((self.name, self.kind, self.release))
 
     def word(self, repair: str) -> Policy | None:
-        """Return the mode that operators set for ``repair`` on this service, or None if they set none."""
+        """Return the automation mode that operators set for the action ``repair`` here, or None."""
         return self.may.get(repair, self.may.get(EVERY_REPAIR))
 
     def mode(self, repair: str) -> Policy:
-        """Return the highest autonomy allowed for ``repair`` on this service."""
+        """Return the most permissive automation mode that this service allows for the action ``repair``."""
         return self.word(repair) or Policy.AUTO
 
 
@@ -182,11 +182,14 @@ class Manifest(ManifestSection, frozen=True):
 
     @property
     def digest(self) -> Digest:
-        """The digest that the genesis pins."""
+        """The manifest's hash, by which the genesis refers to it."""
         return digest_of("fleet", encode(self))
 
     def digest_in(self, fold: int) -> Digest:
-        """Return the digest in a cluster of format ``fold``. Format 1 omits the fields that were added later."""
+        """Return the manifest's hash as computed in version ``fold`` of the ledger format.
+
+        Version 1 omits the fields that were added later.
+        """
         return first_digest(self) if fold == 1 and _fits_first_format(self) else self.digest
 
     @property
@@ -443,7 +446,7 @@ class ServiceStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A release that is rolling out next to the live one but does not serve traffic yet."""
 
     def dial(self, knob: RuntimeParameterKind, about: str = "") -> RuntimeParameter | None:
-        """Return the runtime parameter ``knob``, or None if the service does not have it."""
+        """Return the service's runtime parameter of the kind ``knob``, or None if it has none."""
         return next((it for it in self.dials if (it.knob, it.about) == (knob, about)), None)
 
 

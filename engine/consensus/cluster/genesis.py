@@ -46,12 +46,12 @@ class Genesis(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def base(self) -> tuple[int, Digest]:
-        """The number of the entry before this epoch, and the chain digest that this epoch starts from."""
+        """The epoch's starting point: the previous entry's number and the hash chain's initial value."""
         return 0, self.cluster
 
     @property
     def quorum(self) -> int:
-        """Number of votes in a certificate: the smallest safe quorum, ``(n + f + 2) // 2``."""
+        """The number of agents that must agree: the smallest safe quorum, ``(n + f + 2) // 2``."""
         return quorum_of(self.n, self.f)
 
     def author_keys(self) -> dict[AuthorId, bytes]:

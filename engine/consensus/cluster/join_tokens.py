@@ -58,7 +58,10 @@ def name_key(name: str) -> str:
 
 
 def names_in_use(fleet: Manifest) -> frozenset[str]:
-    """Return the ``name_key`` of every name by which telemetry or an incident refers to ``fleet``."""
+    """Return all service names, aliases, caller names and SLO names in ``fleet``, normalized.
+
+    Normalization removes case and punctuation (``name_key``).
+    """
     return frozenset(map(name_key, _names(fleet)))
 
 

@@ -25,7 +25,7 @@ from engine.core.types import (
 
 
 class KeyIssuer(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="key-issuer"):
-    """Record of who issued the key of ``name``. It follows the issuing command in an epoch's changes."""
+    """A record of who issued the key of ``name``, stored after the change that added the key."""
 
     SINCE = 4
     name: AuthorId
@@ -36,7 +36,10 @@ class KeyIssuer(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="ke
 def apply_key_changes(  # noqa: C901 -- one case for each order
     due: Amendments, orders: Iterable[object], expired: Collection[AuthorId]
 ) -> Amendments:
-    """Return ``due`` with the key changes in ``orders`` applied and the ``expired`` invitations removed."""
+    """Return the configuration ``due`` with added, moved and revoked keys applied.
+
+    ``orders`` holds the changes. The invitations and join tokens named in ``expired`` are removed.
+    """
     speakers, duties, posts = dict(due.speakers), dict(due.duties), dict(due.posts)
     invitations, tokens = dict(due.invitations), dict(due.join_tokens)
     places, issuers = dict(due.places), dict(due.issuers)

@@ -51,7 +51,10 @@ INVITATION_UNUSABLE = "this invitation is used, withdrawn or over"
 
 
 class AgentSighting(NamedTuple):
-    """One agent's report of a new service or an expiry. f+1 matching reports make it a change."""
+    """One agent's report of a new service, or of an expired invitation or join token.
+
+    It takes effect once f+1 agents have reported the same, so that at least one is honest.
+    """
 
     agent: AuthorId
     sighted: ServiceDiscovered | InvitationExpired
@@ -78,7 +81,7 @@ Change = OperatorChange | ServiceDiscovered | InvitationExpired
 
 
 class PendingEpoch:
-    """The changes that operators and agents submitted in one epoch, and the resulting epoch boundary."""
+    """The configuration changes that await the next epoch, and the entry at which this epoch ends."""
 
     def __init__(
         self, constitution: Genesis, verifier: Verifier, period: int, used: Iterable[bytes] = ()
@@ -117,7 +120,7 @@ class PendingEpoch:
 
     @property
     def orders(self) -> list[OperatorChange]:
-        """The pending changes, without the agents' reports and the key issuer records."""
+        """The pending configuration changes from operators, invitees and joining nodes."""
         return [it for it in self.ordered if not isinstance(it, AgentSighting | KeyIssuer)]
 
     @property
@@ -152,11 +155,11 @@ class PendingEpoch:
 
     @property
     def boundary(self) -> int | None:
-        """The number of this epoch's last entry, or None while no change is pending.
+        """The number of this epoch's last ledger entry, or None while no change is pending.
 
-        It is the first checkpoint at least one full window after the first change. A replica that
-        could vote on a higher number has therefore already executed the change, and knows that it
-        must not.
+        It is the first checkpoint at least two checkpoint periods after the first change. Replicas
+        never vote further ahead than that, so each learns of the end before it could vote beyond
+        it.
         """
         if not self.first:
             return None
@@ -250,7 +253,9 @@ class PendingEpoch:
 
 
 def fleet_after(edited: FleetEdited, due: Amendments) -> Manifest:
-    """Return the pending fleet in ``due`` with the edits of ``edited`` applied.
+    """Return the next epoch's fleet manifest with the edits in ``edited`` applied.
+
+    ``due`` holds the configuration changes accepted so far.
 
     Raises:
         Malformed: An edit's old value no longer matches.
@@ -263,7 +268,9 @@ def fleet_after(edited: FleetEdited, due: Amendments) -> Manifest:
 
 
 def fleet_after_join(joined: NodeJoined, due: Amendments) -> Manifest:
-    """Return the pending fleet in ``due`` plus the services of the joining node.
+    """Return the next epoch's fleet manifest with the services of a joining node added.
+
+    ``due`` holds the configuration changes accepted so far.
 
     Raises:
         Malformed: The node cannot add these services.

@@ -47,7 +47,7 @@ class FreezeStatus(msgspec.Struct, frozen=True, tag="freeze-status"):
     """The signed freeze that is active, for actuators that missed it."""
 
     def confirms(self, *, frozen: bool, counter: int) -> bool:
-        """Check whether the actuator has applied the freeze or unfreeze with this counter."""
+        """Check whether the actuator has applied the freeze or unfreeze command numbered ``counter``."""
         return self.frozen == frozen and self.counter >= counter
 
 
@@ -72,7 +72,7 @@ def actuator_keys(constitution: Genesis) -> Mapping[AuthorId, bytes]:
 
 
 def node_name(author: AuthorId) -> str:
-    """Return the name under which users see the host of ``author``."""
+    """Return the node name to show to users for ``author``: "engine" for the engine's own actuator."""
     return "engine" if author == ACTUATOR else author
 
 

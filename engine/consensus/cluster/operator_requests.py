@@ -41,7 +41,10 @@ class OperatorRequestHeader(
 
 
 class StartSuccessorRequest(OperatorRequestHeader, frozen=True, tag="successor-wanted"):
-    """Request to start a replacement process with a new key. It waits until the log activates the key."""
+    """A request to start a replacement process for an agent, with a new key.
+
+    The new process waits until the ledger activates its key.
+    """
 
     agent: AgentId
 

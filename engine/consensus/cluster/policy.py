@@ -33,7 +33,10 @@ class Automation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def automation_for(mode: Policy, most: Automation | None = None) -> Automation:
-    """Return ``mode`` for every risk level, except where ``most`` is stricter."""
+    """Return automation settings that use ``mode`` for every risk level.
+
+    If the limit ``most`` is given, its mode is used wherever it is stricter.
+    """
     most = most or Automation(Policy.AUTO, Policy.AUTO, Policy.AUTO)
     return Automation(*(it.stricter(mode) for it in (most.low, most.medium, most.high)))
 
@@ -65,7 +68,7 @@ class PlanLifetimes(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """How long after an action the agents may trigger its undo. An operator can do so at any time."""
 
     def of(self, mode: Policy) -> int:
-        """Return the plan lifetime for ``mode``."""
+        """Return how long a plan stays valid, in ms, under the automation mode ``mode``."""
         return self.ask_ms if mode is Policy.ASK else self.auto_ms
 
 
@@ -124,7 +127,7 @@ class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def digest(self) -> Digest:
-        """The digest that the genesis pins and that every certificate includes."""
+        """The policy's hash, which the genesis and every certificate include."""
         return digest_of("policy", self.encoded)
 
     @property

@@ -38,20 +38,27 @@ def quorum_of(n: int, f: int) -> int:
 
 
 def checkpoint_period_of(n: int, f: int) -> int:
-    """Return the batches between checkpoints: 64, or fewer if a NEW-VIEW would otherwise be too large."""
+    """Return the number of ledger entries between checkpoints for a cluster of ``n`` replicas.
+
+    It is 64, or less if a PBFT NEW-VIEW message would otherwise be too large.
+    """
     return min(CHECKPOINT_PERIOD, max_checkpoint_period(n, f))
 
 
 def max_checkpoint_period(n: int, f: int) -> int:
-    """Return the longest checkpoint period for which a NEW-VIEW of ``n`` replicas fits its size limit.
+    """Return the largest number of ledger entries between checkpoints that ``n`` replicas can use.
 
-    A NEW-VIEW holds a quorum of VIEW-CHANGEs, each with proofs for up to two periods of batches.
+    The limit is the size of a PBFT NEW-VIEW message. It holds a quorum of VIEW-CHANGE messages,
+    each with proofs for up to two checkpoint periods.
     """
     return NEW_VIEW_BYTES // (2 * quorum_of(n, f) ** 2 * VOTE_BYTES)
 
 
 def max_replicas_for(checkpoint_period: int) -> int:
-    """Return the size of the largest cluster, at its maximum f, that can use this checkpoint period."""
+    """Return the largest cluster size that works with this number of entries between checkpoints.
+
+    The cluster is assumed to tolerate as many faulty replicas as its size allows.
+    """
     n = 1
     while max_checkpoint_period(n + 1, n // 3) >= checkpoint_period:
         n += 1
@@ -59,7 +66,10 @@ def max_replicas_for(checkpoint_period: int) -> int:
 
 
 def max_view_change_bytes(n: int, f: int) -> int:
-    """Return the size limit of a VIEW-CHANGE. A NEW-VIEW holds a quorum of them, and evidence two."""
+    """Return the maximum size of a PBFT VIEW-CHANGE message, in bytes.
+
+    A quorum of them must fit in one NEW-VIEW message.
+    """
     return NEW_VIEW_BYTES // quorum_of(n, f)
 
 

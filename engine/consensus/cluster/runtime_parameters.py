@@ -17,7 +17,7 @@ ShortText = Annotated[str, msgspec.Meta(min_length=1, max_length=64)]
 
 
 class RuntimeParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
-    """A runtime parameter that an ``SetParameter`` action can set."""
+    """A setting of a running service, such as its replica count, that ``SetParameter`` can change."""
 
     knob: RuntimeParameterKind
     now: ShortText

@@ -12,10 +12,11 @@ Results = Mapping[str, Sequence[bool]]
 
 
 def missing_track_record(results: Results, service: str, repair: str) -> str:
-    """Return why ``repair`` has not yet earned autonomy on ``service``, or an empty string if it has.
+    """Return why the action ``repair`` may not yet run on ``service`` without approval.
 
-    For the wildcard, every action that was ever run on the service must qualify. An action that is
-    new there still needs approval first.
+    Return an empty string if it has succeeded there often enough. If ``repair`` is the wildcard
+    ``*``, every action that was ever run on the service must qualify. An action that is new there
+    still needs approval first.
     """
     here = {
         name: found
@@ -34,7 +35,7 @@ def missing_track_record(results: Results, service: str, repair: str) -> str:
 
 
 def describe_track_record(found: Sequence[bool]) -> str:
-    """Describe the results as text, such as ``has helped 2 of the last 3 times``."""
+    """Describe how often an action has worked, such as ``has helped 2 of the last 3 times``."""
     if len(found) == 1:
         return "has helped once" if found[0] else "was done once and did not help"
     return f"has helped {sum(found)} of the last {len(found)} times"

@@ -42,7 +42,7 @@ CREATE TABLE IF NOT EXISTS archives (
 
 
 class StoredEntryRow(NamedTuple):
-    """An entry as it is stored in a ledger."""
+    """One ledger entry as it is stored, with the ledger's hash after it and its receipt times."""
 
     number: int
     entry: bytes

@@ -16,9 +16,10 @@ MAX_FREE_PAGES = 4096
 
 
 def archive(shelf: LedgerRowReader, begins: int, last: int) -> bool:
-    """Archive the oldest entries if there are enough up to ``last``. Return whether it did.
+    """Move the oldest ledger entries into one archive file. Return whether a file was written.
 
-    The ledger starts after entry ``begins``.
+    Nothing happens unless the entries up to number ``last`` fill an archive. The ledger's first
+    entry is the one after ``begins``.
 
     Raises:
         OSError, sqlite3.Error: The write failed, and nothing was moved.

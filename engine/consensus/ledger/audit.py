@@ -56,7 +56,7 @@ class Auditor:
     def __init__(
         self, genesis: Genesis, rules: Rules, manifest: Manifest, verifier: Verifier
     ) -> None:
-        """Start at the genesis, with the policy rules and the manifest that it pins."""
+        """Start the audit at the genesis, with the cluster's initial policy rules and fleet manifest."""
         self._constitutions: Sequence[Genesis] = (genesis,)
         self._verifier = verifier
         self._council = IncidentStateMachine(

@@ -1,4 +1,7 @@
-"""Evidence checks that cover both consensus faults and contradicting assessments. No I/O."""
+"""Verification of proofs that an agent is faulty. No I/O.
+
+A proof shows either invalid consensus messages or two contradicting votes on one plan.
+"""
 
 from collections.abc import Sequence
 
@@ -37,5 +40,5 @@ def is_valid_evidence(
 
 
 def evidence_of(operation: EquivocationProven) -> ByzantineEvidence:
-    """Return the evidence that ``operation`` carries."""
+    """Return the proof of an agent's misbehaviour that ``operation`` carries."""
     return ByzantineEvidence(operation.culprit, operation.kind, operation.first, operation.second)

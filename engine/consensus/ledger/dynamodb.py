@@ -78,7 +78,7 @@ class DynamoDbMirror:
                 await asyncio.sleep(POLL_INTERVAL_S)
 
     async def step(self) -> bool:
-        """Perform one mirroring step. Return True if more work may be ready immediately.
+        """Do the next step of copying the ledger to DynamoDB. Return True if more may be ready at once.
 
         Raises:
             MirrorDiverged: The table's history differs from the ledger's.

@@ -31,7 +31,9 @@ def write_epoch_proofs(path: Path, beginnings: Sequence[EpochStartProof]) -> Non
 
 
 def read_unverified_epoch_proofs(path: Path) -> tuple[EpochStartProof, ...]:
-    """Read the epoch proofs without verifying them. Return none if the file does not exist.
+    """Read the epoch configurations and their quorum signatures, without verifying them.
+
+    Return an empty tuple if the file does not exist.
 
     Raises:
         Malformed: The file is invalid. The message gives the file and the fix.
@@ -82,7 +84,10 @@ def read_verified_epoch_proofs(
 def effective_fleet(
     path: Path, genesis: Genesis, founding: Manifest, verifier: Verifier
 ) -> Manifest:
-    """Return the fleet of the newest epoch in ``path``, or ``founding`` if it is unchanged or unreadable."""
+    """Return the fleet manifest of the newest epoch in the file ``path``.
+
+    Return the initial manifest ``founding`` if the fleet never changed or the file is unreadable.
+    """
     try:
         newest = read_epoch_configs(path, genesis, verifier)[-1]
     except Malformed:

@@ -39,7 +39,7 @@ log = structlog.get_logger()
 
 
 class PublishedOperation(msgspec.Struct, frozen=True):
-    """The event that consumers receive for one ordered operation."""
+    """The Kinesis or EventBridge event that is published for one operation in the ledger."""
 
     id: str
     """A stable ID made of the cluster, the sequence number and the position in the batch."""
@@ -119,7 +119,10 @@ class LedgerEventPublisher:
                 await asyncio.sleep(POLL_INTERVAL_S)
 
     async def step(self) -> bool:
-        """Publish the next entries, or the rest of the previous ones. Return True if there may be more."""
+        """Publish the next ledger entries to AWS, or retry the events that failed last time.
+
+        Return True if there may be more to publish.
+        """
         if not any(self._left.values()) and not self._take():
             return False
         try:

@@ -1,7 +1,7 @@
 """The canonical ledger export: JSON Lines, with identical bytes for identical ledgers.
 
-The first line is the genesis, followed by each entry with its chain digest. The last line is the
-seal, which proves where the ledger ends.
+The first line is the genesis, followed by each entry with the ledger's running hash. The last line
+is the seal, a quorum's signed proof of where the ledger ends.
 """
 
 import base64
@@ -39,7 +39,11 @@ class LedgerStream:
     """An unverified ledger that is read incrementally, one page at a time."""
 
     def __init__(self, genesis: Genesis, parts: Callable[[], Iterator[LedgerEntry | Seal]]) -> None:
-        """Wrap ``parts``, which yields the entries in order and then any seal, from the start on each call."""
+        """Create a ledger that is read by calling ``parts``.
+
+        Each call must yield all entries from the start, followed by the proof of the ledger's end
+        (``Seal``) if there is one.
+        """
         self.genesis = genesis
         self._parts = parts
         self.count = 0
@@ -71,7 +75,7 @@ class LedgerStream:
 
 
 def stream_from_export(export: Export) -> LedgerStream:
-    """Wrap an in-memory ledger in the incremental interface."""
+    """Return a ``LedgerStream`` that reads from a ledger that is already in memory."""
     seal = () if export.seal is None else (export.seal,)
     return LedgerStream(export.genesis, lambda: iter((*export.entries, *seal)))
 
@@ -79,7 +83,7 @@ def stream_from_export(export: Export) -> LedgerStream:
 def export_lines(
     genesis: Genesis, entries: Iterable[LedgerEntry], seal: Seal | None
 ) -> Iterator[str]:
-    """Yield the lines of the export."""
+    """Yield a ledger as JSON Lines: the genesis, each entry, and the proof of its end (``seal``)."""
     yield _genesis_line(genesis)
     epochs = Epochs(Committee(genesis, Ed25519Verifier()))
     for entry in entries:
@@ -93,7 +97,7 @@ def _genesis_line(genesis: Genesis) -> str:
 
 
 def _entry_line(entry: LedgerEntry, epochs: Epochs) -> str:
-    """Pass the next entry to ``epochs`` and return its line."""
+    """Return the JSON line for a ledger entry, after advancing the tracker ``epochs`` past it."""
     epochs.take(entry)
     return _line(
         {
@@ -171,7 +175,7 @@ def _opened(parts: Callable[[], Iterator[Genesis | LedgerEntry | Seal]]) -> Ledg
 
 
 def _parts_of(lines: Iterable[str]) -> Iterator[Genesis | LedgerEntry | Seal]:
-    """Parse the lines of an export, yielding the genesis, the entries and the seal."""
+    """Parse the lines of an exported ledger. Yield its genesis, its entries and the proof of its end."""
     epochs: Epochs | None = None
     is_sealed = False
     for number, line in enumerate(lines, 1):

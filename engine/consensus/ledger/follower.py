@@ -1,4 +1,8 @@
-"""The non-voting follower of the log. It verifies entries, stores them in order and seals the head."""
+"""The follower, which keeps a verified copy of the ledger without voting.
+
+It verifies entries, stores them in order, and collects a quorum's signed proof of where the ledger
+ends (the seal).
+"""
 
 import asyncio
 import sqlite3
@@ -44,10 +48,13 @@ log = structlog.get_logger()
 
 
 class FollowerCore:
-    """Verifies entries, puts them in order and builds the seal of the head. No I/O."""
+    """Verifies received ledger entries, orders them and collects proof of the ledger's end. No I/O."""
 
     def __init__(self, epochs: Epochs) -> None:
-        """Start after the head of ``epochs``, which this follower then owns and updates."""
+        """Start after the last entry that the epoch tracker ``epochs`` has processed.
+
+        From then on, only this follower may update the tracker.
+        """
         self._epochs = epochs
         self._ahead: dict[int, LedgerEntry] = {}
         self._statuses: dict[int, tuple[ReplicaStatusMessage, bytes]] = {}
@@ -58,7 +65,7 @@ class FollowerCore:
 
     @property
     def head(self) -> tuple[int, bytes]:
-        """The number of the last accepted entry, and the chain digest after it."""
+        """The number of the last accepted ledger entry, and the ledger's hash after it."""
         return self._epochs.head
 
     @property
@@ -91,7 +98,7 @@ class FollowerCore:
         return taken
 
     def hear(self, agent: AgentId, frame: bytes) -> None:
-        """Record a replica's reported head from the status ``frame`` that ``agent`` sent."""
+        """Record how far an agent's ledger has got, from its signed status message ``frame``."""
         committee = self._epochs.committee
         try:
             status = committee.open(frame)
@@ -108,7 +115,7 @@ class FollowerCore:
             self._statuses[status.replica] = (status, frame)
 
     def seal(self) -> Seal | None:
-        """Return the seal of the current head, or None if no quorum has reported that head."""
+        """Return a quorum's signed proof that the ledger ends at this follower's last entry, or None."""
         frames = (frame for status, frame in self._statuses.values() if self._is_at_head(status))
         return seal_from(frames, *self.head, self._epochs.committee)
 
@@ -116,7 +123,7 @@ class FollowerCore:
         return (status.executed, status.chain) == self.head
 
     def ahead(self) -> Sequence[AgentId]:
-        """Return the agents that report later entries than this follower has."""
+        """Return the agents that report having ledger entries that this follower lacks."""
         places = sorted(
             place for place, (it, _) in self._statuses.items() if it.executed > self.head[0]
         )
@@ -125,12 +132,12 @@ class FollowerCore:
 
     @property
     def is_behind(self) -> bool:
-        """Whether more than f agents, and so an honest one, report later entries."""
+        """Whether this follower lags: enough agents to include an honest one report newer entries."""
         return len(set(self.ahead())) > self._epochs.committee.f
 
     @property
     def is_current(self) -> bool:
-        """Whether enough agents have reported their heads to know that no entry is missing."""
+        """Whether this follower is up to date: a quorum has reported its position and it does not lag."""
         return len(self._statuses) >= self._epochs.committee.quorum and not self.is_behind
 
 
@@ -142,12 +149,12 @@ class LedgerFault(NamedTuple):
 
     @property
     def notice(self) -> str:
-        """The fault as a line for the console."""
+        """The ledger problem and its fix, as one line for the console."""
         return f"{_NOTICE}{self.why}{_FIX}{self.remedy}"
 
 
 def fault_in(notices: Iterable[str]) -> LedgerFault | None:
-    """Return the ledger fault among the notices of a running engine, or None."""
+    """Return the ledger problem among a running engine's console notices, or None."""
     for notice in notices:
         if notice.startswith(_NOTICE):
             why, _, remedy = notice.removeprefix(_NOTICE).partition(_FIX)
@@ -211,7 +218,7 @@ class LedgerFollower:
 
     @property
     def sealed(self) -> bool:
-        """Whether a quorum has confirmed the current head."""
+        """Whether a quorum has confirmed that the ledger ends at this follower's last entry."""
         return self._sealed == self._core.head[0]
 
     @property
@@ -271,13 +278,16 @@ class LedgerFollower:
             self.is_complete = True
 
     def _find_gap(self) -> Gap | None:
-        """Return the entries that are missing between the head and the next detached entry."""
+        """Return the range of entries missing between the last accepted one and later stored ones.
+
+        Return None if there is no such gap.
+        """
         due = self._core.head[0] + 1
         row = self._store.next_detached(due)
         return None if row is None or row.number == due else Gap(due, row.number - 1)
 
     def _reattach(self) -> None:
-        """Verify and accept the detached entries that directly follow the head."""
+        """Verify and accept stored entries that were set aside behind a gap that is now filled."""
         for _ in range(MAX_ENTRIES_PER_TURN):
             due = self._core.head[0] + 1
             row = self._store.next_detached(due)
@@ -326,7 +336,11 @@ class LedgerFollower:
         self._keep_seal()
 
     def _first_received(self, entry: LedgerEntry, now: tuple[int, int]) -> tuple[int, int]:
-        """Return the receipt times of ``entry``. An entry in a gap is no newer than the entry after the gap."""
+        """Return the monotonic and Unix times to record as when ``entry`` was first received.
+
+        That is ``now``, unless the entry fills a gap. It then gets the times of the stored entry
+        after the gap.
+        """
         try:
             row = self._store.next_detached(entry.sequence_number)
         except sqlite3.Error as error:

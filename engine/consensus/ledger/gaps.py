@@ -51,7 +51,10 @@ def find_gap(path: Path) -> Gap | None:
 
 
 def first_gap(shelf: LedgerRowReader) -> Gap | None:
-    """Return the first gap after the archives. Detached entries count as present."""
+    """Return the first range of missing entries in a ledger's SQLite file, or None.
+
+    Entries that were set aside because of an earlier gap count as present.
+    """
     query = "SELECT sequence_number FROM entries"
     if has_detached(shelf.database):
         query += " UNION SELECT sequence_number FROM detached"
@@ -96,7 +99,11 @@ def all_entries(shelf: LedgerRowReader, epochs: Epochs) -> Iterator[LedgerEntry]
 def _chained_entries(
     shelf: LedgerRowReader, epochs: Epochs, last: int | None = None
 ) -> Iterator[LedgerEntry]:
-    """Yield the entries after the head of ``epochs``, up to ``last``, and check their numbers and chain digests."""
+    """Yield stored ledger entries, checking their sequence numbers and the hash chain.
+
+    Reading starts after the last entry that the tracker ``epochs`` has processed, and stops after
+    entry ``last``.
+    """
     for row in shelf.pages(epochs.head[0] + 1):
         if last is not None and row.number > last:
             return
@@ -115,7 +122,9 @@ def _chained_entries(
 
 
 def detach(shelf: LedgerRowReader, gap: Gap, epochs: Epochs) -> None:
-    """End the ledger before ``gap``, in one transaction. ``epochs`` must be at the genesis.
+    """Set aside the entries after ``gap`` in the table ``detached``, so the ledger ends before it.
+
+    This takes one transaction. ``epochs`` must be at the genesis.
 
     Raises:
         Malformed: the entries before the gap are damaged.
@@ -141,13 +150,13 @@ def detach(shelf: LedgerRowReader, gap: Gap, epochs: Epochs) -> None:
 
 
 def has_detached(database: sqlite3.Connection) -> bool:
-    """Check whether there are detached entries after a gap. Their table exists only while there are."""
+    """Check whether any ledger entries are set aside because entries before them are missing."""
     query = "SELECT 1 FROM sqlite_schema WHERE name = 'detached'"
     return database.execute(query).fetchone() is not None
 
 
 def next_detached(database: sqlite3.Connection, first: int) -> StoredEntryRow | None:
-    """Return the first detached entry whose number is at least ``first``."""
+    """Return the first entry from number ``first`` on that is set aside behind a gap, or None."""
     row = database.execute(
         f"SELECT {_COLUMNS} FROM detached WHERE sequence_number >= ? ORDER BY 1 LIMIT 1",  # noqa: S608
         (first,),
@@ -156,7 +165,10 @@ def next_detached(database: sqlite3.Connection, first: int) -> StoredEntryRow | 
 
 
 def release(database: sqlite3.Connection, head: int) -> bool:
-    """Delete the detached entries up to ``head``, within the caller's transaction. Return whether any remain."""
+    """Delete the entries up to number ``head`` from those that are set aside behind a gap.
+
+    Return whether any remain. This runs within the caller's transaction.
+    """
     database.execute("DELETE FROM detached WHERE sequence_number <= ?", (head,))
     if next_detached(database, head) is not None:
         return True

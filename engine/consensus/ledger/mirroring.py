@@ -31,7 +31,7 @@ Item = Mapping[str, Any]
 
 
 class MirrorRow(NamedTuple):
-    """An entry as it is written to the mirror."""
+    """A ledger entry as it is written to the ledger's copy in DynamoDB."""
 
     number: int
     entry: bytes
@@ -41,7 +41,7 @@ class MirrorRow(NamedTuple):
 
 
 class MirrorHead(msgspec.Struct, frozen=True):
-    """The number and chain digest of the mirror's last entry."""
+    """The number of the last ledger entry copied to DynamoDB, and the ledger's hash after it."""
 
     number: int
     chain: bytes
@@ -71,7 +71,7 @@ def entry_key(number: int, part: int = 0) -> str:
 
 
 def first_transaction(table: str, genesis: Genesis) -> list[dict[str, Any]]:
-    """Return the transaction that creates a mirror: the genesis and a head at 0."""
+    """Return the DynamoDB transaction that starts a copy of a ledger: its genesis and no entries."""
     pk = partition(genesis.cluster)
     new = "attribute_not_exists(pk)"
     begin: Item = {"pk": {"S": pk}, "sk": {"S": "genesis"}, "genesis": {"B": encode(genesis)}}
@@ -88,10 +88,10 @@ def first_transaction(table: str, genesis: Genesis) -> list[dict[str, Any]]:
 
 
 def chunk(rows: Sequence[MirrorRow], head: MirrorHead) -> list[MirrorRow]:
-    """Return as many of ``rows`` as fit in one transaction.
+    """Return as many of the ledger entries in ``rows`` as fit in one DynamoDB transaction.
 
     Raises:
-        MirrorDiverged: The rows do not directly follow ``head``.
+        MirrorDiverged: The rows do not directly follow ``head``, the last entry copied so far.
     """
     taken: list[MirrorRow] = []
     size = items = 0
@@ -109,7 +109,10 @@ def chunk(rows: Sequence[MirrorRow], head: MirrorHead) -> list[MirrorRow]:
 def append_transaction(
     table: str, cluster: bytes, head: MirrorHead, rows: Sequence[MirrorRow]
 ) -> list[dict[str, Any]]:
-    """Return the transaction that appends ``rows``, on condition that the mirror's head is ``head``."""
+    """Return the DynamoDB transaction that appends the ledger entries in ``rows``.
+
+    It succeeds only if the last entry in the table is still ``head``.
+    """
     pk = partition(cluster)
     last = rows[-1]
     move = {
@@ -165,10 +168,10 @@ _CONDITION = "ConditionalCheckFailed"
 
 
 def head_in(item: Item | None) -> MirrorHead | None:
-    """Parse the head item. Return None if there is no mirror yet.
+    """Parse the DynamoDB item that records the last copied ledger entry. None if there is no item.
 
     Raises:
-        Malformed: The item is not a valid head.
+        Malformed: The item is invalid.
     """
     if item is None:
         return None

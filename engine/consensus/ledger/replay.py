@@ -37,7 +37,7 @@ class Replay:
     """Feeds ledger entries to the state machine in order. Duplicate submissions are applied once."""
 
     def __init__(self, council: IncidentStateMachine) -> None:
-        """Start before the first entry. ``council`` must be at the genesis."""
+        """Start before the first ledger entry. The state machine ``council`` must be in its initial state."""
         self.council = council
         self.epochs = Epochs(Committee(council.genesis, council.verifier))
         """The epochs so far, which determine the valid keys."""
@@ -88,7 +88,7 @@ class Replay:
         self.sums[agent] = SignedStateDigest(submission.epoch, self.council.sums[agent], frame)
 
     def newest_counter(self, author: AuthorId) -> int:
-        """Return the highest counter of ``author`` in the log so far, or 0 if there is none."""
+        """Return the highest counter among the submissions of ``author`` in the ledger, or 0."""
         return self._clients.newest(author)
 
     def holds(self, author: AuthorId, counter: int) -> bool:
@@ -96,7 +96,7 @@ class Replay:
         return self._clients.knows((author, counter))
 
     def clients(self) -> ClientTable:
-        """Return an independent copy of the client table."""
+        """Return an independent copy of the record of which submissions are already in the ledger."""
         return ClientTable.knowing(self._clients.kept())
 
     # --- snapshots --------------------------------------------------------------------------------
@@ -136,7 +136,9 @@ class Replay:
 
 
 def snapshot_head_and_epochs(state: bytes) -> tuple[tuple[int, bytes], SavedEpochState]:
-    """Return the head and the epochs in a serialized ``state``, for a ledger that starts from it.
+    """Return the ledger position and the epoch state stored in the serialized snapshot ``state``.
+
+    The position is the last entry's number and the ledger's hash after it.
 
     Raises:
         Malformed: The state is invalid or from an incompatible release.

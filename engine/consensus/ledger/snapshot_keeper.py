@@ -150,7 +150,11 @@ class SnapshotKeeper:
     # --- at run time ------------------------------------------------------------------------------
 
     def folded(self, number: int) -> None:
-        """Capture or confirm a snapshot, if due, after entry ``number`` was applied. It may not be stored yet."""
+        """Advance snapshotting after the ledger entry ``number`` was applied to the state machine.
+
+        Confirm the pending snapshot if a quorum has signed it, and capture a new one if one is due.
+        The entry may not be on disk yet.
+        """
         if self._held is not None:
             self._prove(self._held)
         if number % self._period or number <= self._from:
@@ -166,7 +170,7 @@ class SnapshotKeeper:
             )
 
     def _prove(self, held: UnconfirmedSnapshot) -> None:
-        """Confirm the captured state if a quorum has signed the same digest."""
+        """Mark the snapshot ``held`` as confirmed if a quorum has signed the same hash of the state."""
         said = [it for it in self._replay.sums.values() if it.summed.number == held.summed.number]
         for one in said:
             alike = [it for it in said if (it.epoch, it.summed) == (one.epoch, one.summed)]
@@ -182,7 +186,11 @@ class SnapshotKeeper:
             return
 
     def due(self, agent: AgentId) -> StateDigestReported | None:
-        """Return the state digest that ``agent`` should submit, or None if it or a quorum already has."""
+        """Return the hash of the pending snapshot for ``agent`` to submit to the ledger.
+
+        Return None if there is no pending snapshot, or if the agent or a quorum has already
+        submitted its hash.
+        """
         held, council = self._held, self._replay.council
         if held is None or held.summed.number <= self._said:
             return None
@@ -192,7 +200,7 @@ class SnapshotKeeper:
         return None if has_digest_quorum(council, held.summed.number) else held.summed
 
     def said(self, summed: StateDigestReported) -> None:
-        """Record that the digest ``summed`` has been submitted."""
+        """Record that the snapshot hash ``summed`` has been submitted to the ledger."""
         self._said = summed.number
 
     def settle(self) -> None:
@@ -217,7 +225,10 @@ class SnapshotKeeper:
         log.info("snapshot_kept", entry=self.kept)
 
     def _make_room(self) -> None:
-        """Archive one batch of the entries before the snapshot, if there are enough, and prune old archives."""
+        """Move ledger entries from before the snapshot into one archive file, and prune old archives.
+
+        Nothing happens if there are too few entries for an archive.
+        """
         # Lagging peers fetch the newest entries, so keep one period of them out of the archives.
         self._moves = self._store.archive(self.kept - self._period)
         if self._moves and self._archives is not None:

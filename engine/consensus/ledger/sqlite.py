@@ -59,10 +59,11 @@ class SqliteLedger:
         verifier: Verifier | None = None,
         detach_after_gap: bool = False,
     ) -> None:
-        """Open the ledger of ``genesis`` at ``path``, or create it.
+        """Open the ledger at ``path`` for the cluster of ``genesis``, or create it.
 
-        With ``detach_after_gap``, a ledger with a gap is opened and ends before the gap
-        (``engine.consensus.ledger.gaps``). Only the process that writes the ledger may set it.
+        If ``detach_after_gap`` is true, a ledger with missing entries is accepted, and the entries
+        after the gap are set aside (``engine.consensus.ledger.gaps``). Only the process that writes
+        the ledger may set it.
 
         Raises:
             LedgerDamaged: The file is corrupt, tampered with, from another cluster, or not writable.
@@ -225,7 +226,7 @@ class SqliteLedger:
             raise LedgerDamaged(f"{self._path}: {error}") from None
 
     def chain_at(self, number: int) -> bytes | None:
-        """Return the chain digest after entry ``number``, or None if the ledger lacks that entry."""
+        """Return the ledger's running hash after entry ``number``, or None if it lacks that entry."""
         begins = self.begins
         if number == begins[0]:
             return begins[1]
@@ -234,12 +235,14 @@ class SqliteLedger:
 
     @property
     def begins(self) -> tuple[int, bytes]:
-        """The entry number after which this ledger starts, usually 0, and the chain digest at that point."""
+        """The entry number after which this ledger starts, usually 0, and the running hash at that point."""
         row = self._database.execute("SELECT value FROM meta WHERE name='begins'").fetchone()
         return (0, self._genesis.cluster) if row is None else decode(row[0], tuple[int, bytes])
 
     def begin_after(self, head: tuple[int, bytes], kept: SavedEpochState) -> None:
-        """Make this empty ledger start after ``head``, with the epoch state ``kept``.
+        """Make this empty ledger continue from a snapshot instead of starting at the first entry.
+
+        ``head`` is the snapshot's last entry number and ledger hash, and ``kept`` is its epoch state.
 
         Raises:
             ValueError: The ledger is not empty.
@@ -255,9 +258,10 @@ class SqliteLedger:
         self._epochs, self._stored_epochs = Epochs(self._committee, head=head, kept=kept), kept
 
     def archive(self, last: int) -> bool:
-        """Archive the oldest entries if there are enough up to ``last``. Return whether it did.
+        """Move the oldest entries into one archive file. Return whether a file was written.
 
-        It writes one archive per call, so that it does not block for long.
+        Nothing happens unless the entries up to number ``last`` fill an archive. Each call writes
+        at most one archive, so that it does not block for long.
 
         Raises:
             OSError, sqlite3.Error: The write failed, and nothing was moved.
@@ -278,12 +282,12 @@ class SqliteLedger:
 
     @property
     def head(self) -> tuple[int, bytes]:
-        """Sequence number and chain digest of the last entry, or ``(0, cluster)`` if the ledger is empty."""
+        """The last entry's sequence number and the ledger's hash; ``(0, cluster ID)`` if it is empty."""
         return self._epochs.head
 
     @property
     def epochs(self) -> Epochs:
-        """The epochs up to this ledger's head, which determine the valid keys."""
+        """The epochs up to this ledger's last entry, which determine the valid signing keys."""
         return self._epochs
 
     # --- reading the whole ledger -----------------------------------------------------------------
@@ -309,18 +313,21 @@ class SqliteLedger:
     # --- entries after a gap ---------------------------------------------------------------------
 
     def next_detached(self, first: int) -> StoredEntryRow | None:
-        """Return the first detached entry whose number is at least ``first``. It is not verified."""
+        """Return the first entry from number ``first`` on that is set aside behind a gap, or None.
+
+        The entry is not verified.
+        """
         return gaps.next_detached(self._database, first) if self._has_detached else None
 
     # --- the seal --------------------------------------------------------------------------------
 
     def keep_seal(self, seal: Seal) -> None:
-        """Store the quorum's seal of the ledger's head, replacing any older seal."""
+        """Store a quorum's signed proof of where the ledger ends, replacing any older one."""
         self._database.execute("INSERT OR REPLACE INTO meta VALUES ('seal', ?)", (encode(seal),))
 
     @property
     def seal(self) -> Seal | None:
-        """The newest seal, which may be for an entry before the head."""
+        """The newest signed proof of where the ledger ends, or None. Entries may have been added since."""
         row = self._database.execute("SELECT value FROM meta WHERE name='seal'").fetchone()
         return None if row is None else decode(row[0], Seal)
 

@@ -28,7 +28,7 @@ class LedgerVerificationReport(msgspec.Struct, frozen=True):
 
 
 def verify_genesis(genesis: Genesis, trusted_keys: Mapping[AuthorId, bytes]) -> None:
-    """Check that every member of ``genesis`` has its trusted key.
+    """Check that each member's public key in ``genesis`` matches the one in ``trusted_keys``.
 
     Raises:
         InvalidProof: A key is untrusted or shared, or the number of agents is wrong.
@@ -83,7 +83,9 @@ class LedgerVerifier:
         return self._clients.fresh(entry)
 
     def end(self, seal: Seal | None, *, require_seal: bool = True) -> LedgerVerificationReport:
-        """Verify that the ledger ends here, and return a report without the submissions.
+        """Verify that ``seal``, a quorum's signed proof, shows that the ledger ends at the last entry.
+
+        Return the verification report, which does not list the submissions.
 
         Raises:
             InvalidProof: The seal is missing or invalid, so the ledger may be truncated.
@@ -108,10 +110,10 @@ def verify_ledger(
     *,
     require_seal: bool = True,
 ) -> LedgerVerificationReport:
-    """Verify a whole ledger: genesis, numbering, commit certificates, signatures, chain and seal.
+    """Verify a whole ledger: its genesis, entry numbers, signatures, hash chain and end.
 
-    Without a seal, the ledger may be truncated. That is accepted only if ``require_seal`` is False,
-    and the report then shows it.
+    ``seal`` is a quorum's signed proof of where the ledger ends. Without it, the ledger may be
+    truncated. That is accepted only if ``require_seal`` is False, and the report then shows it.
 
     Raises:
         InvalidProof: A check failed. The message gives the entry and the reason.
@@ -123,7 +125,10 @@ def verify_ledger(
 
 
 def _verify_seal(seal: Seal, epochs: Epochs, verifier: Verifier) -> None:
-    """Verify the seal. At an epoch boundary, a quorum of either epoch may have signed it."""
+    """Verify a quorum's signed proof of where the ledger ends.
+
+    If the ledger ends at an epoch boundary, a quorum of either epoch may have signed it.
+    """
     number, chain = epochs.head
     *older, newest = epochs.constitutions
     if older and newest.base[0] == number:

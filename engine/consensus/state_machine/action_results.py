@@ -22,7 +22,7 @@ _UNDOABLE = frozenset({IncidentStatus.ACTED, IncidentStatus.HANDED_OVER, Inciden
 
 
 def apply_explanation(docket: MachineState, operation: StepFailureExplained) -> None:
-    """Record why a step failed, for the result that follows and for operators."""
+    """Record the actuator's explanation of why a step of a plan, or of its undo, failed."""
     _, attempt, certificate = _find_by_certificate(docket, operation.certificate)
     steps = certificate.plan.undo if operation.undo else certificate.plan.actions
     if not 0 <= operation.step < len(steps):
@@ -33,7 +33,10 @@ def apply_explanation(docket: MachineState, operation: StepFailureExplained) -> 
 
 
 def apply_action_result(docket: MachineState, operation: StepExecuted) -> None:
-    """Record the result of one step. Recovery is verified only once every step has succeeded."""
+    """Record the result of one action of a plan, as the actuator or a node reported it.
+
+    A failure ends the repair attempt. Once every action has succeeded, the incident waits for recovery.
+    """
     incident, attempt, certificate = _find_by_certificate(docket, operation.certificate)
     steps = len(certificate.plan.actions)
     if operation.step in attempt.outcomes:
@@ -125,7 +128,7 @@ def _describe_outcome(what: str, outcome: OutcomeKind, attempt: Attempt) -> str:
 def _find_by_certificate(
     docket: MachineState, name: Digest
 ) -> tuple[IncidentLifecycleState, Attempt, Certificate]:
-    """Return the incident, attempt and complete certificate with the digest ``name``."""
+    """Return the incident, repair attempt and certificate for the certificate hash ``name``."""
     for incident in docket.incidents.values():
         for attempt in incident.attempts:
             complete = attempt.certificate

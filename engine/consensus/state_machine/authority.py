@@ -242,7 +242,11 @@ def required_operator_role(operation: Operation) -> OperatorRole | None:
 def step_before_takeover(
     operation: Operation, author: AuthorId, genesis: Genesis
 ) -> IncidentStep | None:
-    """Return the step that must time out before ``author`` may sign, or None if it need not wait."""
+    """Return the incident step that must time out before ``author`` may submit ``operation``.
+
+    An agent may do the work of another role, such as diagnosing, only after that role has timed
+    out. Return None if ``author`` need not wait.
+    """
     duty = AGENT_ROLE_OF.get(type(operation))
     if duty is None or role_of(author, genesis) is duty[0]:
         return None

@@ -1,4 +1,4 @@
-"""State transitions that end an attempt: close the incident, try again or escalate."""
+"""State transitions that end a repair attempt: close the incident, try again or escalate."""
 
 from engine.consensus.cluster.genesis import PROBE
 from engine.consensus.state_machine.incident_history import record_closed_incident
@@ -39,7 +39,10 @@ def apply_recovery_report(docket: MachineState, operation: IncidentRecovered) ->
 
 
 def try_to_close(docket: MachineState, incident: IncidentLifecycleState) -> None:
-    """Close the incident if quorum − f agents report recovery and the SLO probe agrees."""
+    """Close the incident if enough agents report recovery and the SLO probe passes.
+
+    The number needed is the quorum minus the number of faulty agents tolerated.
+    """
     needed = docket.genesis.quorum - docket.genesis.f
     if incident.status in ACTION_IN_PROGRESS or len(incident.attempt.recovered) < needed:
         return
@@ -57,7 +60,10 @@ def try_to_close(docket: MachineState, incident: IncidentLifecycleState) -> None
 
 
 def probe_agrees(docket: MachineState) -> bool:
-    """Check whether the SLO probe has been green for its hold time. True if there is no probe."""
+    """Check whether the SLO probe has passed for long enough to count as recovered.
+
+    Return True if the fleet has no probe.
+    """
     if not docket.genesis.probe:
         return True
     objective = docket.manifest.objective
@@ -81,7 +87,7 @@ def apply_probe_result(docket: MachineState, operation: SloProbeReported) -> Non
 
 
 def next_attempt(docket: MachineState, incident: IncidentLifecycleState, why: str) -> None:
-    """Start another attempt, or escalate the incident if the attempt limit is reached."""
+    """Start another repair attempt, or escalate the incident if the attempt limit is reached."""
     case = docket.cases.get(incident.key)
     tried = incident.attempt.number - (case.renewed if case is not None else 0)
     if tried >= docket.rules.limits.attempts:
@@ -91,7 +97,7 @@ def next_attempt(docket: MachineState, incident: IncidentLifecycleState, why: st
 
 
 def begin_attempt(docket: MachineState, incident: IncidentLifecycleState, why: str) -> None:
-    """Start the next attempt without checking the attempt limit."""
+    """Start the incident's next repair attempt without checking the attempt limit."""
     incident.attempts.append(Attempt(incident.attempt.number + 1))
     incident.move(IncidentStatus.OPEN)
     docket.tell("attempt", incident.key, note=why)
@@ -113,7 +119,10 @@ def mark_observe_only(docket: MachineState, incident: IncidentLifecycleState) ->
 
 
 def close(docket: MachineState, incident: IncidentLifecycleState, status: IncidentStatus) -> None:
-    """Close the incident, record its signature, and evict the oldest closed incidents."""
+    """Close the incident with ``status`` and add a summary of it to the incident history.
+
+    The oldest closed incidents are dropped from the state if there are too many.
+    """
     incident.move(status)
     incident.closed_at = docket.sequence_number
     docket.closed += 1

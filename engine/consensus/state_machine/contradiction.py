@@ -1,6 +1,6 @@
-"""Detection of an agent that assesses one proposal in two different ways. No I/O.
+"""Detection of an agent that votes on one repair plan in two different ways. No I/O.
 
-The consensus core knows nothing about proposals. The state machine gives it ``contradiction`` as a
+The consensus core knows nothing about plans. The state machine gives it ``contradiction`` as a
 predicate that needs only the two signed submissions, so the proof is publicly verifiable.
 """
 
@@ -14,7 +14,10 @@ MAX_SUBMISSIONS_PER_AGENT = 256
 
 
 def contradiction(first: Submission, second: Submission) -> str:
-    """Return the kind of contradiction between one author's two submissions, or an empty string."""
+    """Return ``double-assessment`` if two submissions of one author vote differently on one plan.
+
+    Otherwise return an empty string.
+    """
     if first.author != second.author:
         return ""
     for one in _assessments(first):
@@ -29,7 +32,7 @@ def _assessments(submission: Submission) -> list[PlanAssessed]:
 
 
 class AssessmentHistory:
-    """Each agent's most recent signed assessments, kept for comparison with later ones."""
+    """Each agent's most recent signed votes on plans, kept to detect contradicting votes."""
 
     def __init__(self) -> None:
         self._heard: dict[AgentId, dict[bytes, Submission]] = {}
@@ -47,7 +50,10 @@ class AssessmentHistory:
         self._heard.pop(agent, None)
 
     def hear(self, submission: Submission, signed: bytes) -> EquivocationProven | None:
-        """Store ``submission``, or return evidence if it contradicts itself or an earlier one by its author."""
+        """Return evidence if ``submission`` contradicts a vote on a plan by the same agent.
+
+        Otherwise store the submission's votes for later comparison and return None.
+        """
         if not _assessments(submission):
             return None
         agent = AgentId(submission.author)

@@ -40,7 +40,7 @@ T = TypeVar("T")
 
 
 class Timestamp(NamedTuple):
-    """The time of one entry."""
+    """The wall-clock time of one ledger entry."""
 
     at_ms: int
     step_ms: int = 0
@@ -54,7 +54,10 @@ Reports = dict[int, dict[str, EntryTime]]
 
 
 def collect(reports: Reports, entry: LedgerEntry, genesis: Genesis) -> list[int]:
-    """Add the time reports in ``entry`` to ``reports``. Return the sorted numbers of the entries they date."""
+    """Add to ``reports`` the timestamps that agents report in ``entry`` for earlier ledger entries.
+
+    Return the sorted numbers of the entries that received a new timestamp.
+    """
     gained = set[int]()
     number = entry.sequence_number
     for agent, time in _times_in(entry, genesis):
@@ -100,11 +103,12 @@ def agreed_timestamp(times: Mapping[str, EntryTime], genesis: Genesis) -> Timest
 def with_timestamps(
     stored: Iterable[tuple[LedgerEntry, int, T]], genesis: Genesis
 ) -> Iterator[tuple[LedgerEntry, Timestamp, T]]:
-    """Yield consecutive entries with their times, reading ``HORIZON`` entries ahead.
+    """Yield consecutive ledger entries, each with the time that the agents agreed on for it.
 
-    ``stored`` has each entry with its time of receipt and a value that is passed through. An entry
-    without an agreed time uses its time of receipt. A bookkeeping entry that follows a dated entry
-    uses that entry's time instead.
+    ``stored`` has each entry with its time of receipt and a value that is passed through. It is
+    read ``HORIZON`` entries ahead, because agents report times in later entries. An entry without
+    an agreed time uses its time of receipt. A bookkeeping entry that follows a dated entry uses
+    that entry's time instead.
     """
     reports: Reports = {}
     waiting: deque[tuple[LedgerEntry, int, T]] = deque()

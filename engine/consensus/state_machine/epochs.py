@@ -81,7 +81,10 @@ def _subject_of(change: Change) -> str:
 
 
 def begin(docket: MachineState, charter: EpochConfig) -> None:
-    """Start the epoch of ``charter``, and restart the attempts that the change invalidates."""
+    """Switch the state machine to the new epoch configuration ``charter``.
+
+    An open incident gets a new repair attempt if the change invalidates its current plan.
+    """
     old, keys = docket.genesis.agent_keys(), charter.agent_keys()
     successors = sorted(agent for agent, key in keys.items() if old[agent] != key)
     words = describe_epoch_changes(charter, docket.genesis, docket.founding.rules)

@@ -1,4 +1,4 @@
-"""History of closed incidents: their signatures and the success record of each action. No I/O.
+"""History of closed incidents: a summary of each, and the success record of each action. No I/O.
 
 The history is derived from the log, so it is the same in every agent. It contains no free text.
 """
@@ -37,7 +37,7 @@ def signals_of(incident: IncidentLifecycleState) -> tuple[tuple[ServiceName, Sig
 def evidence_of(
     incident: IncidentKey, suspect: ServiceName, weight_permille: int
 ) -> HypothesisEvidence:
-    """Return evidence that cites an earlier incident against ``suspect``.
+    """Return evidence that ``suspect`` is the cause because it was in the similar past ``incident``.
 
     It uses the signal kind of orchestrator events, which agents do not try to find in the logs.
     """
@@ -53,9 +53,10 @@ def incident_in(evidence: HypothesisEvidence) -> str:
 def signature_of(
     incident: IncidentLifecycleState, at: int, eased: Collection[int] = ()
 ) -> IncidentSignature:
-    """Return the signature of ``incident``, which was closed at entry ``at``.
+    """Summarize a closed incident: its symptoms, its diagnosis and the results of its actions.
 
-    The attempts in ``eased`` are excluded: the service was already recovering before their action ran.
+    ``at`` is the ledger entry that closed it. The repair attempts numbered in ``eased`` are left
+    out, because the service was already recovering before their action ran.
     """
     diagnosis = incident.last_diagnosis
     first = diagnosis.hypotheses[0] if diagnosis is not None and diagnosis.hypotheses else None
@@ -103,7 +104,7 @@ def record_closed_incident(
     records: dict[str, ActionTrackRecord],
     eased: Collection[int] = (),
 ) -> None:
-    """Add a closed incident to ``memory``, and the results of its actions to ``records``."""
+    """Add a closed incident to the history ``memory``, and update the success counts in ``records``."""
     signature = signature_of(incident, at, eased)
     memory.append(signature)
     del memory[:-MAX_REMEMBERED]

@@ -51,7 +51,10 @@ def apply_incident_report(docket: MachineState, operation: IncidentOpened) -> No
 
 
 def incident_covering(docket: MachineState, subject: str) -> IncidentLifecycleState | None:
-    """Return the open incident that ``subject`` was added to because too many were open, or None."""
+    """Return the open incident into which the failing service or SLO ``subject`` was merged, or None.
+
+    Failures are merged into an existing incident when too many incidents are open.
+    """
     for incident in docket.open_incidents:
         case = docket.cases.get(incident.key)
         if case is not None and docket.says_enough(case.joined.get(subject, ())):
@@ -62,7 +65,10 @@ def incident_covering(docket: MachineState, subject: str) -> IncidentLifecycleSt
 def _join_newest_incident(
     docket: MachineState, waiting: Sequence[IncidentLifecycleState], subject: str
 ) -> None:
-    """Count an agent's report of a failure at ``subject``. With f+1, the newest incident covers it."""
+    """Count an agent's report that ``subject`` is failing while too many incidents are open.
+
+    Once f+1 agents have reported it, the failure is merged into the newest incident.
+    """
     if incident_covering(docket, subject) is not None:
         raise OperationIgnored("an open incident stands for it")
     seen = [it for it in waiting if it.status is not IncidentStatus.CLAIMED]
@@ -115,7 +121,7 @@ def apply_forecast(docket: MachineState, operation: ForecastWarning) -> None:
 
 
 def subject_of(docket: MachineState, key: IncidentKey) -> str:
-    """Return the subject in ``key``, after checking that ``key`` is valid for the next incident."""
+    """Return the service or SLO named in an incident key, which must be valid for the next incident."""
     subject = key.removeprefix(f"{docket.manifest.name}/").rpartition("#")[0]
     if key != docket.next_key(subject):
         raise OperationIgnored("not the next running number")

@@ -131,9 +131,9 @@ class IncidentStateMachine(MachineState):
         convict: EvidenceChecker = _reject_all_evidence,
         period: int | None = None,
     ) -> None:
-        """Start at the genesis, with the policy rules and the manifest that it pins.
+        """Start at the genesis, with the cluster's initial policy rules and fleet manifest.
 
-        ``period`` overrides the default checkpoint period.
+        ``period`` overrides the default number of ledger entries between checkpoints.
         """
         super().__init__(genesis, rules, manifest, verifier, convict, period)
 
@@ -153,7 +153,10 @@ class IncidentStateMachine(MachineState):
         return happenings
 
     def begin(self, charter: EpochConfig) -> list[StateEvent]:
-        """Start the epoch of ``charter``. The previous epoch's last entry must already be applied."""
+        """Switch to the new epoch configuration ``charter``, and return the resulting events.
+
+        The previous epoch's last entry must already be applied.
+        """
         epochs.begin(self, charter)
         return self.told()
 

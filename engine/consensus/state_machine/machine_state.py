@@ -67,9 +67,9 @@ class MachineState:
         convict: EvidenceChecker,
         period: int | None = None,
     ) -> None:
-        """Start at the genesis, with the policy rules and the manifest that it pins.
+        """Start at the genesis, with the cluster's initial policy rules and fleet manifest.
 
-        ``period`` overrides the default checkpoint period.
+        ``period`` overrides the default number of ledger entries between checkpoints.
         """
         self.cluster = genesis.cluster
         """The cluster ID, which is the same in all epochs."""
@@ -156,7 +156,7 @@ class MachineState:
         return mode if has_earned_trust(plan, self.records) else Policy.ASK
 
     def next_key(self, subject: str) -> IncidentKey:
-        """Return the key that the next incident would get if it is about ``subject``."""
+        """Return the key that the next incident would get if it is about the service or SLO ``subject``."""
         return IncidentKey(f"{self.manifest.name}/{subject}#{self.opened + 1}")
 
     def digest(self) -> Digest:
@@ -187,18 +187,24 @@ class MachineState:
         )
 
     def worked_on(self, incident: IncidentLifecycleState) -> ServiceName | None:
-        """Return the incident's subject or top suspect if it is in a maintenance window, or else None."""
+        """Return the service in a maintenance window that ``incident`` concerns, or None.
+
+        Both the service that the incident is about and its top suspect are checked.
+        """
         about = [ServiceName(incident.subject)]
         if incident.last_diagnosis is not None:
             about += [it.service for it in incident.last_diagnosis.hypotheses[:1]]
         return next((name for name in about if name in self.planned), None)
 
     def says_enough(self, voices: Iterable[AuthorId]) -> bool:
-        """Check whether ``voices`` has f+1 agents on different nodes, so that at least one is honest."""
+        """Check whether the agents in ``voices`` are enough to include at least one honest one.
+
+        That takes f+1 agents on different nodes, where f is the number of faulty agents tolerated.
+        """
         return has_weak_quorum(voices, self.genesis)
 
     def case(self, incident: IncidentLifecycleState) -> IncidentExtension:
-        """Return the additional state of ``incident`` for modification, creating it if needed."""
+        """Return the incident's ``IncidentExtension`` (state added in format 3), creating it if needed."""
         return self.cases.setdefault(incident.key, IncidentExtension())
 
     # --- lookups that raise Ignored on failure ----------------------------------------------------
@@ -218,7 +224,11 @@ class MachineState:
         return incident
 
     def current(self, key: IncidentKey, attempt: int) -> tuple[IncidentLifecycleState, Attempt]:
-        """Return the open incident ``key`` and its current attempt, which must have the number ``attempt``."""
+        """Return the open incident ``key`` and its current repair attempt.
+
+        Raises:
+            OperationIgnored: The incident is not open, or its current attempt is not number ``attempt``.
+        """
         incident = self.incident(key)
         if incident.attempt.number != attempt:
             raise OperationIgnored("not about the attempt under way")

@@ -9,7 +9,7 @@ from engine.core.types import EntryTimes, ProbeSummary
 
 
 def check_entry_times(docket: MachineState, operation: EntryTimes) -> None:
-    """Reject times for entries that have not been ordered yet."""
+    """Validate an agent's timestamps for ledger entries: each must refer to an earlier entry."""
     if not operation.times:
         raise OperationIgnored("names no entry")
     if not all(0 < it.entry < docket.sequence_number for it in operation.times):
@@ -17,7 +17,10 @@ def check_entry_times(docket: MachineState, operation: EntryTimes) -> None:
 
 
 def check_probe_summary(docket: MachineState, operation: ProbeSummary) -> None:
-    """Reject a summary that is not about a closed incident, or has an impossible series of probes."""
+    """Validate an agent's summary of its probe results during an incident.
+
+    The incident must be closed, and the counts and times must be plausible.
+    """
     incident = docket.incidents.get(operation.incident)
     if incident is None or not incident.status.is_closed:
         raise OperationIgnored("no such closed incident")

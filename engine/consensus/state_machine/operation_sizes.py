@@ -61,5 +61,5 @@ def format_of(value: object) -> int:
 
 
 def needs_newer_format(value: object, fold: int = 1) -> bool:
-    """Check whether an operation, or a part of one, requires a format newer than ``fold``."""
+    """Check whether an operation, or a part of one, needs a ledger format newer than version ``fold``."""
     return format_of(value) > fold

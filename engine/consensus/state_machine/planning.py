@@ -101,7 +101,10 @@ def apply_outdated_report(docket: MachineState, operation: PlanOutdated) -> None
 def require_role(
     docket: MachineState, operation: IncidentDiagnosed | PlanProposed, attempt: Attempt
 ) -> None:
-    """Reject an operation that belongs to another role, unless f+1 agents reported that step timed out."""
+    """Reject a diagnosis or a plan from an agent whose role is not responsible for it.
+
+    Any agent may submit it once f+1 agents have reported that the responsible role timed out.
+    """
     step = authority.step_before_takeover(operation, docket.author, docket.genesis)
     if step is not None and not docket.says_enough(attempt.elapsed.get(step, ())):
         raise OperationIgnored("another role's duty, and its time is not over")

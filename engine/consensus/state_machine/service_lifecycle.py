@@ -25,7 +25,10 @@ MAX_UNCONFIRMED_PER_AGENT = 64
 
 
 def apply_lifecycle_report(docket: MachineState, operation: ServiceChangeObserved) -> None:
-    """Count a report of a lifecycle event, and record the event once it is confirmed."""
+    """Count a report that a service was restarted, stopped or otherwise changed.
+
+    The event is recorded once f+1 agents, or the executor on the service's node, have reported it.
+    """
     if docket.manifest.spec(operation.service) is None:
         raise OperationIgnored("of a service that is not in the manifest")
     if operation in docket.lives.get(operation.service, ()):
@@ -51,7 +54,7 @@ def apply_lifecycle_report(docket: MachineState, operation: ServiceChangeObserve
 
 
 def apply_offline_action(docket: MachineState, operation: ActedWhilePartitioned) -> None:
-    """Record an action that a node's executor ran under a permit while it was partitioned."""
+    """Record an action that a node ran, with prior permission, while it was cut off from the swarm."""
     if not is_executor_of(docket, operation.service):
         raise OperationIgnored("a service that is not at the place of these hands")
     permitted = {(it.service, it.repair) for it in docket.manifest.permit}

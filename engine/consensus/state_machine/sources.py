@@ -1,4 +1,4 @@
-"""Tracking of the telemetry sources that opened an incident and must clear before it closes.
+"""Tracking of the alerts, checks and probes ("sources") that must pass before an incident closes.
 
 A restarted agent has not seen a failure yet and would report recovery. The log records which
 sources opened the incident, so the agent knows what to check first, and no other source can end the
@@ -32,7 +32,7 @@ _EARLY_RECOVERY_STATUSES = frozenset(
 
 
 def apply_failing_sources(docket: MachineState, operation: SymptomSourcesCited) -> None:
-    """Record the sources in which an agent sees the failure, including those that are failing again."""
+    """Record the alerts, checks and probes that an agent reports as failing for an incident."""
     incident = docket.incident(operation.incident)
     known = docket.cases[incident.key].sources if incident.key in docket.cases else {}
     new = [
@@ -53,7 +53,10 @@ def apply_failing_sources(docket: MachineState, operation: SymptomSourcesCited) 
 def apply_cleared_sources(
     docket: MachineState, operation: SymptomSourcesCleared
 ) -> IncidentLifecycleState:
-    """Record that sources which an agent cited are healthy again, and return the incident."""
+    """Record that alerts, checks or probes that an agent reported as failing have recovered.
+
+    Return the incident that they belong to.
+    """
     incident = docket.incident(operation.incident)
     known = docket.cases[incident.key].sources if incident.key in docket.cases else {}
     over = [it for it in operation.sources if docket.author in known.get(it, ())]
@@ -78,12 +81,12 @@ def apply_early_recovery(docket: MachineState, operation: RecoveryPrecededAction
 
 
 def author_has_failing_source(docket: MachineState, incident: IncidentLifecycleState) -> bool:
-    """Check whether the author of the current operation has cited a source that it has not cleared."""
+    """Check whether the current operation's author still reports a failing alert, check or probe."""
     case = docket.cases.get(incident.key)
     return case is not None and any(docket.author in who for who in case.sources.values())
 
 
 def has_confirmed_failing_source(docket: MachineState, incident: IncidentLifecycleState) -> bool:
-    """Check whether f+1 agents still cite the same source as failing."""
+    """Check whether at least f+1 agents still report the same alert, check or probe as failing."""
     case = docket.cases.get(incident.key)
     return case is not None and any(docket.says_enough(who) for who in case.sources.values())

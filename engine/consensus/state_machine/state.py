@@ -129,7 +129,7 @@ class Attempt(msgspec.Struct):
 
     @property
     def live(self) -> ProposalState | None:
-        """The chosen proposal, or else the newest one that was not rejected."""
+        """The attempt's current plan proposal: the chosen one, or else the newest that was not rejected."""
         if self.chosen is not None:
             return self.proposals[self.chosen]
         waiting = [proposal for proposal in self.proposals.values() if not proposal.refused]
@@ -175,8 +175,8 @@ class IncidentLifecycleState(msgspec.Struct):
     def told_diagnosis(self) -> IncidentDiagnosed | None:
         """The diagnosis to show in reports, which is normally the newest one.
 
-        After a manual fix, a new diagnosis finds nothing. For such a closed incident this is the
-        last diagnosis whose plan most agents accepted.
+        After a manual fix, the newest diagnosis finds no cause. For such a closed incident, the
+        last diagnosis that led to a plan with majority support is used instead.
         """
         newest = self.last_diagnosis
         if newest is None or newest.hypotheses or not self.status.is_closed:
@@ -194,13 +194,16 @@ class IncidentLifecycleState(msgspec.Struct):
         return newest
 
     def move(self, status: IncidentStatus) -> None:
-        """Set the status and increment the version."""
+        """Set the incident's status, and increment the version number that operator commands must match."""
         self.status = status
         self.version += 1
 
 
 class IncidentExtension(msgspec.Struct):
-    """Incident state added in format 3. It is separate so that the state of older formats is unchanged."""
+    """Additional state of an incident, such as its failing checks, kept from ledger format 3 on.
+
+    It is separate so that the state of older formats is unchanged.
+    """
 
     sources: dict[SymptomSource, set[AuthorId]] = {}
     """The sources that opened the incident, each with the agents that have not cleared it yet."""
@@ -224,7 +227,7 @@ class TimedCommand(msgspec.Struct):
 
 
 class IncidentSignature(msgspec.Struct, frozen=True):
-    """The signature of a closed incident: its symptoms, its diagnosis and the results of its actions."""
+    """A summary of a closed incident: its symptoms, its diagnosis and the results of its actions."""
 
     incident: IncidentKey
     closed_at: int
@@ -246,12 +249,12 @@ class ActionTrackRecord(msgspec.Struct):
 
 
 def record_key(service: str, repair: str) -> str:
-    """Return the key of the track record of ``repair`` on ``service``."""
+    """Return the dict key for the success counts of the action ``repair`` on ``service``."""
     return f"{service} {repair}"
 
 
 class ProbeState(msgspec.Struct):
-    """The SLO probe's latest result for one subject."""
+    """The probe's latest result for one SLO: whether it passes, and for how long that has held."""
 
     counter: int
     green: bool

@@ -24,7 +24,7 @@ _TRANSIENT_FIELDS = frozenset({"author", "signed", "_happenings"})
 
 
 def apply_state_digest(docket: MachineState, operation: StateDigestReported) -> None:
-    """Record an agent's newest state digest."""
+    """Record the hash of the state machine's state that an agent reported for a snapshot."""
     agent = AgentId(docket.author)
     newest = docket.sums.get(agent)
     if newest is not None and operation.number <= newest.number:
@@ -35,13 +35,13 @@ def apply_state_digest(docket: MachineState, operation: StateDigestReported) -> 
 
 
 def has_digest_quorum(docket: MachineState, number: int) -> bool:
-    """Check whether a quorum of agents agrees on the state digest at entry ``number`` or later."""
+    """Check whether a quorum reported the same state hash for ledger entry ``number`` or a later one."""
     counts = Counter(said for said in docket.sums.values() if said.number >= number)
     return max(counts.values(), default=0) >= docket.genesis.quorum
 
 
 def export_state(docket: MachineState) -> dict[str, Any]:
-    """Return the state by field name. Call this only between submissions."""
+    """Return the state machine's fields by name, for a snapshot. Call this only between submissions."""
     kept = sorted(_names_in(docket, docket.law.fold))
     changes = docket.changes
     ordered = (changes.ordered, changes.first, changes.used)
@@ -56,7 +56,9 @@ def _names_in(docket: MachineState, fold: int) -> frozenset[str]:
 def restore_state(
     docket: MachineState, standing: Mapping[str, Any], charters: Iterable[EpochConfig]
 ) -> None:
-    """Restore ``standing`` into a fresh ``docket``, in the epoch of the last of ``charters``.
+    """Load the exported state ``standing`` into the fresh state machine ``docket``.
+
+    ``charters`` holds the configurations of all epochs after the first, in order.
 
     Raises:
         Malformed: The state is from a release with different fields. Nothing was changed.

@@ -61,10 +61,10 @@ def apply_assessment(docket: MachineState, operation: PlanAssessed) -> None:
 def try_to_decide(
     docket: MachineState, incident: IncidentLifecycleState, why: str = "refused by the council"
 ) -> None:
-    """Reject the proposals that can no longer pass, and decide once all remaining ones have passed.
+    """Reject the proposed plans that can no longer get enough votes, and choose among the rest.
 
-    If one proposal has passed and another still could, the decision waits so that they can be
-    ranked. The wait is bounded, because f+1 ``StepTimedOut`` reports end the vote.
+    The choice is made once every remaining plan has enough votes, so that they can be ranked. The
+    wait is bounded, because f+1 ``StepTimedOut`` reports end the vote.
     """
     if docket.frozen or incident.status not in AWAITING_DECISION or docket.worked_on(incident):
         return
@@ -83,7 +83,10 @@ def try_to_decide(
 def _choose(
     docket: MachineState, incident: IncidentLifecycleState, carried: list[ProposalState]
 ) -> None:
-    """Pick the best of the passed plans, then decide on it, ask for approval or only observe it."""
+    """Pick the best of the plans that passed the vote (``carried``), and apply the policy to it.
+
+    Depending on its automation mode, the plan goes ahead, waits for approval or is only shown.
+    """
     approved = [
         proposal
         for proposal in carried
@@ -105,7 +108,10 @@ def _choose(
 def _decide(
     docket: MachineState, incident: IncidentLifecycleState, proposal: ProposalState
 ) -> None:
-    """Create the certificate body that every agent must sign. Each attempt has at most one."""
+    """Make ``proposal`` the chosen plan, and create the certificate body that the agents must sign.
+
+    This happens at most once per repair attempt.
+    """
     attempt = incident.attempt
     assert attempt.body is None, "an attempt is decided once"
     attempt.chosen = proposal.digest

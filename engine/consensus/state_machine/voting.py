@@ -7,15 +7,19 @@ from engine.core.types import AssessmentVerdict, IncidentStep, RiskLevel
 
 
 def threshold_of(risk: RiskLevel, genesis: Genesis) -> int:
-    """Return the accept votes that a plan needs: 2f+1 for low and medium risk, a quorum for high risk."""
+    """Return how many agents must accept a plan of this risk level.
+
+    High risk needs a quorum. Low and medium risk need 2f+1, where f is the number of faulty agents tolerated.
+    """
     return genesis.quorum if risk is RiskLevel.HIGH else 2 * genesis.f + 1
 
 
 def merit_of(proposal: ProposalState, f: int) -> int:
-    """Return the (f+1)-th lowest score of a proposal, in thousandths. Abstentions have no score.
+    """Return a proposed plan's score for ranking: the lowest after dropping the ``f`` lowest scores.
 
-    At least one honest agent scored it no higher, so f Byzantine agents cannot inflate it. The
-    proposer's score has no extra weight.
+    Scores are in thousandths, and abstentions have none. At least one honest agent scored the plan
+    no higher, so f Byzantine agents cannot inflate the result. The proposer's score has no extra
+    weight.
     """
     scores = sorted(
         given.score_permille
@@ -31,7 +35,7 @@ def has_passed(proposal: ProposalState, genesis: Genesis) -> bool:
 
 
 def cannot_pass(proposal: ProposalState, attempt: Attempt, genesis: Genesis, silenced: int) -> bool:
-    """Check whether the proposal can no longer reach its threshold.
+    """Check whether a proposed plan can no longer get enough accept votes.
 
     ``silenced`` is the number of quarantined agents that have not voted and never will. Once the
     vote has timed out, all missing votes count as abstentions.
@@ -45,5 +49,5 @@ def cannot_pass(proposal: ProposalState, attempt: Attempt, genesis: Genesis, sil
 
 
 def by_merit(proposals: list[ProposalState], genesis: Genesis) -> list[ProposalState]:
-    """Sort the proposals by merit, best first. The smaller digest breaks a tie."""
+    """Sort proposed plans by the agents' scores, best first. The smaller hash breaks a tie."""
     return sorted(proposals, key=lambda one: (-merit_of(one, genesis.f), one.digest))
