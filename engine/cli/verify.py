@@ -5,6 +5,7 @@ pinned on this machine when a cluster was bootstrapped.
 """
 
 import argparse
+import time
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -41,10 +42,17 @@ __all__ = ["add_arguments", "export", "run", "verify"]
 
 DYNAMODB = "dynamodb:"
 """Prefix of a path that names a DynamoDB table. policy.toml and fleet.toml are then read from the working directory."""
+SEAL_WAIT_S = 15.0
+"""How long a ledger that is being written gets to be sealed. Agents add entries for a few seconds after an incident."""
+SEAL_POLL_S = 0.5
 
 
 class VerificationFailed(Exception):
     """A verification check failed. The message describes the failure."""
+
+
+class _NotSealedYet(VerificationFailed):
+    """The ledger's newest entries are valid, but the seal covers only earlier ones."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -78,7 +86,7 @@ def run(args: argparse.Namespace) -> int:
     """Verify a ledger, certificate or evidence file, and print one line per check."""
     _require_readable(args.path)
     try:
-        for line in verify(args.path, args.trust, unsealed=args.unsealed):
+        for line in _verify_when_sealed(args.path, args.trust, unsealed=args.unsealed):
             # The file is untrusted, and so are the names in it.
             print(f"ok    {plain(line)}")
         if args.export is not None:
@@ -87,6 +95,31 @@ def run(args: argparse.Namespace) -> int:
         print(f"FALSE {plain(str(error))}")
         raise CommandError(f"{args.path} does not verify") from None
     return 0
+
+
+def _verify_when_sealed(path: Path, trust: Path | None, *, unsealed: bool) -> Iterator[str]:
+    """Yield the results of ``verify``, and repeat it while a running engine is about to seal the ledger."""
+    deadline, printed = time.monotonic() + SEAL_WAIT_S, set[str]()
+    while True:
+        try:
+            for line in verify(path, trust, unsealed=unsealed):
+                if line not in printed:
+                    printed.add(line)
+                    yield line
+        except _NotSealedYet:
+            if time.monotonic() >= deadline or not _is_being_written(path):
+                raise
+            time.sleep(SEAL_POLL_S)
+        else:
+            return
+
+
+def _is_being_written(path: Path) -> bool:
+    """Check whether the ledger's SQLite write-ahead log has changed recently."""
+    try:
+        return time.time() - Path(f"{path}-wal").stat().st_mtime < SEAL_WAIT_S
+    except OSError:
+        return False
 
 
 def _require_readable(path: Path) -> None:
@@ -236,7 +269,7 @@ def _seal_of(ledger: LedgerStream, *, unsealed: bool) -> Seal | None:
         return seal
     if unsealed:
         return None
-    raise VerificationFailed(
+    raise _NotSealedYet(
         f"entries {seal.sequence_number + 1} to {ledger.count} hold, but no quorum has sealed that the ledger ends "
         "there. While its swarm runs, that takes seconds: run this again. --unsealed lets it pass"
     )

@@ -48,11 +48,13 @@ async def test_the_drill_target_is_not_visible_in_its_processes(
     told = b""
     for pid in pids:
         told += Path(f"/proc/{pid}/cmdline").read_bytes()
-        told += Path(f"/proc/{pid}/environ").read_bytes().replace(b"PYTEST_CURRENT_TEST", b"")
+        inherited = {b"=".join(it) for it in os.environb.items()}
+        variables = Path(f"/proc/{pid}/environ").read_bytes().split(b"\0")
+        told += b"\0".join(it for it in variables if it not in inherited and b"PYTEST" not in it)
     await rehearsal.over()
 
     assert b"payments" not in told
-    assert b"kill" not in told.split(b"PYTEST")[0].lower()
+    assert b"kill" not in told.lower()
 
 
 async def test_a_drill_that_is_over_before_its_onset_breaks_nothing(shop: RunningShop) -> None:

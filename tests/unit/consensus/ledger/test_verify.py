@@ -239,6 +239,20 @@ def test_missing_end_is_found_without_the_seal_too(notary: Notary, ask: Ask) -> 
     assert "its end is NOT sealed" in "\n".join(accepted.lines)
 
 
+def test_a_ledger_that_is_being_written_is_verified_once_it_is_sealed(
+    notary: Notary, ask: Ask, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    path = notary.export(notary.entries, notary.seal(notary.entries[:-2]))
+    Path(f"{path}-wal").touch()
+    monkeypatch.setattr("engine.cli.verify.SEAL_WAIT_S", 600.0)
+    monkeypatch.setattr("engine.cli.verify.time.sleep", lambda _: notary.export())
+
+    result = ask(path)
+
+    assert result.code == 0
+    assert len(result.lines) == len(set(result.lines))
+
+
 def test_a_seal_older_than_the_newest_entries_is_reported_as_such(notary: Notary, ask: Ask) -> None:
     path = notary.export(notary.entries, notary.seal(notary.entries[:-2]))
 
