@@ -384,7 +384,7 @@ COMMANDS = (
     ),
     Command(
         "access revoke",
-        "revoke an invitation, or an operator's key with their open invitations and join tokens",
+        "revoke an operator or an invitation, and void the invitations and join tokens that the operator issued",
         "engine.cli.operator",
         ("access revoke ana",),
     ),

@@ -107,7 +107,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     dismiss = actions.add_parser(
         "dismiss",
-        help="revoke an operator's key with their open invitations and join tokens, or an invitation",
+        help="revoke an operator or an invitation; this also voids the invitations and join tokens that the operator issued",
     )
     dismiss.add_argument("name", help="revoke the key or invitation of this operator")
     add_engine_arguments(dismiss)

@@ -71,29 +71,29 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--window",
         action="store_true",
-        help="open the 3D window instead of the console (screens only)",
+        help="open the 3D window instead of the console (only with deploy screens)",
     )
     parser.add_argument(
         "--do",
         nargs=argparse.REMAINDER,
         metavar="COMMAND",
-        help="run this command instead of the console; must be the last option (screens only)",
+        help="run this command instead of the console; must be the last option (only with deploy screens)",
     )
     parser.add_argument(
         "--accept",
         metavar="INVITATION",
-        help="accept this invitation first, as access accept does (screens only)",
+        help="accept this invitation first, as access accept does (only with deploy screens)",
     )
     parser.add_argument(
         "--port",
         type=int,
         metavar="N",
-        help="use this local port for the tunnel to the engine (screens only)",
+        help="use this local port for the tunnel to the engine (only with deploy screens)",
     )
     parser.add_argument(
         "--print",
         action="store_true",
-        help="print the commands instead of running them (screens only)",
+        help="print the commands instead of running them (only with deploy screens)",
     )
     parser.add_argument(
         "--state", type=Path, metavar="DIR", help="keep the deployment history in this directory"

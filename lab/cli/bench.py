@@ -135,7 +135,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--recordings",
         type=Path,
         metavar="DIR",
-        help="also test each rule on the recordings in this directory",
+        help="also test each detection and diagnosis rule on the recordings in this directory",
     )
     worth.add_argument(
         "--only",
