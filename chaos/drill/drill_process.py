@@ -61,7 +61,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         prog="python -m chaos.drill.drill_process", description=main.__doc__
     )
-    parser.add_argument("--run-dir", type=Path, required=True, help="the run's folder")
+    parser.add_argument("--run-dir", type=Path, required=True, help="use this data directory")
     given = parser.parse_args()
     try:
         request = msgspec.json.decode(read_first_line(), type=DrillProcessRequest)

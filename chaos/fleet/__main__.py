@@ -13,13 +13,18 @@ from engine.core.codec import Malformed
 def main() -> None:
     """Run the demo shop from the manifest in a data directory."""
     parser = argparse.ArgumentParser(prog="python -m chaos.fleet", description=main.__doc__)
-    parser.add_argument("--run-dir", type=Path, required=True, help="the run's folder")
-    parser.add_argument("--rate", type=float, default=25.0, help="requests a second [25]")
+    parser.add_argument("--run-dir", type=Path, required=True, help="use this data directory")
     parser.add_argument(
-        "--seed", type=int, default=1, help="what customers do is drawn from it [1]"
+        "--rate", type=float, default=25.0, help="send this many requests per second (default: 25)"
     )
     parser.add_argument(
-        "--no-lifeline", action="store_true", help="do not stop when standard input closes"
+        "--seed",
+        type=int,
+        default=1,
+        help="seed the customers' random behaviour with this number (default: 1)",
+    )
+    parser.add_argument(
+        "--no-lifeline", action="store_true", help="keep running when standard input closes"
     )
     given = parser.parse_args()
     # Importing aiohttp parses the system's CA certificates. That costs 0.1 s of CPU time in each of

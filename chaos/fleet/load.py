@@ -119,17 +119,33 @@ async def serve(
 def main() -> None:
     """Send customer traffic to an instance's demo shop."""
     parser = argparse.ArgumentParser(description=main.__doc__)
-    parser.add_argument("--run-dir", type=Path, required=True, help="the run's folder")
-    parser.add_argument("--rate", type=float, required=True, help="customers a second")
-    parser.add_argument("--seed", type=int, required=True, help="what they do is drawn from it")
-    parser.add_argument("--name", default="load", help="of their orders and of their logs")
+    parser.add_argument("--run-dir", type=Path, required=True, help="use this data directory")
+    parser.add_argument(
+        "--rate", type=float, required=True, help="simulate this many customers per second"
+    )
+    parser.add_argument(
+        "--seed",
+        type=int,
+        required=True,
+        help="seed the customers' random behaviour with this number",
+    )
+    parser.add_argument(
+        "--name",
+        default="load",
+        help="use this name for the customers' orders and logs (default: load)",
+    )
     parser.add_argument(
         "--buying",
         type=int,
         default=CHECKOUT_PERMILLE,
-        help=f"how many of a thousand buy something [{CHECKOUT_PERMILLE}]",
+        help=f"let this many customers per thousand check out (default: {CHECKOUT_PERMILLE})",
     )
-    parser.add_argument("--ready-fd", type=int, required=True, help="gets a byte when ready")
+    parser.add_argument(
+        "--ready-fd",
+        type=int,
+        required=True,
+        help="write one byte to this file descriptor when ready",
+    )
     given = parser.parse_args()
     paths = DataPaths(given.run_dir)
     customers = given.rate, given.seed, given.ready_fd, given.name, given.buying

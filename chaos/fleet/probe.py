@@ -119,9 +119,16 @@ async def serve(paths: DataPaths, seed: int, ready_fd: int) -> None:
 def main() -> None:
     """Run the SLO probe against an instance's demo shop."""
     parser = argparse.ArgumentParser(description=main.__doc__)
-    parser.add_argument("--run-dir", type=Path, required=True, help="the run's folder")
-    parser.add_argument("--seed", type=int, required=True, help="request ids are drawn from it")
-    parser.add_argument("--ready-fd", type=int, required=True, help="gets a byte when ready")
+    parser.add_argument("--run-dir", type=Path, required=True, help="use this data directory")
+    parser.add_argument(
+        "--seed", type=int, required=True, help="seed the random request IDs with this number"
+    )
+    parser.add_argument(
+        "--ready-fd",
+        type=int,
+        required=True,
+        help="write one byte to this file descriptor when ready",
+    )
     given = parser.parse_args()
     asyncio.run(serve(DataPaths(given.run_dir), given.seed, given.ready_fd))
 

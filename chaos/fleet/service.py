@@ -233,9 +233,18 @@ def main() -> None:
     parser = argparse.ArgumentParser(description=main.__doc__)
     parser.add_argument("--name", required=True)
     parser.add_argument("--release", required=True)
-    parser.add_argument("--fleet", type=Path, required=True, help="scratch folder of the fleet")
-    parser.add_argument("--number", type=int, default=1, help="which of its runs this is [1]")
-    parser.add_argument("--ready-fd", type=int, required=True, help="gets a byte when serving")
+    parser.add_argument(
+        "--fleet", type=Path, required=True, help="use this scratch directory of the demo shop"
+    )
+    parser.add_argument(
+        "--number", type=int, default=1, help="give this process instance this number (default: 1)"
+    )
+    parser.add_argument(
+        "--ready-fd",
+        type=int,
+        required=True,
+        help="write one byte to this file descriptor when serving",
+    )
     given = parser.parse_args()
     try:
         asyncio.run(serve(given.name, given.release, given.fleet, given.ready_fd, given.number))

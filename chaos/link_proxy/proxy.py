@@ -109,8 +109,15 @@ async def _serve_pages(application: web.Application, port: int) -> web.AppRunner
 def main() -> None:
     """Run the proxies of one fleet."""
     parser = argparse.ArgumentParser(description=main.__doc__)
-    parser.add_argument("--fleet", type=Path, required=True, help="scratch folder of the fleet")
-    parser.add_argument("--ready-fd", type=int, required=True, help="gets a byte when serving")
+    parser.add_argument(
+        "--fleet", type=Path, required=True, help="use this scratch directory of the demo shop"
+    )
+    parser.add_argument(
+        "--ready-fd",
+        type=int,
+        required=True,
+        help="write one byte to this file descriptor when serving",
+    )
     given = parser.parse_args()
     asyncio.run(serve(given.fleet, given.ready_fd))
 
