@@ -11,7 +11,7 @@ from collections.abc import Iterable
 from typing import TextIO
 
 from engine import VERSION
-from engine.core.installation import INSTALLED, NAME, PACKAGE
+from engine.core.installation import COMMAND, INSTALLED, PACKAGE
 
 __all__ = [
     "INSTALLED",
@@ -23,6 +23,7 @@ __all__ = [
     "rename_output",
 ]
 
+NAME = COMMAND
 PORTABLE_COMMANDS = frozenset(
     {
         *("ask", "console", "doctor", "freeze", "incident", "models", "operator", "pause"),

@@ -27,4 +27,4 @@ def with_program_name(message: NotificationMessage) -> NotificationMessage:
 
 
 def _named(text: str) -> str:
-    return _CALL.sub(installation.NAME, text)
+    return _CALL.sub(installation.COMMAND, text)

@@ -19,7 +19,7 @@ from tests.unit.notify.test_new_causes import CHANNELS
 async def test_an_installed_copy_names_its_own_command_and_leaves_log_lines_alone(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(installation, "NAME", installation.PACKAGE)
+    monkeypatch.setattr(installation, "COMMAND", installation.PACKAGE)
     facts = (
         NotificationField(LOG_LINE, "main.py verify failed"),
         NotificationField("You can", "look: main.py console"),
