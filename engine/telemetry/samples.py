@@ -24,6 +24,7 @@ from enum import StrEnum
 
 import msgspec
 
+from engine.checks.model import CheckReport
 from engine.consensus.cluster.fleet_manifest import FleetStatus
 from engine.core.types import SignalKind
 
@@ -129,6 +130,13 @@ class StatusObservation(msgspec.Struct, frozen=True):
     status: FleetStatus
 
 
+class ChecksObservation(msgspec.Struct, frozen=True):
+    """The results of the direct checks on one machine. It replaces that machine's previous report."""
+
+    at_ms: int
+    report: CheckReport
+
+
 class LogObservation(msgspec.Struct, frozen=True, gc=False):
     """How many lines of one log template a service has logged since the last poll."""
 
@@ -200,6 +208,7 @@ Observation = (
     | UsageObservation
     | MissedScrape
     | RelayMarker
+    | ChecksObservation
 )
 
 

@@ -1,0 +1,91 @@
+"""The interface of a collector, which reads one subject and returns its findings. No I/O."""
+
+from abc import ABC, abstractmethod
+
+import msgspec
+
+from engine.checks.model import CheckFinding, CollectorStatus, RequestTotals
+
+
+class CheckUnavailableError(Exception):
+    """A collector cannot read its subject."""
+
+    def __init__(self, reason: str, permission: str = "") -> None:
+        """Give the reason and, if access was denied, the permission that is needed."""
+        super().__init__(reason)
+        self.reason = reason
+        self.permission = permission
+
+
+class ServiceTarget(msgspec.Struct, frozen=True, kw_only=True):
+    """What collectors know about one service on this machine."""
+
+    name: str
+    kind: str = "http"
+    """The kind from the settings or from discovery, such as ``http``, ``postgres`` or ``redis``."""
+    pids: tuple[int, ...] = ()
+    """The main process of each running replica, as numbered on this machine."""
+    containers: tuple[str, ...] = ()
+    """The Docker container of each entry of ``pids``, if the service runs in containers."""
+    health_url: str = ""
+    """The service's health check, such as ``tcp://127.0.0.1:5432``, if it has one."""
+    calls: tuple[str, ...] = ()
+    """The services that this service depends on."""
+    is_job: bool = False
+
+
+class CheckContext(msgspec.Struct, frozen=True, kw_only=True):
+    """The input of one run of a collector."""
+
+    now_ms: int
+    services: tuple[ServiceTarget, ...] = ()
+    """The monitored services on this machine, with their current processes."""
+    deep: bool = False
+    """Whether something is wrong, so that expensive readings are worth their cost."""
+    once: bool = False
+    """Whether no further run follows. A collector that needs two readings then takes both now."""
+
+    def service(self, name: str) -> ServiceTarget | None:
+        """Return the service with this name, or None if it does not run on this machine."""
+        return next((it for it in self.services if it.name == name), None)
+
+
+class CollectorResult(msgspec.Struct, frozen=True):
+    """The output of one run of a collector."""
+
+    findings: tuple[CheckFinding, ...] = ()
+    traffic: tuple[RequestTotals, ...] = ()
+    unavailable: tuple[CollectorStatus, ...] = ()
+    """The checks that could not run, although the collector's other checks did."""
+
+
+class Collector(ABC):
+    """A reader of one subject, such as the disks or one database.
+
+    The runner calls ``collect`` in a thread of its own, and never twice at the same time. A
+    collector may keep connections and earlier readings between runs.
+    """
+
+    name: str
+    """A unique name for people, such as ``disks`` or ``PostgreSQL db``."""
+    checks: tuple[str, ...]
+    """The ids of the checks that this collector runs."""
+    service: str = ""
+    """The only service that this collector reads, if there is one."""
+    interval_s: float = 10.0
+    """Time between runs while everything is healthy."""
+    deep_interval_s: float = 2.0
+    """Time between runs while something is wrong."""
+    timeout_s: float = 10.0
+    """A run that takes longer is reported as unavailable until it returns."""
+
+    @abstractmethod
+    def collect(self, context: CheckContext) -> CollectorResult:
+        """Read the subject and return its current findings. This call may block.
+
+        Raises:
+            CheckUnavailableError: The subject cannot be read.
+        """
+
+    def close(self) -> None:  # noqa: B027 - Most collectors hold nothing.
+        """Release the collector's connections and files."""

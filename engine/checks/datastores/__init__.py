@@ -1,0 +1,1 @@
+"""Checks of PostgreSQL, MySQL, Redis and RabbitMQ."""

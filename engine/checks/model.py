@@ -1,0 +1,149 @@
+"""The types that all checks share: definitions, findings and reports. No I/O."""
+
+from enum import IntEnum, StrEnum
+
+import msgspec
+
+from engine.core.types import FaultKind
+
+MAX_FINDINGS = 128
+"""Maximum number of findings in one machine's report. The least severe ones are dropped."""
+MAX_TEXT_CHARS = 400
+"""Maximum length of a finding's summary or command. Both contain text from monitored systems."""
+
+
+class FindingSeverity(IntEnum):
+    """How urgently a finding needs attention."""
+
+    INFO = 0
+    """Context for a diagnosis, such as the process that uses the most CPU. Nobody is notified."""
+    WARNING = 1
+    """Something is at risk but still works. Operators are notified and not paged."""
+    CRITICAL = 2
+    """Something is broken, or will break within minutes. This opens an incident."""
+
+
+class CheckRole(StrEnum):
+    """What the findings of a check say about an outage."""
+
+    CAUSE = "cause"
+    """A critical finding shows why services fail, such as a full disk. It can confirm a diagnosis."""
+    SYMPTOM = "symptom"
+    """A finding shows that something fails, but not why, such as a route that returns HTTP 500."""
+
+
+class Check(msgspec.Struct, frozen=True, kw_only=True):
+    """The definition of one check. The reference page is generated from these."""
+
+    id: str
+    """A name that never changes, of the form ``subject.condition``, such as ``disk.space``."""
+    title: str
+    """The condition as a short sentence, such as "A filesystem is full or filling up"."""
+    why: str
+    """One sentence on the consequence for services or users."""
+    condition: str
+    """The thresholds at which the check reports each severity."""
+    unit: str
+    """The unit of a finding's ``value`` and ``limit``, such as ``bytes`` or ``queries``."""
+    permission: str = ""
+    """The access that the check needs. Empty if any user can run it."""
+    role: CheckRole = CheckRole.CAUSE
+    fault: FaultKind = FaultKind.ERRORS
+    """The kind of fault that a critical finding stands for."""
+    cause: str = ""
+    """The id of the same cause in ``engine.telemetry.known_causes``, if logs can show it too."""
+    restart_helps: bool = False
+    """Whether restarting the finding's service is a reasonable fix."""
+
+
+class CheckedObject(msgspec.Struct, frozen=True, omit_defaults=True):
+    """The object that a finding is about, such as a database session or a mount point."""
+
+    kind: str
+    """For example ``session``, ``client``, ``mount``, ``queue``, ``certificate``, ``route`` or ``host``."""
+    name: str
+    """The name in the monitored system. It is untrusted text."""
+    started_ms: int = 0
+    """When the object was created, if its name can be reused, as a process id can."""
+
+
+class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """One problem or risk that a check has found."""
+
+    check: str
+    severity: FindingSeverity
+    object: CheckedObject
+    summary: str
+    """One sentence that names the object and the measured value. It contains no secrets."""
+    next_command: str = ""
+    """The read-only shell command that an engineer would run next, with all arguments quoted."""
+    service: str = ""
+    """The service that has the problem. Empty if the problem concerns the machine as a whole."""
+    affected: tuple[str, ...] = ()
+    """Other services that the readings show to be affected, such as the owners of blocked queries."""
+    value: int = 0
+    limit: int = 0
+    """The threshold or capacity with which ``value`` is compared, or 0 if there is none."""
+    details: tuple[str, ...] = ()
+    """Further lines for the evidence, such as the largest files."""
+    since_ms: int = 0
+    """When the finding reached its severity, in Unix milliseconds. The runner sets it if it is 0."""
+    preexisting: bool = False
+    """Whether the collector's first run already showed the finding, so that its onset is unknown."""
+
+    @property
+    def identity(self) -> tuple[str, str, CheckedObject]:
+        """The key that stays the same while the problem lasts."""
+        return (self.check, self.service, self.object)
+
+
+class RequestTotals(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """Running totals of the users' requests in an access log, without bots, probes and 4xx responses."""
+
+    service: str
+    """The proxy or web server that writes the log."""
+    upstream: str = ""
+    """The service to which these requests were passed, if it is known."""
+    is_entry: bool = True
+    """Whether users call ``service`` directly. Otherwise another log also counts these requests."""
+    requests: int = 0
+    failed: int = 0
+    """Requests that got a 5xx response or that the client abandoned."""
+    slow: int = 0
+    """Requests that succeeded, but took longer than the SLO allows."""
+    duration_ms: int = 0
+    """Total time of the requests, or 0 if the log format has no durations."""
+
+
+class CollectorStatus(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """Whether a collector could run. The checks of a collector that could not are never healthy."""
+
+    name: str
+    checks: tuple[str, ...]
+    """The ids of the checks that this status covers."""
+    service: str = ""
+    ran_ms: int = 0
+    """When the collector last completed a run, in Unix milliseconds. 0 if it never has."""
+    error: str = ""
+    """Why the checks cannot run. Empty if the last run succeeded."""
+    permission: str = ""
+    """The access that is missing, if that is the reason."""
+
+
+class CheckReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The current results of all checks on one machine."""
+
+    at_ms: int
+    findings: tuple[CheckFinding, ...] = ()
+    """The current findings, most severe first."""
+    collectors: tuple[CollectorStatus, ...] = ()
+    traffic: tuple[RequestTotals, ...] = ()
+    node: str = ""
+    """The node's name. Empty for the engine's own machine."""
+
+    def has_cleared(self, check: str, service: str) -> bool:
+        """Check whether ``check`` ran for ``service``, so that a missing finding means "healthy"."""
+        covering = [
+            it for it in self.collectors if check in it.checks and it.service in ("", service)
+        ]
+        return bool(covering) and all(it.ran_ms and not it.error for it in covering)

@@ -1,0 +1,19 @@
+"""The registry of all checks. No I/O."""
+
+from collections.abc import Mapping
+
+from engine.checks.datastores.catalogue import CHECKS as DATASTORE_CHECKS
+from engine.checks.host.catalogue import CHECKS as HOST_CHECKS
+from engine.checks.model import Check
+from engine.checks.synthetic.catalogue import CHECKS as SYNTHETIC_CHECKS
+from engine.checks.traffic.catalogue import CHECKS as TRAFFIC_CHECKS
+
+GROUPS: Mapping[str, tuple[Check, ...]] = {
+    "Real traffic": TRAFFIC_CHECKS,
+    "Synthetic checks": SYNTHETIC_CHECKS,
+    "Host and containers": HOST_CHECKS,
+    "Data stores": DATASTORE_CHECKS,
+}
+"""The checks under each heading of the reference page."""
+CHECKS: Mapping[str, Check] = {it.id: it for group in GROUPS.values() for it in group}
+"""All checks by id. A ledger or a node of a later release may name ids that are not listed."""

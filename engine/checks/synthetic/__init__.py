@@ -1,0 +1,1 @@
+"""Checks of certificates, multi-step flows and heartbeats."""

@@ -1,0 +1,1 @@
+"""Checks of real traffic, read from access logs."""
