@@ -45,7 +45,8 @@ MISUSED = 2
 INTERRUPTED = 130
 """128 + SIGINT, as shells report it."""
 NOT_FROM_AFAR = (
-    "this works on the engine's own machine only; what also works from another has it in --help"
+    "this command works only on the engine's host; commands that work remotely list "
+    "--connect in their --help"
 )
 PIPE_CLOSED = 141
 """128 + SIGPIPE: the reader of standard output has closed the pipe."""
@@ -72,7 +73,7 @@ class Command(NamedTuple):
 COMMANDS = (
     Command(
         "demo",
-        "start a sample fleet, the agents that monitor it, and the console",
+        "start a sample shop, the agents that monitor it, and the console",
         "chaos.cli.up",
         (
             "demo --drill demo",
@@ -108,7 +109,7 @@ COMMANDS = (
     ),
     Command(
         "console",
-        "show services, incidents and approval requests live in the terminal",
+        "show the live status of services, incidents and approval requests in the terminal",
         "controlroom.cli.console",
         ("console", "console --all", "console --plain", "console --replay LEDGER"),
     ),
@@ -159,7 +160,7 @@ COMMANDS = (
     ),
     Command(
         "incident report",
-        "compare the agents' fixes and proposals with what operators did",
+        "compare the fixes that Incident Commander ran or proposed with what people did",
         "engine.cli.report",
         (
             "incident report",
@@ -174,7 +175,7 @@ COMMANDS = (
         (
             "incident runbook",
             'incident runbook "checkout slow"',
-            "incident runbook --folder ops/runbooks disk full",
+            "incident runbook --dir ops/runbooks disk full",
             "incident runbook --service payments --kind crash timeout",
         ),
     ),
@@ -200,13 +201,13 @@ COMMANDS = (
     ),
     Command(
         "freeze",
-        "stop all automatic actions now, even if the agents have no quorum",
+        "stop all automatic fixes immediately; this works even if the agents are down",
         "engine.cli.freeze",
         ("freeze",),
     ),
     Command(
         "unfreeze",
-        "allow automatic actions again after a freeze",
+        "allow automatic fixes again after the freeze command",
         "engine.cli.freeze",
         ("unfreeze",),
     ),
@@ -233,40 +234,41 @@ COMMANDS = (
     ),
     Command(
         "fleet ignore",
-        "stop reporting a name in the telemetry as an unknown service",
+        "ignore a service name in the telemetry, so that it is no longer reported as unknown",
         "engine.cli.fleet",
         ("fleet ignore kube-proxy",),
         "add_ignore_arguments",
     ),
     Command(
         "fleet call",
-        "declare that one service calls another",
+        "declare that one service calls another, which helps to find the root cause of a failure",
         "engine.cli.fleet",
         ("fleet call front reports",),
         "add_call_arguments",
     ),
     Command(
         "policy show",
-        "show the active policy",
+        "show the active policy: which fixes run automatically and which require approval",
         "engine.cli.policy",
         ("policy show",),
         "add_show_arguments",
     ),
     Command(
         "policy set",
-        "apply a new policy from a file",
+        "apply a new policy (which fixes may run without approval) from a file",
         "engine.cli.policy",
-        ("policy set careful.toml", "policy set careful.toml --within 30"),
+        ("policy set careful.toml", "policy set careful.toml --timeout 30"),
         "add_set_arguments",
     ),
     Command(
         "policy trust",
-        "show or set the mode (observe, ask or auto) of a service or of one type of fix",
+        "show or set whether a service's fixes are only reported (observe), need "
+        "approval (ask) or run automatically (auto)",
         "engine.cli.trust",
         (
             "policy trust",
             "policy trust payments ask",
-            "policy trust payments auto --repair restart-service",
+            "policy trust payments auto --fix restart-service",
             "policy trust payments auto --force",
         ),
     ),
@@ -293,62 +295,67 @@ COMMANDS = (
     ),
     Command(
         "notify authorize",
-        "allow the notifier to record acknowledgements and notes from your notification channels",
+        "allow acknowledgements and notes from notification channels such as Slack to be "
+        "recorded on incidents",
         "engine.cli.notify",
         ("notify authorize",),
         "add_authorize_arguments",
     ),
     Command(
         "node add",
-        "print a one-time command that joins another machine as a node",
+        "add another machine to monitor (a node): print a one-time command to run on it",
         "engine.cli.node",
         ("node add db1 --listen 192.168.1.5:8700",),
     ),
     Command(
         "node list",
-        "list the nodes with their last contact, version, freeze state and services",
+        "list the monitored machines (nodes) with their last contact, version, freeze "
+        "state and services",
         "engine.cli.node",
         ("node list", "node list --json"),
     ),
     Command(
         "node move",
-        "record that a service now runs on another node",
+        "record that a service now runs on another machine",
         "engine.cli.node",
         ("node move postgres db2",),
     ),
     Command(
         "node permit",
-        "allow a node to restart one of its services while it cannot reach the swarm",
+        "allow a machine to restart one of its services on its own while it is "
+        "disconnected from the agents",
         "engine.cli.node",
-        ("node permit postgres --times 2 --within 1h",),
+        ("node permit postgres --times 2 --period 1h",),
     ),
     Command(
         "node spread",
-        "distribute the agents over all nodes; each moved agent gets a new key",
+        "distribute the agents over all machines, for fault tolerance; each moved agent "
+        "gets a new key",
         "engine.cli.node",
         ("node spread",),
     ),
     Command(
         "node remove",
-        "remove a node and stop monitoring its services",
+        "remove a machine from the installation and stop monitoring its services",
         "engine.cli.node",
         ("node remove db1",),
     ),
     Command(
         "node token",
-        "create, list and revoke reusable tokens for joining nodes",
+        "create, list and revoke reusable tokens with which machines join as nodes",
         "engine.cli.node",
         ("node token create --expires 7d", "node token list"),
     ),
     Command(
         "node bus",
-        "list the message bus servers, or allow a node to run one",
+        "list the servers of the agents' message bus, or allow a machine to run one",
         "engine.cli.node",
         ("node bus", "node bus db1"),
     ),
     Command(
         "node join",
-        "join this machine to a swarm as a node",
+        "join this machine to an existing installation as a node, so that its services "
+        "are monitored",
         "engine.cli.join",
         (
             "node join TOKEN",
@@ -357,40 +364,47 @@ COMMANDS = (
             "node join TOKEN --external-monitor --config monitor.toml",
         ),
     ),
-    Command("node leave", "remove this node from its swarm", "engine.cli.leave", ("node leave",)),
+    Command(
+        "node leave",
+        "disconnect this machine from the installation that it joined, and delete its keys",
+        "engine.cli.leave",
+        ("node leave",),
+    ),
     Command(
         "access invite",
-        "print a one-time invitation for a new operator",
+        "print a one-time invitation that gives a person access from their own machine",
         "engine.cli.operator",
         ("access invite ana", "access invite ana --role admin --listen 192.168.1.5:8700"),
     ),
     Command(
         "access accept",
-        "accept an invitation: create your key on this machine and register it",
+        "accept an invitation to a remote installation: create your key on this machine "
+        "and register it",
         "engine.cli.operator",
         ("access accept INVITATION",),
     ),
     Command(
         "access enrol",
-        "become the first operator of a deployment that has none",
+        "register yourself as the first operator (user) of a deployment that has none",
         "engine.cli.operator",
         ("access enrol",),
     ),
     Command(
         "access list",
-        "list the operators, their roles, open invitations and the engines that you can access",
+        "list the people who have access, with their roles, and the open invitations",
         "engine.cli.operator",
         ("access list",),
     ),
     Command(
         "access revoke",
-        "revoke an operator or an invitation, and void the invitations and join tokens that the operator issued",
+        "revoke a person's access or invitation, and void the invitations and join "
+        "tokens that this person issued",
         "engine.cli.operator",
         ("access revoke ana",),
     ),
     Command(
         "access forget",
-        "delete your key for a remote engine from this machine",
+        "delete your key for a remote installation from this machine",
         "engine.cli.operator",
         ("access forget prod",),
     ),
@@ -407,7 +421,8 @@ COMMANDS = (
     ),
     Command(
         "admin backup",
-        "back up a running or stopped instance to one file, which contains private keys",
+        "back up the data directory of a running or stopped instance to one file, which "
+        "contains private keys",
         "engine.cli.backup",
         ("admin backup prod.backup", "admin backup --data-dir DIR /mnt/backups/prod.backup"),
     ),
@@ -421,30 +436,31 @@ COMMANDS = (
         "admin upgrade",
         "upgrade an instance from an older release to the newest data format",
         "engine.cli.upgrade",
-        ("admin upgrade", "admin upgrade DIR", "admin upgrade DIR --back"),
+        ("admin upgrade", "admin upgrade DIR", "admin upgrade DIR --cancel"),
     ),
     Command(
         "admin verify",
-        "verify a ledger or a certificate offline, using only public keys",
+        "verify the signatures in a ledger (the audit log) or in a certificate (a signed "
+        "decision) offline, using only public keys",
         "engine.cli.verify",
         ("admin verify LEDGER", "admin verify --trust KEYS LEDGER"),
     ),
     Command(
         "admin replace-agent",
-        "replace one agent with a new process that has a new key",
+        "replace a faulty or compromised agent with a new process that has a new key",
         "engine.cli.agent",
         ("admin replace-agent diagnosis-1",),
         "add_replace_arguments",
     ),
     Command(
         "admin uninstall",
-        "remove what connect --install installed, and list what remains",
+        "remove the service that connect --install installed, and list the files that remain",
         "engine.cli.disconnect",
         ("admin uninstall", "admin uninstall shop.toml"),
     ),
     Command(
         "admin llm-usage",
-        "show the LLM costs, compared with using only the fallback model",
+        "show the LLM costs, and the savings from trying a cheaper model first",
         "engine.cli.llm_usage",
         ("admin llm-usage", "admin llm-usage --days 7", "admin llm-usage --what-if"),
     ),
@@ -457,20 +473,20 @@ COMMANDS = (
     ),
     Command(
         "serve engine",
-        "run the engine (message bus, agents, actuator, ledger and event stream) without a UI",
+        "run the central server (the engine) with its agents, without a UI",
         "engine.cli.engine",
         ("serve engine --config prod.toml", "serve engine --data-dir DIR"),
     ),
     Command(
         "serve agent",
-        "run one agent",
+        "run one agent, a process that diagnoses incidents and votes on fixes",
         "engine.cli.agent",
         ("serve agent --data-dir DIR --id diagnosis-1",),
         "add_serve_arguments",
     ),
     Command(
         "serve actuator",
-        "run the actuator, which executes the actions that a quorum of agents has signed",
+        "run the actuator, the process that executes the fixes that the agents have agreed on",
         "engine.cli.actuator",
         ("serve actuator --data-dir DIR",),
     ),
@@ -488,7 +504,7 @@ COMMANDS = (
     ),
     Command(
         "serve bus",
-        "run one message bus server for a swarm that spans several machines",
+        "run one server of the agents' message bus, for an installation on several machines",
         "engine.cli.bus",
         (
             "serve bus --data-dir DIR --private-dir OWN --name bus-1 --cluster c --listen HOST:4222 --routes HOST:6222",
@@ -521,7 +537,7 @@ COMMANDS = (
     ),
     Command(
         "lab drill",
-        "inject real faults into a sample fleet and measure the recovery",
+        "inject real faults into a sample shop and measure how fast it recovers",
         "lab.cli.drill",
         (
             "lab drill kill-payments --seed 1",
@@ -535,7 +551,8 @@ COMMANDS = (
     ),
     Command(
         "lab soak",
-        "run restarts, jobs and faults on your own fleet, and report how the agents respond",
+        "run scheduled restarts, jobs and faults on your own services, and report how "
+        "the agents respond",
         "lab.cli.day",
         (
             "lab soak soak.toml",
@@ -546,7 +563,8 @@ COMMANDS = (
     ),
     Command(
         "lab scorecard",
-        "run faults and harmless scenarios on real software, and score each response",
+        "inject faults and harmless events into real software, and score how the agents "
+        "respond to each",
         "lab.cli.scorecard",
         (
             "lab scorecard",
@@ -563,7 +581,7 @@ COMMANDS = (
     ),
     Command(
         "lab evaluate",
-        "replay recordings through detection and diagnosis, and save the results",
+        "replay recorded telemetry through incident detection and diagnosis, and save the results",
         "lab.cli.evaluate",
         (
             "lab evaluate DIR --out results.jsonl",
@@ -582,7 +600,8 @@ COMMANDS = (
     ),
     Command(
         "lab simulate",
-        "test consensus with simulated faults and attacks, and print violations and coverage",
+        "test the agents' consensus protocol with simulated faults and attacks, and "
+        "print violations and coverage",
         "lab.cli.simulate",
         (
             "lab simulate",
@@ -617,10 +636,10 @@ GROUPS = {
     "incident": "list, show and export incidents, and search runbooks",
     "maintenance": "start, end and list maintenance windows",
     "fleet": "show or change the list of monitored services",
-    "policy": "show or change which actions may run without approval",
+    "policy": "show or change which fixes may run without approval",
     "notify": "check and test notifications",
-    "node": "add, list and remove the other machines of a swarm",
-    "access": "manage operators and access tokens",
+    "node": "add, list and remove the other machines that are monitored",
+    "access": "manage who has access: invitations, roles and tokens",
     "admin": "back up, restore, upgrade, verify or uninstall an instance",
     "serve": "run one server process, for example under systemd or in a container",
     "lab": "run drills, soak tests, simulations and benchmarks",
@@ -678,7 +697,7 @@ def answer_question(
     generator returns a callback that records whether it helped.
     """
     if not isinstance(place, Path):
-        yield "the engine is looking …"
+        yield "waiting for the engine …"
         try:
             there = importlib.import_module("engine.cli.engine_selection")
             yield there.remote_output(place, ("ask", text), width)
@@ -983,7 +1002,7 @@ def internal_error_line(error: BaseException) -> str:
     frames = traceback.extract_tb(error.__traceback__)
     place = f" at {Path(frames[-1].filename).name}:{frames[-1].lineno}" if frames else ""
     what = f"{type(error).__name__}: {error}".removesuffix(": ")
-    return f"internal error: {what}{place} (main.py --traceback says more)"
+    return f"internal error: {what}{place} (for the stack trace, run {NAME} --traceback COMMAND)"
 
 
 def main(arguments: list[str]) -> int:
@@ -1011,10 +1030,10 @@ def main(arguments: list[str]) -> int:
         if why_not := platform_error(sys.platform, sys.version_info[:2], "engine"):
             complain(chosen, f"{error.name} is missing: {why_not}")
             return FAILED
-        mend = "make venv, then .venv/bin/python"
+        mend = "run make venv, then use .venv/bin/python"
         if INSTALLED:
             mend = str(importlib.import_module("engine.cli.extras").install_command())
-        complain(chosen, f"{error.name} is not installed here: {mend}")
+        complain(chosen, f"{error.name} is not installed: {mend}")
         return FAILED
     except Exception as error:  # The last-resort handler of the whole program.
         if isinstance(error, OSError) and str(error):

@@ -13,6 +13,7 @@ from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.consensus.cluster.next_epoch import INVITATION_UNUSABLE, RETRY_HINT
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.net.certificates import fingerprint_of
 from engine.core.signing import Ed25519Signer
 from engine.core.types import CommandId, InvitationAccepted, Operation
@@ -55,8 +56,9 @@ async def accept(word: str, called: str | None) -> None:
         if not name:
             raise
     print(
-        f"you are {invitation.person} there{already}. From here, for instance: main.py console, main.py "
-        f"ask; what you may order: main.py operator list. Where a run is alive here too, add --connect {name}",
+        f"you are{already} registered as the operator {invitation.person}. You can now "
+        f"run {COMMAND} console or {COMMAND} ask on this machine. To see your role, run: "
+        f"{COMMAND} access list. If a local instance is running too, add --connect {name}",
         flush=True,
     )
 
@@ -82,7 +84,7 @@ async def _accepted_before(invitation: OperatorInvitation, engines: SavedEngines
 async def _accept(invitation: OperatorInvitation, engines: SavedEngines, called: str | None) -> str:
     """Accept the invitation and return the name under which the connection is saved."""
     if SystemClock().unix_ms() >= invitation.until_ms:
-        raise _InvitationExpired(f"this invitation is over: {_reinvite_hint(invitation)}")
+        raise _InvitationExpired(f"this invitation has expired; {_reinvite_hint(invitation)}")
     name = called or (invitation.engine if is_name(invitation.engine) else "engine")
     certificate = await asyncio.to_thread(certificate_of, invitation)
     known = SavedEngine(invitation.url, invitation.person, invitation.cluster, certificate)
@@ -93,13 +95,15 @@ async def _accept(invitation: OperatorInvitation, engines: SavedEngines, called:
         engines.give_up(name)
         raise
     engines.remember(name, known)
-    print(f"your key is ordered in at {invitation.address}, and counts in a moment", flush=True)
+    print(
+        f"your key was submitted to {invitation.address}; waiting for it to take effect", flush=True
+    )
     await _wait_until_key_active(RemoteEngine(known, own), name)
     return name
 
 
 def _reinvite_hint(invitation: OperatorInvitation) -> str:
-    return f"ask for another one: main.py operator invite {invitation.person}"
+    return f"ask an admin for a new invitation: {COMMAND} access invite {invitation.person}"
 
 
 def certificate_of(invitation: OperatorInvitation, advice: str = "") -> str:
@@ -114,13 +118,14 @@ def certificate_of(invitation: OperatorInvitation, advice: str = "") -> str:
         pem = ssl.get_server_certificate((host.strip("[]"), int(port)), timeout=CONNECT_S)
     except (OSError, ValueError) as error:
         raise EngineUnreachable(
-            f"{invitation.address}: {describe_connection_error(error)}; is the engine up at that address, and does a "
-            "firewall let you pass?"
+            f"{invitation.address}: {describe_connection_error(error)}. Check that the "
+            "engine is running at that address and that no firewall blocks the port"
         ) from None
     if fingerprint_of(pem) != invitation.fingerprint:
         raise CommandError(
-            f"{invitation.address}: whoever answers there has another certificate than the engine that "
-            f"invited you, so nothing was told to him. Paste the line anew, or {advice or _reinvite_hint(invitation)}"
+            f"{invitation.address}: the server's certificate does not match the "
+            "invitation, so nothing was sent. Paste the line again, or "
+            f"{advice or _reinvite_hint(invitation)}"
         )
     return pem
 
@@ -147,14 +152,16 @@ async def _replace_one_time_key(
             if await _is_key_active(RemoteEngine(known, own)):
                 return
             raise _InvitationExpired(
-                f"this invitation was used, withdrawn or damaged, or is over: {_reinvite_hint(invitation)}"
+                "this invitation was already used, or is revoked, damaged or expired; "
+                f"{_reinvite_hint(invitation)}"
             ) from None
         except EngineUnavailable as error:
             if ANOTHER_ENGINE not in str(error):
                 raise
             raise CommandError(
-                f"this invitation is damaged, or for another engine than that at {invitation.address}: "
-                f"paste the line anew, or {_reinvite_hint(invitation)}"
+                "this invitation is damaged, or is not for the engine at "
+                f"{invitation.address}. Paste the line again, or "
+                f"{_reinvite_hint(invitation)}"
             ) from None
         if reply.accepted:
             return
@@ -163,7 +170,7 @@ async def _replace_one_time_key(
         if not waits or time.monotonic() > deadline:
             if await _is_key_active(RemoteEngine(known, own)):
                 return  # The key took effect while this request was in flight.
-            raise CommandError(f"the engine does not take your key: {reply.reason}")
+            raise CommandError(f"the engine rejected your key: {reply.reason}")
         await asyncio.sleep(POLL_INTERVAL_S)
 
 
@@ -180,7 +187,8 @@ async def _wait_until_key_active(afar: RemoteEngine, name: str) -> None:
     while not await _is_key_active(afar):
         if time.monotonic() > deadline:
             raise CommandError(
-                f"it does not count yet; try in a minute: main.py operator list --connect {shlex.quote(name)}"
+                f"your key has not taken effect yet. Check again in a minute: {COMMAND} "
+                f"access list --connect {shlex.quote(name)}"
             )
         await asyncio.sleep(POLL_INTERVAL_S)
 
@@ -200,8 +208,11 @@ def forget(name: str) -> None:
         known = None
     engines.forget(name)
     who = (
-        f"; there it counts until somebody says: main.py operator dismiss {known.person}"
+        (
+            f". The engine accepts that key until an admin runs: {COMMAND} access revoke "
+            f"{known.person}"
+        )
         if known
         else ""
     )
-    print(f"{name}: your key is removed from this machine{who}")
+    print(f"{name}: your key was deleted from this machine{who}")

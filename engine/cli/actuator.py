@@ -27,12 +27,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="door",
         type=address,
         metavar="HOST:PORT",
-        help="listen for freeze commands at this address; needs --bus (default: a socket in the data directory)",
+        help=(
+            "listen for freeze and unfreeze commands at this address; needs --bus (default: "
+            "a socket in the data directory)"
+        ),
     )
     parser.add_argument(
         "--register",
         action="store_true",
-        help="let this user's console and commands find the instance when the engine runs as another user",
+        help=(
+            "register the instance for the current OS user, so that this user's commands "
+            "find it although the engine runs as another user"
+        ),
     )
 
 
@@ -40,7 +46,9 @@ def run(args: argparse.Namespace) -> int:
     """Run the actuator until standard input closes."""
     paths = paths_of(args)
     if bool(args.bus) != (args.door is not None):
-        raise CommandError("--bus and --door belong together: name both, or none", exit_code=2)
+        raise CommandError(
+            "--bus and --freeze-at must be used together; give both or neither", exit_code=2
+        )
     registration = local_instances.register(paths, os.getpid()) if args.register else None
     try:
         return run_component(

@@ -14,6 +14,7 @@ from engine.cli.component import (
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.replace import TIMEOUT_S, replace_agent
 from engine.consensus.cluster.agent_generations import MAX_GENERATIONS
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.types import AgentId, AgentRole, AuthorId
 
@@ -36,7 +37,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="use the instance in this data directory (default for replace: the newest running instance)",
+        help=(
+            "select the Incident Commander instance by its data directory (default for "
+            "replace: the newest running instance)"
+        ),
     )
     add_distributed_arguments(parser)
     parser.add_argument(
@@ -47,14 +51,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=int,
         default=0,
         metavar="N",
-        help="run the agent's Nth replacement (default: 0, the original agent)",
+        help=(
+            "run with the key of the agent's Nth replacement, as created by admin "
+            "replace-agent (default: 0, the original key)"
+        ),
     )
-    parser.add_argument(
-        "--within",
+    add_renamed_flag(
+        parser,
+        "--timeout",
+        dest="within",
         type=float,
         default=TIMEOUT_S,
         metavar="S",
-        help=f"wait up to S seconds for a replacement to take effect (default: {TIMEOUT_S:.0f})",
+        help=f"wait up to S seconds for the new agent to take over (default: {TIMEOUT_S:.0f})",
     )
 
 
@@ -67,7 +76,9 @@ def agent_id(text: str) -> AgentId:
     role, _, number = text.rpartition("-")
     if role not in set(AgentRole) or not number.isascii() or not number.isdecimal():
         roles = ", ".join(AgentRole)
-        raise argparse.ArgumentTypeError(f"{text!r} is no agent: a role ({roles}), '-', a number")
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not an agent ID. Use ROLE-NUMBER, where ROLE is one of: {roles}"
+        )
     return AgentId(AuthorId(text))
 
 
@@ -82,7 +93,9 @@ def _replace(paths: DataPaths, agent: AgentId, within_s: float) -> int:
         return replace_agent(paths, agent, within_s)
     # The node that hosted the agent stops its process and no longer hosts it.
     run_engine_request(lambda: move_agents(paths, {agent: ENGINE_HOST}))
-    print("it is on the engine's machine now; for another one: main.py place spread")
+    print(
+        f"the agent now runs on the engine's host. To move it to a node, run: {COMMAND} node spread"
+    )
     return 0
 
 
@@ -95,7 +108,7 @@ def add_serve_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         required=True,
         metavar="DIR",
-        help="use the instance in this data directory (required)",
+        help="select the Incident Commander instance by its data directory (required)",
     )
     add_distributed_arguments(parser)
     parser.add_argument(
@@ -109,7 +122,10 @@ def add_serve_arguments(parser: argparse.ArgumentParser) -> None:
         type=int,
         default=0,
         metavar="N",
-        help="run the agent's Nth replacement (default: 0, the original agent)",
+        help=(
+            "run with the key of the agent's Nth replacement, as created by admin "
+            "replace-agent (default: 0, the original key)"
+        ),
     )
     parser.set_defaults(word=None, agent=None, within=TIMEOUT_S)
 
@@ -117,15 +133,20 @@ def add_serve_arguments(parser: argparse.ArgumentParser) -> None:
 def add_replace_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``admin replace-agent``."""
     parser.add_argument(
-        "agent", type=agent_id, metavar="ID", help="replace this agent, such as diagnosis-1"
+        "agent",
+        type=agent_id,
+        metavar="ID",
+        help="replace the agent with this ID, such as diagnosis-1",
     )
     add_optional_data_dir(parser)
-    parser.add_argument(
-        "--within",
+    add_renamed_flag(
+        parser,
+        "--timeout",
+        dest="within",
         type=float,
         default=TIMEOUT_S,
         metavar="S",
-        help=f"wait up to S seconds for the replacement to take effect (default: {TIMEOUT_S:.0f})",
+        help=f"wait up to S seconds for the new agent to take over (default: {TIMEOUT_S:.0f})",
     )
     parser.set_defaults(word="replace", id=None, generation=0, private_dir=None, bus=())
 
@@ -134,12 +155,18 @@ def run(args: argparse.Namespace) -> int:
     """Run one agent until standard input closes or, for ``replace``, replace a running agent."""
     if args.word == "replace":
         if args.agent is None:
-            raise CommandError("replace whom? name an agent, as in: diagnosis-1", exit_code=2)
+            raise CommandError(
+                "the ID of the agent to replace is missing. Example: diagnosis-1", exit_code=2
+            )
         return _replace(find_instance(args.run_dir), args.agent, args.within)
     if args.id is None or args.run_dir is None:
-        raise CommandError("name --run-dir and --id, or: agent replace ID", exit_code=2)
+        raise CommandError(
+            f"--data-dir and --id are required. To replace an agent, run: {COMMAND} admin "
+            "replace-agent ID",
+            exit_code=2,
+        )
     if not 0 <= args.generation <= MAX_GENERATIONS:
-        raise CommandError(f"--generation takes 0 to {MAX_GENERATIONS}", exit_code=2)
+        raise CommandError(f"--generation must be between 0 and {MAX_GENERATIONS}", exit_code=2)
     from engine.server.agent_process import run_agent  # Slow; most importers do not need it.
 
     part = run_agent(paths_of(args), args.id, generation=args.generation, servers=args.bus)

@@ -4,6 +4,7 @@ from pathlib import Path
 
 from engine.config.loader import read_settings
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.kubernetes.rights import without_rights
 
@@ -21,5 +22,8 @@ def print_permission_cleanup(config: Path) -> None:
         return  # Without readable settings the cluster is unknown.
     lines = [*without_rights(it for it in resources if isinstance(it, Kubernetes))]
     if lines:
-        print("if you have applied the rights of main.py connect --rights, take them back:")
+        print(
+            f"if you applied the permissions from {COMMAND} connect --print-permissions, "
+            "remove them with:"
+        )
         print(*(f"  {line}" for line in lines), sep="\n")

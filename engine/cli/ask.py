@@ -19,7 +19,9 @@ from engine.cli.incident import (
     default_data_dir,
     terminal_width,
 )
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.stream.local_instances import live_instances
 
 if TYPE_CHECKING:
@@ -43,7 +45,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "question",
         nargs="*",
         metavar="QUESTION",
-        help="ask this question, or open the evidence with an ID such as 7:41 (default: what is going on?)",
+        help=(
+            "ask this question, or show the evidence that an answer cited, by an ID such as "
+            "7:41 (default: what is going on?)"
+        ),
     )
     what = parser.add_mutually_exclusive_group()
     what.add_argument(
@@ -56,12 +61,23 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--postmortem", action="store_true", help="draft the incident's postmortem in Markdown"
     )
     how = parser.add_mutually_exclusive_group()
-    how.add_argument(
-        "--strong",
+    add_renamed_flag(
+        how,
+        "--fallback-model",
+        dest="strong",
         action="store_true",
-        help="use the fallback model directly instead of trying the cheaper model first",
+        help=(
+            "send the question straight to the more capable LLM (fallback_model in the "
+            "settings) instead of trying the cheaper one first"
+        ),
     )
-    how.add_argument("--no-model", action="store_true", help="answer immediately, without an LLM")
+    add_renamed_flag(
+        how,
+        "--no-llm",
+        dest="no_model",
+        action="store_true",
+        help="answer immediately, without an LLM",
+    )
     parser.add_argument("--json", action="store_true", help="print the answer as JSON")
     add_ledger_arguments(parser, elsewhere=True)
 
@@ -79,7 +95,9 @@ def run(args: argparse.Namespace) -> int:
     from engine.incidents.postmortem.history import ledger_at
 
     if args.json and args.postmortem:
-        raise CommandError("a draft is Markdown: leave out --json", exit_code=2)
+        raise CommandError(
+            "--postmortem writes Markdown and cannot be combined with --json", exit_code=2
+        )
     if args.line is not None:
         _explain_line(args)
         return 0
@@ -135,7 +153,7 @@ def _answer(
     more = partial(add_external_context, library.ledger, known, _progress)
     if args.postmortem:
         if known.told is None:
-            raise CommandError("no incident yet: nothing to tell")
+            raise CommandError("there are no incidents yet")
         order = build_llm_request(known, LlmTask.POSTMORTEM, services, strong=args.strong)
         written = _ask_llm(order, llm_worker_socket(folder), more)
         template = None if written is None else template_with_llm_story(written)
@@ -193,7 +211,10 @@ def _print_answer(
         _erase_lines(shown)
         _show(merge_llm_text(ours, written))
         if sys.stderr.isatty():
-            print("did it help? main.py models --helped, or --did-not-help", file=sys.stderr)
+            print(
+                f"rate this answer: {COMMAND} admin llm-usage --helped, or --did-not-help",
+                file=sys.stderr,
+            )
     elif not shown:
         _show(ours)
 
@@ -214,7 +235,7 @@ def _ask_llm(order: "LlmRequest", scribe: Path | None, more: "More") -> "LlmAnsw
     _progress("")
     if isinstance(word, LlmAnswer):
         return word
-    print(f"our own words stay: {word.why}", file=sys.stderr)
+    print(f"showing the built-in answer instead of an LLM answer: {word.why}", file=sys.stderr)
     return None
 
 

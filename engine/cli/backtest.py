@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 from engine.cli import CommandError
 from engine.cli.report import since_ms
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
 
 if TYPE_CHECKING:
@@ -54,13 +55,16 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=since_ms,
         default="30d",
         metavar="TIME",
-        help="start at this date or this long ago, such as 2026-05-01 or 36h (default: 30d)",
+        help=(
+            "analyse metrics from this date or this long ago, such as 2026-05-01 or 36h "
+            "(default: 30d)"
+        ),
     )
     parser.add_argument(
         "--until",
         type=since_ms,
         metavar="TIME",
-        help="end at this date or this long ago (default: now)",
+        help="analyse metrics up to this date or this long ago (default: now)",
     )
     parser.add_argument(
         "--out",
@@ -78,7 +82,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--token-file",
         default="",
         metavar="FILE",
-        help="read the server's bearer token from FILE, which must have mode 0600 (default: no token)",
+        help=(
+            "read the bearer token for the Prometheus server from FILE, which must have mode "
+            "0600 (default: no token)"
+        ),
     )
     parser.add_argument(
         "--tenant",
@@ -101,8 +108,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="FILE",
-        help="compare with the past pages or incidents in this CSV or JSON file, such as a PagerDuty "
-        "export; can be repeated",
+        help=(
+            "compare the detected incidents with the real alerts or incidents in this CSV or "
+            "JSON file, such as a PagerDuty export; can be repeated"
+        ),
     )
     parser.add_argument(
         "--log",
@@ -142,7 +151,7 @@ def run(args: argparse.Namespace) -> int:
         raise CommandError(str(error)) from None
     except KeyboardInterrupt:
         _clear()
-        print("broken off; the same command goes on from here", file=sys.stderr)
+        print("interrupted; run the same command to resume", file=sys.stderr)
         raise
 
 
@@ -154,12 +163,10 @@ def _check(args: argparse.Namespace, outs: Sequence[Path]) -> None:
     except ValueError:
         parts = urlsplit("")
     if parts.scheme not in ("http", "https") or not parts.hostname:
-        raise CommandError(
-            "--prometheus: write an address, as in http://localhost:9090", exit_code=2
-        )
+        raise CommandError("--prometheus must be a URL, such as http://localhost:9090", exit_code=2)
     if "@" in parts.netloc:
         raise CommandError(
-            "--prometheus: leave the password out; --token-file names a token", exit_code=2
+            "--prometheus must not contain a password. Use --token-file instead", exit_code=2
         )
     if not re.match(TENANT_PATTERN, args.tenant):
         raise CommandError(
@@ -168,25 +175,32 @@ def _check(args: argparse.Namespace, outs: Sequence[Path]) -> None:
         )
     if args.label and not args.label.isidentifier():
         raise CommandError(
-            f"--label: {args.label!r} is no label; as in --label service", exit_code=2
+            f"--label: {args.label!r} is not a valid label name. Example: --label service",
+            exit_code=2,
         )
     # Check the output paths before a run that may take an hour.
     for option, path in [*(("--out", it) for it in outs), ("--settings", _settings_path(args))]:
         folder = path.absolute().parent
         if path.is_dir() or not folder.is_dir():
-            raise CommandError(f"{path}: name a file in a folder that is there", exit_code=2)
+            raise CommandError(
+                f"{path}: the path must be a file in an existing directory", exit_code=2
+            )
         if not os.access(folder, os.W_OK):
             raise CommandError(
-                f"{path}: you may not write into {folder}; {option} names another file", exit_code=2
+                f"{path}: the directory {folder} is not writable. Choose another file "
+                f"with {option}",
+                exit_code=2,
             )
     for path in outs:
         if path.suffix.lower() not in FORMATS:
             raise CommandError(
-                f"--out {path}: its name has to end with {', '.join(FORMATS)}", exit_code=2
+                f"--out {path}: the file name must end with one of {', '.join(FORMATS)}",
+                exit_code=2,
             )
     if args.settings and args.settings.exists():
         raise CommandError(
-            f"--settings {args.settings}: it exists already; name a new file", exit_code=2
+            f"--settings {args.settings}: the file already exists. Choose a new file name",
+            exit_code=2,
         )
 
 
@@ -211,7 +225,8 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
     since_s = args.since // 1_000
     if since_s > until_s - MIN_SPAN_S:
         raise CommandError(
-            "--since: at least half an hour has to lie behind it, as in --since 30d", exit_code=2
+            "--since: the period must be at least 30 minutes long. Example: --since 30d",
+            exit_code=2,
         )
     # Read these first, so that an invalid file is reported before minutes of querying.
     brought = BacktestInputs(args.releases, args.pages)
@@ -225,16 +240,17 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
         span = kept.begin(args.label, TimeChunk(since_s, until_s))
     except OSError as error:
         raise CommandError(
-            f"{cache}: answers cannot be kept there: {error.strerror}; XDG_CACHE_HOME=/tmp/… names another folder"
+            f"cannot write the query cache in {cache}: {error.strerror}. Set "
+            "XDG_CACHE_HOME to a writable directory"
         ) from None
     past = asyncio.run(
-        download_history(server, span, args.label, kept, _BacktestProgress("answers"))
+        download_history(server, span, args.label, kept, _BacktestProgress("queries"))
     )
     names = ServiceNames(past.services)
     changes, pages = brought.read(names)
     nearby = read_local_history(args.log, args.also, names, *past.span)
     alerts, older, starts = _alerts_and_starts(past, kept, names)
-    notes = [*brought.notes, *([f"{older} alerts, the oldest, were left out."] if older else [])]
+    notes = [*brought.notes, *([f"The {older} oldest alerts were skipped."] if older else [])]
     reached = [
         *_source_coverage("alerts (ALERTS)", (it.from_s for it in alerts)),
         *(_source_coverage("releases", (it.at_s for it in changes)) if args.releases else ()),
@@ -295,7 +311,7 @@ def _analyze_all(
     from engine.incidents.backtest.analysis import merge_recurrences
     from engine.incidents.backtest.log_counts import lines_between
 
-    stretches, progress = past.plan.stretches, _BacktestProgress("stretches judged")
+    stretches, progress = past.plan.stretches, _BacktestProgress("periods analysed")
     total, found = len(stretches), list["BacktestIncident"]()
     jobs = (
         _BacktestJob(
@@ -381,10 +397,11 @@ def _basis(
     plan, left_out = past.plan, list[str]()
     if plan.left_out:
         left_out.append(
-            f"{plan.left_out} further metrics were not asked for: those that tell less of trouble."
+            f"{plan.left_out} more metrics were not queried, because they are less likely "
+            "to show a failure."
         )
     if past.unanswered:
-        left_out.append(f"The server could not tell all of {', '.join(past.unanswered)}.")
+        left_out.append(f"The server returned incomplete data for {', '.join(past.unanswered)}.")
     return BacktestDataBasis(
         url,
         past.span.from_s,
@@ -471,17 +488,21 @@ def _write_settings(path: Path, text: str, services: Sequence[str]) -> None:
 
     if not services:
         print(
-            "no service could be told apart, so there are no settings to recommend; --label names the label that does",
+            "no services were identified, so no settings were written. Use --label to "
+            "name the label that identifies a service",
             file=sys.stderr,
         )
         return
     if path.exists():
-        print(f"{path} stays as it is; --settings names another file", file=sys.stderr)
+        print(
+            f"{path} already exists and was not changed. Choose another file with --settings",
+            file=sys.stderr,
+        )
         return
     validate_settings_text(text, path)
     replace_file(path, text)
     print(
-        f"wrote {path}; this watches these services from now on: main.py connect {path}",
+        f"wrote {path}. To start monitoring these services, run: {COMMAND} connect {path}",
         file=sys.stderr,
     )
 
@@ -493,7 +514,7 @@ class _BacktestProgress:
         self._what, self._told = what, 0
 
     def __call__(self, done: int, total: int, left_s: float) -> None:
-        text = f"{done} of {total} {self._what}, about {left_s:.0f} s to go"
+        text = f"{done} of {total} {self._what}, about {left_s:.0f} s left"
         if sys.stderr.isatty():
             print(f"\r\033[K{text}", end="", file=sys.stderr, flush=True)
         elif 10 * done // total > self._told:

@@ -68,7 +68,7 @@ def _tags(repository: Path) -> list[tuple[float, str, str]]:
     except Malformed as error:
         raise CommandError(f"--releases {repository}: {error}", exit_code=2) from None
     if not tags:
-        raise CommandError(f"--releases {repository}: it has no tags", exit_code=2)
+        raise CommandError(f"--releases {repository}: the repository has no tags", exit_code=2)
     return tags
 
 
@@ -78,10 +78,12 @@ def _text(path: Path) -> str:
 
     try:
         return text_of(
-            read_bounded_bytes(path, MAX_TABLE_BYTES, "leave out what is older than you ask for")
+            read_bounded_bytes(
+                path, MAX_TABLE_BYTES, "remove the rows from before the backtest period"
+            )
         )
     except OSError as error:
-        raise CommandError(f"{path}: cannot be read: {error.strerror}", exit_code=2) from None
+        raise CommandError(f"cannot read {path}: {error.strerror}", exit_code=2) from None
 
 
 class LocalHistory(NamedTuple):
@@ -117,7 +119,7 @@ def read_local_history(
         list["SourceCoverage"](),
     )
     for path, service in [(_path(it), _service_of_log(it, names)) for it in logs]:
-        print(f"reading {path} and its predecessors", file=sys.stderr, flush=True)
+        print(f"reading {path} and its rotated copies", file=sys.stderr, flush=True)
         reached.append(read_log(path, service, from_s, tally))
     for kind in dict.fromkeys(kinds):
         if kind == "journald":
@@ -127,7 +129,7 @@ def read_local_history(
         starts += events.starts
         for record in events.troubles:
             tally.add(record)
-        reached.append(SourceCoverage(f"events of {kind.capitalize()}", events.first_s, note))
+        reached.append(SourceCoverage(f"{kind.capitalize()} events", events.first_s, note))
     return LocalHistory(tally.lines(), starts, reached)
 
 
@@ -148,7 +150,8 @@ def _service_of_log(said: str, names: "ServiceNames") -> str:
     service = next(filter(None, map(names.match, parts)), None)
     if service is None:
         raise CommandError(
-            f"--log {said}: say whose it is, as in --log SERVICE={path}; the services are {names}",
+            f"--log {said}: cannot determine which service writes this log. Use --log "
+            f"SERVICE={path} with one of these services: {names}",
             exit_code=2,
         )
     return service

@@ -9,6 +9,7 @@ from engine.cli import CommandError
 from engine.cli.component import add_optional_data_dir, find_instance
 from engine.cli.transfer import TransferProgress
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.server.data_dir.backup import back_up
 from engine.server.data_dir.disk_space import format_bytes
 
@@ -29,7 +30,7 @@ def run(args: argparse.Namespace) -> int:
     """Write the backup and print a summary of its contents."""
     paths = find_instance(args.run_dir)
     if not paths.genesis.is_file():
-        raise CommandError(f"{paths.root}: there is no run here; name its folder with --run-dir")
+        raise CommandError(f"{paths.root} is not a data directory. Select one with --data-dir")
     try:
         with TransferProgress("saved") as told:
             heading = back_up(paths, args.file, time.time_ns() // 1_000_000, told)
@@ -37,6 +38,9 @@ def run(args: argparse.Namespace) -> int:
         raise CommandError(str(error)) from None
     packed = format_bytes(args.file.stat().st_size)
     print(f"{args.file}: {heading.name}, {heading.agents} agents, {heading.files} files, {packed}")
-    print("it holds private keys: whoever reads it can speak for your agents and for you")
-    print(f"bring it back: main.py restore {shlex.quote(str(args.file))} NEW_FOLDER")
+    print(
+        "the backup contains private keys: anyone who can read it can impersonate the agents "
+        "and you"
+    )
+    print(f"to restore it, run: {COMMAND} admin restore {shlex.quote(str(args.file))} NEW_DIR")
     return 0

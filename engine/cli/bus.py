@@ -20,30 +20,39 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         required=True,
         metavar="DIR",
-        help="keep the bus servers' secrets in this directory, which only they may read (required)",
+        help=(
+            "keep the message bus secrets in this directory, which only the bus servers may "
+            "read (required)"
+        ),
     )
     parser.add_argument(
-        "--name", type=_name, required=True, help="set this server's name, such as bus-1 (required)"
+        "--name",
+        type=_name,
+        required=True,
+        help="set the name of this message bus server, such as bus-1 (required)",
     )
     parser.add_argument(
         "--cluster",
         type=_name,
         required=True,
-        help="set the cluster name, which is the same on all bus servers (required)",
+        help=(
+            "set the name of the NATS cluster, which must be the same on all message bus "
+            "servers (required)"
+        ),
     )
     parser.add_argument(
         "--listen",
         type=address,
         required=True,
         metavar="HOST:PORT",
-        help="listen for clients at this address (required)",
+        help="listen for message bus clients, such as the agents, at this address (required)",
     )
     parser.add_argument(
         "--routes",
         type=address,
         required=True,
         metavar="HOST:PORT",
-        help="listen for other bus servers at this address (required)",
+        help="listen for the other message bus servers at this address (required)",
     )
     parser.add_argument(
         "--peer",
@@ -51,7 +60,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="HOST:PORT",
-        help="connect to another server's --routes address; can be repeated, and may include this server",
+        help=(
+            "connect to another message bus server at its --routes address; can be repeated, "
+            "and may include this server"
+        ),
     )
 
 
@@ -66,7 +78,7 @@ def run(args: argparse.Namespace) -> int:
     """Wait for the swarm's initial setup to finish, then run the message bus server."""
     for folder in (args.run_dir, args.private_dir):
         if not folder.is_dir():
-            raise CommandError(f"{folder}: no such folder", exit_code=2)
+            raise CommandError(f"{folder}: no such directory", exit_code=2)
     paths = DataPaths(args.run_dir, args.private_dir)
     place = BusServerAddresses(args.name, args.listen, args.routes, tuple(args.peer), args.cluster)
     ready: list[tuple[str, ...]] = []

@@ -6,6 +6,7 @@ from engine.cli import CommandError
 from engine.cli.engine_selection import add_engine_arguments
 from engine.cli.operator_client import OperatorClient, run_engine_request
 from engine.cli.submit import fetch_config_status, require_role
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.types import AuthorId, OperatorRole
 from engine.server.nodes.bus_servers import BusServers
@@ -17,10 +18,17 @@ __all__ = ["add_bus_arguments", "allow_bus_server", "describe_bus_server", "run_
 def add_bus_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``node bus``."""
     parser.add_argument(
-        "name", nargs="?", help="allow this node to run a bus server (default: list the servers)"
+        "name",
+        nargs="?",
+        help=(
+            "allow the node with this name to run a message bus server (default: list the "
+            "bus servers)"
+        ),
     )
     parser.add_argument(
-        "--deny", action="store_true", help="withdraw the node's permission to run a bus server"
+        "--deny",
+        action="store_true",
+        help="withdraw the node's permission to run a message bus server",
     )
     add_engine_arguments(parser)
 
@@ -32,9 +40,9 @@ def run_bus(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> None:
         CommandError: There is no such node, or the engine is on another host.
     """
     if not isinstance(where, DataPaths):
-        raise CommandError("place bus works on the engine's own host", exit_code=2)
+        raise CommandError("node bus works only on the engine's host", exit_code=2)
     if args.name is None and args.deny:
-        raise CommandError("--deny needs a node: main.py place bus NAME --deny", exit_code=2)
+        raise CommandError(f"--deny needs a node name: {COMMAND} node bus NAME --deny", exit_code=2)
     if args.name is None:
         run_engine_request(lambda: _list(where))
     else:
@@ -52,10 +60,14 @@ def describe_bus_server(paths: DataPaths, node: str) -> str:
     parts = [f"bus server at {active.callers}"] if active is not None else []
     if requested is not None:
         parts.append(
-            f"asks to run a bus server at {requested.callers} (allow it: main.py place bus {node})"
+            f"waiting for permission to run a bus server at {requested.callers} (to allow "
+            f"it: {COMMAND} node bus {node})"
         )
     if not parts and servers.is_allowed(node):
-        return "may run a bus server (on that node: main.py join --bus HOST:PORT)"
+        return (
+            f"may run a bus server (to start it, run on that node: {COMMAND} node join --bus "
+            "HOST:PORT)"
+        )
     return "; ".join(parts)
 
 
@@ -69,7 +81,7 @@ async def deny_bus_server(paths: DataPaths, node: AuthorId) -> None:
     """Stop using the bus server on ``node`` and revoke its permission."""
     await _key_of(paths, node)
     BusServers(paths).forget(node)
-    print(f"{node} is not a bus server; check the redundancy with main.py doctor", flush=True)
+    print(f"{node} is not a bus server. Check the redundancy with {COMMAND} doctor", flush=True)
 
 
 async def _key_of(paths: DataPaths, node: AuthorId) -> bytes:
@@ -79,7 +91,8 @@ async def _key_of(paths: DataPaths, node: AuthorId) -> bytes:
     if node not in standing.node_keys:
         known = ", ".join(sorted(standing.node_keys)) or "none"
         raise CommandError(
-            f"{node!r} is not a node that can run a bus server; these are: {known}", exit_code=2
+            f"{node!r} is not a node that can run a bus server. Eligible nodes: {known}",
+            exit_code=2,
         )
     return standing.node_keys[node]
 

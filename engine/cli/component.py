@@ -14,6 +14,7 @@ from engine.cli import CommandError
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.bootstrap import agent_roster
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.signing import KeyFileError
 from engine.stream import local_instances
@@ -49,7 +50,7 @@ def add_required_data_dir(parser: argparse.ArgumentParser) -> None:
         type=Path,
         required=True,
         metavar="DIR",
-        help="use the instance in this data directory (required)",
+        help="select the Incident Commander instance by its data directory (required)",
     )
 
 
@@ -61,7 +62,10 @@ def add_optional_data_dir(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="use the instance in this data directory (default: the newest running instance)",
+        help=(
+            "select the Incident Commander instance by its data directory (default: the "
+            "newest running instance)"
+        ),
     )
 
 
@@ -71,7 +75,10 @@ def add_private_dir(parser: argparse.ArgumentParser, whose: str) -> None:
         "--private-dir",
         type=Path,
         metavar="DIR",
-        help=f"keep the private files of {whose} here; use this if other machines share the data directory",
+        help=(
+            f"keep the keys and other private files of {whose} in this directory; use it if "
+            "other machines share the data directory"
+        ),
     )
 
 
@@ -83,7 +90,10 @@ def add_distributed_arguments(parser: argparse.ArgumentParser) -> None:
         type=bus_servers,
         default=os.environ.get(BUS, ""),
         metavar="URL,...",
-        help=f"connect to these external bus servers (default: ${BUS}, else the engine's own bus)",
+        help=(
+            f"connect to these external NATS message bus servers (default: ${BUS}, else the "
+            "built-in server)"
+        ),
     )
 
 
@@ -97,7 +107,8 @@ def bus_servers(text: str) -> tuple[str, ...]:
     for server in servers:
         if not _SERVER.fullmatch(server):
             raise argparse.ArgumentTypeError(
-                f"{server.rpartition('@')[2]!r} is no server of a bus; it looks like nats://host:4222"
+                f"{server.rpartition('@')[2]!r} is not a bus server URL. Use the form "
+                "nats://host:4222"
             )
     return servers
 
@@ -110,7 +121,9 @@ def address(text: str) -> tuple[str, int]:
     """
     host, _, port = text.rpartition(":")
     if not host or not port.isdigit() or int(port) >= 1 << 16:
-        raise argparse.ArgumentTypeError(f"{text!r} is no address; it looks like 127.0.0.1:8080")
+        raise argparse.ArgumentTypeError(
+            f"{text!r} is not an address. Use HOST:PORT, such as 127.0.0.1:8080"
+        )
     return host.strip("[]"), int(port)
 
 
@@ -134,7 +147,9 @@ def paths_of(args: argparse.Namespace) -> DataPaths:
     """
     root: Path = args.run_dir
     if not root.is_dir():
-        raise CommandError(f"{root}: no such folder; `main.py up` makes one", exit_code=2)
+        raise CommandError(
+            f"{root}: no such directory. `{COMMAND} demo` creates a data directory", exit_code=2
+        )
     return DataPaths(root, private_dir_of(args))
 
 
@@ -149,10 +164,11 @@ def private_dir_of(args: argparse.Namespace) -> Path | None:
     private: Path | None = args.private_dir
     if bool(args.bus) != (private is not None):
         raise CommandError(
-            f"--bus (or ${BUS}) and --private-dir belong together: name both, or none", exit_code=2
+            f"--bus (or ${BUS}) and --private-dir must be used together; give both or neither",
+            exit_code=2,
         )
     if private is not None and not private.is_dir():
-        raise CommandError(f"{private}: no such folder; make it, mode 0700", exit_code=2)
+        raise CommandError(f"{private}: no such directory. Create it with mode 0700", exit_code=2)
     return private
 
 
@@ -167,7 +183,8 @@ def find_instance(run_dir: Path | None) -> DataPaths:
     live = local_instances.live_instances()
     if not live:
         raise CommandError(
-            f"no live run found; name one with --run-dir, or start {local_instances.START_HINT}"
+            "no running instance found. Select one with --data-dir, or start "
+            f"{local_instances.START_HINT}"
         )
     return live[0].paths
 

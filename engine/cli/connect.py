@@ -16,6 +16,7 @@ from engine.cli.edited_settings import validate_settings_text, write_settings_te
 from engine.cli.prompts import TerminalPrompter
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.toml_files import toml_text
 from engine.remediation.orchestrators.registry import ORCHESTRATORS
 
@@ -66,7 +67,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--install",
         dest="keep",
         action="store_true",
-        help="install as a service that keeps running after logout and reboot; undo with admin uninstall",
+        help=(
+            "install Incident Commander as a service that keeps running after logout and "
+            "reboot; undo with admin uninstall"
+        ),
     )
     parser.add_argument(
         "--image",
@@ -78,7 +82,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--print-permissions",
         dest="rights",
         action="store_true",
-        help="print the minimum permissions that monitoring needs here, and exit",
+        help=(
+            "print the minimum permissions needed to monitor and fix the discovered "
+            "services, and exit"
+        ),
     )
     add_discovery_arguments(parser)
 
@@ -139,7 +146,7 @@ def run(args: argparse.Namespace) -> int:
 
     # With --rights, standard output is usually redirected to a file.
     progress = sys.stderr if args.rights else sys.stdout
-    print("looking around; nothing is changed", file=progress, flush=True)
+    print("discovering services (read-only)", file=progress, flush=True)
     questions = TerminalPrompter(take_defaults=args.yes)
     where = asyncio.run(discovery_scope(args, questions))
 
@@ -151,8 +158,8 @@ def run(args: argparse.Namespace) -> int:
     is_known = args.file.exists() and not (args.rights or args.keep)
     if not found.services and not is_known:
         raise CommandError(
-            "no service was found here; run it where your services run, or write the file yourself: "
-            "docs/how-to/operations.md"
+            "no services were found on this machine. Run this command where your "
+            "services run, or write the settings file by hand (docs/how-to/operations.md)"
         )
     if args.rights:
         from engine.config.discovery.permissions import permissions_text
@@ -170,7 +177,8 @@ def run(args: argparse.Namespace) -> int:
         _print_lines("", *table_lines(found.services, found.metrics), "")
     else:
         _print_lines(
-            f"no service was found here: {args.file} says what is watched, and nothing can be restarted"
+            f"no services were found on this machine. The services in {args.file} will be "
+            "monitored, but cannot be restarted"
         )
     promise, has_calls = _configured_probe(args.file, found)
     silent = () if has_calls else found.services
@@ -192,7 +200,7 @@ def run(args: argparse.Namespace) -> int:
 
         return install_engine(args.file, found.services, where.context, args.image, questions)
     if args.no_start:
-        _print_lines(f"watch with: main.py engine --config {args.file}")
+        _print_lines(f"to start monitoring, run: {COMMAND} serve engine --config {args.file}")
         return 0
     from engine.cli.launch import launch_engine
 
@@ -214,7 +222,8 @@ async def discovery_scope(
 
     if args.prometheus and "@" in args.prometheus:
         raise CommandError(
-            "--prometheus: leave the password out; the file may name a token_file afterwards",
+            "--prometheus must not contain a password. Set token_file in the settings "
+            "file afterwards",
             exit_code=2,
         )
     tools = tuple(args.only or TOOLS)
@@ -222,14 +231,16 @@ async def discovery_scope(
     docker = await docker_host() if "docker" in tools else ""
     remote = {}
     if context is not None and not (is_local_host(context.server) or args.context):
-        places = ", ".join(args.namespace) or "all that you may read"
+        places = ", ".join(args.namespace) or "all that you can read"
         remote["kubernetes"] = f"the cluster {context.account} (namespaces: {places})"
     if docker:
         remote["docker"] = f"Docker on {docker}"
     if remote and not args.remote:
-        question = f"Look at {' and '.join(remote.values())} too? It is read, not changed."
+        question = (
+            f"Also discover services in {' and '.join(remote.values())}? Discovery is read-only."
+        )
         if not questions.agreed(question, default=False):
-            _print_lines(f"○ left out: {', '.join(remote)} (--remote looks there too)")
+            _print_lines(f"○ skipped: {', '.join(remote)} (use --remote to include remote hosts)")
             tools = tuple(it for it in tools if it not in remote)
     return DiscoveryOptions(
         tools=tools,
@@ -248,7 +259,11 @@ def _write(args: argparse.Namespace, found: "ScanResult", questions: TerminalPro
     from engine.config.discovery.processes import taken_ports
     from engine.config.discovery.settings_text import free_ports, new_settings_text
 
-    mode = args.may or questions.choice("What may it do alone?", MODES, "observe")
+    mode = args.may or questions.choice(
+        "Mode for fixes (observe only reports them, ask needs approval, auto runs them)?",
+        MODES,
+        "observe",
+    )
     port = free_ports(taken_ports(), PORTS)
     text = new_settings_text(
         *(_fleet_name(found.services), mode, port, found.services, found.calls, found.metrics),
@@ -261,7 +276,7 @@ def _write(args: argparse.Namespace, found: "ScanResult", questions: TerminalPro
         raise CommandError("nothing was written")
     write_settings_text(args.file, text)
     _print_lines(
-        f"traces, metrics and alerts of yours may come in on port {port}: docs/how-to/operations.md"
+        f"you can send traces, metrics and alerts to port {port} (docs/how-to/operations.md)"
     )
 
 
@@ -338,17 +353,19 @@ def add_to_settings(
     try:
         settings, manifest, _ = read_settings(args.file)
     except Malformed as error:
-        raise CommandError(f"{error}; or name another file to write", exit_code=2) from None
+        raise CommandError(f"{error}; or choose another settings file", exit_code=2) from None
     new, gone = new_and_missing_services(found.services, settings.resources, manifest)
     if args.may:
         _set_mode(args.file, args.may)
     if gone and found.services:
-        _print_lines(f"{args.file} has what was not found now: {', '.join(gone)}")
+        _print_lines(f"in {args.file} but not found now: {', '.join(gone)}")
     known = {it.name for it in new} | {it.name for it in manifest.service}
     more: dict[str, str] = {}
     if new and settings.fleet:
         names = ", ".join(it.name for it in new)
-        _print_lines(f"new: {names}; {settings.fleet} holds your fleet: add them there")
+        _print_lines(
+            f"new services: {names}. Add them to {settings.fleet}, which defines your fleet"
+        )
     elif new:
         calls = [it for it in found.calls if it.callee in known]
         old_names = read_aliased_toml(args.file, "settings").old_names
@@ -359,13 +376,19 @@ def add_to_settings(
     if settings.promise is None and found.promise is not None:
         more["[probe]"] = probe_table_text(found.promise, known)
     if not more:
-        _print_lines(*([f"{args.file} has all of them"] if found.services and not new else []))
+        _print_lines(
+            *(
+                [f"{args.file} already lists all of these services"]
+                if found.services and not new
+                else []
+            )
+        )
     elif questions.agreed(f"New: {', '.join(more)}. Add to {args.file}?", default=args.yes):
         whole = "\n\n".join([toml_text(args.file).rstrip(), *more.values()])
         validate_settings_text(whole, args.file)
         write_settings_text(args.file, whole)
     else:
-        _print_lines(f"{args.file} stays as it is; --yes adds them")
+        _print_lines(f"{args.file} was not changed. Use --yes to add the new entries")
 
 
 def _set_mode(file: Path, mode: str) -> None:
@@ -379,7 +402,9 @@ def _set_mode(file: Path, mode: str) -> None:
     before = toml_text(file)
     text = with_mode(before, mode)
     if text is None:
-        raise CommandError(f"--may: {file} has no [automation]; write {mode} where its policy is")
+        raise CommandError(
+            f"--mode: {file} has no [automation] section. Set {mode} in its policy file instead"
+        )
     if text != before:
         validate_settings_text(text, file)
         write_settings_text(file, text)

@@ -15,7 +15,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         default=Path(FILE),
         metavar="FILE",
-        help=f"uninstall the instance that uses this settings file (default: {FILE})",
+        help=(
+            "uninstall the Incident Commander instance that uses this settings file "
+            f"(default: {FILE})"
+        ),
     )
 
 

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from engine.cli import CommandError
 from engine.cli.finding import DoctorFinding, DoctorStatus
+from engine.core.installation import COMMAND
 from engine.server.data_dir.contents import MIB, FileKindUsage, usage_by_file, usage_by_kind
 from engine.server.data_dir.disk_space import DiskCapacity, describe_low_disk, format_bytes
 from engine.server.data_dir.snapshot import files_below
@@ -21,17 +22,17 @@ def examine_disk(root: Path) -> Iterator[DoctorFinding]:
         CommandError: The directory does not exist.
     """
     if not root.is_dir():
-        raise CommandError(f"{root}: no such folder", exit_code=2)
+        raise CommandError(f"{root}: no such directory", exit_code=2)
     found = usage_by_file(files_below(root))
     usage = shutil.disk_usage(root)
     trouble = describe_low_disk(DiskCapacity(usage.free, usage.total), str(root))
     free = f"{format_bytes(usage.free)} of {format_bytes(usage.total)} free"
     if trouble:
         yield DoctorFinding(
-            "run's disk", DoctorStatus.MISSING, f"{free}: {trouble}", _disk_usage_hint(root)
+            "disk", DoctorStatus.MISSING, f"{free}: {trouble}", _disk_usage_hint(root)
         )
     else:
-        yield DoctorFinding("run's disk", DoctorStatus.OK, free)
+        yield DoctorFinding("disk", DoctorStatus.OK, free)
     small: list[FileKindUsage] = []
     for share in usage_by_kind(found):
         if share.size < SMALL_FILE_BYTES and share.kind is not None and not share.is_over:
@@ -40,25 +41,25 @@ def examine_disk(root: Path) -> Iterator[DoctorFinding]:
             yield _usage_finding(share, root)
     count, size = sum(it.files for it in small), sum(it.size for it in small)
     yield DoctorFinding(
-        format_bytes(size), DoctorStatus.OK, f"in {count} small files, each within its bound"
+        format_bytes(size), DoctorStatus.OK, f"in {count} small files, each within its size limit"
     )
 
 
 def _usage_finding(share: FileKindUsage, root: Path) -> DoctorFinding:
     kind, many = share.kind, f" × {share.files}" if share.files > 1 else ""
     if kind is None:
-        why = f"{share.name}: no part of a run makes this"
+        why = f"{share.name}: Incident Commander does not create this file"
         return DoctorFinding(
-            format_bytes(share.size), DoctorStatus.OPTIONAL, why, f"look at it: {root / share.name}"
+            format_bytes(share.size), DoctorStatus.OPTIONAL, why, f"inspect {root / share.name}"
         )
     if kind.limit is None:
         return DoctorFinding(
             format_bytes(share.size),
             DoctorStatus.OK,
-            f"{share.name}{many}: {kind.holds}, grows with the log",
+            f"{share.name}{many}: {kind.holds}, grows with the ledger",
         )
     most = format_bytes(kind.limit * share.files)
-    detail = f"{share.name}{many}: {kind.holds}, {most} at most ({kind.bounded_by})"
+    detail = f"{share.name}{many}: {kind.holds}, at most {most} ({kind.bounded_by})"
     if share.is_over:
         return DoctorFinding(
             format_bytes(share.size), DoctorStatus.MISSING, detail, _restart_hint(root)
@@ -67,7 +68,7 @@ def _usage_finding(share: FileKindUsage, root: Path) -> DoctorFinding:
 
 
 def _restart_hint(root: Path) -> str:
-    return f"start its engine, which cuts it off: main.py engine --run-dir {root}"
+    return f"start the engine, which truncates the file: {COMMAND} serve engine --data-dir {root}"
 
 
 def _disk_usage_hint(root: Path) -> str:
@@ -75,4 +76,7 @@ def _disk_usage_hint(root: Path) -> str:
     mount = root.resolve()
     while not mount.is_mount():
         mount = mount.parent
-    return f"make room there; what is largest says: du -xh {mount} | sort -h | tail -20"
+    return (
+        f"free some disk space; to list the largest directories: du -xh {mount} | sort -h | "
+        "tail -20"
+    )

@@ -10,6 +10,7 @@ from engine.cli.engine_state import read_state
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.cli.node_report import node_findings, paging_finding
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import is_locked
 from engine.core.process.supervisor import read_states
@@ -47,14 +48,14 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     """
     state, why = asyncio.run(read_state(EngineLocator(root)))
     if state is None:
-        mend = f"main.py engine --run-dir {root}"
-        yield DoctorFinding("engine", DoctorStatus.MISSING, f"{root}: {why or 'no answer'}", mend)
+        mend = f"{COMMAND} serve engine --data-dir {root}"
+        yield DoctorFinding("engine", DoctorStatus.MISSING, f"{root}: {why or 'no response'}", mend)
         return
     now_ms = time.time_ns() // 1_000_000
     yield from (_source(row, now_ms) for row in state.sources.values())
     yield from (_unparsed_lines(row) for row in state.sources.values() if row.unread)
     for row in state.questions.values():
-        yield DoctorFinding("name", DoctorStatus.WARN, row.text, row.order)
+        yield DoctorFinding("unknown service", DoctorStatus.WARN, row.text, row.order)
     yield from (_service(row) for row in state.services.values())
     yield from outage_findings(state, now_ms)
     paths = DataPaths(root)
@@ -76,14 +77,14 @@ def outage_findings(state: ScreenState, now_ms: int) -> Iterator[DoctorFinding]:
         if link.caller == USERS and link.health in (Health.BROKEN, Health.WARN):
             since = f", first seen {_ago(now_ms - link.since_ms)}" if link.since_ms else ""
             detail = f"requests to {link.callee} are {link.note}{since}"
-            yield DoctorFinding("probe", DoctorStatus.WARN, detail, "main.py console")
+            yield DoctorFinding("probe", DoctorStatus.WARN, detail, f"{COMMAND} console")
     shown = [state.incident] if state.incident is not None else []
     for incident in {it.key: it for it in (*shown, *state.beside.values())}.values():
         if not incident.closed_ms:
             detail = (
                 f"{incident.title}: {incident.status}, opened {_ago(now_ms - incident.opened_ms)}"
             )
-            yield DoctorFinding("incident", DoctorStatus.WARN, detail, "main.py incident list")
+            yield DoctorFinding("incident", DoctorStatus.WARN, detail, f"{COMMAND} incident list")
 
 
 def _paging(state: ScreenState, paths: DataPaths) -> Iterator[DoctorFinding]:
@@ -99,11 +100,11 @@ def _paging(state: ScreenState, paths: DataPaths) -> Iterator[DoctorFinding]:
 
 
 def _source(row: SourceRow, now_ms: int) -> DoctorFinding:
-    spoke = f"{_ago(now_ms - row.spoke_ms)}, {row.taken:,} taken" if row.spoke_ms else "never"
-    left_out = f", {row.left_out:,} left out" if row.left_out else ""
+    spoke = f"{_ago(now_ms - row.spoke_ms)}, {row.taken:,} received" if row.spoke_ms else "never"
+    left_out = f", {row.left_out:,} dropped" if row.left_out else ""
     why = f": {row.why}" if row.why else ""
     mend = (
-        "main.py fleet alias SERVICE NAME, where it is one of them"
+        f"if the name belongs to one of your services: {COMMAND} fleet alias SERVICE NAME"
         if UNKNOWN_SERVICE_MESSAGE in row.why
         else ""
     )
@@ -127,21 +128,28 @@ def _ago(ms: int) -> str:
 
 
 def _service(row: ServiceRow) -> DoctorFinding:
-    hand = f"restarted by {row.mended_by}" if row.mended_by else "watched only: nothing restarts it"
+    hand = (
+        f"restarted by {row.mended_by}"
+        if row.mended_by
+        else "monitored only: no restart is configured"
+    )
     if row.seen_by:
-        at = f" at {row.place}" if row.place else ""
-        detail = f"{row.name:<28} seen{at} by {row.seen_by}; {hand}"
+        at = f" on {row.place}" if row.place else ""
+        detail = f"{row.name:<28} monitored{at} through {row.seen_by}; {hand}"
         return DoctorFinding("service", DoctorStatus.OK, detail)
     if row.place:
-        detail = f"{row.name:<28} {row.place} is not heard: a fault there would not be seen"
+        detail = (
+            f"{row.name:<28} no data from node {row.place}: a fault there would not be detected"
+        )
         return DoctorFinding(
-            "service", DoctorStatus.MISSING, detail, f"on {row.place}: main.py join"
+            "service", DoctorStatus.MISSING, detail, f"on {row.place}: {COMMAND} node join"
         )
     return DoctorFinding(
         "service",
         DoctorStatus.MISSING,
-        f"{row.name:<28} nothing tells of it now: a fault would not be seen",
-        f'in the settings: [health] {row.name} = "http://…", [resources.{row.name}], or send its traces',
+        f"{row.name:<28} no current telemetry: a fault would not be detected",
+        f'add [health] {row.name} = "http://…" or [resources.{row.name}] to the '
+        "settings, or send the service's traces",
     )
 
 
@@ -150,15 +158,17 @@ def _swarm(state: ScreenState) -> Iterator[DoctorFinding]:
     if swarm is None:
         return
     well = sum(agent.health is Health.OK for agent in state.agents.values())
-    detail = f"{well} of {swarm.n} agents are well, {swarm.quorum} are needed"
+    detail = f"{well} of {swarm.n} agents are healthy; {swarm.quorum} are required"
     if swarm.ready:
         yield DoctorFinding("quorum", DoctorStatus.OK, detail)
     else:
         yield DoctorFinding(
-            "quorum", DoctorStatus.MISSING, detail, "main.py console shows which are not"
+            "quorum", DoctorStatus.MISSING, detail, f"{COMMAND} console shows the unhealthy agents"
         )
     if swarm.frozen:
-        yield DoctorFinding("automation", DoctorStatus.MISSING, "is frozen", "main.py thaw")
+        yield DoctorFinding(
+            "automation", DoctorStatus.MISSING, "frozen: no fixes run", f"{COMMAND} unfreeze"
+        )
 
 
 def _single_points_of_failure(state: ScreenState, paths: DataPaths) -> Iterator[DoctorFinding]:
@@ -173,35 +183,42 @@ def _single_points_of_failure(state: ScreenState, paths: DataPaths) -> Iterator[
     stands = {AgentId(AuthorId(it.id)): it.place for it in well}
     buses = [ENGINE_HOST, *(it for it in sorted(places) if it and server_at(paths, it) is not None)]
     named = [
-        it or "the engine's machine" for it in single_points_of_failure(stands, swarm.quorum, buses)
+        it or "the engine's host" for it in single_points_of_failure(stands, swarm.quorum, buses)
     ]
     if not named:
-        yield DoctorFinding("loss", DoctorStatus.OK, "decisions go on without any one machine")
+        yield DoctorFinding(
+            "redundancy", DoctorStatus.OK, "the agents keep a quorum if any one machine fails"
+        )
         return
     mend = (
-        "main.py place spread"
+        f"{COMMAND} node spread"
         if len(places) >= swarm.n
-        else f"join {swarm.n - len(places)} more machines, then: main.py place spread"
+        else f"add {swarm.n - len(places)} more nodes, then run: {COMMAND} node spread"
     )
     if len(buses) < REDUNDANT_BUS_SERVERS:
-        mend += "; join --bus HOST:PORT on two machines gives the bus three servers"
+        mend += "; for three bus servers, run node join --bus HOST:PORT on two nodes"
     yield DoctorFinding(
-        "loss", DoctorStatus.WARN, f"of {', '.join(named)} stops all decisions", mend
+        "redundancy",
+        DoctorStatus.WARN,
+        f"single points of failure for all decisions: {', '.join(named)}",
+        mend,
     )
 
 
 def _actuator(paths: DataPaths) -> Iterator[DoctorFinding]:
     state = read_states(paths.processes).get("actuator")
     if state is None and is_locked(paths.actuator):
-        yield DoctorFinding("actuator", DoctorStatus.OK, "runs, as a user of its own")
+        yield DoctorFinding("actuator", DoctorStatus.OK, "running as a separate user")
     elif state is None and paths.apart is not None:
-        yield DoctorFinding("actuator", DoctorStatus.OPTIONAL, "runs on another machine; ask there")
+        yield DoctorFinding(
+            "actuator", DoctorStatus.OPTIONAL, "runs on another machine; check it there"
+        )
     elif state is not None and state.pid and Path(f"/proc/{state.pid}").exists():
-        yield DoctorFinding("actuator", DoctorStatus.OK, f"runs, pid {state.pid}")
+        yield DoctorFinding("actuator", DoctorStatus.OK, f"running, pid {state.pid}")
     else:
         log = f"tail {paths.actuator}/*.err"
         yield DoctorFinding(
-            "actuator", DoctorStatus.MISSING, "does not run: nothing could be mended", log
+            "actuator", DoctorStatus.MISSING, "not running: no fix can be executed", log
         )
 
 
@@ -210,18 +227,25 @@ def _check_notifications(paths: DataPaths) -> DoctorFinding:
     try:
         orders = notify_settings_of(paths)
     except Malformed as error:
-        return DoctorFinding("people", DoctorStatus.MISSING, str(error), f"edit {paths.settings}")
+        return DoctorFinding(
+            "notifications", DoctorStatus.MISSING, str(error), f"edit {paths.settings}"
+        )
     if orders is None:
         return DoctorFinding(
-            "people",
+            "notifications",
             DoctorStatus.MISSING,
-            "nobody is told of what the swarm cannot mend, but who looks at a screen",
-            'in the settings: [notify] slack = "#incidents", page = "pagerduty" (docs/how-to/notifications.md)',
+            "no channel is configured: escalated incidents appear only in the console "
+            "and the window",
+            'add to the settings: [notify] slack = "#incidents", page = "pagerduty" '
+            "(docs/how-to/notifications.md)",
         )
     state = read_states(paths.processes).get("teller")
     if state is None or not state.pid or not Path(f"/proc/{state.pid}").exists():
         log = f"tail {paths.teller}/teller.err"
         return DoctorFinding(
-            "people", DoctorStatus.MISSING, "the teller does not run: nobody is told", log
+            "notifications",
+            DoctorStatus.MISSING,
+            "the notifier is not running: no notifications are sent",
+            log,
         )
-    return DoctorFinding("people", DoctorStatus.OK, f"are told by {', '.join(orders.ways)}")
+    return DoctorFinding("notifications", DoctorStatus.OK, f"sent through {', '.join(orders.ways)}")

@@ -9,6 +9,7 @@ from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.consensus.ledger.follower import fault_in
 from engine.consensus.ledger.gaps import find_gap, missing_archives
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 
 _NAME = "ledger"
@@ -38,8 +39,9 @@ def examine_ledger(root: Path) -> Iterator[DoctorFinding]:
         return
     if gap is not None:
         fix = (
-            "restart the engine while the agents run; it fetches the entries from them: "
-            f"main.py engine --run-dir {shlex.quote(str(root))}"
+            "restart the engine while the agents are running, so that it fetches the "
+            f"missing entries from them: {COMMAND} serve engine --data-dir "
+            f"{shlex.quote(str(root))}"
         )
         yield DoctorFinding(_NAME, DoctorStatus.MISSING, f"{path} has a gap: {gap}", fix)
     if archives:

@@ -21,7 +21,7 @@ def examine_llm(models: LlmConfig) -> Iterator[DoctorFinding]:
     try:
         read_key(models)
     except Malformed as error:
-        yield DoctorFinding("models", DoctorStatus.MISSING, str(error), "see docs/how-to/llm.md")
+        yield DoctorFinding("LLM", DoctorStatus.MISSING, str(error), "see docs/how-to/llm.md")
         return
     yield from asyncio.run(_check_chat_models(models))
     yield from _check_search_models(models)
@@ -37,12 +37,12 @@ def _check_search_models(models: LlmConfig) -> Iterator[DoctorFinding]:
             continue
         price = price_of(priced, models.price, is_here=models.embeds_here)
         if price is None:
-            detail = f"nobody knows what {who} costs, so runbooks are found by words alone"
+            detail = f"the price of {who} is unknown, so runbook search uses keywords only"
             remedy = f'[llm.price] "{who}" = {{ input = 0.1, output = 0 }}'
-            yield DoctorFinding("models, runbooks", DoctorStatus.MISSING, detail, remedy)
+            yield DoctorFinding("LLM, runbooks", DoctorStatus.MISSING, detail, remedy)
         else:
-            detail = f"{who}: {price.input:g} dollars a million tokens"
-            yield DoctorFinding("models, runbooks", DoctorStatus.OK, detail)
+            detail = f"{who}: ${price.input:g} per million tokens"
+            yield DoctorFinding("LLM, runbooks", DoctorStatus.OK, detail)
 
 
 async def _check_chat_models(models: LlmConfig) -> list[DoctorFinding]:
@@ -50,15 +50,16 @@ async def _check_chat_models(models: LlmConfig) -> list[DoctorFinding]:
         offers, why = await priced_models(models, create_model_clients(models, session))
     found = [
         DoctorFinding(
-            f"models, {tier}",
+            f"LLM, {'fallback' if tier == 'strong' else tier}",
             DoctorStatus.OK,
-            f"{it.name}: {it.price.input:g} and {it.price.output:g} dollars a million tokens",
+            f"{it.name}: ${it.price.input:g} (input) and ${it.price.output:g} (output) "
+            "per million tokens",
         )
         for tier, it in offers.items()
     ]
     if why:
-        detail = f"{why}; until then answers come in our own words"
+        detail = f"{why}; until this is fixed, answers are written without an LLM"
         found.append(
-            DoctorFinding("models", DoctorStatus.MISSING, detail, "edit [llm]: docs/how-to/llm.md")
+            DoctorFinding("LLM", DoctorStatus.MISSING, detail, "edit [llm]: docs/how-to/llm.md")
         )
     return found

@@ -6,6 +6,7 @@ from typing import NamedTuple
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.consensus.cluster.policy import EscalationConfig
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.notify.oncall_schedule import schedule_gaps
 from engine.notify.secrets import SECRETS, Secrets, variable_of
 from engine.notify.settings import HANDOVER, NotifierProcessConfig, NotifyConfig
@@ -20,13 +21,13 @@ class _ChannelSecrets(NamedTuple):
 
 _CHANNEL_SECRETS = {
     "slack": _ChannelSecrets(
-        ("slack-bot-token",), (("slack-app-token", "nobody can answer there"),)
+        ("slack-bot-token",), (("slack-app-token", "responders cannot acknowledge in Slack"),)
     ),
     "pagerduty": _ChannelSecrets(
         ("pagerduty-routing-key",),
-        (("pagerduty-api-token", "who acknowledges there is not heard"),),
+        (("pagerduty-api-token", "acknowledgements in PagerDuty are not received"),),
     ),
-    "webhook": _ChannelSecrets(better=(("webhook-secret", "receivers cannot check who sent it"),)),
+    "webhook": _ChannelSecrets(better=(("webhook-secret", "receivers cannot verify the sender"),)),
     "apprise": _ChannelSecrets(("apprise-urls",)),
     "telegram": _ChannelSecrets(("telegram-bot-token",)),
     "discord": _ChannelSecrets(("discord-bot-token",)),
@@ -48,26 +49,32 @@ def examine_notify(
         yield _secret("heartbeat", "heartbeat-url", secrets)
     yield from _exposed(secrets)
     if tell.skipped:
-        detail = f"{tell.skipped} of those in page names nobody and is skipped"
+        detail = f"paging steps without a recipient are skipped ({tell.skipped} in page)"
         yield DoctorFinding(
-            "tell", DoctorStatus.MISSING, detail, 'in [notify]: mail = "name@example.com"'
+            "notify", DoctorStatus.MISSING, detail, 'in [notify]: mail = "name@example.com"'
         )
     if free := schedule_gaps(step.when for step in tell.steps):
-        detail = f"nobody in page is on duty: {', '.join(free)}; everybody is called then"
+        detail = (
+            f"the on-call schedule has gaps: {', '.join(free)}. During a gap, everyone is paged"
+        )
         yield DoctorFinding(
-            "tell", DoctorStatus.OPTIONAL, detail, "in [notify], page: widen a when"
+            "notify",
+            DoctorStatus.OPTIONAL,
+            detail,
+            "in [notify] page: extend the when of a step to cover the gaps",
         )
     if any(step.when for step in tell.steps) and not tell.zone:
-        detail = "the rota goes by this machine's clock"
+        detail = "the on-call schedule uses this machine's time zone"
         yield DoctorFinding(
-            "tell", DoctorStatus.OPTIONAL, detail, 'in [notify]: timezone = "Europe/London"'
+            "notify", DoctorStatus.OPTIONAL, detail, 'in [notify]: timezone = "Europe/London"'
         )
     if tell.discord and not tell.discord_mention:
         detail = (
-            "a page mentions nobody, so it is silent on a server that notifies for mentions only"
+            "pages do not mention a role, so they are silent on a server that notifies "
+            "only for mentions"
         )
         yield DoctorFinding(
-            "tell discord",
+            "notify discord",
             DoctorStatus.OPTIONAL,
             detail,
             'in [notify]: discord_mention = "ROLE_ID"',
@@ -75,12 +82,12 @@ def examine_notify(
     if called == {"teams"}:
         detail = "Teams does not confirm that a card was posted, and no other channel pages"
         yield DoctorFinding(
-            "tell teams", DoctorStatus.OPTIONAL, detail, 'in [notify]: page = ["teams", "mail"]'
+            "notify teams", DoctorStatus.OPTIONAL, detail, 'in [notify]: page = ["teams", "mail"]'
         )
     if not called and not (handover and NotifierProcessConfig(handover=handover).ways):
-        detail = "nobody is woken: nothing in [notify] pages"
+        detail = "nobody is paged: [notify] has no paging channel"
         yield DoctorFinding(
-            "tell", DoctorStatus.MISSING, detail, 'in [notify]: page = "pagerduty", or "mail"'
+            "notify", DoctorStatus.MISSING, detail, 'in [notify]: page = "pagerduty", or "mail"'
         )
 
 
@@ -97,11 +104,11 @@ def _check_channel(way: str, tell: NotifyConfig, secrets: Secrets) -> Iterator[D
         needed.append("webhook-url")
     if way == "mail" and tell.smtp.user:
         needed.append("smtp-password")
-    found = [_secret(f"tell {way}", name, secrets) for name in needed]
+    found = [_secret(f"notify {way}", name, secrets) for name in needed]
     if way == "command" and (objection := objection_to(tell.command)):
         found.append(
             DoctorFinding(
-                "tell command", DoctorStatus.MISSING, objection, "edit command in [notify]"
+                "notify command", DoctorStatus.MISSING, objection, "edit command in [notify]"
             )
         )
     wrong = [it for it in found if it.status is not DoctorStatus.OK]
@@ -109,15 +116,17 @@ def _check_channel(way: str, tell: NotifyConfig, secrets: Secrets) -> Iterator[D
         yield from wrong
         return
     yield DoctorFinding(
-        f"tell {way}", DoctorStatus.OK, f"is set up; try it: main.py tell --test {way}"
+        f"notify {way}",
+        DoctorStatus.OK,
+        f"configured; to test it, run: {COMMAND} notify test {way}",
     )
     for name, without in wants.better:
         if _secret(way, name, secrets).status is not DoctorStatus.OK:
             yield DoctorFinding(
-                f"tell {way}",
+                f"notify {way}",
                 DoctorStatus.OPTIONAL,
-                f"{without}: no {name}",
-                f"{SECRETS[name]}: into {secrets.folder / name}, mode 0600",
+                f"{without}: {name} is missing",
+                f"write {SECRETS[name]} to {secrets.folder / name}, with mode 0600",
             )
 
 
@@ -126,11 +135,12 @@ def _exposed(secrets: Secrets) -> Iterator[DoctorFinding]:
     named = [name for name in SECRETS if secrets.is_exposed(name)]
     if named:
         yield DoctorFinding(
-            "tell",
+            "notify",
             DoctorStatus.OPTIONAL,
-            f"{', '.join(map(variable_of, named))}: in the environment all programs of this user can read it, "
-            "in /proc and for as long as the engine runs",
-            f"write each into a file of mode 0600, {secrets.folder / named[0]}, and unset the variable",
+            f"{', '.join(map(variable_of, named))}: while the engine runs, every process "
+            "of this user can read these secrets from /proc",
+            "write each secret to a file with mode 0600, such as "
+            f"{secrets.folder / named[0]}, and unset the variable",
         )
 
 
@@ -140,4 +150,4 @@ def _secret(where: str, name: str, secrets: Secrets) -> DoctorFinding:
     except Malformed as error:
         detail, _, mend = str(error).partition(": ")
         return DoctorFinding(where, DoctorStatus.MISSING, detail, mend)
-    return DoctorFinding(where, DoctorStatus.OK, f"{name} is there")
+    return DoctorFinding(where, DoctorStatus.OK, f"{name} found")

@@ -4,6 +4,7 @@ import aiohttp
 
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.config.loader import ProbeConfig
+from engine.core.installation import COMMAND
 from engine.telemetry.adapters.health_probe import probe
 from engine.telemetry.adapters.health_tls import Trust
 from engine.telemetry.probe_schedule import REQUEST_TIMEOUT_MS
@@ -22,8 +23,8 @@ async def examine_probe(settings: ProbeConfig) -> DoctorFinding:
     )
     if said.answer is not HealthCheckResult.WELL:
         return DoctorFinding(
-            "probe", DoctorStatus.WARN, redact(f"{route}: {said.reason}"), "main.py connect"
+            "probe", DoctorStatus.WARN, redact(f"{route}: {said.reason}"), f"{COMMAND} connect"
         )
     if said.warning:
-        return DoctorFinding("probe", DoctorStatus.WARN, redact(said.warning), "main.py connect")
-    return DoctorFinding("probe", DoctorStatus.OK, redact(f"{route}: answers"))
+        return DoctorFinding("probe", DoctorStatus.WARN, redact(said.warning), f"{COMMAND} connect")
+    return DoctorFinding("probe", DoctorStatus.OK, redact(f"{route}: responds"))

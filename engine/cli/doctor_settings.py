@@ -14,6 +14,7 @@ from engine.config.loader import EngineSettings, read_settings
 from engine.consensus.cluster.bootstrap import agent_roster
 from engine.core.aws.bindings import Binding
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.lifecycle import OrchestratorPhase
 from engine.incidents.git_changes import repository_error
 from engine.llm.mcp.settings import ExternalMcpServerConfig
@@ -107,12 +108,14 @@ def _check_ingest(settings: EngineSettings) -> Iterator[DoctorFinding]:
         for port in range(doors.port, doors.port + settings.agents + 1)
         if _listens(doors.host, port)
     ]
-    wanted = f"{doors.host}:{doors.port} and the {settings.agents} that follow"
+    wanted = f"{doors.host}:{doors.port} and the next {settings.agents} ports"
     if len(open_now) == settings.agents + 1:
         yield DoctorFinding("ingest", DoctorStatus.OK, f"{wanted} are open")
     else:
         detail = f"{wanted}: {len(open_now)} of {settings.agents + 1} open; is the engine running?"
-        yield DoctorFinding("ingest", DoctorStatus.OPTIONAL, detail, "main.py engine --config FILE")
+        yield DoctorFinding(
+            "ingest", DoctorStatus.OPTIONAL, detail, f"{COMMAND} serve engine --config FILE"
+        )
 
 
 def _listens(host: str, port: int) -> bool:
@@ -138,7 +141,7 @@ async def _prometheus(server: PrometheusConfig) -> DoctorFinding:
             session.post(query_url, data={"query": "1"}, allow_redirects=False) as response,
         ):
             if response.status == 200:
-                return DoctorFinding("Prometheus", DoctorStatus.OK, f"{url} answers")
+                return DoctorFinding("Prometheus", DoctorStatus.OK, f"{url} responds")
             why = f"status {response.status}"
             if response.status in REFUSALS:
                 why += f": {await refusal_reason(response)}"
@@ -154,7 +157,9 @@ def _log(service: str, path: Path) -> DoctorFinding:
         with path.open("rb"):
             return DoctorFinding(f"log of {service}", DoctorStatus.OK, str(path))
     except FileNotFoundError:
-        return DoctorFinding(f"log of {service}", DoctorStatus.OPTIONAL, f"{path}: not written yet")
+        return DoctorFinding(
+            f"log of {service}", DoctorStatus.OPTIONAL, f"{path}: the file does not exist yet"
+        )
     except OSError as error:
         detail = f"{path}: {error.strerror}"
         return DoctorFinding(f"log of {service}", DoctorStatus.MISSING, detail, f"chmod a+r {path}")
@@ -201,8 +206,10 @@ async def _check_mcp_server(name: str, server: ExternalMcpServerConfig) -> Docto
             f"mcp {name}", DoctorStatus.MISSING, sanitize_line(str(error)), "edit [mcp]"
         )
     if missing:
-        detail = f"it has no {', '.join(sorted(missing))}"
-        return DoctorFinding(f"mcp {name}", DoctorStatus.MISSING, detail, "main.py mcp tools")
+        detail = f"the server does not offer {', '.join(sorted(missing))}"
+        return DoctorFinding(
+            f"mcp {name}", DoctorStatus.MISSING, detail, f"{COMMAND} admin mcp tools"
+        )
     return DoctorFinding(f"mcp {name}", DoctorStatus.OK, f"offers {', '.join(server.tools)}")
 
 
@@ -217,29 +224,35 @@ async def _state(service: str, binding: LocalBinding, *, is_job: bool) -> Doctor
         is_wanted = seen.on_purpose or (is_job and seen.phase is OrchestratorPhase.ENDED)
         start = "" if is_wanted or is_job else binding.start_line
         status = DoctorStatus.OK if is_wanted else DoctorStatus.WARN
-        return DoctorFinding(name, status, f"is not running: {seen.exit}", start)
+        return DoctorFinding(name, status, f"not running: {seen.exit}", start)
     if not seen.pid and isinstance(binding, CommandBinding):
-        why = "runs, but its status prints no process id: a restart may not be told from none"
+        why = "running, but the status command prints no process ID, so a restart may go undetected"
         return DoctorFinding(
-            name, DoctorStatus.OPTIONAL, why, "have it print, for instance: pid 1234"
+            name,
+            DoctorStatus.OPTIONAL,
+            why,
+            "make the status command print a line such as: pid 1234",
         )
     release = f", release {seen.release}" if seen.release else ""
     pid = f", pid {seen.pid}" if seen.pid else ""
-    return DoctorFinding(name, DoctorStatus.OK, f"runs{pid}{release}")
+    return DoctorFinding(name, DoctorStatus.OK, f"running{pid}{release}")
 
 
 async def _check_parameter(service: str, own: CustomParameter) -> DoctorFinding:
     """Check that the current value of a service's runtime parameter can be read."""
-    name = f"dial of {service}"
+    name = f"parameter of {service}"
     try:
         value, is_full = await read_parameter(own)
     except StateUnavailableError as error:
         return DoctorFinding(name, DoctorStatus.MISSING, f"{own.title}: {error}", error.mend)
     if own.steps and value not in own.steps:
-        why = f"{own.title} stands at {value}, which is none of its values: it is left alone there"
-        return DoctorFinding(name, DoctorStatus.WARN, why, f"have values name {value}")
-    used = ", all of it used" if is_full else ""
-    return DoctorFinding(name, DoctorStatus.OK, f"{own.title} stands at {value}{used}")
+        why = (
+            f"{own.title} is {value}, which is not one of its configured values, so it will "
+            "not be changed"
+        )
+        return DoctorFinding(name, DoctorStatus.WARN, why, f"add {value} to the parameter's values")
+    used = ", fully used" if is_full else ""
+    return DoctorFinding(name, DoctorStatus.OK, f"{own.title} is {value}{used}")
 
 
 def _aws(settings: EngineSettings) -> Iterator[DoctorFinding]:
@@ -266,7 +279,7 @@ def _aws(settings: EngineSettings) -> Iterator[DoctorFinding]:
 
     def live(binding: Binding) -> str:
         run = runs.live(binding)
-        return f"{run.id}, {'alive' if run.alive else 'gone'}" if run else "no run"
+        return f"{run.id}, {'running' if run.alive else 'stopped'}" if run else "no instance"
 
     for service, binding in on_aws(settings.resources).items():
         yield ask(f"{service} on AWS", partial(live, binding))

@@ -31,7 +31,9 @@ def validate_settings_text(
         (read or read_settings)(draft)
     except Malformed as error:
         why = str(error).removeprefix(f"{draft}: ")
-        raise CommandError(f"{file} would not be readable: {why}; nothing was written") from None
+        raise CommandError(
+            f"{file} was not written, because the result would be invalid: {why}"
+        ) from None
     finally:
         draft.unlink(missing_ok=True)
 

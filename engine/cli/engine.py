@@ -22,6 +22,7 @@ from engine.config.loader import prepare, settings_of
 from engine.consensus.cluster.bootstrap import agent_roster, publish_key
 from engine.consensus.cluster.genesis import ACTUATOR
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.net.access import ListenConfig, is_loopback
 from engine.core.net.certificates import own_certificate
 from engine.core.paths import DataPaths
@@ -57,16 +58,21 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="use this data directory; --config creates it (default: a directory named after the "
-        "settings file, in your state directory)",
+        help=(
+            "keep the ledger, keys and logs in this data directory; --config creates it "
+            "(default: a directory named after the settings file, in your state directory)"
+        ),
     )
     parser.add_argument(
         "--listen",
         type=address,
         default=("127.0.0.1", 0),
         metavar="HOST:PORT",
-        help="listen for UI clients at this address (default: a free loopback port); other interfaces "
-        "use TLS, with a self-signed certificate unless you set --tls-certificate",
+        help=(
+            "listen for the console and other UI clients at this address (default: a free "
+            "loopback port); other interfaces use TLS, with a self-signed certificate unless "
+            "you set --tls-certificate"
+        ),
     )
     add_renamed_flag(
         parser,
@@ -74,7 +80,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="let_in",
         type=address,
         metavar="HOST:PORT",
-        help="also listen for remote operators at this address, with the engine's self-signed certificate",
+        help=(
+            "also accept connections from users on other machines at this address, using TLS "
+            "with a self-signed certificate"
+        ),
     )
     parser.add_argument(
         "--tls-certificate",
@@ -93,7 +102,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="HOST",
-        help="accept connections to this host name; can be repeated",
+        help="accept requests that address the engine by this host name; can be repeated",
     )
     parser.add_argument(
         "--origin",
@@ -112,15 +121,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="ID",
-        help="do not start this agent, or 'actuator', because you start it separately; can be repeated",
+        help=(
+            "do not start the agent with this ID, because you run it separately; 'actuator' "
+            "skips the process that executes fixes; can be repeated"
+        ),
     )
     add_renamed_flag(
         parser,
         "--owner",
         dest="hand_to",
         metavar="USER",
-        help="prepare the data directory for USER and exit; needs root and --config. USER then runs "
-        "'serve engine --data-dir DIR --external actuator'",
+        help=(
+            "create the data directory, give it to the OS user USER and exit; needs root and "
+            "--config. USER then runs 'serve engine --data-dir DIR --external actuator'"
+        ),
     )
     parser.add_argument(
         "--operator",
@@ -128,14 +142,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="NAME=KEY",
-        help="register an initial operator by name and public key; needs --bus (default: the engine creates a key)",
+        help=(
+            "register a first operator (a person who may approve fixes) by name and public "
+            "key; needs --bus (default: the engine creates a key)"
+        ),
     )
     add_distributed_arguments(parser)
     parser.add_argument(
         "--actuator",
         type=address,
         metavar="HOST:PORT",
-        help="use the actuator at this address; needs --bus. You then start the actuator and all agents separately",
+        help=(
+            "use the actuator (the process that executes fixes) at this address; needs "
+            "--bus. You then start the actuator and all agents separately"
+        ),
     )
 
 
@@ -147,7 +167,8 @@ def _operator(text: str) -> tuple[AuthorId, bytes]:
         public_key = b""
     if not name or len(public_key) != KEY_BYTES:
         raise argparse.ArgumentTypeError(
-            f"{text!r} is no operator; it looks like ana=, and {2 * KEY_BYTES} hexadecimal digits"
+            f"{text!r} is not an operator. Use NAME=KEY, where KEY has {2 * KEY_BYTES} "
+            "hexadecimal digits"
         )
     return AuthorId(name), public_key
 
@@ -201,9 +222,13 @@ def _register(args: argparse.Namespace, paths: DataPaths) -> Path | None:
         registration = local_instances.register(paths, os.getpid())
     except OSError as error:
         # A service account may have no home directory.
-        print(f"run folder {paths.root}; commands need --run-dir to find it: {error}", flush=True)
+        print(
+            f"data directory {paths.root}; other commands need --data-dir, because "
+            f"registering it failed: {error}",
+            flush=True,
+        )
         return None
-    print(f"run folder {paths.root}; screens: main.py console", flush=True)
+    print(f"data directory {paths.root}; open the console with: {COMMAND} console", flush=True)
     return registration
 
 
@@ -218,9 +243,9 @@ def _lock_data_dir(paths: DataPaths) -> None:
         return
     pid = lock_holder_pid(paths.engine)
     raise CommandError(
-        f"an engine{f' (pid {pid})' if pid else ''} watches this run already: see it with "
-        f"main.py console --run-dir {shlex.quote(str(paths.root))}, or end it first"
-        f"{f': kill {pid}' if pid else ''}"
+        f"an engine{f' (pid {pid})' if pid else ''} already uses this data directory. "
+        f"View it with {COMMAND} console --data-dir {shlex.quote(str(paths.root))}, or "
+        f"stop it first{f': kill {pid}' if pid else ''}"
     )
 
 
@@ -228,9 +253,11 @@ def _change_owner(args: argparse.Namespace, paths: DataPaths) -> int:
     try:
         account = pwd.getpwnam(args.hand_to)
     except KeyError:
-        raise CommandError(f"--hand-to: there is no user {args.hand_to!r}", exit_code=2) from None
+        raise CommandError(
+            f"--owner: the user {args.hand_to!r} does not exist", exit_code=2
+        ) from None
     if args.config is None or os.geteuid():
-        raise CommandError("--hand-to needs --config, and root", exit_code=2)
+        raise CommandError("--owner needs --config and must run as root", exit_code=2)
     give_to_engine_user(paths, account.pw_uid, account.pw_gid)
     return 0
 
@@ -241,14 +268,18 @@ def _prepare_instance(args: argparse.Namespace) -> tuple[DataPaths, int]:
     If ``--config`` is given, first set up the data directory from that settings file.
     """
     if bool(args.bus) != (args.actuator is not None):
-        raise CommandError("--bus and --actuator belong together: name both, or none", exit_code=2)
+        raise CommandError(
+            "--bus and --actuator must be used together; give both or neither", exit_code=2
+        )
     if args.operator and not args.bus:
         raise CommandError(
-            "--operator needs --bus: here the operator is whose run it is", exit_code=2
+            "--operator needs --bus. Without --bus, the owner of the data directory is "
+            "the operator",
+            exit_code=2,
         )
     if args.config is None:
         if args.run_dir is None:
-            raise CommandError("name --config FILE, or --run-dir DIR of a run", exit_code=2)
+            raise CommandError("either --config FILE or --data-dir DIR is required", exit_code=2)
         paths = paths_of(args)
         if not args.bus:
             _lock_data_dir(paths)
@@ -272,11 +303,14 @@ def _prepare_instance(args: argparse.Namespace) -> tuple[DataPaths, int]:
         print(*notes, sep="\n")
     # With a data directory that other machines share, the console finds the engine through the
     # local registry.
-    screens = f"main.py console --run-dir {root}" if paths.apart is None else "main.py console"
-    print(f"run folder {root}; screens: {screens}", flush=True)
+    screens = (
+        f"{COMMAND} console --data-dir {root}" if paths.apart is None else f"{COMMAND} console"
+    )
+    print(f"data directory {root}; open the console with: {screens}", flush=True)
     if ends_with_terminal():
         print(
-            f"it ends with this terminal; to keep it: main.py connect --keep {args.config}",
+            "the engine stops when this terminal closes. To install it as a service, "
+            f"run: {COMMAND} connect --install {args.config}",
             flush=True,
         )
     return paths, settings.agents

@@ -13,6 +13,7 @@ from engine.cli import CommandError
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.operator_requests import ReadOnlyCommandRequest, sign_operator_request
 from engine.core.clock import SystemClock
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.stream.link import EngineUnavailable
 from engine.stream.remote import RemoteEngine, find_remote_engine
@@ -34,7 +35,10 @@ def add_engine_arguments(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="use the instance in this data directory (default: the newest running instance)",
+        help=(
+            "select the Incident Commander instance by its data directory (default: the "
+            "newest running instance)"
+        ),
     )
     add_connect(which)
 
@@ -45,8 +49,10 @@ def add_connect(parser: argparse._ActionsContainer) -> None:
         "--connect",
         default="",
         metavar="ENGINE",
-        help="use this remote engine, by name or address (default if no local instance runs: the "
-        "engine that accepted your key most recently)",
+        help=(
+            "connect to Incident Commander on another machine, by saved name or address "
+            "(default if none runs locally: the one that accepted your key most recently)"
+        ),
     )
 
 
@@ -63,7 +69,7 @@ def run_remotely(args: argparse.Namespace) -> int | None:
     if afar is None:
         return None
     if not args.connect:
-        print(f"no run is alive here: this is what {afar.known.url} says", file=sys.stderr)
+        print(f"no local instance is running; using {afar.known.url}", file=sys.stderr)
     columns = shutil.get_terminal_size().columns if sys.stdout.isatty() else 0
     sys.stdout.write(remote_output(afar, remote_arguments(args.arguments), columns))
     return 0
@@ -110,7 +116,8 @@ def select_engine(args: argparse.Namespace) -> DataPaths | RemoteEngine:
         return find_instance(args.run_dir)
     except CommandError as error:
         raise CommandError(
-            f"{error}; to command one elsewhere, be invited on its machine: main.py operator invite NAME"
+            f"{error}. To use a remote engine, get an invitation on its host: {COMMAND} "
+            "access invite NAME"
         ) from None
 
 
@@ -121,8 +128,8 @@ def _remote_engine(connect: str, *, is_here: bool) -> RemoteEngine | None:
         raise CommandError(str(error), exit_code=2) from None
     if afar is None and connect:
         raise CommandError(
-            f"{connect}: no engine there has accepted a key of yours; have yourself invited there: "
-            "main.py operator invite NAME",
+            f"{connect}: you have no key for this engine. Get an invitation on its host: "
+            f"{COMMAND} access invite NAME",
             exit_code=2,
         )
     return afar

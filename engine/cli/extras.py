@@ -25,6 +25,7 @@ from urllib.parse import unquote, urlsplit
 
 from engine.cli import CommandError
 from engine.cli.program import INSTALLED, PACKAGE
+from engine.core.installation import COMMAND
 
 PIP_ENVIRONMENT = {
     "PIP_DISABLE_PIP_VERSION_CHECK": "1",
@@ -61,7 +62,10 @@ def install_command(extras: Iterable[str] = ()) -> str:
     extras = tuple(extras)
     ours = _distribution()
     if ours is None:
-        return "this image has no more; install the program outside of a container"
+        return (
+            "this container image cannot install more packages; install the program outside "
+            "a container"
+        )
     wanted = f"{ours.name}[{','.join(extras)}]" if extras else ours.name
     wanted = shlex.quote(wanted + _origin(ours))
     if Path(sys.prefix).parent.name.startswith("archive-v"):
@@ -83,7 +87,7 @@ def remote_install_hint() -> str:
     if origin.startswith((" @ file:", " @ git+file:")):
         source = unquote(urlsplit(json.loads(ours.read_text("direct_url.json") or "")["url"]).path)
         name = shlex.quote(f"./{Path(source).name}")
-        return f"copy {source} there, then: uv tool install {name}"
+        return f"copy {source} to that machine, then run: uv tool install {name}"
     # This line is sent to another person, so remove any password or token from the URL.
     origin = re.sub(r"(https?://)[^/@]*@", r"\1", origin)
     return f"uv tool install {shlex.quote(ours.name + (origin or f'=={ours.version}'))}"
@@ -133,9 +137,9 @@ def ensure(extras: Iterable[str], packages: Iterable[str], *, install: bool) -> 
         _use_extras_dir(extras, said, install=install)
     else:
         if not install:
-            raise CommandError(f"{said}: make venv installs it, or run without --no-install")
+            raise CommandError(f"{said}: run make venv, or omit --no-install")
         if sys.prefix == sys.base_prefix:
-            raise CommandError(f"{said}: make venv, then .venv/bin/python main.py")
+            raise CommandError(f"{said}: run make venv, then use .venv/bin/python {COMMAND}")
         print(f"{said}: installing them into {sys.prefix} (once)", flush=True)
         _install(_pins_of(extras), said, "make venv")
     importlib.invalidate_caches()
@@ -177,14 +181,15 @@ def _use_extras_dir(extras: list[str], said: str, *, install: bool) -> None:
     folder = platformdirs.user_cache_path("incident-commander") / "extras" / name
     if not folder.is_dir():
         if not install:
-            raise CommandError(f"{said}: {remedy}, or run without --no-install")
-        print(f"{said}: fetching them into {folder} (once)", flush=True)
+            raise CommandError(f"{said}: {remedy}, or omit --no-install")
+        print(f"{said}: downloading them into {folder} (once)", flush=True)
         try:
             folder.parent.mkdir(parents=True, exist_ok=True)
             _install_into(folder, pins, said, remedy)
         except OSError as error:
             raise CommandError(
-                f"{said}, and no room for them: {error}. Name a folder for them in XDG_CACHE_HOME, or: {remedy}"
+                f"{said}, and they cannot be saved: {error}. Set XDG_CACHE_HOME to a "
+                f"writable directory, or run: {remedy}"
             ) from None
     sys.path.append(str(folder))
     os.environ["PYTHONPATH"] = os.pathsep.join(
@@ -214,8 +219,8 @@ def _install(pins: str, said: str, remedy: str, *options: str) -> None:
         argv = [*installer(remedy), "--require-hashes", "--requirement", str(file), *options]
         if subprocess.run(argv, env={**PIP_ENVIRONMENT, **os.environ}).returncode:
             raise CommandError(
-                f"{said}, and not installed: the reason stands above. "
-                "Run it again where this machine reaches its package index"
+                f"{said}, and the installation failed (see the output above). Retry when "
+                "this machine can reach its package index"
             )
 
 
@@ -237,4 +242,6 @@ def installer(remedy: str) -> list[str]:
     folder = sysconfig.get_config_var("WHEEL_PKG_DIR") or own
     for wheel in Path(folder).glob("pip-*.whl") if folder else ():
         return [sys.executable, str(wheel / "pip"), "install"]
-    raise CommandError(f"there is neither pip nor uv here to install it: {remedy}")
+    raise CommandError(
+        f"cannot install the packages, because neither pip nor uv was found: {remedy}"
+    )

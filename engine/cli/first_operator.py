@@ -10,6 +10,7 @@ from engine.cli.submit import fetch_config_status, is_postponed
 from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.consensus.cluster.first_operator import ABOUT, FirstOperatorClaim
 from engine.core.codec import encode
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.stream.remote import NotAdmitted, RemoteEngine
 from engine.stream.wire import SignedCommand
@@ -28,23 +29,28 @@ async def enrol_first(where: DataPaths | RemoteEngine) -> None:
     """
     if not isinstance(where, RemoteEngine):
         raise CommandError(
-            "you are the operator of this instance already; to add one: main.py operator invite NAME",
+            "you are already the operator of this instance. To add another, run: "
+            f"{COMMAND} access invite NAME",
             exit_code=2,
         )
     name, deadline = where.known.person, time.monotonic() + TIMEOUT_S
     while (others := await _other_operators(where)) is None:
         refused = await _claim(where)
         if refused and not is_postponed(refused) and await _other_operators(where) is None:
-            raise CommandError(f"the engine does not enrol you: {refused}")
+            raise CommandError(f"the engine rejected your enrolment: {refused}")
         if time.monotonic() >= deadline:
             raise CommandError(
                 "the agents have not applied the change; repeat this once they have a quorum"
             )
         await asyncio.sleep(RETRY_S)
-    print(f"you are the operator {name}; the others are: {', '.join(others) or 'none'}", flush=True)
+    print(
+        f"you are now the operator {name}; other operators: {', '.join(others) or 'none'}",
+        flush=True,
+    )
     if "operator" in others:
         print(
-            "to revoke the key that the engine made for itself: main.py operator dismiss operator"
+            f"to revoke the key that the engine generated at setup, run: {COMMAND} access "
+            "revoke operator"
         )
 
 
@@ -54,9 +60,9 @@ async def _other_operators(afar: RemoteEngine) -> list[str] | None:
         standing = await fetch_config_status(OperatorClient(afar))
     except NotAdmitted:
         raise CommandError(
-            f"the engine does not know your key as {afar.known.person}. If it has no operators, add your key "
-            "to accounts.toml and run main.py deploy apply first; else ask one of them for an invitation "
-            "(docs/reference/aws.md)"
+            f"the engine does not accept your key for {afar.known.person}. If it has no "
+            f"operators, add your key to accounts.toml and run {COMMAND} deploy apply "
+            "first. Otherwise ask an admin for an invitation (docs/reference/aws.md)"
         ) from None
     except CommandError:
         return None  # The key may connect in order to enrol, and may not read anything yet.

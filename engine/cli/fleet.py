@@ -24,6 +24,7 @@ from engine.consensus.cluster.fleet_changes import differences, merge_remote_ser
 from engine.consensus.cluster.fleet_manifest import CallSpec, Manifest
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import replace_file
 from engine.core.io.toml_files import replace_toml, toml_text
@@ -47,8 +48,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "word",
         nargs="?",
         choices=["set", "alias", "ignore", "call"],
-        help="change the fleet; see the help of fleet set, fleet alias, fleet ignore and fleet call "
-        "(default: show the fleet)",
+        help=(
+            "change the list of monitored services; see the help of fleet set, fleet alias, "
+            "fleet ignore and fleet call (default: show the list)"
+        ),
     )
     parser.add_argument(
         "file",
@@ -87,7 +90,7 @@ def add_alias_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``fleet alias``."""
     operands = {
         "SERVICE": "add the alias to this service",
-        "NAME": "match this name in traces and metrics",
+        "NAME": "treat this name in traces and metrics as another name of SERVICE",
     }
     config = f"write the alias to this settings file (default: {DEFAULT_SETTINGS_FILE}, else the instance's settings file)"
     _add_change_arguments(parser, "alias", operands, config)
@@ -102,7 +105,7 @@ def add_call_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``fleet call``."""
     operands = {
         "CALLER": "name the service that sends the requests",
-        "CALLEE": "name the service that receives them; it may run on another node",
+        "CALLEE": "name the service that receives the requests; it may run on another machine",
     }
     _add_change_arguments(parser, "call", operands)
 
@@ -139,20 +142,26 @@ def run(args: argparse.Namespace) -> int:
     paths = find_instance(args.run_dir)
     if args.word == "call":
         if not args.file or not args.name:
-            raise CommandError("who calls whom? as in: call front reports", exit_code=2)
+            raise CommandError(
+                "a caller and a callee are required. Example: fleet call front reports", exit_code=2
+            )
         run_engine_request(lambda: _add_call(OperatorClient(paths), args.file, args.name))
         return 0
     if args.word == "ignore":
         if not args.file or args.name:
-            raise CommandError("ignore which name? as in: ignore kube-proxy", exit_code=2)
+            raise CommandError(
+                "exactly one name is required. Example: fleet ignore kube-proxy", exit_code=2
+            )
         add_ignored_service(paths, args.file)
-        print(f"{args.file} is no service of this fleet: it is not asked again")
+        print(f"{args.file} is now ignored and will not be reported as an unknown service")
         return 0
     if args.word is None:
         run_engine_request(lambda: _show(OperatorClient(paths)))
         return 0
     if args.file is None or args.name:
-        raise CommandError("set which fleet? name a file, as in: set prod.toml", exit_code=2)
+        raise CommandError(
+            "exactly one settings file is required. Example: fleet set prod.toml", exit_code=2
+        )
     _set_fleet(Path(args.file), paths)
     return 0
 
@@ -184,7 +193,10 @@ def add_service_alias(
         CommandError: There is no such service, or another service has that name.
     """
     if not alias:
-        raise CommandError("who is called what? as in: alias orders orders-api", exit_code=2)
+        raise CommandError(
+            "a service and an alias are required. Example: fleet alias orders orders-api",
+            exit_code=2,
+        )
     tell = tell or _print_line
     config = config or _default_settings_path(run_dir)
     try:
@@ -192,28 +204,35 @@ def add_service_alias(
         holder = config.parent / settings.fleet if settings.fleet else config
         before, told = toml_text(holder), toml_text(config)
     except (OSError, Malformed) as error:
-        raise CommandError(f"{error}; --config names your settings", exit_code=2) from None
+        raise CommandError(
+            f"{error}; select your settings file with --config", exit_code=2
+        ) from None
     names = ServiceNames.of(manifest.service)
     known, taken = names.match(service), names.match(alias)
     if known is None:
-        raise CommandError(f"no service {service!r}; there are {names}", exit_code=2)
+        raise CommandError(f"unknown service {service!r}. Known services: {names}", exit_code=2)
     running = [DataPaths(run_dir)] if run_dir else [it.paths for it in live_instances()]
     goes_by_it = next((it for it in running if _uses_settings(it, config, told)), None)
     if taken is None:
         text = with_alias(before, known, alias)
         if text is None:
             line = f"aliases = {toml([alias])}"
-            raise CommandError(f"{holder} has no [[service]] {known}: write {line} where it stands")
+            raise CommandError(
+                f"{holder} has no [[service]] {known}. Add {line} where that service is defined"
+            )
         validate_settings_text(text, holder, read_fleet if settings.fleet else None)
         replace_toml(holder, text)
         tell(f"wrote {holder}")
     elif taken != known or goes_by_it is None:
-        raise CommandError(f"{alias} is {taken} already", exit_code=2)
+        raise CommandError(f"{alias} is already a name of {taken}", exit_code=2)
     if goes_by_it is not None:
         # Also applies an alias that an earlier attempt wrote to the file but failed to apply.
         run_engine_request(partial(_apply_alias, goes_by_it, known, alias, tell))
         return
-    tell(f"counts from the next start on; where a run goes on: main.py fleet set {config}")
+    tell(
+        "the alias takes effect at the next start. To apply it to a running instance: "
+        f"{COMMAND} fleet set {config}"
+    )
 
 
 def resolve_unknown_name(run_dir: Path, service: str, name: str) -> str:
@@ -226,10 +245,10 @@ def resolve_unknown_name(run_dir: Path, service: str, name: str) -> str:
     """
     if not service:
         add_ignored_service(DataPaths(run_dir), name)
-        return f"{name} is not asked again"
+        return f"{name} is now ignored"
     said: list[str] = []
     add_service_alias(service, name, None, run_dir, said.append)
-    return f"{name} is {service}: {said[-1]}"
+    return f"{name} is now an alias of {service}: {said[-1]}"
 
 
 def _print_line(line: str) -> None:
@@ -249,7 +268,7 @@ def _original_settings_path(paths: DataPaths) -> Path | None:
     """Return the user's settings file that the instance was started with, or None for a demo."""
     try:
         return Path(
-            read_bounded_text(paths.settings_place, MAX_PATH_BYTES, "start the run anew").strip()
+            read_bounded_text(paths.settings_place, MAX_PATH_BYTES, "restart the engine").strip()
         )
     except (OSError, Malformed):
         return None
@@ -273,9 +292,12 @@ async def _apply_alias(
     asking = OperatorClient(paths)
     standing = await fetch_config_status(asking)
     if standing.fleet.spec(service) is None:
-        raise CommandError(f"the run does not look after {service} yet: main.py fleet set FILE")
+        raise CommandError(
+            f"the running instance does not monitor {service} yet. First run: {COMMAND} fleet "
+            "set FILE"
+        )
     if taken := ServiceNames.of(standing.fleet.service).match(alias):
-        raise CommandError(f"{alias} is {taken} already", exit_code=2)
+        raise CommandError(f"{alias} is already a name of {taken}", exit_code=2)
     services = tuple(
         msgspec.structs.replace(it, aliases=(*it.aliases, alias)) if it.name == service else it
         for it in standing.fleet.service
@@ -293,15 +315,17 @@ async def _add_call(asking: OperatorClient, caller: str, callee: str) -> None:
     names = ServiceNames.of(fleet.service)
     known = [names.match(it) for it in (caller, callee)]
     if None in known or known[0] == known[1]:
-        raise CommandError(f"name two services of the fleet: {names}", exit_code=2)
+        raise CommandError(
+            f"the caller and the callee must be two different services from: {names}", exit_code=2
+        )
     call = CallSpec(str(known[0]), ServiceName(str(known[1])))
     if any((it.caller, it.callee) == (call.caller, call.callee) for it in fleet.call):
-        print(f"{call.caller} calls {call.callee} already")
+        print(f"{call.caller} already calls {call.callee}")
         return
     wanted = msgspec.structs.replace(fleet, call=(*fleet.call, call))
     ordered = await submit_and_wait(asking, fleet_change(standing, wanted), TIMEOUT_S)
     after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
-    print(f"{call.caller} calls {call.callee}: counts from epoch {after.epoch} on")
+    print(f"{call.caller} calls {call.callee}: in effect from epoch {after.epoch}")
 
 
 async def _show(asking: OperatorClient) -> None:
@@ -316,8 +340,8 @@ def format_fleet(fleet: Manifest) -> Iterator[str]:
     width = max(len(spec.name) for spec in fleet.service)
     for spec in fleet.service:
         may = ", ".join(f"{repair} {mode}" for repair, mode in spec.may.items())
-        may = may.replace("* ", "") or "as the policy says"
-        also = f"; also {', '.join(spec.aliases)}" if spec.aliases else ""
+        may = may.replace("* ", "") or "policy default"
+        also = f"; aliases: {', '.join(spec.aliases)}" if spec.aliases else ""
         yield f"  {spec.name:<{width}}  {spec.kind:<8}  {may}{also}"
 
 
@@ -347,7 +371,7 @@ async def _apply_settings(
         print("\n".join(changes), flush=True)
         await _apply_fleet(asking, paths, toml_text(file), before, wanted, _print_line)
     taken = list(reload_settings(paths, file, former, settings))
-    for line in taken if taken or changes else ["this is the fleet that is looked after"]:
+    for line in taken if taken or changes else ["no changes: these services are already monitored"]:
         print(line)
 
 
@@ -373,4 +397,4 @@ async def _apply_fleet(
             replace_file(paths.settings, former)
         raise
     after = await wait_for_next_epoch(asking, ordered, tell, TIMEOUT_S)
-    tell(f"counts from epoch {after.epoch} on")
+    tell(f"in effect from epoch {after.epoch}")

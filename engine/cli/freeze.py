@@ -22,6 +22,7 @@ from engine.consensus.cluster.genesis import read as read_genesis
 from engine.consensus.cluster.node_status import actuator_keys
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Verifier, KeyFileError
 from engine.remediation.actuator.freeze_socket import send_freeze_command
@@ -45,14 +46,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--actuator",
         type=address,
         metavar="HOST:PORT",
-        help="send the command directly to the remote actuator at this address; the data directory "
-        "then needs only genesis.json and charters.json",
+        help=(
+            "send the command directly to the actuator (the process that executes fixes) at "
+            "this address; the data directory then needs only genesis.json and charters.json"
+        ),
     )
     parser.add_argument(
         "--key",
         type=Path,
         metavar="FILE",
-        help="sign the command with this operator key (default: the instance's own key)",
+        help=(
+            "sign the command with the private key in FILE (default: the operator key in the "
+            "data directory)"
+        ),
     )
 
 
@@ -82,7 +88,9 @@ def run(args: argparse.Namespace) -> int:
         raise CommandError(str(error)) from None
     except (OSError, TimeoutError):
         where = ":".join(map(str, args.actuator)) if args.actuator else paths.root
-        raise CommandError(f"the actuator of {where} does not answer; is it up?") from None
+        raise CommandError(
+            f"the actuator of {where} does not respond. Check that it is running"
+        ) from None
     return 1 if answer.refused else 0
 
 
@@ -104,11 +112,11 @@ def _freeze_on_node(folders: list[Path], args: argparse.Namespace) -> int:
 
     if args.command != "freeze":
         raise CommandError(
-            "a node's key can freeze but not unfreeze. Run thaw on the engine's host or on an "
-            "operator's machine while the engine is up."
+            "a node's key can freeze but not unfreeze. Run unfreeze on the engine's host "
+            "or on an operator's machine while the engine is running."
         )
     if len(folders) > 1:
-        choices = " or ".join(f"--run-dir {it}" for it in folders)
+        choices = " or ".join(f"--data-dir {it}" for it in folders)
         raise CommandError(f"this host is a node of several swarms; add {choices}", exit_code=2)
     try:
         return asyncio.run(freeze_from_node(NodeCredentials(DataPaths(folders[0]))))
@@ -120,7 +128,7 @@ def _send_remote(afar: RemoteEngine, args: argparse.Namespace, node: list[Path] 
     """Send the freeze or unfreeze to a remote engine, which passes it to the actuator and the agents."""
     if args.actuator or args.key:
         raise CommandError(
-            "--actuator and --key need a run's folder here: add --run-dir DIR", exit_code=2
+            "--actuator and --key need a local data directory. Add --data-dir DIR", exit_code=2
         )
     operator, now_ms = afar.operator(), SystemClock().unix_ms()
     say = operator.freeze if args.command == "freeze" else operator.thaw
@@ -131,12 +139,12 @@ def _send_remote(afar: RemoteEngine, args: argparse.Namespace, node: list[Path] 
             raise CommandError(str(error)) from None
         if node is None:
             raise CommandError(
-                f"{error}. The freeze is not confirmed. If the engine's host is down, "
-                "run `main.py freeze` on any node."
+                f"{error}. The freeze is not confirmed. If the engine's host is down, run "
+                f"`{COMMAND} freeze` on any node."
             ) from None
         print(f"{error}; freezing with this node's key instead.", file=sys.stderr)
         return _freeze_on_node(node, args)
-    word = "frozen" if args.command == "freeze" else "thawed"
+    word = "frozen" if args.command == "freeze" else "unfrozen"
     print(f"{word if reply.accepted else reply.reason} ({afar.known.url})", flush=True)
     if reply.accepted:
         asyncio.run(_confirm_remote(afar, frozen=args.command == "freeze"))
@@ -152,9 +160,14 @@ async def _confirm_remote(afar: RemoteEngine, *, frozen: bool) -> None:
 
     state, why = await read_state(afar, lambda it: all(result(it).values()))
     if state is None:
-        print(f"It is unknown which nodes confirmed: {why or 'no reply'}", file=sys.stderr)
+        print(f"Cannot check which nodes confirmed: {why or 'no reply'}", file=sys.stderr)
     elif nodes := result(state):
         print_confirmations({"engine": True, **nodes}, frozen=frozen)
+
+
+def _reply_text(reply: SocketReply) -> str:
+    """Return the actuator's reply for display. The protocol's word for "unfrozen" is ``thawed``."""
+    return "unfrozen" if reply.words == "thawed" else reply.words
 
 
 async def _send_local(
@@ -169,18 +182,23 @@ async def _send_local(
             actuator, command.payload, public_key, Ed25519Verifier()
         )
         answer = parse_reply(line)
-        print(f"{answer.words} ({':'.join(map(str, actuator))}; the log is not told)", flush=True)
+        print(
+            f"{_reply_text(answer)} ({':'.join(map(str, actuator))}; not recorded in the ledger)",
+            flush=True,
+        )
         return answer
     answer = parse_reply(await send_freeze_command(paths.freeze_socket, command.payload))
     # Print at once, so that the operator does not wait for a log that may be unreachable.
-    print(f"{answer.words} ({paths.root})", flush=True)
+    print(f"{_reply_text(answer)} ({paths.root})", flush=True)
     if not answer.refused:
         try:
             await _record(paths, operator, command.payload, frozen=freeze)
         except (TimeoutError, OSError, Malformed):
             print(
-                "The bus does not answer: this machine's actuator obeys, but agents, screens and other places "
-                f"may not know. Give `{'freeze' if freeze else 'thaw'}` again when the bus is back.",
+                "The message bus does not respond. This machine's actuator has applied "
+                "the command, but agents, consoles and other nodes may not have received "
+                f"it. Run `{'freeze' if freeze else 'unfreeze'}` again when the bus is "
+                "back.",
                 file=sys.stderr,
             )
     return answer

@@ -16,6 +16,7 @@ from engine.consensus.cluster.node_status import (
 )
 from engine.consensus.ledger.epoch_file import read_epoch_configs
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.interfaces import Bus
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Verifier
@@ -41,11 +42,16 @@ def print_confirmations(result: Mapping[str, bool], *, frozen: bool) -> None:
         return
     print(f"NOT confirmed by: {', '.join(sorted(unconfirmed))}", flush=True)
     advice = (
-        "A host that did not confirm may still act. If it is up, run `main.py freeze` on it. "
-        "A node of an older release never confirms; to be sure, stop its `join` process."
+        (
+            f"A host that did not confirm may still run fixes. If it is up, run `{COMMAND} "
+            "freeze` on it. A node with an older release never confirms; to be sure, stop "
+            "its `node join` process."
+        )
         if frozen
-        else "A node that did not confirm may still be frozen. It unfreezes when it reaches the engine; "
-        "check with `main.py place list`."
+        else (
+            "A node that did not confirm may still be frozen. It unfreezes when it reaches "
+            f"the engine; check with `{COMMAND} node list`."
+        )
     )
     print(advice, file=sys.stderr)
 

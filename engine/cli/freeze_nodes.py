@@ -26,6 +26,7 @@ from engine.consensus.cluster.node_status import (
 )
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed, decode, digest_of
+from engine.core.installation import COMMAND
 from engine.core.interfaces import Bus
 from engine.core.types import Signed
 from engine.remediation.actuator.actuator import MAX_AHEAD_MS
@@ -129,7 +130,7 @@ async def freeze_from_node(papers: NodeCredentials) -> int:
         async with asyncio.timeout(CONNECT_TIMEOUT_S):
             bus = await connect_to_bus(papers.paths, freeze.name)
     except (TimeoutError, OSError, Malformed):
-        print("No bus server answers, so no other node can be reached now.", file=sys.stderr)
+        print("No bus server responds, so no other node can be reached now.", file=sys.stderr)
         result = await freeze.spread(None)
     else:
         try:
@@ -137,5 +138,5 @@ async def freeze_from_node(papers: NodeCredentials) -> int:
         finally:
             await bus.close()
     print_confirmations(result, frozen=True)
-    print("To unfreeze, an operator runs `main.py thaw` while the engine is up.", flush=True)
+    print(f"To unfreeze, an operator runs `{COMMAND} unfreeze` while the engine is up.", flush=True)
     return 0 if freeze.is_stored else 1

@@ -19,6 +19,7 @@ from engine.cli.engine_selection import add_connect, run_remotely
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.report import since_ms
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import replace_file
 from engine.core.types import FaultKind
@@ -40,7 +41,7 @@ LEAST_WIDTH, WIDEST = 60, 140
 _NOISE = frozenset({"claimed", "unfounded"})
 """Statuses of incidents that only one agent has observed."""
 MAX_NAMED = 5
-_COLUMNS = ("incident", "began", "took", "status", "what", "repair")
+_COLUMNS = ("incident", "started", "duration", "status", "title", "fix")
 _CSV = ("key", "title", "status", "opened", "closed", "service", "kind", "repair")
 
 
@@ -73,13 +74,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="list only incidents since this time, such as 2026-05-01, 2026-05-01T03:00 or 36h (default: all)",
     )
     listing.add_argument(
-        "--all", action="store_true", help="also list anomalies that only one agent reported"
+        "--all",
+        action="store_true",
+        help="also list unconfirmed incidents, which only one of the agents detected",
     )
     listing.add_argument(
-        "--json", metavar="FILE", help="write the list to FILE as JSON; - means standard output"
+        "--json",
+        metavar="FILE",
+        help="write the incident list to FILE as JSON; - means standard output",
     )
     listing.add_argument(
-        "--csv", metavar="FILE", help="write the list to FILE as CSV; - means standard output"
+        "--csv",
+        metavar="FILE",
+        help="write the incident list to FILE as CSV; - means standard output",
     )
     add_ledger_arguments(listing, elsewhere=True)
 
@@ -104,13 +111,19 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--template",
         type=Path,
         metavar="FILE",
-        help="use your own template, in which $name placeholders are filled in",
+        help=(
+            "format the postmortem with this template file, in which $name placeholders are "
+            "filled in"
+        ),
     )
     export.add_argument(
         "--certificates",
         type=Path,
         metavar="DIR",
-        help="also write the incident's certificates to this directory, for checking with admin verify",
+        help=(
+            "also write the agents' signed decisions (certificates) for the incident to this "
+            "directory; admin verify checks them"
+        ),
     )
 
 
@@ -139,11 +152,19 @@ def add_ledger_arguments(parser: argparse.ArgumentParser, *, elsewhere: bool = F
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="use the instance in this data directory, running or stopped (default: the newest running "
-        "instance, else the newest stopped one)",
+        help=(
+            "select a running or stopped Incident Commander instance by its data directory "
+            "(default: the newest running instance, else the newest stopped one)"
+        ),
     )
     place.add_argument(
-        "--ledger", type=Path, metavar="LEDGER", help="read this ledger file instead of an instance"
+        "--ledger",
+        type=Path,
+        metavar="LEDGER",
+        help=(
+            "read incidents from this ledger file (the signed audit log) instead of a data "
+            "directory"
+        ),
     )
     if elsewhere:
         add_connect(place)
@@ -205,10 +226,12 @@ def default_data_dir() -> Path:
     state = platformdirs.user_state_path("incident-commander")
     ledgers = [*state.glob("*/engine/ledger.sqlite"), *state.glob("drills/*/ledger.sqlite")]
     if not ledgers:
-        raise CommandError("no run was found; name one with --run-dir, or start: main.py up")
+        raise CommandError(
+            f"no instance was found. Select one with --data-dir, or start the demo: {COMMAND} demo"
+        )
     newest = max(ledgers, key=lambda path: path.stat().st_mtime)
     folder = newest.parent.parent if newest.parent.name == "engine" else newest.parent
-    print(f"no run is alive; this is the newest that was: {folder}", file=sys.stderr)
+    print(f"no instance is running; using the newest stopped one: {folder}", file=sys.stderr)
     return folder
 
 
@@ -223,13 +246,15 @@ def _find_incident_key(rows: Sequence[PastIncident], wanted: str | None) -> str:
     if wanted is None:
         founded = [row for row in rows if row.status not in _NOISE]
         if not founded:
-            raise CommandError("no incident yet: nothing to tell")
+            raise CommandError("there are no incidents yet")
         return founded[0].key
     found = [row.key for row in rows if wanted in (row.key, row.number, f"#{row.number}")]
     if len(found) == 1:
         return found[0]
     known = ", ".join(row.key for row in rows[:5]) or "none"
-    raise CommandError(f"{wanted!r} is no incident here; the newest are: {known}", exit_code=2)
+    raise CommandError(
+        f"incident {wanted!r} was not found. The newest incidents are: {known}", exit_code=2
+    )
 
 
 # --- Listing --------------------------------------------------------------------------------------
@@ -244,7 +269,9 @@ def _list(rows: Sequence[PastIncident], args: argparse.Namespace, lasting: str) 
         _write(args.csv, _as_csv(found))
     if args.json is None and args.csv is None:
         print(
-            "\n".join(_as_table(found, lasting)) if found else f"none of {len(rows)} incidents fits"
+            "\n".join(_as_table(found, lasting))
+            if found
+            else f"none of the {len(rows)} incidents matches"
         )
     if undated := [f"#{row.number}" for row in found if not row.times_observed]:
         from engine.consensus.state_machine.entry_times import RECEIPT_NOTE
@@ -317,7 +344,9 @@ def _show_or_export(past: "IncidentHistory", key: str, args: argparse.Namespace)
         _write_certificates(told, past.ledger, args.certificates)
     if args.format == "json":
         if args.template is not None:
-            raise CommandError("--template fills in Markdown or HTML, not JSON", exit_code=2)
+            raise CommandError(
+                "--template works with Markdown and HTML, not with JSON", exit_code=2
+            )
         text = msgspec.json.format(msgspec.json.encode(told)).decode() + "\n"
     else:
         own = _template(args.template)
@@ -333,7 +362,7 @@ def _template(path: Path | None) -> str | None:
     if path is None:
         return None
     try:
-        return read_bounded_text(path, MAX_TEMPLATE_BYTES, "no template is")
+        return read_bounded_text(path, MAX_TEMPLATE_BYTES, "use a smaller template")
     except Malformed as error:
         raise CommandError(str(error), exit_code=2) from None
 
@@ -359,6 +388,9 @@ def _write_certificates(told: "Postmortem", ledger: Path, folder: Path) -> None:
         files |= {path.name: path.read_text() for path in beside if path.is_file()}
     for name, content in files.items():
         replace_file(folder / name, content)
-        print(f"written: {folder / name}", file=sys.stderr)
+        print(f"wrote {folder / name}", file=sys.stderr)
     if not files:
-        print("it has no certificate: nothing was decided", file=sys.stderr)
+        print(
+            "the incident has no certificates, because the agents agreed on no action",
+            file=sys.stderr,
+        )

@@ -8,6 +8,7 @@ from engine.cli import CommandError, install_containers, install_systemd
 from engine.cli.instance_config import data_dir_for
 from engine.cli.prompts import TerminalPrompter
 from engine.config.discovery.probe_target import for_in_cluster_engine
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import is_locked, lock_holder_pid
 from engine.remediation.orchestrators.discovered import DiscoveredEntryPoint, DiscoveredService
@@ -28,8 +29,9 @@ def check_installable(
         install_containers.check_image(image)
     elif not install_systemd.BOOTED.is_dir() and not _is_docker(services):
         raise CommandError(
-            "neither systemd nor Docker alone runs your services here: have what does run "
-            f"'main.py engine --config {config.absolute()}' at every start"
+            "--install needs systemd, or services that all run in Docker. Configure your "
+            f"service manager to run '{COMMAND} serve engine --config "
+            f"{config.absolute()}' at boot"
         )
     elif not install_systemd.BOOTED.is_dir():
         install_containers.host_view_for(config)
@@ -83,17 +85,20 @@ def uninstall_engine(config: Path) -> int:
     """
     removed = [install_systemd.remove(config), *install_containers.remove(config)]
     if not any(removed):
-        print("nothing was installed for it")
+        print("nothing was installed for this settings file")
     from engine.cli import leftovers  # Imported late because it loads the ledger code.
 
     paths = DataPaths(data_dir_for(config))
     beside = leftovers.instance_files(paths)
     left = [str(it) for it in (config, paths.root, *beside) if it.exists()]
     if left:
-        print(f"left, with its ledger, keys and tokens: {', '.join(left)}")
+        print(f"not removed (settings, ledger, keys and tokens): {', '.join(left)}")
         print(_how_to_remove(config, left))
     if shared := leftovers.shared_directories():
-        print(f"other fleets of yours share what else is in {' and '.join(map(str, shared))}")
+        print(
+            f"the other files in {' and '.join(map(str, shared))} are shared with your other "
+            "instances"
+        )
     return 0
 
 
@@ -101,9 +106,9 @@ def _how_to_remove(config: Path, left: Sequence[str]) -> str:
     """Return advice on deleting the leftover files ``left``, or on first stopping an engine that uses them."""
     engine = DataPaths(data_dir_for(config)).engine
     if not is_locked(engine):
-        return f"remove that too: rm -r {shlex.join(left)}"
+        return f"to delete these files too, run: rm -r {shlex.join(left)}"
     pid = lock_holder_pid(engine)
     return (
-        f"an engine still watches there{f': end it with kill {pid}' if pid else '; end it first'}, "
-        "then give this command again"
+        f"an engine still uses these files. Stop it{f' with kill {pid}' if pid else ''}, "
+        "then run this command again"
     )

@@ -17,6 +17,7 @@ from engine.config.discovery.container_files import (
     compose_text,
     manifest_text,
 )
+from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
 from engine.core.io.toml_files import toml_text
 from engine.remediation.orchestrators.discovered import DiscoveredService
@@ -41,7 +42,7 @@ def install_with_compose(config: Path, questions: TerminalPrompter) -> int:
     file = config.with_suffix(".compose.yaml")
     far = asyncio.run(docker_host())
     if far:
-        raise CommandError(f"Docker is on {far}: give this command there, beside its containers")
+        raise CommandError(f"Docker runs on {far}. Run this command on that host")
     seat = host_view_for(config)
     docker = asyncio.run(docker_address())
     if docker.startswith(UNIX):
@@ -49,14 +50,16 @@ def install_with_compose(config: Path, questions: TerminalPrompter) -> int:
     place = seat.outside(config.absolute())
     text = compose_text(str(MAIN.parent), place, config.stem, docker, seat.image)
     build = () if seat.image else ("--build",)
-    what = "Write it, build its image," if build else "Write it,"
-    if not _agreed(file, text, f"{what} and start it now and at every boot?", questions):
+    what = "Write this file, build the image," if build else "Write this file,"
+    if not _agreed(file, text, f"{what} and start the engine now and at every boot?", questions):
         return 0
     replace_file(file, text)
     _run("docker", "compose", "--file", str(file), "up", "--detach", *build)
     there = shlex.quote(seat.outside(file.absolute()))
     look = f"docker compose --file {there} exec {PROJECT} {PROJECT} console"
-    print(f"it watches. Look: {look}; end it: main.py disconnect {config}")
+    print(
+        f"monitoring has started. Console: {look}; to uninstall: {COMMAND} admin uninstall {config}"
+    )
     return 0
 
 
@@ -69,7 +72,9 @@ def host_view_for(config: Path) -> HostView:
     seat = asyncio.run(current_host_view())
     if not seat.outside(config.absolute()):
         raise CommandError(
-            f"{config} is in this container alone; start it with {DOCKER_RUN_OPTIONS}", exit_code=2
+            f"{config} exists only inside this container. Start the container with "
+            f"{DOCKER_RUN_OPTIONS}",
+            exit_code=2,
         )
     return seat
 
@@ -82,9 +87,9 @@ def check_image(image: str) -> None:
     """
     if not image:
         raise CommandError(
-            "name an image that the cluster can fetch with --image; build it so: "
-            f"cd {MAIN.parent} && docker build --tag REGISTRY/{PROJECT} . "
-            f"&& docker push REGISTRY/{PROJECT}",
+            "--image must name an image that the cluster can pull. To build one, run: cd "
+            f"{MAIN.parent} && docker build --tag REGISTRY/{PROJECT} . && docker push "
+            f"REGISTRY/{PROJECT}",
             exit_code=2,
         )
 
@@ -111,7 +116,7 @@ def install_in_cluster(
     if not _agreed(
         file,
         f"{claim}---\n{text}",
-        f"Write it, and apply it to {context.account}, namespace {home}?",
+        f"Write this file and apply it to {context.account}, namespace {home}?",
         questions,
     ):
         return 0
@@ -121,7 +126,10 @@ def install_in_cluster(
     _run(*kubectl, "apply", "--filename", "-", given=claim)
     _run(*_without_namespace(kubectl), "apply", "--filename", str(file))
     look = shlex.join((*kubectl, "exec", "-it", f"deployment/{PROJECT}", "--"))
-    print(f"it watches. Look: {look} {PROJECT} console; end it: main.py disconnect {config}")
+    print(
+        f"monitoring has started. Console: {look} {PROJECT} console; to uninstall: {COMMAND} "
+        f"admin uninstall {config}"
+    )
     return 0
 
 
@@ -165,13 +173,14 @@ def remove(config: Path) -> Iterator[bool]:
         compose.unlink()
         print(f"stopped and removed {compose}")
         print(
-            f"left, with its ledger and keys: the volume; remove it: docker volume rm {PROJECT}_state"
+            "the volume with the ledger and keys was kept. To delete it, run: docker "
+            f"volume rm {PROJECT}_state"
         )
     yield manifest.exists()
     if manifest.exists():
         kubectl = shlex.split(manifest.read_text().partition("\n")[0].removeprefix("#"))
         if kubectl[:1] != ["kubectl"]:
-            raise CommandError(f"{manifest}: its first line does not name the cluster any more")
+            raise CommandError(f"{manifest}: the first line no longer names the cluster")
         _run(
             *_without_namespace(kubectl),
             "delete",
@@ -182,7 +191,7 @@ def remove(config: Path) -> Iterator[bool]:
         manifest.unlink()
         claim = shlex.join((*kubectl, "delete", "persistentvolumeclaim", PROJECT))
         print(f"stopped and removed {manifest}")
-        print(f"left, with its ledger and keys: the volume; remove it: {claim}")
+        print(f"the volume with the ledger and keys was kept. To delete it, run: {claim}")
 
 
 def _run(*argv: str, given: str | None = None) -> None:
@@ -192,4 +201,4 @@ def _run(*argv: str, given: str | None = None) -> None:
     except (OSError, subprocess.SubprocessError) as error:
         raise CommandError(f"{argv[0]}: {error}") from None
     if done.returncode:
-        raise CommandError(f"{shlex.join(argv)} ended with code {done.returncode}")
+        raise CommandError(f"{shlex.join(argv)} failed with exit code {done.returncode}")

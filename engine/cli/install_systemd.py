@@ -28,6 +28,7 @@ from engine.cli.unit_files import (
 )
 from engine.cli.unit_paths import SYSTEM, engine_unit_path, user_unit_dir
 from engine.config.loader import read_settings
+from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
 from engine.core.paths import DataPaths
 from engine.remediation.orchestrators.registry import ORCHESTRATORS, binding_types
@@ -66,8 +67,10 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
     for unit in units:
         print(f"\n{unit.file}:\n\n{unit.text}", flush=True)
     new_user = is_root and not _has_user()
-    more = f"the system user {USER}, who may change nothing, and " if new_user else ""
-    if not questions.agreed(f"Make {more}this, and start it now and at every boot?", default=True):
+    more = f"the unprivileged system user {USER} and " if new_user else ""
+    if not questions.agreed(
+        f"Create {more}this service, and start it now and at every boot?", default=True
+    ):
         print("nothing was installed")
         return 0
     mode = () if is_root else ("--user",)
@@ -75,7 +78,7 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
     if main.exists():
         _systemctl(*mode, "stop", main.name)
     if any(Path(run.root) == paths.root.resolve() for run in local_instances.live_instances()):
-        raise CommandError("an engine watches already, in another terminal: end it there first")
+        raise CommandError("an engine is already running in another terminal. Stop it first")
     if new_user:
         _run("useradd", "--system", "--no-create-home", "--shell=/usr/sbin/nologin", USER)
     if is_root:
@@ -92,14 +95,18 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
     while not paths.stream_address.exists():
         if time.monotonic() > deadline:
             journal = " ".join(["journalctl", *mode, "--unit", main.name])
-            raise CommandError(f"it is installed and did not come up; see: {journal}")
+            raise CommandError(f"the service was installed but did not start. See: {journal}")
         time.sleep(0.1)
     apply_fleet_if_changed(config, paths)
     user = pwd.getpwuid(os.geteuid()).pw_name
     if not is_root and not _enable_linger(user):
-        print(f"it ends when you log out, until you run: sudo loginctl enable-linger {user}")
+        print(
+            "the service stops when you log out, unless you run: sudo loginctl enable-linger "
+            f"{user}"
+        )
     print(
-        f"it watches, now and after every boot. Look: main.py console; end it: main.py disconnect {config}"
+        f"monitoring has started and resumes at every boot. Console: {COMMAND} console; "
+        f"to uninstall: {COMMAND} admin uninstall {config}"
     )
     return 0
 
@@ -114,14 +121,17 @@ def install_node(folder: Path, questions: TerminalPrompter) -> int:
     """
     if not BOOTED.is_dir():
         raise CommandError(
-            "no systemd runs this machine: have what does run 'main.py join' at every start"
+            "this machine does not use systemd. Configure your service manager to run "
+            f"'{COMMAND} node join' at boot"
         )
     is_root = os.geteuid() == 0
     unit = node_unit_path(folder, SYSTEM if is_root else user_unit_dir())
     argv = (sys.executable, str(MAIN), "join")
     text = unit_text(argv, "root" if is_root else "", dict(_unit_environment()))
     print(f"\n{unit}:\n\n{text}", flush=True)
-    if not questions.agreed("Make this, and start it now and at every boot?", default=True):
+    if not questions.agreed(
+        "Create this service, and start it now and at every boot?", default=True
+    ):
         print("nothing was installed")
         return 0
     mode = () if is_root else ("--user",)
@@ -130,7 +140,7 @@ def install_node(folder: Path, questions: TerminalPrompter) -> int:
     _systemctl(*mode, "daemon-reload")
     _systemctl(*mode, "enable", "--quiet", unit.name)
     _systemctl(*mode, "restart", unit.name)
-    print("it watches, now and after every boot; end it: main.py leave")
+    print(f"monitoring has started and resumes at every boot. To uninstall: {COMMAND} node leave")
     return 0
 
 
@@ -250,7 +260,9 @@ def remove(config: Path) -> bool:
     there = [(unit, mode) for unit, mode in units if unit.exists()]
     for unit, mode in there:
         if not os.access(unit.parent, os.W_OK):
-            raise CommandError(f"{unit} belongs to root; run: sudo main.py disconnect {config}")
+            raise CommandError(
+                f"{unit} belongs to root; run: sudo {COMMAND} admin uninstall {config}"
+            )
         actuator = unit.with_name(f"{unit.stem}{ACTUATOR}")
         files = [it for it in (unit, actuator) if it.exists()]
         # Name both: the actuator stops with the engine, but systemctl waits only for named units.

@@ -14,6 +14,7 @@ from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
 from engine.consensus.cluster.policy import Rules, describe_policy_changes, read_rules
 from engine.consensus.ledger.sqlite import LedgerDamaged, open_ledger
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 
 __all__ = [
@@ -39,9 +40,9 @@ class PendingSettings(msgspec.Struct, frozen=True):
     def lines(self, config: Path) -> Iterator[str]:
         """Yield a message for each kind of pending change, with the command that applies it."""
         if self.fleet:
-            yield f"not in force yet: {'; '.join(self.fleet)}; order it: main.py fleet set {config}"
+            yield f"not applied yet: {'; '.join(self.fleet)}. To apply: {COMMAND} fleet set {config}"
         if self.policy:
-            yield f"not in force yet: {self.policy}; order it: main.py policy set {config}"
+            yield f"not applied yet: {self.policy}. To apply: {COMMAND} policy set {config}"
 
 
 def pending_settings(paths: DataPaths, config: Path) -> PendingSettings:

@@ -11,6 +11,7 @@ from engine.cli.connect import add_discovery_arguments
 from engine.cli.pause import parse_duration_argument
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import is_locked
@@ -29,31 +30,40 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "word",
         nargs="*",
         metavar="TOKEN",
-        help="join with the text that node add or node token create printed (default: start a node "
-        "that has already joined)",
+        help=(
+            "join with this token, which node add or node token create printed (default: "
+            "start this machine's node if it has already joined)"
+        ),
     )
     parser.add_argument(
         "--token-file",
         type=Path,
         metavar="FILE",
-        help="read the token from FILE, which keeps it out of the process list",
+        help="read the join token from FILE, which keeps it out of the process list",
     )
     parser.add_argument(
-        "--name", help="set the name of a node that joins with a token (default: the host name)"
+        "--name",
+        help=(
+            "set this machine's node name when it joins with a reusable token (default: the "
+            "host name)"
+        ),
     )
     parser.add_argument(
         "--timeout",
         type=parse_duration_argument,
         default="10m",
         metavar="TIME",
-        help="stop retrying after this time (default: 10m)",
+        help="give up if this machine has not joined after this time (default: 10m)",
     )
     add_renamed_flag(
         parser,
         "--rescan",
         dest="look",
         action="store_true",
-        help="discover the services on this machine again and report them to the swarm",
+        help=(
+            "discover the services on this machine again and report them to the engine (the "
+            "central server)"
+        ),
     )
     parser.add_argument("--yes", action="store_true", help="accept all defaults without asking")
     add_renamed_flag(
@@ -67,8 +77,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--bus",
         type=_server_address,
         metavar="HOST:PORT",
-        help="also run a bus server, which other machines reach at this port and the next one; an "
-        "operator must allow this with node bus",
+        help=(
+            "also run a message bus server here for redundancy, on this port and the next "
+            "one; an admin must allow this with node bus"
+        ),
     )
     add_renamed_flag(
         parser,
@@ -76,7 +88,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="at",
         type=address_of,
         metavar="HOST:PORT",
-        help="use this new address for the engine; the engine's certificate must be unchanged",
+        help=(
+            "connect to the engine (the central server) at this new address; its TLS "
+            "certificate must be unchanged"
+        ),
     )
     outside = parser.add_argument_group("external monitor")
     add_renamed_flag(
@@ -84,29 +99,42 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--external-monitor",
         dest="outside",
         action="store_true",
-        help="only probe your site and the swarm, and send a notification if either is down (see "
-        "docs/how-to/external-monitor.md)",
+        help=(
+            "run as an external monitor: only probe your site and Incident Commander itself, "
+            "and notify you if either is down (see docs/how-to/external-monitor.md)"
+        ),
     )
     outside.add_argument(
         "--url",
         metavar="URL",
-        help="probe this public URL (default: the URL in the engine's [probe] section)",
+        help=(
+            "let the external monitor probe this public URL (default: the URL in the "
+            "engine's [probe] section)"
+        ),
     )
     outside.add_argument(
         "--also",
         action="append",
         default=[],
         metavar="URL",
-        help="check this machine's own connectivity against this unrelated URL; can be repeated",
+        help=(
+            "request this unrelated URL to check that the external monitor's own network "
+            "works; can be repeated"
+        ),
     )
     outside.add_argument(
         "--config",
         type=Path,
         metavar="FILE",
-        help="read the monitor's notification channels from [notify] or [handover] in this settings file",
+        help=(
+            "read the external monitor's notification channels from [notify] or [handover] "
+            "in this settings file"
+        ),
     )
     parser.add_argument(
-        "--no-start", action="store_true", help="join the swarm, but do not start the node"
+        "--no-start",
+        action="store_true",
+        help="register this machine as a node, but do not start monitoring",
     )
     add_discovery_arguments(parser)
 
@@ -122,7 +150,9 @@ def _server_address(text: str) -> str:
     except Malformed as error:
         raise argparse.ArgumentTypeError(str(error)) from None
     if address.endswith(":65535"):
-        raise argparse.ArgumentTypeError(f"{text}: the next port is needed too; name a lower one")
+        raise argparse.ArgumentTypeError(
+            f"{text}: a bus server also needs the next port. Choose a lower port"
+        )
     return address
 
 
@@ -165,7 +195,7 @@ def run(args: argparse.Namespace) -> int:
         # Re-execute to free the modules that only joining needed.
         argv = [sys.executable, str(MAIN), "join"]
         os.execv(argv[0], argv)  # noqa: S606
-    print("start the node with: main.py join", flush=True)
+    print(f"start the node with: {COMMAND} node join", flush=True)
     return 0
 
 
@@ -178,7 +208,7 @@ def _read_invitation_text(args: argparse.Namespace) -> str:
     else:
         try:
             word = read_bounded_text(
-                args.token_file, 4 * MAX_LENGTH, "put only the token into it"
+                args.token_file, 4 * MAX_LENGTH, "the file must contain only the token"
             ).strip()
         except OSError as error:
             raise Malformed(f"--token-file: {args.token_file}: {error.strerror}") from None
@@ -201,7 +231,7 @@ def _update_addresses(papers: NodeCredentials, args: argparse.Namespace) -> bool
         print(BUS_NEEDS_PERMISSION.format(papers.known.person), flush=True)
     if args.look or args.keep or args.outside or not is_locked(papers.paths.actuator):
         return False
-    print("noted: the place that runs here goes by it within a minute", flush=True)
+    print("saved; the running node uses the new address within a minute", flush=True)
     return True
 
 
@@ -212,13 +242,13 @@ def _run_node(papers: NodeCredentials) -> int:
         log_plain_text()
     watching = read_monitor_settings(papers.paths)
     if watching is not None:
-        print(f"watching {watching.url} from outside; Ctrl-C ends it", flush=True)
+        print(f"monitoring {watching.url} as an external monitor; press Ctrl-C to stop", flush=True)
         return run_component(run_monitor_node(papers.paths, watching))
     from engine.server.nodes.process import run_node
 
     print(
-        f"watching as {papers.known.person}, a place of {papers.paths.root.name}; Ctrl-C ends it, and the swarm "
-        "then looks after nothing here",
+        f"running as node {papers.known.person} of {papers.paths.root.name}. Ctrl-C stops "
+        "the node, and the services on this machine are then not monitored",
         flush=True,
     )
     return run_component(run_node(papers.paths))
@@ -228,9 +258,10 @@ def _only_node() -> NodeCredentials:
     found = local_node_dirs()
     if not found:
         raise Malformed(
-            "this machine is no place of a swarm yet; on the engine's machine: main.py place add NAME"
+            "this machine has not joined a swarm yet. On the engine's host, run: "
+            f"{COMMAND} node add NAME"
         )
     if len(found) > 1:
         names = ", ".join(it.name for it in found)
-        raise Malformed(f"this machine is a place of several swarms, {names}: leave all but one")
+        raise Malformed(f"this machine is a node of several swarms ({names}). Leave all but one")
     return NodeCredentials(DataPaths(found[0]))

@@ -20,6 +20,7 @@ from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.consensus.cluster.join_tokens import NodeServices
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed, encode
+from engine.core.installation import COMMAND
 from engine.core.signing import Ed25519Signer
 from engine.core.types import CommandId, NodeJoined
 from engine.server.nodes.join_protocol import (
@@ -60,12 +61,12 @@ class JoinCredential(NamedTuple):
         """The error message to show if the engine rejects this credential."""
         if self.is_token:
             return token_refusal(self.invitation.person)
-        return f"this line was used or has expired; {self._advice}"
+        return f"this join command was already used or has expired; {self._advice}"
 
     @property
     def _advice(self) -> str:
         command = "token create" if self.is_token else f"add {self.invitation.person}"
-        return f"get a new one on the engine's host: main.py place {command}"
+        return f"get a new one on the engine's host: {COMMAND} node {command}"
 
     def certificate(self, timeout_s: float) -> str:
         """Fetch the engine's TLS certificate and check it against the invitation or join token.
@@ -140,10 +141,10 @@ class JoinClient:
             welcome = await self.ask(found)
             if welcome.key_retired:
                 papers.renew_key()
-                state = "replacing the key with which this node was removed"
+                state = "replacing the key that was revoked when this node was removed"
             elif found.service and papers.follow_names(welcome):
                 found = services_in_file(papers.paths.settings, name)
-                state = "renaming services whose names another node has"
+                state = "renaming services whose names are in use on another node"
             elif not welcome.enrolled:
                 state = await self._enrol(welcome, found)
             elif not welcome.far.servers:
@@ -151,7 +152,7 @@ class JoinClient:
             elif welcome.awaited and any(
                 welcome.taken.get(it.name) != name for it in found.service
             ):
-                state = f"waiting for main.py place add {name} to add the services"
+                state = f"waiting for {COMMAND} node add {name} to add the services"
             else:
                 papers.take(welcome)
                 return welcome, found
@@ -184,8 +185,9 @@ class JoinClient:
             refusals += 1
             if self._credential is None:
                 raise CommandError(
-                    "the swarm does not know this node. Repeat the join command with its line or token, or "
-                    f"get a new line on the engine's host: main.py place add {self._papers.known.person}"
+                    "this node is not registered in the swarm. Repeat the join command "
+                    "with its token, or get a new command on the engine's host: "
+                    f"{COMMAND} node add {self._papers.known.person}"
                 )
             if refusals >= MAX_REFUSALS:
                 raise CommandError(self._credential.refusal)
@@ -216,7 +218,9 @@ class JoinClient:
         Return a status message that says what the node is waiting for.
         """
         if self._token is None and not welcome.pending:
-            return f"waiting for main.py place add {self._papers.known.person} on the engine's host"
+            return (
+                f"waiting for {COMMAND} node add {self._papers.known.person} on the engine's host"
+            )
         is_due = time.monotonic() >= self._submitted_s + RESUBMIT_AFTER_S
         if self._token is not None and not welcome.pending and is_due:
             try:
@@ -228,7 +232,7 @@ class JoinClient:
             is_busy = is_postponed(refusal) or "too many" in refusal
             self._refusals = self._refusals + 1 if refusal and not is_busy else 0
             if self._refusals >= MAX_REFUSALS:
-                raise CommandError(f"the swarm refuses this node: {refusal}")
+                raise CommandError(f"the swarm rejected this node: {refusal}")
         return "waiting for the agents to add this node"
 
     async def _submit(self, token: JoinCredential, found: NodeInventory) -> str:
@@ -240,8 +244,8 @@ class JoinClient:
         services = encode(NodeServices(found.service, found.call))
         if len(services) > MAX_SERVICES_BYTES:
             raise CommandError(
-                f"{len(found.service)} services are too many to join with a token; on the engine's host: "
-                f"main.py place add {known.person}"
+                f"{len(found.service)} services are too many to join with a token. On the "
+                f"engine's host, run: {COMMAND} node add {known.person}"
             )
         afar = RemoteEngine(
             msgspec.structs.replace(known, person=token.invitation.person), token.signer
@@ -262,8 +266,8 @@ class JoinClient:
     async def _pause(self, state: str) -> None:
         if time.monotonic() >= self._deadline:
             raise CommandError(
-                f"not joined after {self._timeout_s:.0f} s ({state}). Check main.py doctor on the engine's "
-                "host, then repeat this command"
+                f"not joined after {self._timeout_s:.0f} s ({state}). Run {COMMAND} "
+                "doctor on the engine's host, then repeat this command"
             )
         self._notes.show(state)
         await asyncio.sleep(RETRY_S)

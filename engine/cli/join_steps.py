@@ -14,6 +14,7 @@ from engine.cli.join_client import DEFAULT_TIMEOUT_S, JoinClient, JoinCredential
 from engine.cli.operator_client import run_engine_request
 from engine.cli.prompts import TerminalPrompter
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.net.access import is_loopback
 from engine.core.paths import DataPaths
 from engine.core.types import AuthorId
@@ -46,16 +47,17 @@ def join_swarm(word: str, args: argparse.Namespace) -> NodeCredentials:
     if is_token(word):
         if args.outside:
             raise Malformed(
-                "a token cannot add an external monitor; on the engine's host: main.py place add NAME"
+                "a reusable token cannot add an external monitor. On the engine's host, "
+                f"run: {COMMAND} node add NAME"
             )
         invitation = read_token(word)
         args = argparse.Namespace(**{**vars(args), "yes": True})
     else:
         if args.outside:
             _check_monitor_options(args)
-        invitation = read_invitation(word, "main.py place add")
+        invitation = read_invitation(word, f"{COMMAND} node add")
         if name not in (None, invitation.person):
-            raise Malformed(f"this line is for the node {invitation.person}; leave --name out")
+            raise Malformed(f"this join command is for the node {invitation.person}; omit --name")
         name = invitation.person
     credential = JoinCredential(invitation, is_token=is_token(word))
     papers = _init_node_files(credential, name, timeout_s)
@@ -74,7 +76,7 @@ def finish_joining(papers: NodeCredentials, args: argparse.Namespace) -> None:
     """
     if not papers.paths.settings.exists():
         raise CommandError(
-            "this node has not finished joining; repeat the join command with its line or token"
+            "this node has not finished joining; repeat the join command with its token"
         )
     client = JoinClient(papers, None, args.timeout)
     run_engine_request(
@@ -87,12 +89,16 @@ def _check_monitor_options(args: argparse.Namespace) -> None:
     config = args.config
     if config is None:
         raise CommandError(
-            "who is told from here? write [notify] or [handover] into a file, and name it: --config outside.toml "
+            "an external monitor needs its own notification channel. Write a [notify] or "
+            "[handover] section to a file, and pass it with --config monitor.toml "
             "(docs/how-to/external-monitor.md)",
             exit_code=2,
         )
     if not has_channel(read_notify_settings(config)):
-        raise CommandError(f"{config}: nobody is told: write [notify] or [handover]", exit_code=2)
+        raise CommandError(
+            f"{config} has no notification channel. Add a [notify] or [handover] section",
+            exit_code=2,
+        )
     check_monitor_settings(MonitorSettings(args.url or "", str(config), also=tuple(args.also)))
 
 
@@ -126,17 +132,19 @@ def _init_node_files(
     before = papers.known if papers.is_there() else None
     if before is not None and before.cluster != invitation.cluster:
         raise Malformed(
-            f"this machine is a place of another swarm called {swarm}; first, if that has gone: main.py leave {swarm}"
+            f"this machine is already a node of another swarm named {swarm}. If that "
+            f"swarm no longer exists, first run: {COMMAND} node leave {swarm}"
         )
     if before is not None and papers.has_joined and node not in (None, before.person):
         raise Malformed(
-            f"this host has joined as {before.person}. To join as {node}, first run: main.py leave {swarm}"
+            f"this host has joined as {before.person}. To join as {node}, first run: "
+            f"{COMMAND} node leave {swarm}"
         )
     if node is None:
         # The host name may have changed since the key was sent.
         node = before.person if before is not None else node_name_of(socket.gethostname())
     if not is_name(node):
-        raise Malformed(f"--name: {node!r} is not a name: {NAME_RULE}")
+        raise Malformed(f"--name: {node!r} is not a valid name: {NAME_RULE}")
     certificate = credential.certificate(timeout_s)
     papers.begin(SavedEngine(invitation.url, AuthorId(node), invitation.cluster, certificate))
     return papers
@@ -153,10 +161,11 @@ async def _join(papers: NodeCredentials, client: JoinClient, args: argparse.Name
         _configure_monitor(papers, welcome, args)
         return
     new = [str(it.name) for it in found.service if welcome.taken.get(it.name) != known.person]
-    _print_lines(f"this machine is {known.person}, a place of {papers.paths.root.name}")
+    _print_lines(f"this machine has joined {papers.paths.root.name} as node {known.person}")
     if new:
         _print_lines(
-            f"not in the fleet yet: {', '.join(new)}; there: main.py place add {known.person}"
+            f"not monitored yet: {', '.join(new)}. On the engine's host, run: {COMMAND} "
+            f"node add {known.person}"
         )
 
 
@@ -169,7 +178,8 @@ def _configure_monitor(
     url = args.url or (promise.url if promise.url and not is_loopback(host) else "")
     if not url:
         raise CommandError(
-            "the engine asks no page that others reach; name it as customers do: main.py join --outside --url https://…"
+            "the engine has no public probe URL. Give the URL that your users open: "
+            f"{COMMAND} node join --external-monitor --url https://…"
         )
     watching = MonitorSettings(
         url,
@@ -179,7 +189,9 @@ def _configure_monitor(
     )
     check_monitor_settings(watching)
     save_monitor_settings(papers.paths, watching)
-    _print_lines(f"this machine is {papers.known.person}; it watches {url} as customers do")
+    _print_lines(
+        f"this machine has joined as the external monitor {papers.known.person} and probes {url}"
+    )
 
 
 # --- Service discovery ----------------------------------------------------------------------------
@@ -193,7 +205,7 @@ async def _discover_services(
     from engine.config.discovery.settings_text import node_settings_text
     from engine.config.discovery.table import table_lines, tool_status_lines
 
-    _print_lines("looking around; nothing is changed")
+    _print_lines("discovering services (read-only)")
     questions = TerminalPrompter(take_defaults=args.yes)
     where = await discovery_scope(args, questions)
     seen = await discover_services(where, lambda looked: _print_lines(*tool_status_lines(looked)))
@@ -204,7 +216,9 @@ async def _discover_services(
     )
     seen = msgspec.structs.replace(seen, services=services, promise=None)
     if not services and not file.exists():
-        raise CommandError("no service was found here; run it where your services run")
+        raise CommandError(
+            "no services were found on this machine. Run this command where your services run"
+        )
     _print_lines("", *table_lines(services, seen.metrics), "")
     if file.exists():
         wanted = argparse.Namespace(file=file, may=None, yes=True)

@@ -23,6 +23,7 @@ from engine.cli.submit import (
 )
 from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
 from engine.core.types import (
@@ -51,15 +52,16 @@ def add_token_arguments(parser: argparse.ArgumentParser) -> None:
         dest="token_action", metavar="create|list|revoke", required=True
     )
     create = actions.add_parser(
-        "create", help="create and print a token that any number of nodes can use to join"
+        "create",
+        help="create and print a token with which any number of machines can join as nodes",
     )
-    create.add_argument("name", nargs="?", help="name the token (default: a random name)")
+    create.add_argument("name", nargs="?", help="name the join token (default: a random name)")
     create.add_argument(
         "--expires",
         type=parse_duration_argument,
         default="24h",
         metavar="TIME",
-        help="let the token expire after this time, at most 90d (default: 24h)",
+        help="let the join token expire after this time, at most 90d (default: 24h)",
     )
     add_renamed_flag(
         create,
@@ -67,28 +69,39 @@ def add_token_arguments(parser: argparse.ArgumentParser) -> None:
         type=Policy,
         choices=list(Policy),
         default=Policy.OBSERVE,
-        help="set the highest mode allowed for the services on these nodes (default: observe)",
+        help=(
+            "limit fixes on the nodes that join with this token: observe only reports them, "
+            "ask waits for approval, auto runs them (default: observe)"
+        ),
     )
     create.add_argument(
         "--listen",
         metavar="HOST:PORT",
-        help="make the engine listen for other machines at this address from now on",
+        help=(
+            "make the engine (the central server) accept connections from other machines at "
+            "this address from now on"
+        ),
     )
     add_renamed_flag(
         create,
         "--address",
         metavar="ADDRESS",
-        help="set the address that nodes use to reach the engine (default: its listen address)",
+        help=(
+            "set the address at which the new nodes reach the engine, for example behind NAT "
+            "(default: the engine's listen address)"
+        ),
     )
     create.add_argument("--quiet", action="store_true", help="print only the token")
     add_engine_arguments(create)
     add_engine_arguments(
-        actions.add_parser("list", help="list the valid tokens and unused one-time join commands")
+        actions.add_parser(
+            "list", help="list the valid join tokens and the unused one-time join commands"
+        )
     )
     revoke = actions.add_parser(
-        "revoke", help="revoke a token; nodes that already joined with it stay in the swarm"
+        "revoke", help="revoke a join token; nodes that already joined with it are not removed"
     )
-    revoke.add_argument("name", help="revoke the token with this name")
+    revoke.add_argument("name", help="revoke the join token with this name")
     add_engine_arguments(revoke)
 
 
@@ -115,24 +128,24 @@ async def create_token(where: DataPaths | RemoteEngine, args: argparse.Namespace
     """Register a new join token and print it. Only its public key is stored."""
     name = AuthorId(f"token-{secrets.token_hex(3)}" if args.name is None else args.name)
     if not is_name(name):
-        raise CommandError(f"{name!r} is not a name: {NAME_RULE}", exit_code=2)
+        raise CommandError(f"{name!r} is not a valid name: {NAME_RULE}", exit_code=2)
     if not MIN_LIFETIME_S <= args.expires <= MAX_LIFETIME_S:
         raise CommandError(f"--expires: {args.expires} s is not between 1m and 90d", exit_code=2)
     asking = OperatorClient(where)
     standing = await fetch_config_status(asking)
     if standing.fold < JoinTokenCreated.SINCE:
         raise CommandError(
-            f"join tokens need ledger format {JoinTokenCreated.SINCE}, and this instance has "
-            f"{standing.fold}; first: main.py upgrade"
+            f"join tokens need ledger format {JoinTokenCreated.SINCE}, but this instance "
+            f"uses format {standing.fold}. First run: {COMMAND} admin upgrade"
         )
     require_role(standing, asking.operator.name, OperatorRole.GOVERN)
     if name in standing.join_tokens:
         raise CommandError(
-            f"the token {name} exists, and cannot be shown again. Choose another name, or first: "
-            f"main.py place token revoke {name}",
+            f"the token {name} already exists and cannot be shown again. Choose another "
+            f"name, or first run: {COMMAND} node token revoke {name}",
             exit_code=2,
         )
-    command = f"main.py place token create {name}"
+    command = f"{COMMAND} node token create {name}"
     at, fingerprint = await resolve_remote_address(
         where, args.listen, args.address, "a node", command
     )
@@ -155,11 +168,11 @@ async def create_token(where: DataPaths | RemoteEngine, args: argparse.Namespace
     if args.quiet:
         _print_line(word)
         return
-    _print_line(f"Run this on each new node, until {local_time(until_ms)}:")
-    _print_line(f"\n  {PACKAGE} join {shlex.quote(word)} --keep\n")
-    _print_line(f"For their services, {describe_mode(args.mode, standing.fleet)}.")
+    _print_line(f"Run this command on each new node before {local_time(until_ms)}:")
+    _print_line(f"\n  {PACKAGE} node join {shlex.quote(word)} --install\n")
+    _print_line(f"For the services on these nodes, {describe_mode(args.mode, standing.fleet)}.")
     _print_line("Keep the token secret: anyone who has it can add nodes. It is not shown again.")
-    _print_line(f"To revoke it: main.py place token revoke {name}")
+    _print_line(f"To revoke it: {COMMAND} node token revoke {name}")
 
 
 async def list_tokens(where: DataPaths | RemoteEngine) -> None:
@@ -168,10 +181,15 @@ async def list_tokens(where: DataPaths | RemoteEngine) -> None:
     lines = list(_token_lines(await fetch_config_status(asking), asking.now_ms))
     if isinstance(where, DataPaths):
         lines += [
-            f"{name:<16} one-time line until {local_time(it.until_ms)}, by {it.issuer or 'an operator'}"
+            (
+                f"{name:<16} one-time join command, valid until {local_time(it.until_ms)}, by "
+                f"{it.issuer or 'an operator'}"
+            )
             for name, it in awaited_nodes(where, asking.now_ms).items()
         ]
-    _print_line("\n".join(lines) or "no open tokens; create one: main.py place token create")
+    _print_line(
+        "\n".join(lines) or f"no open tokens. To create one, run: {COMMAND} node token create"
+    )
 
 
 def _token_lines(standing: ClusterConfigStatus, now_ms: int) -> Iterator[str]:
@@ -198,5 +216,6 @@ async def revoke_token(asking: OperatorClient, name: AuthorId) -> None:
     _print_line(f"the token {name} is revoked")
     if nodes := _nodes_of(after, name):
         _print_line(
-            f"nodes that joined with it stay: {nodes}. To remove one: main.py place remove NAME"
+            f"these nodes joined with the token and keep their access: {nodes}. To remove "
+            f"one: {COMMAND} node remove NAME"
         )

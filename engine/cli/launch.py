@@ -17,6 +17,7 @@ from engine.cli.apply_settings import apply_fleet_if_changed, run_set_command
 from engine.cli.instance_config import data_dir_for, read_active_config
 from engine.config.loader import read_settings
 from engine.consensus.cluster.policy import automation_for, write_rules
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import is_locked
 from engine.core.process.parent_watch import die_with_parent_hook
@@ -50,7 +51,11 @@ def launch_engine(config: Path, args: argparse.Namespace, *, again: bool = False
         if already:
             apply_fleet_if_changed(config, paths)
             _apply_mode(config, paths, args.may, again=again)
-            print(f"an engine watches already: main.py console --run-dir {paths.root}", flush=True)
+            print(
+                f"an engine is already running. Open the console with: {COMMAND} console "
+                f"--data-dir {paths.root}",
+                flush=True,
+            )
             return 0
         return _run_engine_inline(config, args)
     return asyncio.run(_run_with_console(config, paths, args, already=already, again=again))
@@ -95,23 +100,26 @@ async def _run_with_console(
             await end(console)
         if died:
             raise CommandError(
-                f"{_how_it_ended(engine, paths)}. Nobody watches now; watch again: main.py connect {config}"
+                f"{_how_it_ended(engine, paths)}. Your services are not being monitored. "
+                f"To restart, run: {COMMAND} connect {config}"
             )
         goes_on = console.returncode == LEAVE_RUNNING or terminal.is_closed
         if engine is not None and goes_on and not stop.is_set():
             print(
-                "it goes on watching, without this terminal too: main.py console shows it again, "
-                f"Ctrl-C here or kill {os.getpid()} ends it",
+                "monitoring continues, even if you close this terminal. Reopen the "
+                f"console with {COMMAND} console. To stop monitoring, press Ctrl-C here "
+                f"or run: kill {os.getpid()}",
                 flush=True,
             )
             await _wait_for_first(engine.wait(), stop.wait())
     finally:
         await end(engine)
     if already:
-        print(f"it goes on watching; how to end it: main.py disconnect {config}")
+        print(f"monitoring continues. To uninstall: {COMMAND} admin uninstall {config}")
         return 0
     print(
-        f"watch again: main.py engine --config {config}; for good: main.py connect --keep {config}"
+        f"monitoring has stopped. To restart: {COMMAND} serve engine --config {config}; "
+        f"to install as a service: {COMMAND} connect --install {config}"
     )
     return 0
 
@@ -133,9 +141,12 @@ def _apply_mode(config: Path, paths: DataPaths, mode: str | None, *, again: bool
             write_rules(msgspec.structs.replace(now.rules, automation=wanted).ordered, policy)
             run_set_command("policy", policy, paths)
         return
-    print(f"in force: {now.rules.in_words()}", flush=True)
+    print(f"active policy: {now.rules.in_words()}", flush=True)
     if wanted != automation_for(Policy(mode)):
-        print(f"that was ordered since, and stays; for {config}: main.py policy set {config}")
+        print(
+            f"an operator applied this policy later, so it stays active. To apply {config} "
+            f"instead: {COMMAND} policy set {config}"
+        )
 
 
 def starting_line(config: Path) -> str:
@@ -166,7 +177,7 @@ async def _start_engine(
     await end(engine)
     if stop.is_set():
         raise KeyboardInterrupt
-    raise CommandError(f"the engine did not come up: {_last_log_line(paths)}")
+    raise CommandError(f"the engine did not start: {_last_log_line(paths)}")
 
 
 def _log(paths: DataPaths) -> Path:
@@ -177,12 +188,16 @@ def _how_it_ended(engine: asyncio.subprocess.Process | None, paths: DataPaths) -
     code = engine.returncode if engine is not None else 0
     if code is not None and code < 0:
         return f"the engine was killed (signal {-code})"
-    return f"the engine ended: {_last_log_line(paths)}" if code else "somebody has ended the engine"
+    return (
+        f"the engine exited: {_last_log_line(paths)}"
+        if code
+        else "the engine was stopped from outside this terminal"
+    )
 
 
 def _last_log_line(paths: DataPaths) -> str:
     said = _log(paths).read_text(errors="replace").strip().splitlines()
-    return f"{format_log_line(said[-1]) if said else 'it said nothing'}; see {_log(paths)}"
+    return f"{format_log_line(said[-1]) if said else 'its log is empty'}; see {_log(paths)}"
 
 
 def format_log_line(line: str) -> str:

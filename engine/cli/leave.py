@@ -4,6 +4,7 @@ import argparse
 
 from engine.cli import CommandError, install_systemd
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import is_locked, lock_holder_pid
 from engine.server.nodes.directories import local_node_dirs
@@ -16,7 +17,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "swarm",
         nargs="?",
-        help="leave this swarm; needed only if this machine is a node of several swarms",
+        help=(
+            "leave the swarm (installation) with this name; needed only if this machine has "
+            "joined several"
+        ),
     )
 
 
@@ -30,24 +34,27 @@ def run(args: argparse.Namespace) -> int:
     if len(found) != 1:
         names = ", ".join(it.name for it in local_node_dirs())
         raise CommandError(
-            f"leave which swarm? this machine is a place of {names}"
+            f"name the swarm to leave. This machine is a node of: {names}"
             if names
-            else "this machine is no place of a swarm",
+            else "this machine is not a node of any swarm",
             exit_code=2,
         )
     papers = NodeCredentials(DataPaths(found[0]))
     install_systemd.uninstall_node(found[0])
     if is_locked(papers.paths.actuator):
         pid = lock_holder_pid(papers.paths.actuator)
-        raise CommandError(f"it still runs here: end it first{f', with kill {pid}' if pid else ''}")
+        raise CommandError(
+            f"the node is still running. Stop it first{f': kill {pid}' if pid else ''}"
+        )
     try:
         name = papers.known.person
     except Malformed as error:
         raise CommandError(str(error)) from None
     papers.forget()
     print(
-        f"the keys of {name} are removed; what ran here is still in the fleet until somebody says there:"
+        f"the keys of {name} were deleted. Its services stay in the fleet until you run "
+        "this on the engine's host:"
     )
-    print(f"\n  main.py place remove {name}\n")
-    print(f"left, with its journal: {papers.paths.root}")
+    print(f"\n  {COMMAND} node remove {name}\n")
+    print(f"the node's data directory and journal were kept: {papers.paths.root}")
     return 0

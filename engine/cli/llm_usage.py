@@ -12,6 +12,7 @@ from engine.cli.incident import default_data_dir
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.toml_files import read_toml
 from engine.core.paths import DataPaths
 from engine.incidents.postmortem.escaping import plain
@@ -23,10 +24,19 @@ from engine.stream.local_instances import live_instances
 
 __all__ = ["add_arguments", "run"]
 
-_TITLES = ("task", "written by", "asked", "shown", "helped", "dollars", "per help", "always strong")
+_TITLES = (
+    "task",
+    "model",
+    "requests",
+    "shown",
+    "helpful",
+    "cost ($)",
+    "per helpful",
+    "fallback only",
+)
 MIN_RATINGS = 10
 """Minimum number of rated answers before the share of helpful ones is reported."""
-UNKNOWN = "not known"
+UNKNOWN = "unknown"
 DAY_MS = 86_400_000
 PUBLISHED = Path(__file__).resolve().parents[2] / "assets" / "model-results.toml"
 
@@ -38,11 +48,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="use the instance in this data directory, running or stopped (default: the newest running "
-        "instance, else the newest stopped one)",
+        help=(
+            "select a running or stopped Incident Commander instance by its data directory "
+            "(default: the newest running instance, else the newest stopped one)"
+        ),
     )
     parser.add_argument(
-        "--days", type=int, default=30, metavar="N", help="report the last N days (default: 30)"
+        "--days",
+        type=int,
+        default=30,
+        metavar="N",
+        help="report the LLM usage of the last N days (default: 30)",
     )
     said = parser.add_mutually_exclusive_group()
     said.add_argument("--helped", action="store_true", help="rate the last LLM answer as helpful")
@@ -55,8 +71,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         const=PUBLISHED,
         metavar="FILE",
-        help="estimate the savings of model routing from the published benchmark results in FILE; "
-        "needs no instance (default: the bundled results)",
+        help=(
+            "estimate how much you would save by trying a cheaper LLM first, from the "
+            "published benchmark results in FILE (default: the bundled results)"
+        ),
     )
 
 
@@ -71,13 +89,18 @@ def run(args: argparse.Namespace) -> int:
         return 0
     path, now_ms = cost_store_path(_data_paths(args.run_dir)), SystemClock().unix_ms()
     if not path.exists():
-        print("no model was ever asked; [llm] in the settings names one: docs/how-to/llm.md")
+        print(
+            "no LLM has been used yet. To configure one, add [llm] to the settings "
+            "(docs/how-to/llm.md)"
+        )
         return 0
     with closing(LlmCostStore(path)) as accounts:
         if args.helped or args.did_not_help:
             task = accounts.judge(helped=args.helped)
             print(
-                f"noted for the last answer ({task})" if task else "no model's answer was shown yet"
+                f"rating saved for the last answer ({task})"
+                if task
+                else "there is no LLM answer to rate yet"
             )
             return 0 if task else 1
         for line in report(accounts, now_ms - max(1, args.days) * DAY_MS, now_ms):
@@ -94,11 +117,11 @@ def read_studies(path: Path) -> Studies:
     try:
         return msgspec.convert(read_toml(path), Studies)
     except OSError as error:
-        raise CommandError(f"{path}: cannot read it: {error.strerror}") from None
+        raise CommandError(f"cannot read {path}: {error.strerror}") from None
     except Malformed as error:
-        raise CommandError(f"{error}; take {PUBLISHED} for a model") from None
+        raise CommandError(f"{error}; see {PUBLISHED} for an example") from None
     except msgspec.ValidationError as error:
-        raise CommandError(f"{path}: {error}; take {PUBLISHED} for a model") from None
+        raise CommandError(f"{path}: {error}; see {PUBLISHED} for an example") from None
 
 
 def what_if(studies: Studies) -> Iterator[str]:
@@ -112,14 +135,18 @@ def what_if(studies: Studies) -> Iterator[str]:
         yield plain(f"{it.name}{it.as_of and f' ({it.as_of})'}")
         yield plain(it.source)
         yield plain(
-            f"always {strong}: {100 * alone.share:.0f} % right, {alone.each:.4f} dollars each"
+            f"using only {strong}: {100 * alone.share:.0f}% correct, ${alone.each:.4f} per answer"
         )
-        yield "dollars saved, at how many of its right answers, by the share of wrong ones that the check catches:"
+        yield (
+            "cost saved and share of its correct answers kept, by the share of wrong answers "
+            "that validation catches:"
+        )
         yield from map(plain, _table(list(report_of(it))))
         yield ""
     yield (
-        f"Reckoned, not measured: the check also refuses {100 * FALSE_REJECTION_RATE:.0f} % of right answers, and a hard task is as "
-        "hard for one model as for the other. What yours saves stands in: main.py models"
+        "These are estimates. They assume that validation also rejects "
+        f"{100 * FALSE_REJECTION_RATE:.0f}% of correct answers, and that both models find "
+        f"the same tasks hard. For your measured savings, run: {COMMAND} admin llm-usage"
     )
 
 
@@ -134,10 +161,10 @@ def report(accounts: LlmCostStore, since_ms: int, now_ms: int) -> Iterator[str]:
     """Yield the lines of the report on LLM costs and answer ratings since ``since_ms``."""
     day_ms, month_ms = day_and_month_start_ms(now_ms)
     today, month = accounts.spent_usd(day_ms), accounts.spent_usd(month_ms)
-    yield f"spent today {today:.4f} dollars, this month {month:.4f} (by UTC)"
+    yield f"spent ${today:.4f} today and ${month:.4f} this month (UTC)"
     lines = accounts.lines(since_ms)
     if not lines:
-        yield "nothing was asked in that time"
+        yield "no LLM requests in this period"
         return
     yield ""
     yield from _table([_TITLES, *map(_row, lines)])
@@ -146,21 +173,26 @@ def report(accounts: LlmCostStore, since_ms: int, now_ms: int) -> Iterator[str]:
     judged, helped = sum(it.judged for it in lines), sum(it.helped for it in lines)
     if judged < MIN_RATINGS:
         yield (
-            f"whether they helped is {UNKNOWN}: readers have judged {judged}, and {MIN_RATINGS} are enough. "
-            "After an answer: main.py models --helped, or --did-not-help"
+            f"helpfulness is {UNKNOWN}: {judged} answers were rated, and {MIN_RATINGS} "
+            f"are needed. To rate an answer: {COMMAND} admin llm-usage --helped, or "
+            "--did-not-help"
         )
     else:
-        yield f"{helped} of {judged} answers helped, by their readers' word"
+        yield f"{helped} of {judged} rated answers were helpful"
         if strong and helped:
-            yield f"{100 * (1 - cost / strong):.0f} % saved beside asking the strong model always"
+            yield (
+                f"{100 * (1 - cost / strong):.0f}% saved compared with using only the "
+                "fallback model"
+            )
     compared = accounts.comparison(since_ms)
     if compared.asked:
         yield (
-            f"compared: of {compared.asked} accepted answers that the strong model gave too, "
-            f"{compared.strong_accepted} of its own passed, and {compared.same_cause} name the same cause"
+            f"comparison: the fallback model also answered {compared.asked} accepted "
+            f"requests; {compared.strong_accepted} of its answers passed validation, and "
+            f"{compared.same_cause} named the same cause"
         )
     for why, often in accounts.refusals(since_ms):
-        yield f"not shown {often} times: {why}"
+        yield f"rejected {often} times: {why}"
 
 
 def _row(it: LlmTaskUsage) -> tuple[str, ...]:
@@ -171,7 +203,7 @@ def _row(it: LlmTaskUsage) -> tuple[str, ...]:
         each = f"{it.cost_usd * it.judged / it.accepted / it.helped:.5f}" if it.helped else "-"
     cost, strong = f"{it.cost_usd:.4f}", f"{it.strong_usd:.4f}"
     names = ",".join(map(short_name, it.models.split(",")))
-    return it.task, names or "nobody", str(it.asked), str(it.accepted), helped, cost, each, strong
+    return it.task, names or "none", str(it.asked), str(it.accepted), helped, cost, each, strong
 
 
 def _table(rows: Sequence[tuple[str, ...]]) -> Iterator[str]:

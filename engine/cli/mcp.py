@@ -26,21 +26,26 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         choices=("serve", "ask", "tools"),
         default="serve",
-        help="serve: run the MCP server; ask: query the servers in [mcp] about an incident; tools: "
-        "list their tools (default: serve)",
+        help=(
+            "serve: run the MCP server; ask: query the external MCP servers in your settings "
+            "about an incident; tools: list their tools (default: serve)"
+        ),
     )
     parser.add_argument(
         "incident",
         nargs="?",
         metavar="ID",
         default="",
-        help="ask about this incident (default: the newest)",
+        help="query the MCP servers about the incident with this ID (default: the newest)",
     )
     parser.add_argument(
         "--config",
         type=Path,
         metavar="FILE",
-        help="read [mcp] from this settings file (default: the instance's settings)",
+        help=(
+            "read the list of MCP servers from this settings file (default: the instance's "
+            "settings)"
+        ),
     )
     add_ledger_arguments(parser)
 
@@ -58,15 +63,24 @@ def add_client_arguments(parser: argparse.ArgumentParser) -> None:
         "--config",
         type=Path,
         metavar="FILE",
-        help="use this settings file (default: the instance's settings)",
+        help=(
+            "read the list of MCP servers from this settings file (default: the instance's "
+            "settings)"
+        ),
     )
     parser.add_argument(
         "action",
         choices=("ask", "tools"),
-        help="ask: query the servers in [mcp] about an incident; tools: list their tools and show which ones are used",
+        help=(
+            "ask: query the external MCP servers in your settings about an incident; tools: "
+            "list their tools and show which ones are used"
+        ),
     )
     parser.add_argument(
-        "incident", nargs="?", metavar="ID", help="ask about this incident (default: the newest)"
+        "incident",
+        nargs="?",
+        metavar="ID",
+        help="query the MCP servers about the incident with this ID (default: the newest)",
     )
 
 
@@ -107,7 +121,10 @@ def _serve(args: argparse.Namespace) -> int:
     from engine.llm.mcp.server import McpServer
 
     if sys.stdin.isatty():
-        hint = "an assistant starts this command and talks to it; how to name it there: docs/how-to/assistants.md"
+        hint = (
+            "this MCP server is meant to be started by an AI assistant. For the setup, see "
+            "docs/how-to/assistants.md"
+        )
         print(hint, file=sys.stderr)
 
     def ledger() -> Path:
@@ -142,10 +159,14 @@ def _servers(args: argparse.Namespace) -> "Mapping[str, ExternalMcpServerConfig]
     else:
         found = settings_of(DataPaths(data_dir_of_ledger(_ledger(args))))
         if found is None:
-            raise CommandError("this run has no settings; name a file: --config FILE", exit_code=2)
+            raise CommandError(
+                "this instance has no settings file. Select one with --config FILE", exit_code=2
+            )
         settings = found
     if not settings.mcp:
-        raise CommandError("the settings name no server: see [mcp] in docs/how-to/assistants.md")
+        raise CommandError(
+            "the settings list no MCP servers. See [mcp] in docs/how-to/assistants.md"
+        )
     return settings.mcp
 
 
@@ -154,7 +175,7 @@ async def _ask(servers: "Mapping[str, ExternalMcpServerConfig]", args: argparse.
     from engine.llm.mcp.external_tools import call_configured_tools, tool_context_for
 
     case = tool_context_for(_incident(args), SystemClock().unix_ms())
-    print(f"asking {', '.join(servers)} about {case.incident}", file=sys.stderr)
+    print(f"querying {', '.join(servers)} about {case.incident}", file=sys.stderr)
     answers = await call_configured_tools(servers, case)
     print("\n\n".join(it.fenced for it in answers))
     return 0 if any(not it.why_not for it in answers) else 1
@@ -185,9 +206,9 @@ async def _list(servers: "Mapping[str, ExternalMcpServerConfig]") -> int:
             code = 1
             continue
         for tool in sorted({*offered, *server.tools}):
-            asked = "asked" if tool in server.tools else "never asked: the settings do not name it"
+            asked = "used" if tool in server.tools else "not used: it is not listed in the settings"
             if tool not in offered:
-                asked, code = "named in the settings, and not offered", 1
+                asked, code = "listed in the settings, but the server does not offer it", 1
             print(
                 f"  {'✓' if tool in server.tools and tool in offered else '○'} {plain(tool)}: {asked}"
             )

@@ -10,6 +10,7 @@ from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_nex
 from engine.consensus.cluster.agent_generations import claimed_generations
 from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.process.cpu_time import cpu_seconds
 from engine.core.process.supervisor import read_states
@@ -37,10 +38,12 @@ async def spread_agents(paths: DataPaths) -> None:
     standing = await fetch_config_status(OperatorClient(paths))
     places = [at for at in standing.posts.values() if at]
     if not places:
-        raise CommandError("there is no other machine yet: main.py place add NAME")
+        raise CommandError(
+            f"there are no other nodes yet. To add one, run: {COMMAND} node add NAME"
+        )
     moves = plan_agent_moves(standing.agents, places)
     if not moves:
-        _print_line("the agents stand on as many machines as there are")
+        _print_line("the agents are already spread over all machines")
     await move_agents(paths, moves)
 
 
@@ -54,14 +57,14 @@ async def move_agents(paths: DataPaths, moves: Mapping[AgentId, str]) -> None:
     if moves:
         await _enrol_engine_reporter(paths, asking)
     for agent, place in moves.items():
-        _print_line(f"{agent} moves to {place or ENGINE}")
+        _print_line(f"moving {agent} to {place or ENGINE}")
         standing = await fetch_config_status(asking)
         start = partial(_start, paths, standing, agent, place) if place else None
         record = partial(_record_move, paths, asking, standing, agent, place)
         where = f"on {place}" if place else "on this host"
         advice = (
-            f"see agents/{agent}*.err in the data directory {where}. The agent keeps starting by itself; "
-            "repeat this command to continue"
+            f"see agents/{agent}*.err in the data directory {where}. The agent continues "
+            "to start in the background; repeat this command to continue"
         )
         watch = SuccessorMonitor(partial(_cpu_s, paths, agent, place), advice, record)
         await AgentReplacementRequest(paths, agent, _print_line, start, watch).carry_out(TIMEOUT_S)

@@ -27,6 +27,7 @@ from engine.config.loader import settings_of
 from engine.consensus.cluster.fleet_changes import remove_node_services
 from engine.consensus.cluster.fleet_manifest import Manifest, Permit
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.types import (
     AuthorId,
@@ -63,17 +64,26 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add.add_argument(
         "--listen",
         metavar="HOST:PORT",
-        help="make the engine listen for other machines at this address from now on; the bus uses the "
-        "next free port",
+        help=(
+            "make the engine (the central server) accept connections from other machines at "
+            "this address from now on; its message bus uses the next free port"
+        ),
     )
     add_renamed_flag(
         add,
         "--address",
         dest="at",
         metavar="ADDRESS",
-        help="set the address that the node uses to reach the engine (default: its listen address)",
+        help=(
+            "set the address at which the new node reaches the engine, for example behind "
+            "NAT (default: the engine's listen address)"
+        ),
     )
-    add.add_argument("--bus", action="store_true", help="allow the node to run a bus server")
+    add.add_argument(
+        "--bus",
+        action="store_true",
+        help="allow the new node to run a message bus server, for redundancy",
+    )
     add_renamed_flag(
         add,
         "--mode",
@@ -81,7 +91,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Policy,
         choices=list(Policy),
         default=Policy.OBSERVE,
-        help="set the highest mode allowed for the services on this node (default: observe)",
+        help=(
+            "limit fixes on the new node: observe only reports them, ask waits for approval, "
+            "auto runs them (default: observe)"
+        ),
     )
     add_engine_arguments(add)
     listing = actions.add_parser(
@@ -96,25 +109,34 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     move.add_argument(
         "place",
         metavar="node",
-        help="name the node that runs the service now; 'engine' means the engine's machine",
+        help=(
+            "name the node (machine) that now runs the service; 'engine' means the machine "
+            "of the central server"
+        ),
     )
     add_engine_arguments(move)
     permit = actions.add_parser(
         "permit", help="allow a node to restart one of its services while it cannot reach the swarm"
     )
-    permit.add_argument("service", help="allow restarts of this service")
+    permit.add_argument(
+        "service", help="allow the node to restart this service while it is disconnected"
+    )
     permit.add_argument(
         "--times",
         type=int,
         default=1,
-        help="allow at most this many restarts per --within period; 0 withdraws the permission (default: 1)",
+        help=(
+            "allow at most this many restarts per --period; 0 withdraws the permission (default: 1)"
+        ),
     )
-    permit.add_argument(
-        "--within",
+    add_renamed_flag(
+        permit,
+        "--period",
+        dest="within",
         type=parse_duration_argument,
         default="1h",
         metavar="TIME",
-        help="count restarts over this period (default: 1h)",
+        help="set the period to which the --times limit on restarts applies (default: 1h)",
     )
     permit.add_argument(
         "--for",
@@ -122,7 +144,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=parse_duration_argument,
         default="30d",
         metavar="TIME",
-        help="let the permission expire after this time (default: 30d)",
+        help="let the permission to restart the service expire after this time (default: 30d)",
     )
     add_engine_arguments(permit)
     spread = actions.add_parser(
@@ -150,16 +172,16 @@ def run(args: argparse.Namespace) -> int:
     match args.action:
         case "add":
             if not isinstance(where, DataPaths):
-                raise CommandError("place add works on the engine's own machine", exit_code=2)
+                raise CommandError("node add works only on the engine's host", exit_code=2)
             if not is_name(args.name) or args.name == ENGINE:
-                raise CommandError(f"{args.name!r} is no name: {NAME_RULE}", exit_code=2)
+                raise CommandError(f"{args.name!r} is not a valid name: {NAME_RULE}", exit_code=2)
             paths = where
             run_engine_request(lambda: add_node(paths, args))
         case "list":
             run_engine_request(lambda: _list(where, as_json=args.json))
         case "spread":
             if not isinstance(where, DataPaths):
-                raise CommandError("place spread works on the engine's own machine", exit_code=2)
+                raise CommandError("node spread works only on the engine's host", exit_code=2)
             paths = where
             run_engine_request(lambda: spread_agents(paths))
         case "token":
@@ -190,7 +212,9 @@ async def _state_of(where: DataPaths | RemoteEngine) -> tuple[ScreenState | None
 async def _list(where: DataPaths | RemoteEngine, *, as_json: bool) -> None:
     state, why = await _state_of(where)
     if state is None:
-        raise CommandError(f"the engine does not answer: {why or 'no reply in time'}; is it up?")
+        raise CommandError(
+            f"the engine does not respond: {why or 'timed out'}. Check that it is running"
+        )
     if state.nodes and as_json:
         print(msgspec.json.format(msgspec.json.encode([*state.nodes.values()]).decode()))
     elif state.nodes:
@@ -216,14 +240,16 @@ async def _move(where: DataPaths | RemoteEngine, service: str, place: str) -> No
     fleet = standing.fleet
     places = {ENGINE: ""} | {str(name): at for name, at in standing.posts.items() if at}
     if place not in places:
-        raise CommandError(f"no place {place!r}; there are {', '.join(places)}", exit_code=2)
+        raise CommandError(f"unknown node {place!r}. Known nodes: {', '.join(places)}", exit_code=2)
     if fleet.spec(ServiceName(service)) is None:
-        raise CommandError(f"no service {service!r} in this fleet", exit_code=2)
+        raise CommandError(f"unknown service {service!r}", exit_code=2)
     # While both copies exist, the new one has the node's name as a suffix.
     twin = ServiceName(f"{service}-{place}")
     if isinstance(where, DataPaths) and not _runs_at(where, fleet, service, twin, places[place]):
-        look = "main.py join --look" if places[place] else "main.py connect"
-        raise CommandError(f"{place} has not said that {service} runs there; on {place}: {look}")
+        look = f"{COMMAND} node join --rescan" if places[place] else f"{COMMAND} connect"
+        raise CommandError(
+            f"{place} has not reported that it runs {service}. On {place}, run: {look}"
+        )
     state, _ = await _state_of(where)
     for warning in move_warnings(service, place, fleet, state, asking.now_ms):
         print(f"warning: {warning}", file=sys.stderr, flush=True)
@@ -239,7 +265,7 @@ async def _move(where: DataPaths | RemoteEngine, service: str, place: str) -> No
     ordered = await submit_and_wait(asking, fleet_change(standing, wanted), TIMEOUT_S)
     after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
     _print_line(
-        f"{service} runs at {place} from epoch {after.epoch} on; stop and disable the old copy"
+        f"{service} is assigned to {place} from epoch {after.epoch}; stop and disable the old copy"
     )
 
 
@@ -264,11 +290,14 @@ def _runs_at(
 
 def _check_permit(args: argparse.Namespace) -> None:
     if not 0 <= args.times <= MAX_PERMIT_TIMES:
-        raise CommandError(f"--times is 1 to {MAX_PERMIT_TIMES}, or 0 to take it back", exit_code=2)
+        raise CommandError(
+            f"--times must be between 1 and {MAX_PERMIT_TIMES}, or 0 to withdraw the permission",
+            exit_code=2,
+        )
     if not 0 < args.within <= MAX_PERMIT_WINDOW_S:
-        raise CommandError("--within is a second to a day", exit_code=2)
+        raise CommandError("--period must be between 1 second and 1 day", exit_code=2)
     if not 0 < args.lasts <= MAX_PERMIT_LIFETIME_S:
-        raise CommandError("--for is a second to 30 days", exit_code=2)
+        raise CommandError("--for must be between 1 second and 30 days", exit_code=2)
 
 
 async def _permit(asking: OperatorClient, args: argparse.Namespace) -> None:
@@ -277,7 +306,9 @@ async def _permit(asking: OperatorClient, args: argparse.Namespace) -> None:
     spec = fleet.spec(service)
     if spec is None or not spec.place:
         at = ", ".join(str(it.name) for it in fleet.service if it.place) or "none"
-        raise CommandError(f"{service} stands at no other place; those that do: {at}", exit_code=2)
+        raise CommandError(
+            f"{service} does not run on a remote node. Services on remote nodes: {at}", exit_code=2
+        )
     others = tuple(it for it in fleet.permit if it.service != service)
     if args.times:
         until_ms = asking.now_ms + 1_000 * args.lasts
@@ -285,18 +316,21 @@ async def _permit(asking: OperatorClient, args: argparse.Namespace) -> None:
         others = (*others, new)
     wanted = msgspec.structs.replace(fleet, permit=others)
     if wanted == fleet:
-        _print_line(f"{spec.place} may do nothing alone with {service}")
+        _print_line(f"{spec.place} has no permission to restart {service} while disconnected")
         return
     ordered = await submit_and_wait(asking, fleet_change(standing, wanted), TIMEOUT_S)
     after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
     may = (
         f"may restart {service} {args.times} times in {args.within} s"
         if args.times
-        else "may do nothing"
+        else f"may not restart {service}"
     )
-    _print_line(f"from epoch {after.epoch} on {spec.place} {may} while it is cut off")
+    _print_line(f"from epoch {after.epoch}, {spec.place} {may} while it is disconnected")
     if args.times:
-        _print_line("not if Kubernetes runs it: a cluster may have started it elsewhere by then")
+        _print_line(
+            "this does not apply to a Kubernetes workload, which the cluster may already "
+            "have started elsewhere"
+        )
 
 
 async def _remove(where: DataPaths | RemoteEngine, name: AuthorId) -> None:
@@ -304,12 +338,14 @@ async def _remove(where: DataPaths | RemoteEngine, name: AuthorId) -> None:
     standing = await fetch_config_status(asking)
     if name not in standing.posts or not standing.posts[name]:
         known = ", ".join(it for it, at in standing.posts.items() if at) or "none"
-        raise CommandError(f"no place {str(name)!r}; there are: {known}", exit_code=2)
+        raise CommandError(f"unknown node {str(name)!r}. Known nodes: {known}", exit_code=2)
     home = {
         agent: ENGINE_HOST for agent, at in standing.agents.items() if at == standing.posts[name]
     }
     if home and not isinstance(where, DataPaths):
-        raise CommandError(f"{', '.join(home)} stands there: do so on the engine's own machine")
+        raise CommandError(
+            f"this node hosts agents ({', '.join(home)}). Run this command on the engine's host"
+        )
     if isinstance(where, DataPaths):
         await move_agents(where, home)
         standing = await fetch_config_status(asking)
@@ -320,5 +356,5 @@ async def _remove(where: DataPaths | RemoteEngine, name: AuthorId) -> None:
         await submit_and_wait(asking, fleet_change(standing, wanted), TIMEOUT_S)
     ordered = await submit_and_wait(asking, lambda command: KeyRevoked(command, name), TIMEOUT_S)
     await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
-    more = f"; looked after no more: {', '.join(sorted(gone))}" if gone else ""
-    _print_line(f"{name} is no place any more{more}")
+    more = f"; no longer monitored: {', '.join(sorted(gone))}" if gone else ""
+    _print_line(f"node {name} was removed{more}")

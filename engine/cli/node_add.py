@@ -24,6 +24,7 @@ from engine.cli.submit import (
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
 from engine.core.types import (
@@ -54,6 +55,10 @@ MAX_ATTEMPTS = 16
 """Maximum retries of a command that loses a race with another node's. Each loss costs at most one epoch."""
 
 
+class _ServicesReplaced(CommandError):
+    """Another fleet change overwrote the services that this command had just added."""
+
+
 def _print_line(line: str) -> None:
     print(line, flush=True)
 
@@ -67,7 +72,9 @@ async def add_node(paths: DataPaths, args: argparse.Namespace) -> None:
     name, asking = AuthorId(args.name), OperatorClient(paths)
     standing = await fetch_config_status(asking)
     if standing.fold < MemberEnrolled.SINCE:
-        raise CommandError("this run is of an older release; first: main.py upgrade")
+        raise CommandError(
+            f"this instance uses an older ledger format. First run: {COMMAND} admin upgrade"
+        )
     if name in standing.posts:
         await _add_new_services(paths, asking, standing, name, args.may)
         if getattr(args, "bus", False):
@@ -80,7 +87,7 @@ async def add_node(paths: DataPaths, args: argparse.Namespace) -> None:
         )
     require_role(standing, asking.operator.name, OperatorRole.GOVERN)
     at, fingerprint = await resolve_remote_address(
-        paths, args.listen, args.at, name, f"main.py place add {name}"
+        paths, args.listen, args.at, name, f"{COMMAND} node add {name}"
     )
     seed = secrets.token_bytes(32)
     once, until_ms = Ed25519Signer.from_seed(seed), asking.now_ms + INVITATION_TTL_MS
@@ -89,8 +96,10 @@ async def add_node(paths: DataPaths, args: argparse.Namespace) -> None:
     word = OperatorInvitation(
         name, at, cluster, standing.fleet.name, seed, until_ms, fingerprint
     ).word
-    _print_line(f"On {name}, within an hour:\n\n  {PACKAGE} join {shlex.quote(word)}\n")
-    _print_line(f"waiting for {name}; Ctrl-C gives it up")
+    _print_line(
+        f"Run this command on {name} within an hour:\n\n  {PACKAGE} node join {shlex.quote(word)}\n"
+    )
+    _print_line(f"waiting for {name} to join; press Ctrl-C to cancel")
     verifier = Ed25519Verifier()
 
     def said(key: bytes = once.public_key) -> NodeRequest | None:
@@ -105,7 +114,7 @@ async def add_node(paths: DataPaths, args: argparse.Namespace) -> None:
     try:
         request = await _wait_for_request(said, until_ms, asking)
         found = _services_on_node(request, name)
-        _print_line(f"{name} is there: {_names(found, outside=request.outside)}")
+        _print_line(f"{name} has connected: {_names(found, outside=request.outside)}")
         await _enrol(asking, name, said, request.public_key)
         if getattr(args, "bus", False):
             await allow_bus_server(paths, name)
@@ -119,7 +128,7 @@ async def _wait_for_request(
 ) -> NodeRequest:
     while (request := said()) is None:
         if asking.now_ms > until_ms:
-            raise CommandError("nobody has come within an hour; give the command again")
+            raise CommandError("no node joined within an hour. Run this command again")
         await asyncio.sleep(POLL_INTERVAL_S)
     return request
 
@@ -148,8 +157,8 @@ async def _enrol(
         request = said()
         if request is not None and request.public_key != public_key:
             raise CommandError(
-                f"two machines have come with this line, and {name} is none of them yet: find out who else "
-                "has it, and give the command again for a new one"
+                f"two machines used this join command, so {name} was not added. Find out "
+                "who else has the join command, then run this command again for a new one"
             )
         if request is not None and request.epoch == standing.epoch:
             key, claim = request.public_key, request.claim
@@ -175,7 +184,7 @@ async def _enrol(
                 await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
             deadline = time.monotonic() + TIMEOUT_S
         if time.monotonic() > deadline:
-            raise CommandError(f"{name} has gone again; give the command again")
+            raise CommandError(f"{name} disconnected before it was added. Run this command again")
         await asyncio.sleep(POLL_INTERVAL_S)
 
 
@@ -191,8 +200,8 @@ def _services_on_node(request: NodeRequest, name: AuthorId) -> NodeInventory:
 
 def _names(found: NodeInventory, *, outside: bool) -> str:
     if outside:
-        return "an external monitor; check with main.py doctor that it runs"
-    return ", ".join(str(it.name) for it in found.service) or "nothing runs there"
+        return f"an external monitor; check with {COMMAND} doctor that it runs"
+    return ", ".join(str(it.name) for it in found.service) or "no services"
 
 
 async def _add_new_services(
@@ -211,9 +220,9 @@ async def _add_new_services(
     new = NodeInventory(tuple(it for it in found.service if str(it.name) not in known), found.call)
     if not new.service:
         _print_line(
-            f"{name} is a place already, with {', '.join(sorted(known)) or 'nothing'}. What runs there since is "
-            "found by that machine: main.py join --look. If it has lost its keys, first: main.py place remove "
-            f"{name}"
+            f"{name} is already a node, with {', '.join(sorted(known)) or 'no services'}. "
+            f"To discover new services, run on that node: {COMMAND} node join --rescan. "
+            f"If the node has lost its keys, first run: {COMMAND} node remove {name}"
         )
         return
     await _submit_services(asking, standing, name, new, may)
@@ -228,7 +237,8 @@ async def _add_services(
         try:
             await _submit_services(asking, standing, name, found, may)
         except CommandError as error:
-            if "by now" not in str(error) or attempt == MAX_ATTEMPTS:
+            lost_race = isinstance(error, _ServicesReplaced) or "by now" in str(error)
+            if not lost_race or attempt == MAX_ATTEMPTS:
                 raise
             # Another node's change took the name. This node renames its service once that takes
             # effect.
@@ -287,29 +297,34 @@ async def _submit_services(
         after = await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
         here = {it.name for it in after.fleet.service if it.place == name}
         if any(it.name not in here for it in added):
-            raise CommandError(
-                f"another change has replaced the services of {name} by now; repeat: main.py place add {name}"
+            raise _ServicesReplaced(
+                f"another change replaced the services of {name}. Run again: {COMMAND} "
+                f"node add {name}"
             )
         _print_line(
             f"{', '.join(str(it.name) for it in added)}: monitored from now on; "
-            f"{describe_mode(may, fleet)} (main.py trust changes that)"
+            f"{describe_mode(may, fleet)} (to change this: {COMMAND} policy trust)"
         )
     if others := _on_other_nodes(fleet, name, found):
         _print_line(
-            f"left out, because another node has a service of that name: {', '.join(others)}. Run on {name}: "
-            f"main.py join --look; then here: main.py place add {name}"
+            "skipped, because another node has a service with the same name: "
+            f"{', '.join(others)}. Run on {name}: {COMMAND} node join --rescan; then "
+            f"here: {COMMAND} node add {name}"
         )
 
 
 def describe_mode(mode: Policy, fleet: Manifest) -> str:
     """Return a phrase for the user that explains the automation ``mode`` (observe, ask or auto)."""
     if mode is Policy.OBSERVE:
-        return "the swarm reports what it would do, and does nothing"
+        return "fixes are only reported, not run"
     if mode is Policy.ASK:
-        return "each fix needs an approval"
+        return "each fix requires approval"
     if fleet.earns_trust:
-        return "a fix needs an approval until it has helped that service, and then runs unattended"
-    return "fixes run unattended where the policy allows that"
+        return (
+            "a fix requires approval until it has worked on that service, and then runs "
+            "automatically"
+        )
+    return "fixes run automatically where the policy allows it"
 
 
 def _is_new(fleet: Manifest, name: str) -> bool:

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Mapping
 
 from engine.cli.finding import DoctorFinding, DoctorStatus
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.installation import COMMAND
 from engine.notify.summary.formatting import format_time_span
 from engine.stream.state import NodeRole, NodeRow, ScreenState
 
@@ -71,19 +72,31 @@ def node_findings(state: ScreenState) -> Iterator[DoctorFinding]:
             yield _monitor(row, state.at_ms)
         elif row.frozen and not frozen:
             detail = f"{row.name} is still frozen, but the fleet is not: nothing is fixed there"
-            fix = "main.py thaw" if row.reachable else f"reconnect {row.name}; it then unfreezes"
+            fix = (
+                f"{COMMAND} unfreeze"
+                if row.reachable
+                else f"reconnect {row.name}; it then unfreezes"
+            )
             yield DoctorFinding("node", DoctorStatus.MISSING, detail, fix)
         elif frozen and row.frozen is None and row.reachable and not row.version:
             detail = (
-                f"{row.name} runs an older release: it cannot confirm the freeze, "
-                "and applies only an operator's"
+                f"{row.name} runs an older release: it cannot confirm the freeze, and "
+                "applies only a freeze signed by an operator"
             )
             yield DoctorFinding(
-                "node", DoctorStatus.WARN, detail, f"main.py freeze here; upgrade {row.name}"
+                "node",
+                DoctorStatus.WARN,
+                detail,
+                f"run {COMMAND} freeze on this host, and upgrade {row.name}",
             )
         elif frozen and not row.frozen:
-            detail = f"the fleet is frozen, but {row.name} has not confirmed that and may still act"
-            yield DoctorFinding("node", DoctorStatus.WARN, detail, f"on {row.name}: main.py freeze")
+            detail = (
+                f"the fleet is frozen, but {row.name} has not confirmed the freeze and may "
+                "still run fixes"
+            )
+            yield DoctorFinding(
+                "node", DoctorStatus.WARN, detail, f"on {row.name}: {COMMAND} freeze"
+            )
 
 
 def _monitor(row: NodeRow, now_ms: int) -> DoctorFinding:
@@ -91,9 +104,14 @@ def _monitor(row: NodeRow, now_ms: int) -> DoctorFinding:
     if row.reachable:
         return DoctorFinding("monitor", DoctorStatus.OK, f"{name} is running")
     if row.last_contact_ms:
-        detail = f"{name} is silent; last contact {_last_contact(row, now_ms)}"
-        return DoctorFinding("monitor", DoctorStatus.WARN, detail, f"on {row.name}: main.py join")
-    fix = f"on {row.name}: main.py join --outside --config FILE (docs/how-to/external-monitor.md)"
+        detail = f"{name} is unreachable; last contact {_last_contact(row, now_ms)}"
+        return DoctorFinding(
+            "monitor", DoctorStatus.WARN, detail, f"on {row.name}: {COMMAND} node join"
+        )
+    fix = (
+        f"on {row.name}: {COMMAND} node join --external-monitor --config FILE "
+        "(docs/how-to/external-monitor.md)"
+    )
     return DoctorFinding("monitor", DoctorStatus.WARN, f"{name} is enrolled but has never run", fix)
 
 
@@ -127,12 +145,14 @@ def move_warnings(
     elif not row.reachable:
         yield (
             f"{old} is unreachable (last contact: {_last_contact(row, now_ms)}). "
-            f"{service} may still run there, and {old} learns of the move only when it is back."
+            f"{service} may still run there, and {old} receives the move only when it "
+            "reconnects."
         )
     until_ms = max((it.until_ms for it in fleet.permit if it.service == service), default=0)
     if until_ms > now_ms:
         yield (
-            f"{old} holds a permit to restart {service} while it is cut off, for another "
-            f"{format_time_span(until_ms - now_ms)}. Until {old} learns of the move, it restarts a copy that you kill. "
-            f"Stop and disable {service} there with its service manager."
+            f"{old} may restart {service} while disconnected, for another "
+            f"{format_time_span(until_ms - now_ms)}. Until {old} receives the move, it "
+            f"restarts a copy that you kill. Stop and disable {service} there with its "
+            "service manager."
         )

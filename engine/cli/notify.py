@@ -20,6 +20,7 @@ from engine.consensus.cluster.policy import EscalationConfig
 from engine.consensus.ledger.epoch_file import read_epoch_configs
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.toml_files import read_toml
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, Ed25519Verifier
@@ -27,7 +28,8 @@ from engine.core.types import AgentId, CommandId, RoleGranted
 from engine.incidents.postmortem.escaping import plain
 from engine.notify.channel_check import check_channel, check_channel_extras
 from engine.notify.channel_setup import build_channels
-from engine.notify.channels.handover import ABOUT, COMMAND, WEBHOOK
+from engine.notify.channels.handover import ABOUT, WEBHOOK
+from engine.notify.channels.handover import COMMAND as COMMAND_CHANNEL
 from engine.notify.dispatcher import DispatcherState
 from engine.notify.journal import DeliveryJournal
 from engine.notify.message import format_time_of_day
@@ -66,7 +68,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     what.add_argument(
         "--appoint",
         action="store_true",
-        help="allow the notifier to record acknowledgements and notes from your notification channels",
+        help=(
+            "allow acknowledgements and notes from notification channels such as Slack to be "
+            "recorded on incidents"
+        ),
     )
     what.add_argument(
         "--link",
@@ -85,7 +90,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--config",
         type=Path,
         metavar="FILE",
-        help="read [notify] for --test from this settings file (default: the instance's settings)",
+        help=(
+            "read the notification channels for --test from this settings file (default: the "
+            "instance's settings)"
+        ),
     )
     add_renamed_flag(
         parser,
@@ -93,7 +101,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="use the instance in this data directory (default: the newest running instance)",
+        help=(
+            "select the Incident Commander instance by its data directory (default: the "
+            "newest running instance)"
+        ),
     )
 
 
@@ -106,7 +117,10 @@ def add_status_arguments(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="use the instance in this data directory (default: the newest running instance)",
+        help=(
+            "select the Incident Commander instance by its data directory (default: the "
+            "newest running instance)"
+        ),
     )
 
 
@@ -118,13 +132,19 @@ def add_test_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         default="",
         metavar="CHANNEL",
-        help=f"test only this channel: {', '.join((*CHANNELS, HANDOVER))} (default: all configured channels)",
+        help=(
+            f"test only this notification channel: {', '.join((*CHANNELS, HANDOVER))} "
+            "(default: all configured channels)"
+        ),
     )
     parser.add_argument(
         "--config",
         type=Path,
         metavar="FILE",
-        help="read [notify] from this settings file (default: the instance's settings)",
+        help=(
+            "read the notification channels from this settings file (default: the instance's "
+            "settings)"
+        ),
     )
 
 
@@ -132,14 +152,16 @@ def add_link_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``notify link``."""
     add_status_arguments(parser)
     parser.add_argument(
-        "link", metavar="NAME", help="record acknowledgements under this person's name"
+        "link",
+        metavar="NAME",
+        help="create the link for this person, whose name is recorded with each acknowledgement",
     )
     parser.add_argument(
         "--days",
         type=int,
         choices=range(1, 366),
         metavar="N",
-        help="keep the link valid for N days, at most 365 (default: 30)",
+        help="keep the personal link valid for N days, at most 365 (default: 30)",
     )
 
 
@@ -187,8 +209,12 @@ def _settings(args: argparse.Namespace) -> NotifierProcessConfig:
     )
     if tell is not None or orders.ways:
         return orders
-    where = str(args.config) if args.config else "--config FILE names none, and no live run has any"
-    raise CommandError(f'{where}: no [notify]; add for instance: [notify] slack = "#incidents"')
+    where = (
+        str(args.config)
+        if args.config
+        else "no --config FILE was given, and no running instance has notification settings"
+    )
+    raise CommandError(f'{where}: no [notify] section. Example: [notify] slack = "#incidents"')
 
 
 def _handover_in(file: Path) -> EscalationConfig:
@@ -222,9 +248,13 @@ async def _test(orders: NotifierProcessConfig, only: str) -> int:
             good = good and is_delivered and (reach is None or reach.is_good)
     if not tried:
         instead = (
-            f"; try [handover]: main.py tell --test {HANDOVER}" if HANDOVER in orders.ways else ""
+            f"; to test [handover], run: {COMMAND} notify test {HANDOVER}"
+            if HANDOVER in orders.ways
+            else ""
         )
-        raise CommandError(f"[notify] names no {only or 'way'}{instead}", exit_code=2)
+        raise CommandError(
+            f"[notify] has no {f'{only} ' if only else ''}channel{instead}", exit_code=2
+        )
     return int(not good)
 
 
@@ -238,7 +268,10 @@ def open_notification_lines(paths: DataPaths) -> Iterator[str]:
         Malformed: The notifier's journal cannot be read.
     """
     if not paths.teller_journal.exists():
-        yield "nobody is told of anything: the settings have no [notify] (docs/how-to/notifications.md)"
+        yield (
+            "no notifications are sent, because the settings have no [notify] section "
+            "(docs/how-to/notifications.md)"
+        )
         return
     with closing(DeliveryJournal(paths.teller_journal)) as journal:
         memory = msgspec.json.decode(journal.state or b"{}", type=DispatcherState)
@@ -248,7 +281,7 @@ def open_notification_lines(paths: DataPaths) -> Iterator[str]:
             keys = {key for case in cases for key in case.open}
             has = journal.who_has(name) + [
                 way
-                for way in (COMMAND, WEBHOOK)
+                for way in (COMMAND_CHANNEL, WEBHOOK)
                 if any(it.get(ABOUT) in keys for it in journal.standing_at(way).values())
             ]
             titles = ", ".join(case.last.title for case in cases)
@@ -257,10 +290,10 @@ def open_notification_lines(paths: DataPaths) -> Iterator[str]:
             said = [told[key].person for case in cases for key in case.open if key in told]
             said += [it.acknowledged for case in cases for it in case.open.values()]
             people = ", ".join(dict.fromkeys(filter(None, said)))
-            answered = f"; {people} answered" if people else ""
-            yield f"{titles}, since {since}: {', '.join(has) or 'nobody has been told'}{answered}"
+            answered = f"; acknowledged by {people}" if people else ""
+            yield f"{titles}, since {since}: {', '.join(has) or 'not delivered yet'}{answered}"
         if not open_ones:
-            yield "nothing is open"
+            yield "no open notifications"
 
 
 # --- Personal links -------------------------------------------------------------------------------
@@ -274,18 +307,18 @@ def personal_link(paths: DataPaths, person: str, until_ms: int) -> str:
     """
     name = message_plain(person, MAX_PERSON_LENGTH)
     if not name:
-        raise Malformed("--link: say whose it is: --link ana")
+        raise Malformed("a person's name is required. Example: notify link ana")
     tell = read_notifier_config(paths).tell if paths.teller_orders.exists() else None
     if tell is None or not tell.public_url:
         raise Malformed(
-            'messages have no pages: [notify] needs public_url = "https://…" (docs/how-to/notifications.md); then start '
-            "the engine anew"
+            'links need public_url = "https://…" in [notify] '
+            "(docs/how-to/notifications.md). Add it, then restart the engine"
         )
     link = PageLinkSigner(
         tell.public_url, lambda: load_or_create_link_key(paths.links_key)
     ).personal(ALL, name, until_ms)
     if not link:
-        raise Malformed(f"{paths.links_key}: cannot be read; ask as the engine's user")
+        raise Malformed(f"cannot read {paths.links_key}. Run this command as the engine's user")
     return link
 
 
@@ -298,11 +331,12 @@ async def _authorize_notifier(paths: DataPaths) -> None:
     now = read_epoch_configs(paths.charters, genesis, Ed25519Verifier())[-1]
     if not (paths.teller / "key").exists():
         raise CommandError(
-            f"{paths.root}: no teller was ever started: the settings have no [notify]"
+            f"{paths.root}: the notifier has never run, because the settings have no "
+            "[notify] section"
         )
     signer = Ed25519Signer.load(paths.teller / "key")
     if amendments_of(now).speakers.get(NOTIFIER_AUTHOR) == signer.public_key:
-        print("it speaks for people already")
+        print("the notifier is already authorized")
         return
     asking = OperatorClient(paths)
     await fetch_config_status(asking)
@@ -318,5 +352,6 @@ async def _authorize_notifier(paths: DataPaths) -> None:
     ordered = await submit_and_wait(asking, order, TIMEOUT_S)
     await wait_for_next_epoch(asking, ordered, lambda line: print(line, flush=True), TIMEOUT_S)
     print(
-        "who acknowledges or notes in Slack or PagerDuty stands in the log now, by his name there"
+        "acknowledgements and notes from Slack or PagerDuty are now recorded in the "
+        "ledger, under the responder's name in that tool"
     )

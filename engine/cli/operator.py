@@ -21,9 +21,10 @@ from engine.cli.program import PACKAGE
 from engine.cli.remote_address import resolve_remote_address
 from engine.cli.renamed_arguments import RenamedChoice, add_renamed_flag
 from engine.cli.revocation import UNRECORDED, local_time, revoke_operator
-from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
+from engine.cli.submit import fetch_config_status, role_name, submit_and_wait, wait_for_next_epoch
 from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
 from engine.core.types import (
@@ -44,9 +45,9 @@ INVITATION_TTL_MS = 3_600_000
 """An unused invitation expires after this time."""
 TIMEOUT_S = 90.0
 ROLE_DESCRIPTIONS = {
-    OperatorRole.ANSWER: "look, acknowledge and note",
-    OperatorRole.RESPOND: "look, approve, refuse, undo, take over, pause, freeze and thaw",
-    OperatorRole.GOVERN: "do everything: approve, undo, freeze, trust, change the policy, invite and dismiss",
+    OperatorRole.ANSWER: "view, acknowledge and add notes",
+    OperatorRole.RESPOND: "view, approve, reject, undo, take over, start maintenance, freeze and unfreeze",
+    OperatorRole.GOVERN: "do everything: approve, undo, freeze, change modes and the policy, invite and revoke",
 }
 
 
@@ -55,7 +56,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="action", metavar="invite|accept|enrol|list|dismiss|forget", required=True
     )
     invite = actions.add_parser("invite", help="print a one-time invitation for a new operator")
-    invite.add_argument("name", help="record the operator's actions under this name, such as ana")
+    invite.add_argument(
+        "name",
+        help="invite the person with this name, such as ana; their actions are recorded under it",
+    )
     add_renamed_flag(
         invite,
         "--role",
@@ -63,22 +67,29 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action=RenamedChoice,
         choices=list(OperatorRole),
         default=OperatorRole.RESPOND,
-        help="set the role: an observer can acknowledge and add notes; a responder can also approve, "
-        "undo and freeze; an admin can do everything, including inviting (default: responder)",
+        help=(
+            "set the invited person's role: an observer can acknowledge and add notes; a "
+            "responder can also approve, undo and freeze; an admin can do everything, "
+            "including inviting (default: responder)"
+        ),
     )
     invite.add_argument(
         "--listen",
         metavar="HOST:PORT",
-        help="make the engine listen for other machines at this address from now on, with a "
-        "self-signed certificate",
+        help=(
+            "make the engine (the central server) accept connections from other machines at "
+            "this address from now on, with a self-signed certificate"
+        ),
     )
     add_renamed_flag(
         invite,
         "--address",
         dest="at",
         metavar="ADDRESS",
-        help="set the address that the operator uses to reach the engine, such as ws://127.0.0.1:8700 "
-        "for a tunnel (default: its listen address)",
+        help=(
+            "set the address at which the invited person reaches the engine, such as "
+            "ws://127.0.0.1:8700 for a tunnel (default: the engine's listen address)"
+        ),
     )
     add_engine_arguments(invite)
     accept = actions.add_parser(
@@ -88,13 +99,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "invitation",
         nargs="+",
         metavar="INVITATION",
-        help="paste the text that access invite printed; added line breaks are ignored",
+        help="paste the invitation that access invite printed; added line breaks are ignored",
     )
     accept.add_argument(
         "--as",
         dest="engine",
         metavar="NAME",
-        help="save the engine under this name, for use with --connect",
+        help="save the connection under this name, for use with --connect",
     )
     add_engine_arguments(
         actions.add_parser("enrol", help="become the first operator of a deployment that has none")
@@ -109,12 +120,16 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "dismiss",
         help="revoke an operator or an invitation; this also voids the invitations and join tokens that the operator issued",
     )
-    dismiss.add_argument("name", help="revoke the key or invitation of this operator")
+    dismiss.add_argument(
+        "name", help="revoke the key or the open invitation of the person with this name"
+    )
     add_engine_arguments(dismiss)
     forget = actions.add_parser(
         "forget", help="delete your key for a remote engine from this machine"
     )
-    forget.add_argument("engine", metavar="NAME", help="forget the engine with this saved name")
+    forget.add_argument(
+        "engine", metavar="NAME", help="delete the key for the saved connection with this name"
+    )
 
 
 def run(args: argparse.Namespace) -> int:
@@ -139,7 +154,7 @@ def run(args: argparse.Namespace) -> int:
             run_engine_request(lambda: revoke_operator(OperatorClient(where), AuthorId(args.name)))
         case _:
             if not is_name(args.name):
-                raise CommandError(f"{args.name!r} is no name: {NAME_RULE}", exit_code=2)
+                raise CommandError(f"{args.name!r} is not a valid name: {NAME_RULE}", exit_code=2)
             where = select_engine(args)
             run_engine_request(lambda: _invite(where, args))
     return 0
@@ -158,15 +173,17 @@ async def _invite(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> 
     standing = await fetch_config_status(asking)
     if standing.fold < OperatorInvited.SINCE or not standing.people:  # Older log or engine.
         raise CommandError(
-            "this run is of an older release, to which nobody can be invited; first: main.py upgrade"
+            "this instance uses an older ledger format that does not support "
+            f"invitations. First run: {COMMAND} admin upgrade"
         )
     if name in standing.people:
         raise CommandError(
-            f"{name} has a key here and may {ROLE_DESCRIPTIONS[standing.people[name]]}; to give him another one, first: "
-            f"main.py operator dismiss {name}"
+            f"{name} already has a key and may "
+            f"{ROLE_DESCRIPTIONS[standing.people[name]]}. To issue a new key, first run: "
+            f"{COMMAND} access revoke {name}"
         )
     at, fingerprint = await resolve_remote_address(
-        where, args.listen, args.at, name, f"main.py operator invite {name}"
+        where, args.listen, args.at, name, f"{COMMAND} access invite {name}"
     )
     if name in standing.invited:
         await submit_and_wait(asking, lambda command: KeyRevoked(command, name), TIMEOUT_S)
@@ -181,11 +198,11 @@ async def _invite(where: DataPaths | RemoteEngine, args: argparse.Namespace) -> 
     invitation = OperatorInvitation(
         name, at, asking.operator.cluster, standing.fleet.name, once.seed, until_ms, fingerprint
     )
-    _print_line(f"To be run on {name}'s machine, until {_clock(until_ms)}:")
-    _print_line(f"\n  {PACKAGE} operator accept {shlex.quote(invitation.word)}\n")
+    _print_line(f"Run this command on {name}'s machine before {_clock(until_ms)}:")
+    _print_line(f"\n  {PACKAGE} access accept {shlex.quote(invitation.word)}\n")
     _print_line(f"If {PACKAGE} is not installed there: {remote_install_hint()}")
-    _print_line(f"From then on {name} may {ROLE_DESCRIPTIONS[duty]}.")
-    _print_line(f"It works once, for whoever has it first: send it where only {name} reads it.")
+    _print_line(f"After that, {name} may {ROLE_DESCRIPTIONS[duty]}.")
+    _print_line(f"The invitation works once, for anyone who has it. Send it to {name} privately.")
 
 
 class _OneTimeKey:
@@ -202,14 +219,17 @@ async def _list(where: DataPaths | RemoteEngine) -> None:
         "\n".join(format_operators(await fetch_config_status(asking), asking.operator.name))
     )
     if isinstance(where, RemoteEngine):
-        _print_line(f"from here you command {where.known.url}")
+        _print_line(f"connected to {where.known.url}")
 
 
 def format_operators(standing: ClusterConfigStatus, me: AuthorId) -> Iterator[str]:
     """Yield one line for each operator, open invitation and join token."""
     for name, duty in sorted(standing.people.items()):
         by = f"; invited by {standing.issuers[name]}" if name in standing.issuers else ""
-        yield f"{name:<16} {duty:<8} {ROLE_DESCRIPTIONS[duty]}{by}{' (you)' if name == me else ''}"
+        yield (
+            f"{name:<16} {role_name(duty):<9} "
+            f"{ROLE_DESCRIPTIONS[duty]}{by}{' (you)' if name == me else ''}"
+        )
     for name, until_ms in sorted(standing.invited.items()):
         yield f"{name:<16} invited until {_clock(until_ms)} by {standing.issuers.get(name, UNRECORDED)}"
     for name, token in sorted(standing.join_tokens.items()):

@@ -86,7 +86,9 @@ class OperatorClient:
             answer = parse_reply(await send_freeze_command(self._where.swarm_socket, signed))
         except (OSError, TimeoutError):
             root = self._where.swarm_socket.parent
-            raise CommandError(f"the engine of {root} does not answer; is it up?") from None
+            raise CommandError(
+                f"the engine of {root} does not respond. Check that it is running"
+            ) from None
         if answer.refused:
             raise CommandError(answer.words)
         return answer.words

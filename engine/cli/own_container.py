@@ -83,6 +83,6 @@ async def current_host_view() -> HostView:
         seat = None
     if seat is None:
         raise CommandError(
-            f"Docker does not know this container; start it with {DOCKER_RUN_OPTIONS}", exit_code=2
+            f"Docker cannot inspect this container. Start it with {DOCKER_RUN_OPTIONS}", exit_code=2
         )
     return seat

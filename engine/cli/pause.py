@@ -41,7 +41,9 @@ def parse_maintenance_duration(text: str) -> int:
     """
     found = parse_duration_argument(text)
     if not 0 < found <= MAX_DURATION_S:
-        raise argparse.ArgumentTypeError(f"{text}: work is planned for a second to 30 days")
+        raise argparse.ArgumentTypeError(
+            f"{text}: a maintenance window must last between 1 second and 30 days"
+        )
     return found
 
 
@@ -56,14 +58,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def _add_window_options(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--for", dest="span", type=parse_maintenance_duration, default=3_600, metavar="TIME",
-                        help="end the window after this time, such as 30m or 1h30m (default: 1h)")  # fmt: skip
+                        help=("end the maintenance window after this time, such as 30m or 1h30m (default: 1h)"))  # fmt: skip
     add_renamed_flag(
         parser,
         "--reason",
         dest="why",
         metavar="TEXT",
         default="",
-        help="show this reason in the console during the window",
+        help="give a reason for the maintenance, which the console shows",
     )
     add_engine_arguments(parser)
 
@@ -90,7 +92,7 @@ def run(args: argparse.Namespace) -> int:
     """
     where = select_engine(args)
     if len(args.why) > MAX_TEXT:
-        raise CommandError(f"--why has {len(args.why)} characters; {MAX_TEXT} are allowed")
+        raise CommandError(f"--reason has {len(args.why)} characters; the limit is {MAX_TEXT}")
     run_engine_request(lambda: _pause(OperatorClient(where), args.service, args.span, args.why))
     return 0
 
@@ -106,20 +108,20 @@ async def _pause(asking: OperatorClient, services: list[str], for_s: int, why: s
     standing = await fetch_config_status(asking)
     for service, until_ms in sorted(standing.paused.items()):
         until = datetime.fromtimestamp(until_ms / 1_000).astimezone()
-        print(f"{service}: planned work until {until:%a %H:%M}; watched, not mended")
+        print(f"{service}: in maintenance until {until:%a %H:%M}; monitored, but not fixed")
     if not standing.paused:
-        print("nothing is paused")
+        print("no active maintenance windows")
 
 
 async def resume(asking: OperatorClient, services: list[str]) -> None:
     """End the maintenance windows of ``services`` early, or all windows if the list is empty."""
     named = services or sorted((await fetch_config_status(asking)).paused)
     if not named:
-        print("nothing is paused")
+        print("no active maintenance windows")
         return
 
     def order(command: CommandId) -> MaintenanceEnded:
         return MaintenanceEnded(command, tuple(map(ServiceName, named)))
 
     await submit_and_wait(asking, order, TIMEOUT_S)
-    print(f"{', '.join(named)}: the swarm looks after it again")
+    print(f"{', '.join(named)}: maintenance ended")

@@ -23,6 +23,7 @@ from engine.cli.operator_client import (
     run_engine_request,
 )
 from engine.cli.prompts import TerminalPrompter
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.submit import fetch_config_status, require_role
 from engine.config.loader import read_policy
 from engine.consensus.cluster.operator_requests import (
@@ -37,6 +38,7 @@ from engine.consensus.cluster.policy import (
     read_rules,
 )
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.toml_files import read_toml
 from engine.core.paths import DataPaths
 from engine.core.types import OperatorRole, RiskLevel
@@ -61,11 +63,16 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         type=Path,
         metavar="FILE",
-        help="read the policy from this policy file or settings file",
+        help=(
+            "read the new policy (which fixes may run without approval) from this policy "
+            "file or settings file"
+        ),
     )
     add_engine_arguments(parser)
-    parser.add_argument(
-        "--within",
+    add_renamed_flag(
+        parser,
+        "--timeout",
+        dest="within",
         type=float,
         default=TIMEOUT_S,
         metavar="S",
@@ -87,11 +94,16 @@ def add_set_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         type=Path,
         metavar="FILE",
-        help="read the policy from this policy file or settings file",
+        help=(
+            "read the new policy (which fixes may run without approval) from this policy "
+            "file or settings file"
+        ),
     )
     add_engine_arguments(parser)
-    parser.add_argument(
-        "--within",
+    add_renamed_flag(
+        parser,
+        "--timeout",
+        dest="within",
         type=float,
         default=TIMEOUT_S,
         metavar="S",
@@ -111,7 +123,9 @@ def run(args: argparse.Namespace) -> int:
         run_engine_request(lambda: _show(where))
         return 0
     if args.file is None:
-        raise CommandError("set which policy? name a file, as in: set policy.toml", exit_code=2)
+        raise CommandError(
+            "a policy file is required. Example: policy set policy.toml", exit_code=2
+        )
     try:
         wanted = read_policy(args.file)
         where = select_engine(args)
@@ -143,15 +157,16 @@ def _confirm_looser_defaults(before: Rules, wanted: Rules, left_out: Iterable[Ri
         if new.stricter(old) is new:
             continue
         _print_line(
-            f'the file does not name automation.{risk}, so "{old}" becomes the default "{new}"; '
-            f'to keep it, write {risk} = "{old}" under [automation]'
+            f'the file does not set automation.{risk}, so "{old}" becomes the default '
+            f'"{new}". To keep the current mode, add {risk} = "{old}" under '
+            "[automation]"
         )
         # Without a terminal, continue as before, so that scripts keep working.
         default = not (sys.stdin.isatty() and sys.stdout.isatty())
         if not TerminalPrompter(take_defaults=False).agreed(
-            "Let the swarm do more?", default=default
+            "Allow more automation?", default=default
         ):
-            raise CommandError("nothing was ordered")
+            raise CommandError("the policy was not changed")
 
 
 async def _apply_policy(
@@ -172,8 +187,9 @@ def _check_handover(file: Path, wanted: Rules, where: DataPaths | RemoteEngine) 
     known = EscalationConfig() if founding is None else read_rules(founding).handover
     if wanted.handover not in (EscalationConfig(), known):
         raise CommandError(
-            f"{file}: [handover]: it stays what {founding or 'the engine has'} says as long as the cluster lives, since "
-            "an order stands in the log for ever; remove the section"
+            f"{file}: [handover] cannot be changed on an existing instance, because "
+            "policy changes are stored in the ledger permanently. It stays as set in "
+            f"{founding or 'the engine'}. Remove the section"
         )
 
 
@@ -195,7 +211,7 @@ async def _show_overrides(where: DataPaths | RemoteEngine) -> None:
     fleet = (await fetch_config_status(OperatorClient(where))).fleet
     own = [spec.name for spec in fleet.service if spec.may] if fleet.earns_trust else []
     if own:
-        _print_line(f"elsewhere   {', '.join(own)}: main.py trust says what counts there")
+        _print_line(f"overrides   {', '.join(own)}: see {COMMAND} policy trust")
 
 
 async def _fetch_policy_status(asking: OperatorClient) -> PolicyStatus:
@@ -205,21 +221,24 @@ async def _fetch_policy_status(asking: OperatorClient) -> PolicyStatus:
 
 def format_policy_status(standing: PolicyStatus) -> Iterator[str]:
     """Yield lines that describe the effective policy, when it took effect, and any pending change."""
-    yield f"in force    {standing.policy.hex()[:12]}: {standing.rules.in_words()}"
-    yield f"since       epoch {standing.since_epoch}, from entry {standing.since_entry} on"
+    yield f"active      {standing.policy.hex()[:12]}: {standing.rules.in_words()}"
+    yield f"since       epoch {standing.since_epoch}, ledger entry {standing.since_entry}"
     sections: dict[str, dict[str, object]] = msgspec.to_builtins(standing.rules)
     for section, values in sections.items():
         if section != "handover":
             yield f"{section:<11} " + ", ".join(f"{name} {it}" for name, it in values.items())
-    yield "handover    what the run was founded with; see its policy.toml"
+    yield "handover    as set when the instance was created; see its policy.toml"
     if standing.pending is None:
-        yield "ordered     nothing else"
+        yield "pending     none"
         return
     changes = (
-        ", ".join(describe_policy_changes(standing.rules, standing.pending)) or "what is in force"
+        ", ".join(describe_policy_changes(standing.rules, standing.pending))
+        or "same as the active policy"
     )
-    yield f"ordered     {standing.pending.digest.hex()[:12]}: {changes}"
-    yield f"from        epoch {standing.epoch + 1} on, after entry {_boundary_progress(standing)}"
+    yield f"pending     {standing.pending.digest.hex()[:12]}: {changes}"
+    yield (
+        f"from        epoch {standing.epoch + 1}, after ledger entry {_boundary_progress(standing)}"
+    )
 
 
 def _boundary_progress(standing: PolicyStatus) -> str:
@@ -255,15 +274,17 @@ class PolicyChangeRequest:
         deadline = self._started + within_s
         before = await _fetch_policy_status(self._asking)
         if before.pending is None and before.rules == self._wanted:
-            self._tell(f"this is the policy in force, since epoch {before.since_epoch}")
+            self._tell(f"this policy has been active since epoch {before.since_epoch}")
             return before
         changes = ", ".join(describe_policy_changes(before.rules, self._wanted))
-        self._tell(f"asks for {changes or 'what is in force, instead of what is ordered'}")
+        self._tell(
+            f"requesting: {changes or 'keep the active policy and cancel the pending change'}"
+        )
         await self._order(before.epoch, deadline)
         after = await self._until_in_force(before.epoch, deadline)
         self._tell(
-            f"in force from epoch {after.epoch}, entry {after.since_entry} on: "
-            f"{changes or 'nothing changes'} ({time.monotonic() - self._started:.1f} s)"
+            f"active from epoch {after.epoch}, ledger entry {after.since_entry}: "
+            f"{changes or 'no changes'} ({time.monotonic() - self._started:.1f} s)"
         )
         return after
 
@@ -274,18 +295,21 @@ class PolicyChangeRequest:
             standing = await _fetch_policy_status(self._asking)
             if standing.pending == self._wanted or self._counts(standing, epoch):
                 self._tell(
-                    f"ordered by entry {standing.executed}; epoch {standing.epoch} ends with entry "
+                    f"recorded by ledger entry {standing.executed}; the change takes "
+                    f"effect when epoch {standing.epoch} ends at entry "
                     f"{standing.boundary or standing.executed}"
                 )
                 return
             if standing.objection and standing.answered in commands:
-                raise CommandError(f"the council does not count the order: {standing.objection}")
+                raise CommandError(f"the agents rejected the change: {standing.objection}")
             if time.monotonic() - said >= RESUBMIT_AFTER_S:
                 said = time.monotonic()
                 command = self._asking.operator.configure(self._wanted.encoded, self._asking.now_ms)
                 commands.add(command.id)
                 await self._asking.ask(SubmitChangeRequest(*self._asking.wished(), command.payload))
-            self._check_time(deadline, "the order is not in the log yet; is there a quorum?")
+            self._check_time(
+                deadline, "the change is not in the ledger yet. Check that the agents have a quorum"
+            )
             await asyncio.sleep(POLL_INTERVAL_S)
 
     async def _until_in_force(self, epoch: int, deadline: float) -> PolicyStatus:
@@ -295,13 +319,18 @@ class PolicyChangeRequest:
             if self._counts(standing, epoch):
                 return standing
             if standing.pending != self._wanted:
-                raise CommandError("another policy was ordered after it; look: main.py policy")
+                raise CommandError(
+                    f"a later policy change replaced this one. See: {COMMAND} policy show"
+                )
             if time.monotonic() - told >= PROGRESS_INTERVAL_S:
                 told = time.monotonic()
                 self._tell(
                     f"epoch {standing.epoch} is at entry {standing.executed} of {standing.boundary}"
                 )
-            self._check_time(deadline, "it is ordered and takes its course; look: main.py policy")
+            self._check_time(
+                deadline,
+                f"the change is recorded and will still take effect. See: {COMMAND} policy show",
+            )
             await asyncio.sleep(POLL_INTERVAL_S)
 
     def _counts(self, standing: PolicyStatus, before: int) -> bool:
@@ -311,4 +340,4 @@ class PolicyChangeRequest:
     @staticmethod
     def _check_time(deadline: float, state: str) -> None:
         if time.monotonic() >= deadline:
-            raise CommandError(f"not in force in time: {state}")
+            raise CommandError(f"timed out waiting for the policy: {state}")

@@ -76,10 +76,10 @@ def platform_error(platform: str, version: tuple[int, int], command: str | None 
     if platform != "linux" and command is not None and command not in PORTABLE_COMMANDS:
         here = {"darwin": "macOS", "win32": "Windows"}.get(platform, platform)
         return (
-            f"this needs Linux, and here is {here}: run it on a server or in a container, "
-            "and look at it from here: main.py console --connect"
+            f"this command needs Linux, but this machine runs {here}. Run it on a server "
+            f"or in a container, and connect from here with: {COMMAND} console --connect"
         )
     if not (3, 11) <= version < (3, 15):
         found = ".".join(map(str, version))
-        return f"this needs Python 3.11 to 3.14, and here is {found}: run it with one of these"
+        return f"Python 3.11 to 3.14 is required, but this is Python {found}"
     return ""

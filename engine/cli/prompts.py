@@ -19,7 +19,7 @@ class TerminalPrompter:
     def choice(self, question: str, options: Sequence[str], default: str) -> str:
         """Ask the user to pick one of ``options``. Any unique prefix is accepted."""
         if not self._may_ask:
-            print(f"{question} {default} (taken; nobody was asked)", flush=True)
+            print(f"{question} {default} (default, not prompted)", flush=True)
             return default
         shown = "/".join(it.upper() if it == default else it for it in options)
         while True:
@@ -31,4 +31,4 @@ class TerminalPrompter:
             meant = [it for it in options if it.startswith(said)] if said else [default]
             if len(meant) == 1:
                 return meant[0]
-            print(f"  {' or '.join(options)}, please; Enter takes {default}")
+            print(f"  Type {' or '.join(options)}, or press Enter for {default}")

@@ -9,6 +9,7 @@ from engine.cli import CommandError
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import TELEMETRY_BUFFER_FILE_NAME, DataPaths
 from engine.stream.link import EngineUnavailable
 from engine.stream.local_instances import EngineLocator
@@ -31,32 +32,41 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="use the instance in this data directory (default: the newest running instance)",
+        help=(
+            "select the Incident Commander instance by its data directory (default: the "
+            "newest running instance)"
+        ),
     )
     where.add_argument(
         "--ledger",
         type=Path,
         metavar="LEDGER",
-        help="read this saved ledger and the telemetry buffer in the same directory, such as those of a drill",
+        help=(
+            "take the telemetry from the directory of this saved ledger file, such as one "
+            "that lab drill wrote"
+        ),
     )
     parser.add_argument(
         "--last",
         type=parse_seconds,
         metavar="DURATION",
-        help="save only the most recent period, such as 90s, 10m or 2h (default: everything)",
+        help=(
+            "save only the most recent telemetry, such as the last 90s, 10m or 2h (default: "
+            "everything)"
+        ),
     )
     parser.add_argument(
         "--from",
         dest="since",
         type=parse_timestamp,
         metavar="TIME",
-        help="start at this ISO 8601 or Unix time (default: the oldest data)",
+        help="start the recording at this ISO 8601 or Unix time (default: the oldest data)",
     )
     parser.add_argument(
         "--to",
         type=parse_timestamp,
         metavar="TIME",
-        help="end at this ISO 8601 or Unix time (default: the newest data)",
+        help="end the recording at this ISO 8601 or Unix time (default: the newest data)",
     )
     parser.add_argument(
         "--id", default="", help="set the recording's ID (default: the directory's name)"
@@ -76,7 +86,7 @@ def parse_seconds(text: str) -> float:
     """
     match = re.fullmatch(r"(\d+(?:\.\d+)?)([smh])", text)
     if match is None:
-        raise argparse.ArgumentTypeError(f"{text!r} is no span; it looks like 90s, 10m or 2h")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a duration. Examples: 90s, 10m, 2h")
     return float(match[1]) * _UNITS[match[2]]
 
 
@@ -94,16 +104,14 @@ def parse_timestamp(text: str) -> float:
         return datetime.fromisoformat(text).timestamp()
     except ValueError:
         raise argparse.ArgumentTypeError(
-            f"{text!r} is no time; it looks like 2026-01-31T12:00:00Z or 1769860800"
+            f"{text!r} is not a time. Examples: 2026-01-31T12:00:00Z, 1769860800"
         ) from None
 
 
 def run(args: argparse.Namespace) -> int:
     """Save the selected period of telemetry as a recording, and print a summary of its contents."""
     if args.last is not None and (args.since is not None or args.to is not None):
-        raise CommandError(
-            "--last is the end of the tape; it goes without --from and --to", exit_code=2
-        )
+        raise CommandError("--last cannot be combined with --from or --to", exit_code=2)
     try:
         tape, manifest_file = _sources(args)
         manifest = read_manifest(manifest_file)
@@ -122,8 +130,8 @@ def run(args: argparse.Namespace) -> int:
         raise CommandError(str(error)) from None
     print(f"{found.folder}: {found.points} samples, {found.logs} log lines, {found.spans} spans")
     if found.unknown:
-        print(f"{found.unknown} records of services that the manifest does not name were left out")
-    print(f"replay it: main.py evaluate {found.folder} --out results.jsonl")
+        print(f"skipped {found.unknown} records from services that are not in the fleet")
+    print(f"to replay it, run: {COMMAND} lab evaluate {found.folder} --out results.jsonl")
     return 0
 
 

@@ -45,7 +45,7 @@ async def resolve_remote_address(
         return address_of(at), b""  # A tunnel that ends on the client's own machine.
     if isinstance(where, RemoteEngine):
         if listen is not None:
-            raise CommandError("--listen works on the engine's own machine only", exit_code=2)
+            raise CommandError("--listen works only on the engine's host", exit_code=2)
         pem = where.known.certificate
         return address_of(at or where.known.url), fingerprint_of(pem) if pem else b""
     outside = read_remote_listener_status(where)
@@ -54,17 +54,18 @@ async def resolve_remote_address(
     if not outside.url:
         here = next(iter(own_addresses()), "ADDRESS")
         raise CommandError(
-            f"the engine lets in nobody from other machines yet{f' ({outside.why})' if outside.why else ''}; "
-            f"say where it shall: {command} --listen {here}:{PORT}"
+            "the engine does not accept remote connections "
+            f"yet{f' ({outside.why})' if outside.why else ''}. Choose a listen address: "
+            f"{command} --listen {here}:{PORT}"
         )
     host, _, port = address_of(at or outside.url).rpartition(":")
     if host.strip("[]") in WILDCARD_HOSTS:
         known = own_addresses()
         if len(known) != 1:
-            among = f", one of {', '.join(known)}" if known else ""
+            among = f" (one of {', '.join(known)})" if known else ""
             raise CommandError(
-                f"the engine listens at all its addresses; say which one {name} reaches{among}: --at "
-                f"{(known or ['ADDRESS'])[0]}:{port}"
+                f"the engine listens on all interfaces. Choose the address that {name} "
+                f"can reach{among}: --address {(known or ['ADDRESS'])[0]}:{port}"
             )
         (host,) = known
     return f"{host}:{port}", outside.fingerprint
@@ -74,25 +75,30 @@ async def _open_listener(paths: DataPaths, wanted: str) -> RemoteListenerStatus:
     """Make the engine accept remote connections at the address ``wanted``."""
     if (now := read_remote_listener_status(paths)).url and not now.asked:
         raise CommandError(
-            f"the engine was started with --listen and lets others in at {now.url}; leave --listen out"
+            "the engine was started with --listen and already accepts remote connections "
+            f"at {now.url}; omit --listen"
         )
     if now.url and now.asked != wanted:
         print(
-            f"the engine lets others in at {wanted} now, and no more at {now.asked}: who came there has to "
-            f"name the new address, as in: {PACKAGE} console --connect NAME@wss://{wanted}",
+            f"the engine now listens at {wanted} instead of {now.asked}. Existing users "
+            f"must give the new address: {PACKAGE} console --connect NAME@wss://{wanted}",
             flush=True,
         )
         places = [
             name for name, it in read_remote_bus(paths).members.items() if it.post is not None
         ]
         if places:
-            print(f"on {', '.join(places)}: {PACKAGE} join --at {wanted}", flush=True)
+            print(
+                f"on {', '.join(places)}, run: {PACKAGE} node join --address {wanted}", flush=True
+            )
     request_remote_listener(paths, wanted)
     deadline = time.monotonic() + OPEN_TIMEOUT_S
     while (now := read_remote_listener_status(paths)).asked != wanted:
         if time.monotonic() > deadline:
-            raise CommandError(f"the engine of {paths.root} does not open its door; is it up?")
+            raise CommandError(
+                f"the engine of {paths.root} did not start listening. Check that it is running"
+            )
         await asyncio.sleep(POLL_INTERVAL_S)
     if not now.url:
-        raise CommandError(f"{wanted}: nobody can be let in there: {now.why}; name another address")
+        raise CommandError(f"cannot listen at {wanted}: {now.why}. Choose another address")
     return now

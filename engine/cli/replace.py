@@ -106,12 +106,15 @@ class AgentReplacementRequest:
         claimed = await self._claim(generation)
         before = await self._standing()
         if before.public_key != claimed.public_key:
-            self._tell(f"successor {generation} has made its key {fingerprint(claimed.public_key)}")
+            self._tell(
+                f"replacement {generation} has created its key {fingerprint(claimed.public_key)}"
+            )
             await self._order(claimed)
         after = await self._until_in_office(claimed)
         self._tell(
-            f"{self._agent} is back with a new key from epoch {after.epoch} on; "
-            f"fault budget {after.fault_budget}, convicted: {', '.join(after.convicted) or 'nobody'} "
+            f"{self._agent} is running with a new key from epoch {after.epoch}; fault "
+            f"budget {after.fault_budget}, quarantined: "
+            f"{', '.join(after.convicted) or 'none'} "
             f"({time.monotonic() - self._started:.1f} s)"
         )
         return after
@@ -133,7 +136,7 @@ class AgentReplacementRequest:
                 return found
             if found is not None and found.public_key == standing.public_key:
                 return found
-            self._check_time(standing, "its successor has not made its key")
+            self._check_time(standing, "the replacement has not created its key")
             await asyncio.sleep(POLL_INTERVAL_S)
 
     async def _order(self, claimed: SuccessorClaim) -> None:
@@ -143,19 +146,23 @@ class AgentReplacementRequest:
             standing = await self._standing()
             if claimed.public_key in (standing.pending_key, standing.public_key):
                 self._tell(
-                    f"ordered by entry {standing.executed}; epoch {standing.epoch} ends with entry "
+                    f"recorded by ledger entry {standing.executed}; the change takes "
+                    f"effect when epoch {standing.epoch} ends at entry "
                     f"{standing.boundary or standing.executed}"
                 )
                 return
             if standing.objection:
-                raise CommandError(f"the council does not count the order: {standing.objection}")
+                raise CommandError(f"the agents rejected the change: {standing.objection}")
             if time.monotonic() - said >= RESUBMIT_AFTER_S:
                 said = time.monotonic()
                 command = self._asking.operator.replace(
                     self._agent, claimed.public_key, claimed.signature, self._asking.now_ms
                 )
                 await self._asking.ask(SubmitChangeRequest(*self._asking.wished(), command.payload))
-            self._check_time(standing, "the order is not in the log yet; is there a quorum?")
+            self._check_time(
+                standing,
+                "the change is not in the ledger yet (check that the agents have a quorum)",
+            )
             await asyncio.sleep(POLL_INTERVAL_S)
 
     async def _until_in_office(self, claimed: SuccessorClaim) -> ReplacementStatus:
@@ -164,7 +171,7 @@ class AgentReplacementRequest:
             standing = await self._standing()
             if standing.public_key == claimed.public_key:
                 if not told:
-                    self._tell(f"epoch {standing.epoch} begins; its successor takes its place")
+                    self._tell(f"epoch {standing.epoch} has begun; the replacement is taking over")
                     told = True
                     if self._watch is not None:
                         await self._watch.on_key_change()
@@ -173,9 +180,9 @@ class AgentReplacementRequest:
                     return standing
             self._check_time(
                 standing,
-                "it is ordered and takes its course: look again with the same command"
+                ("the change is recorded and will still take effect (repeat this command to check)")
                 if not told
-                else "its key counts, and its process is not well yet",
+                else "the new key is active, but the new process is not healthy yet",
             )
             await asyncio.sleep(POLL_INTERVAL_S)
 
@@ -190,8 +197,12 @@ class AgentReplacementRequest:
         if self._has_progressed(standing) and now < self._started + MAX_WAIT_S:
             self._progressed = now
         if now >= self._progressed + self._within_s:
-            advice = self._watch.advice if self._watch is not None else "see its log in agents/"
-            raise CommandError(f"not replaced in time: {state}; {advice}")
+            advice = (
+                self._watch.advice
+                if self._watch is not None
+                else "see the agent's log in agents/ in the data directory"
+            )
+            raise CommandError(f"timed out replacing the agent: {state}; {advice}")
 
     def _has_progressed(self, standing: ReplacementStatus) -> bool:
         """Check whether the agent's replacement has made progress since the last check.

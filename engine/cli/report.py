@@ -41,19 +41,23 @@ def since_ms(text: str) -> int:
         return int(time.time() - parse_duration_argument(text)) * 1_000
     except argparse.ArgumentTypeError:
         raise argparse.ArgumentTypeError(
-            f"{text!r} is no time; write 2026-05-01, 2026-05-01T03:00 or 36h"
+            f"{text!r} is not a time. Examples: 2026-05-01, 2026-05-01T03:00, 36h"
         ) from None
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     span = parser.add_mutually_exclusive_group()
-    span.add_argument("--day", action="store_true", help="report the last 24 hours (default)")
-    span.add_argument("--week", action="store_true", help="report the last seven days")
+    span.add_argument(
+        "--day", action="store_true", help="report the incidents of the last 24 hours (default)"
+    )
+    span.add_argument(
+        "--week", action="store_true", help="report the incidents of the last seven days"
+    )
     span.add_argument(
         "--since",
         type=since_ms,
         metavar="TIME",
-        help="report since this time, such as 2026-05-01, 2026-05-01T03:00 or 36h",
+        help="report the incidents since this time, such as 2026-05-01, 2026-05-01T03:00 or 36h",
     )
     parser.add_argument(
         "--format",
@@ -141,7 +145,7 @@ def format_text(told: ReportRows, start_ms: int) -> Iterator[str]:
     if fits:
         yield ""
         width = max(len(name) for name, _ in fits)
-        yield f"{'the swarm was':<{width}}  right  wrong  unknown"
+        yield f"{'proposed fix':<{width}}  right  wrong  unknown"
         for name, fit in fits:
             yield f"{name:<{width}}  {fit.fits:>5}  {fit.fails:>5}  {fit.unknown:>7}"
 
@@ -156,7 +160,7 @@ def format_markdown(told: ReportRows, start_ms: int) -> Iterator[str]:
             yield f"- {name}: {_escaped(words)}"
     fits = _fits(told)
     if fits:
-        yield "\n| the swarm was | right | wrong | unknown |\n| --- | --- | --- | --- |"
+        yield "\n| proposed fix | right | wrong | unknown |\n| --- | --- | --- | --- |"
         for name, fit in fits:
             yield f"| {_escaped(name)} | {fit.fits} | {fit.fails} | {fit.unknown} |"
 
@@ -168,18 +172,18 @@ def _summary(told: ReportRows, start_ms: int) -> str:
 
 def _facts(account: "IncidentReportRow", other: "ActualOutcome") -> Iterator[tuple[str, str]]:
     if account.plan:
-        yield "the swarm", f"{account.plan}, known at {_clock(account.planned_ms)}"
+        yield "proposed", f"{account.plan}, at {_clock(account.planned_ms)}"
     else:
-        yield "the swarm", "had no plan"
+        yield "proposed", "no fix"
     if account.done:
-        yield "", "and did it"
+        yield "", "the fix was applied"
     if account.failed:
-        yield "", "and tried to, but could not"
+        yield "", "the fix was attempted, but failed"
     for words in other.words:
-        yield "meanwhile", words
+        yield "observed", words
     for words in account.said:
-        yield "people", words
-    yield "ended" if account.closed_ms else "now", str(account.status)
+        yield "responders", words
+    yield "outcome" if account.closed_ms else "status", str(account.status)
 
 
 def _fits(told: ReportRows) -> list[tuple[str, "PlanAccuracy"]]:

@@ -10,6 +10,7 @@ from pathlib import Path
 from engine.cli import CommandError
 from engine.cli.transfer import TransferProgress
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import is_locked
 from engine.incidents.postmortem.escaping import plain
@@ -20,7 +21,10 @@ __all__ = ["add_arguments", "run"]
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "file", type=Path, metavar="FILE", help="read this file, written by admin backup"
+        "file",
+        type=Path,
+        metavar="FILE",
+        help="restore from this backup file, which admin backup wrote",
     )
     parser.add_argument(
         "folder", type=Path, metavar="DIR", help="restore into this new data directory"
@@ -28,7 +32,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--force",
         action="store_true",
-        help="restore even if the engine's ledger in the backup has a gap or other damage",
+        help=(
+            "restore even if the ledger (the signed audit log) in the backup has a gap or "
+            "other damage"
+        ),
     )
 
 
@@ -50,24 +57,37 @@ def _summary_lines(found: RestoreResult, run: Path) -> Iterator[str]:
     heading = found.heading
     made = datetime.fromtimestamp(heading.made_ms / 1000, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
     open_ = f"{found.open_incidents} incident{'s' * (found.open_incidents != 1)} open"
-    yield f"{run}: {heading.name} as it was on {made}: {found.entries} entries, {open_}"
+    yield f"{run}: restored {heading.name} as of {made}: {found.entries} entries, {open_}"
     if found.ledger_damage:
         yield (
-            f"INCOMPLETE: in the engine's ledger, {found.ledger_damage}. The engine fetches a gap from "
-            "the agents when it starts, and pages if it cannot; main.py doctor shows the result"
+            f"INCOMPLETE: in the engine's ledger, {found.ledger_damage}. At startup the "
+            "engine fetches missing entries from the agents, and pages if it cannot; "
+            f"{COMMAND} doctor shows the result"
         )
-    yield "what was ordered since is lost: a freeze, a policy, an agent's new key, a revoked token"
+    yield (
+        "changes made after the backup are lost, including freezes, policies, new agent keys "
+        "and token revocations"
+    )
     if found.lost_actions:
-        yield f"{found.lost_actions} actions may have been carried out since: the swarm looks before it acts"
+        yield (
+            f"{found.lost_actions} actions may have run after the backup; the agents check "
+            "the current state before they act"
+        )
     if found.frozen:
-        yield f"automation is frozen, as it was then; let it go on: main.py thaw --run-dir {shlex.quote(str(run))}"
+        yield (
+            "automation is frozen, as it was at the time of the backup. To unfreeze: "
+            f"{COMMAND} unfreeze --data-dir {shlex.quote(str(run))}"
+        )
     named = shlex.quote(str(run))
     old = DataPaths(Path(heading.run))
     if is_locked(old.actuator):
-        yield f"STILL ALIVE: {heading.run}; end it first, or two swarms repair one fleet"
+        yield (
+            f"STILL RUNNING: {heading.run}. Stop it first, or two instances will act on the "
+            "same services"
+        )
     if not DataPaths(run).settings.exists():
-        yield "its shop was a demonstration, and has ended; look at what happened:"
-        yield f"next: main.py console --replay {shlex.quote(str(DataPaths(run).engine_ledger))}"
+        yield "this is a backup of a demo, which cannot be restarted. You can replay it:"
+        yield f"next: {COMMAND} console --replay {shlex.quote(str(DataPaths(run).engine_ledger))}"
         return
     size = "" if heading.agents == 5 else f" --agents {heading.agents}"
-    yield f"next: main.py engine --run-dir {named}{size}"
+    yield f"next: {COMMAND} serve engine --data-dir {named}{size}"

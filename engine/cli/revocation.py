@@ -6,15 +6,16 @@ from functools import partial
 
 from engine.cli import CommandError
 from engine.cli.operator_client import OperatorClient
-from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
+from engine.cli.submit import fetch_config_status, role_name, submit_and_wait, wait_for_next_epoch
 from engine.consensus.cluster.key_holders import KeyIssuer
 from engine.consensus.cluster.operator_requests import ClusterConfigStatus
+from engine.core.installation import COMMAND
 from engine.core.types import AuthorId, KeyRevoked, OperatorRole
 
 __all__ = ["UNRECORDED", "local_time", "revoke_operator"]
 
 TIMEOUT_S = 90.0
-UNRECORDED = "an operator whom the ledger does not name (before format 4)"
+UNRECORDED = "an unrecorded operator (before ledger format 4)"
 
 
 def local_time(unix_ms: int) -> str:
@@ -39,11 +40,12 @@ async def revoke_operator(asking: OperatorClient, name: AuthorId) -> None:
     before = await fetch_config_status(asking)
     if name in before.join_tokens:
         raise CommandError(
-            f"{name} is a join token: main.py place token revoke {name}", exit_code=2
+            f"{name} is a join token. To revoke it, run: {COMMAND} node token revoke {name}",
+            exit_code=2,
         )
     if name not in {*before.people, *before.invited}:
         known = ", ".join([*before.people, *before.invited])
-        raise CommandError(f"nobody is called {name!r} here; there are {known}", exit_code=2)
+        raise CommandError(f"unknown operator {name!r}. Known operators: {known}", exit_code=2)
     was_admin = before.people.get(name) is OperatorRole.GOVERN
     ordered = await submit_and_wait(asking, partial(KeyRevoked, name=name), TIMEOUT_S)
     unattributed: set[AuthorId] = set()
@@ -53,7 +55,7 @@ async def revoke_operator(asking: OperatorClient, name: AuthorId) -> None:
     # Before format 4, the revoked key could invite until its epoch ended.
     if was_admin and (ordered_late := await _void_unattributed(asking, after, unattributed)):
         after = await wait_for_next_epoch(asking, ordered_late, _print_line, TIMEOUT_S)
-    _print_line(f"{name}: what that key signs is refused from now on, and its screens are closed")
+    _print_line(f"{name}: the key is revoked, and its console and window sessions are closed")
     for line in _report(name, asking.operator.name, before, after, unattributed):
         _print_line(line)
 
@@ -73,7 +75,8 @@ async def _void_unattributed(
         except CommandError as error:
             if "no such operator" not in str(error):  # Else it has expired, or is revoked already.
                 raise CommandError(
-                    f"the invitation of {name} is still open: {error}. Revoke it: main.py operator dismiss {name}"
+                    f"the invitation of {name} is still open: {error}. To revoke it: "
+                    f"{COMMAND} access revoke {name}"
                 ) from None
         voided.add(name)
     return ordered
@@ -93,26 +96,33 @@ def _report(
         yield f"voided join tokens: {', '.join(tokens)}"
     if unattributed:
         yield (
-            f"voided invitations whose issuer is not recorded: {', '.join(sorted(unattributed))}. "
-            "Invite again with: main.py operator invite NAME"
+            "voided invitations whose issuer is not recorded: "
+            f"{', '.join(sorted(unattributed))}. Invite again with: {COMMAND} access "
+            "invite NAME"
         )
     for it in sorted(issued & after.people.keys()):
-        yield f"{name} invited {it} ({after.people[it]}), who keeps access. To revoke it: main.py operator dismiss {it}"
+        yield (
+            f"{name} invited {it} ({role_name(after.people[it])}), who keeps access. To "
+            f"revoke it: {COMMAND} access revoke {it}"
+        )
     nodes = sorted(it for it in after.posts if it in issued or after.issuers.get(it) in tokens)
     if nodes:
-        yield f"nodes that {name} let in stay: {', '.join(nodes)}. To remove one: main.py place remove NAME"
+        yield (
+            f"nodes that {name} added keep their access: {', '.join(nodes)}. To remove one: "
+            f"{COMMAND} node remove NAME"
+        )
     # The ledger forgets a token's issuer when the token ends, but its nodes stay.
     known = {name, *before.people, *before.join_tokens, *after.people, *after.join_tokens}
     orphans = sorted(it for it in after.posts if after.issuers.get(it, name) not in known)
     if before.people.get(name) is OperatorRole.GOVERN and orphans:
         listed = ", ".join(f"{it} (by {after.issuers[it]})" for it in orphans)
         yield (
-            "these nodes were let in by a token or an operator that is gone, "
-            f"so check that you know them: {listed}"
+            "these nodes were added by a token or an operator that no longer exists, so "
+            f"check that you know them: {listed}"
         )
     unknown = sorted(after.people.keys() - after.issuers.keys() - {me})
     if before.people.get(name) is OperatorRole.GOVERN and unknown:
-        listed = ", ".join(f"{it} ({after.people[it]})" for it in unknown)
+        listed = ", ".join(f"{it} ({role_name(after.people[it])})" for it in unknown)
         yield f"no inviter is recorded for these operators, so check that you know them: {listed}"
     if before.people.get(name) is OperatorRole.GOVERN and after.fold < KeyIssuer.SINCE:
-        yield "to record the issuer of each invitation from now on: main.py upgrade"
+        yield f"to record the issuer of each invitation from now on, run: {COMMAND} admin upgrade"

@@ -19,6 +19,7 @@ from engine.cli.incident import (
 )
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.types import FaultKind
 
 if TYPE_CHECKING:
@@ -41,13 +42,21 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "words",
         nargs="*",
         metavar="WORD",
-        help="search for this description of the problem (default: the newest incident)",
+        help=(
+            "search runbooks and past incidents for this description of a problem (default: "
+            "the newest incident)"
+        ),
     )
-    parser.add_argument(
-        "--folder",
+    add_renamed_flag(
+        parser,
+        "--dir",
+        dest="folder",
         type=Path,
         metavar="DIR",
-        help="search the Markdown runbooks in this directory (default: folder in the [runbooks] settings)",
+        help=(
+            "search the Markdown runbooks in this directory (default: the directory in the "
+            "[runbooks] settings)"
+        ),
     )
     parser.add_argument(
         "--model",
@@ -60,13 +69,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--service",
         metavar="NAME",
         default="",
-        help="show only results that apply to this service or to all services",
+        help="show only runbooks and incidents that apply to this service or to all services",
     )
     parser.add_argument(
         "--kind",
         choices=[str(kind) for kind in FaultKind],
         default="",
-        help="show only results for this type of fault",
+        help="show only runbooks and incidents for this type of fault",
     )
     add_renamed_flag(
         parser,
@@ -83,7 +92,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def _parse_limit(text: str) -> int:
     if not text.isdecimal() or not 0 < int(text) <= MAX_LIMIT:
-        raise argparse.ArgumentTypeError(f"{text!r} is no number from 1 to {MAX_LIMIT}")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number from 1 to {MAX_LIMIT}")
     return int(text)
 
 
@@ -164,9 +173,11 @@ def _question(
     newest = next(filter(is_confirmed_incident, incidents), None)
     if newest is None:
         raise CommandError(
-            'no incident yet; say what is wrong: main.py runbook "checkout slow"', exit_code=2
+            f"there are no incidents yet. Describe the problem instead: {COMMAND} "
+            'incident runbook "checkout slow"',
+            exit_code=2,
         )
-    print(f"for {newest.key}, {newest.title}:\n", file=sys.stderr)
+    print(f"results for {newest.key}, {newest.title}:\n", file=sys.stderr)
     return query_for_incident(newest), newest.key
 
 
@@ -208,8 +219,8 @@ def _show(
     width = min(max(width, LEAST_WIDTH), WIDEST)
     titles = {
         SearchEntrySource.RUNBOOK: "RUNBOOKS",
-        SearchEntrySource.INCIDENT: "IT HAPPENED BEFORE",
-        SearchEntrySource.PATTERN: "AGAIN AND AGAIN",
+        SearchEntrySource.INCIDENT: "SIMILAR PAST INCIDENTS",
+        SearchEntrySource.PATTERN: "RECURRING INCIDENTS",
     }
     for source, title in titles.items():
         them = [it for it in found if it.entry.source is source]
@@ -221,13 +232,16 @@ def _show(
             print(f"  {plain(library.place_of(it.entry))}{command}")
             print(textwrap.indent(textwrap.fill(plain(it.excerpt), width - 2), "  "), end="\n\n")
     if not found:
-        print(f"nothing fits “{plain(question.text)}” among {len(library)} entries")
+        print(f"no matches for “{plain(question.text)}” in {len(library)} entries")
     if library.runbooks is None:
-        hint = 'no runbooks of yours: name their folder with --folder, or [runbooks] folder = "..." in the settings'
+        hint = (
+            "no runbook directory is configured. Use --dir, or set [runbooks] folder = "
+            '"..." in the settings'
+        )
         print(hint, file=sys.stderr)
     if library.said:
-        print(f"runbooks by what they mean: {plain(library.said)}", file=sys.stderr)
+        print(f"semantic search: {plain(library.said)}", file=sys.stderr)
     for file in library.left_out[:MAX_LEFT_OUT]:
-        print(f"left out: {plain(file)}", file=sys.stderr)
+        print(f"skipped: {plain(file)}", file=sys.stderr)
     if len(library.left_out) > MAX_LEFT_OUT:
-        print(f"left out: {len(library.left_out) - MAX_LEFT_OUT} more", file=sys.stderr)
+        print(f"skipped: {len(library.left_out) - MAX_LEFT_OUT} more", file=sys.stderr)

@@ -6,6 +6,7 @@ from pathlib import Path
 from engine._compat.settings import read_aliased_toml
 from engine.cli.unit_paths import restart_command
 from engine.config.loader import EngineSettings, settings_of
+from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
 from engine.core.io.toml_files import toml_text
 from engine.core.paths import DataPaths
@@ -37,13 +38,13 @@ def reload_settings(
     replace_file(paths.settings, toml_text(file))
     replace_file(paths.settings_place, f"{file.resolve()}\n")
     if now := changed & _RELOADED_LIVE:
-        yield f"taken up within seconds: {', '.join(sorted(map(key, now)))}"
+        yield f"reloaded within seconds: {', '.join(sorted(map(key, now)))}"
     if law := changed & _POLICY_SECTIONS:
-        yield f"not in force yet: {', '.join(sorted(law))}; order it: main.py policy set {file}"
+        yield f"not applied yet: {', '.join(sorted(law))}. To apply: {COMMAND} policy set {file}"
     if later := changed - _RELOADED_LIVE - _POLICY_SECTIONS:
         yield (
-            f"counts from the next start of the engine on: {', '.join(sorted(map(key, later)))}; "
-            f"start it anew: {_restart_hint(paths, file)}"
+            f"takes effect after an engine restart: {', '.join(sorted(map(key, later)))}. "
+            f"To restart: {_restart_hint(paths, file)}"
         )
 
 
@@ -63,4 +64,7 @@ def _restart_hint(paths: DataPaths, file: Path) -> str:
     if unit := restart_command(file):
         return unit
     pid = lock_holder_pid(paths.engine)
-    return f"{f'kill {pid}' if pid else 'end it'}, then main.py engine --config {file}"
+    return (
+        f"{f'kill {pid}' if pid else 'stop the engine'}, then {COMMAND} serve engine --config "
+        f"{file}"
+    )

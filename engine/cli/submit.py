@@ -6,6 +6,7 @@ from collections.abc import Callable
 
 import msgspec
 
+from engine._compat.command_aliases import renamed_values
 from engine.cli import CommandError
 from engine.cli.operator_client import POLL_INTERVAL_S, RESUBMIT_AFTER_S, OperatorClient
 from engine.consensus.cluster.fleet_edits import Edits, edits_between
@@ -18,6 +19,7 @@ from engine.consensus.cluster.operator_requests import (
 )
 from engine.consensus.state_machine.authority import required_operator_role
 from engine.core.codec import encode
+from engine.core.installation import COMMAND
 from engine.core.types import (
     AuthorId,
     CommandId,
@@ -69,6 +71,11 @@ def fleet_change(standing: ClusterConfigStatus, wanted: Manifest) -> OperationFa
     return lambda command: FleetEdited(command, edits)
 
 
+def role_name(role: OperatorRole) -> str:
+    """Return the name that users see for ``role``, which differs from its stored value."""
+    return renamed_values("duty").get(role, role)
+
+
 def require_role(
     standing: ClusterConfigStatus, operator: AuthorId, takes: OperatorRole | None
 ) -> None:
@@ -80,7 +87,8 @@ def require_role(
     duty = standing.people.get(operator, OperatorRole.GOVERN)
     if takes is not None and [*OperatorRole].index(takes) > [*OperatorRole].index(duty):
         raise CommandError(
-            f"this takes the duty to {takes}, and yours is to {duty}; who has which: main.py operator list"
+            f"this command requires the role {role_name(takes)}, but your role is "
+            f"{role_name(duty)}. To list the roles, run: {COMMAND} access list"
         )
 
 
@@ -117,11 +125,14 @@ async def submit_and_wait(
                 if len(full_epochs) <= MAX_POSTPONEMENTS:
                     deadline = time.monotonic() + within_s
             elif standing.answered and standing.objection:
-                raise CommandError(f"the council does not count it: {standing.objection}")
+                raise CommandError(f"the agents rejected the change: {standing.objection}")
             elif standing.answered:
                 return standing
         if time.monotonic() >= deadline:
-            raise CommandError("it is not in the log yet; is there a quorum? look: main.py console")
+            raise CommandError(
+                f"the change is not in the ledger yet. Check in {COMMAND} console that the "
+                "agents have a quorum"
+            )
         if time.monotonic() - said >= RESUBMIT_AFTER_S:
             # Sign again each time, because a new epoch may have begun.
             said = time.monotonic()
@@ -158,7 +169,8 @@ async def wait_for_next_epoch(
             deadline, executed = time.monotonic() + within_s, now.executed
         if time.monotonic() >= deadline:
             raise CommandError(
-                f"it is ordered and counts after entry {now.boundary}; the log is at {now.executed}"
+                "the change is recorded and takes effect after ledger entry "
+                f"{now.boundary}, but the ledger is still at entry {now.executed}"
             )
         if not told and time.monotonic() - started >= PROGRESS_INTERVAL_S:
             told = True

@@ -30,19 +30,27 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="run_dir",
         type=Path,
         metavar="DIR",
-        help="use the instance in this data directory (default: the newest running instance)",
+        help=(
+            "select the Incident Commander instance by its data directory (default: the "
+            "newest running instance)"
+        ),
     )
     actions = parser.add_subparsers(dest="action", metavar="issue|list|revoke", required=True)
     issue = actions.add_parser(
-        "issue", help="create a signed token and write it to a file with mode 0600"
+        "issue", help="create a signed access token and write it to a file with mode 0600"
     )
-    issue.add_argument("name", help="name the token's holder, using letters, digits, - and _")
+    issue.add_argument(
+        "name",
+        help="name the person or device that will use the token, with letters, digits, - and _",
+    )
     issue.add_argument(
         "--scope",
         choices=[scope.name.lower() for scope in AccessScope if scope],
         default=AccessScope.VIEWER.name.lower(),
-        help="set the access: a viewer can only read; an operator can also send commands signed with "
-        "their own key (default: viewer)",
+        help=(
+            "set what the token allows: a viewer can only read; an operator can also send "
+            "commands signed with their own key (default: viewer)"
+        ),
     )
     issue.add_argument(
         "--hours",
@@ -58,7 +66,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     actions.add_parser("list", help="list the issued tokens with their scope and expiry time")
     revoke = actions.add_parser("revoke", help="revoke a token and close its connections")
-    revoke.add_argument("name", help="revoke the token with this name")
+    revoke.add_argument("name", help="revoke the access token with this name")
 
 
 def _hours(text: str) -> float:
@@ -68,7 +76,7 @@ def _hours(text: str) -> float:
         hours = 0.0
     if not 0 < hours <= MAX_HOURS:
         raise argparse.ArgumentTypeError(
-            f"{text!r} is no number of hours between 0 and {MAX_HOURS}"
+            f"{text!r} is not a number of hours between 0 and {MAX_HOURS}"
         )
     return hours
 
@@ -105,9 +113,9 @@ def _issue(issued: IssuedTokens, args: argparse.Namespace, now_ms: int) -> None:
 def _list(issued: IssuedTokens, now_ms: int) -> None:
     grants = issued.all()
     if not grants:
-        print("no token was issued for this run")
+        print("no tokens have been issued for this instance")
     for grant in grants:
-        state = "✖ over " if 0 < grant.expires_ms <= now_ms else "✓ valid"
+        state = "✖ expired" if 0 < grant.expires_ms <= now_ms else "✓ valid  "
         print(f"{state}  {grant.name:<24} {grant.scope.name.lower():<9} {_date(grant.expires_ms)}")
 
 

@@ -28,7 +28,7 @@ class TransferProgress:
             return
         self._told_s = now_s
         left_s = (now_s - self._began_s) / done * (total - done)
-        text = f"{done * 100 // total} % {self._word}, about {left_s:.0f} s to go"
+        text = f"{done * 100 // total}% {self._word}, about {left_s:.0f} s left"
         end = "" if self._live else "\n"
         print(f"\r\033[K{text}" if self._live else text, end=end, file=sys.stderr, flush=True)
 

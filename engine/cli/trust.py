@@ -20,41 +20,49 @@ from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.fleet_manifest import EVERY_REPAIR, Manifest
 from engine.consensus.cluster.trust import Results, missing_track_record
 from engine.consensus.cluster.trust import describe_track_record as result_in_words
+from engine.core.installation import COMMAND
 from engine.core.types import Policy
 
 __all__ = ["add_arguments", "run", "with_service_mode"]
 
 TIMEOUT_S = 90.0
 MODE_DESCRIPTIONS = {
-    Policy.OBSERVE: "it says what it would do",
-    Policy.ASK: "it asks before it does anything",
-    Policy.AUTO: "it repairs alone",
+    Policy.OBSERVE: "fixes are only reported",
+    Policy.ASK: "each fix requires approval",
+    Policy.AUTO: "fixes run automatically",
 }
 REPAIRS = tuple(rule.action for rule in NEWEST.rules if rule.proposable)
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "service", nargs="?", help="select this service (default: show all services)"
+        "service",
+        nargs="?",
+        help="set the automation mode of this service (default: show the modes of all services)",
     )
     parser.add_argument(
         "mode",
         nargs="?",
         type=Policy,
         choices=list(Policy),
-        help="set the mode: observe only reports fixes, ask waits for approval, auto runs them",
+        help=(
+            "choose how the service's fixes run: observe only reports them, ask waits for "
+            "approval, auto runs them"
+        ),
     )
-    parser.add_argument(
-        "--repair",
+    add_renamed_flag(
+        parser,
+        "--fix",
+        dest="repair",
         choices=REPAIRS,
-        help="set the mode only for this type of fix (default: all types)",
+        help="set the automation mode only for this type of fix (default: all types)",
     )
     add_renamed_flag(
         parser,
         "--force",
         dest="anyway",
         action="store_true",
-        help="set auto even if the fix has not yet proved successful on this service",
+        help="allow automatic fixes even if they have not yet worked on this service",
     )
     add_engine_arguments(parser)
 
@@ -66,7 +74,7 @@ def run(args: argparse.Namespace) -> int:
         CommandError: There is no such service, the engine does not respond, or the change is rejected.
     """
     if args.service is not None and args.mode is None:
-        raise CommandError("how far? name a mode: observe, ask or auto", exit_code=2)
+        raise CommandError("a mode is required: observe, ask or auto", exit_code=2)
     where = select_engine(args)
     repair = args.repair or EVERY_REPAIR
     run_engine_request(
@@ -85,7 +93,7 @@ def with_service_mode(fleet: Manifest, service: str, repair: str, mode: Policy) 
     """
     if fleet.spec(service) is None:
         known = ", ".join(spec.name for spec in fleet.service)
-        raise CommandError(f"no service {service!r}; there are {known}", exit_code=2)
+        raise CommandError(f"unknown service {service!r}. Known services: {known}", exit_code=2)
     services = tuple(
         msgspec.structs.replace(
             spec, may={repair: mode} if repair == EVERY_REPAIR else {**spec.may, repair: mode}
@@ -100,7 +108,7 @@ def with_service_mode(fleet: Manifest, service: str, repair: str, mode: Policy) 
 def format_trust(fleet: Manifest, results: Results, policy: str) -> Iterator[str]:
     """Yield lines with each service's automation mode and the results of past fixes."""
     yield from format_fleet(fleet)
-    yield f"the policy says: {policy}"
+    yield f"policy: {policy}"
     for key, found in sorted(results.items()):
         service, _, repair = key.partition(" ")
         if fleet.spec(service) is not None:
@@ -117,10 +125,10 @@ def require_track_record(fleet: Manifest, results: Results, service: str, repair
     """
     why = missing_track_record(results, service, repair) if fleet.earns_trust else ""
     if why:
-        only = "" if repair == EVERY_REPAIR else f" --repair {repair}"
+        only = "" if repair == EVERY_REPAIR else f" --fix {repair}"
         raise CommandError(
-            f"{service}: not yet: {why}. Until then: main.py trust {service} ask{only}; "
-            "--anyway takes it on yourself"
+            f"{service}: auto is not allowed yet: {why}. Until then, use: {COMMAND} "
+            f"policy trust {service} ask{only}. To skip this check, add --force"
         )
 
 
@@ -133,22 +141,25 @@ async def _trust(
         return
     wanted = with_service_mode(before.fleet, service, repair, mode)
     if wanted == before.fleet:
-        print(f"{service}: so it is already")
+        print(f"{service}: this mode is already set")
         return
     if mode is Policy.AUTO and not anyway:
         require_track_record(before.fleet, before.results, service, repair)
-    what = "all repairs" if repair == EVERY_REPAIR else repair
+    what = "all fixes" if repair == EVERY_REPAIR else repair
     old = before.fleet.spec(service)
     assert old is not None
     earned = before.fleet.earns_trust
-    was = old.word(repair) or ("as the policy says" if earned else Policy.AUTO)
+    was = old.word(repair) or ("policy default" if earned else Policy.AUTO)
     means = MODE_DESCRIPTIONS[mode]
     if earned and mode is Policy.AUTO:
-        means += " what has helped there; the rest asks you first, unless the fleet has earns_trust = false"
+        means += (
+            " once they have worked on this service; other fixes require approval, unless "
+            "the settings have earns_trust = false"
+        )
     ordered = await submit_and_wait(asking, fleet_change(before, wanted), TIMEOUT_S)
     print(f"{service}: {what} {mode} (was {was}): {means}", flush=True)
     after = await wait_for_next_epoch(
         asking, ordered, lambda line: print(line, flush=True), TIMEOUT_S
     )
-    policy = "" if earned else "; the policy's word for each risk still holds"
-    print(f"counts from epoch {after.epoch} on{policy}")
+    policy = "" if earned else "; the policy's mode for each risk level still applies"
+    print(f"in effect from epoch {after.epoch}{policy}")

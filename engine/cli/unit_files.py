@@ -64,7 +64,7 @@ def unit_text(argv: Sequence[str], user: str, places: Mapping[str, str]) -> str:
     """
     owner = (f"User={user}",) if user else ()
     return _text(
-        "watches services, and mends what it may",
+        "monitors services and runs permitted fixes",
         # A user's systemd instance has no network targets.
         ("After=network-online.target", "Wants=network-online.target") if user else (),
         (f"ExecStart={_line(argv)}", *_environment(places), *owner, "KillMode=process"),
@@ -82,7 +82,7 @@ def engine_text(
     """Return the text of the systemd unit that runs the engine and agents as an unprivileged user."""
     needs = f"network-online.target {actuator}"
     return _text(
-        "watches services",
+        "monitors services",
         (f"After={needs}", f"Wants={needs}"),
         (
             f"ExecStart={_line(argv)}",
@@ -105,7 +105,7 @@ def actuator_text(
     the settings may be readable only by root.
     """
     return _text(
-        "mends what a quorum certifies",
+        "executes the fixes that the agents agree on",
         (f"PartOf={engine}",),
         (
             f"ExecStartPre={_line(prepare)}",

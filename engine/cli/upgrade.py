@@ -14,6 +14,7 @@ from engine.cli import CommandError
 from engine.cli.component import find_instance
 from engine.cli.engine_state import read_state
 from engine.cli.operator_client import POLL_INTERVAL_S, OperatorClient, run_engine_request
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.cli.submit import fetch_config_status, submit_and_wait, wait_for_next_epoch
 from engine.consensus.cluster.catalogues import NEWEST, RELEASED, decode_catalogue
 from engine.consensus.cluster.operator_requests import SwitchReleaseRequest
@@ -37,10 +38,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         type=Path,
         metavar="DIR",
-        help="upgrade the instance in this data directory (default: the newest running instance)",
+        help=(
+            "upgrade the Incident Commander instance in this data directory (default: the "
+            "newest running instance)"
+        ),
     )
-    parser.add_argument(
-        "--back",
+    add_renamed_flag(
+        parser,
+        "--cancel",
+        dest="back",
         action="store_true",
         help="cancel an upgrade that was requested but has not taken effect yet",
     )
@@ -49,8 +55,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="upgrade even if a node is unreachable or runs an older release",
     )
-    parser.add_argument(
-        "--within",
+    add_renamed_flag(
+        parser,
+        "--timeout",
+        dest="within",
         type=float,
         default=TIMEOUT_S,
         metavar="S",
@@ -83,7 +91,10 @@ async def _upgrade(paths: DataPaths, *, back: bool, force: bool, within_s: float
     ]
     wanted = now[-1] if back else NEWEST
     if before.fold == wanted.fold and not (back and before.boundary):
-        print(f"this run is of format {before.fold}, the newest that this release knows")
+        print(
+            f"this instance already uses format {before.fold}, the newest that this release "
+            "supports"
+        )
         return
 
     if not back:
@@ -96,17 +107,17 @@ async def _upgrade(paths: DataPaths, *, back: bool, force: bool, within_s: float
 
     ordered = await submit_and_wait(asking, order, within_s)
     if back:
-        print(f"taken back: this run stays what it is, of format {before.fold}")
+        print(f"upgrade cancelled: this instance keeps format {before.fold}")
         return
     print(
-        f"format {wanted.fold} is ordered and counts after entry {ordered.boundary}; "
-        "until then, upgrade --back takes it back",
+        f"format {wanted.fold} takes effect after ledger entry {ordered.boundary}; until "
+        "then, admin upgrade --cancel cancels the upgrade",
         flush=True,
     )
     after = await wait_for_next_epoch(
         asking, ordered, lambda line: print(line, flush=True), within_s
     )
-    print(f"format {after.fold} counts from epoch {after.epoch} on")
+    print(f"format {after.fold} is in effect from epoch {after.epoch}")
 
 
 async def _restart_with_this_release(asking: OperatorClient, within_s: float) -> None:
@@ -121,12 +132,12 @@ async def _restart_with_this_release(asking: OperatorClient, within_s: float) ->
         if "tag" not in str(error):
             raise
         raise CommandError(
-            "the engine runs a release that cannot start itself anew: end it, start it with this "
-            "release (it goes on where it was), and give this command again"
+            "the engine runs a release that cannot restart itself. Stop it, start it "
+            "with this release (it resumes where it stopped), and run this command again"
         ) from None
     if '"anew":true' not in answer:
         return
-    print("engine and agents start anew with this release", flush=True)
+    print("restarting the engine and the agents with this release", flush=True)
     deadline = time.monotonic() + within_s
     while True:
         await asyncio.sleep(POLL_INTERVAL_S)
@@ -135,7 +146,7 @@ async def _restart_with_this_release(asking: OperatorClient, within_s: float) ->
                 return
         except CommandError as error:
             if time.monotonic() >= deadline:
-                raise CommandError(f"not back in time: {error}") from None
+                raise CommandError(f"the engine did not restart in time: {error}") from None
 
 
 async def _require_current_agents(asking: OperatorClient, within_s: float) -> None:
@@ -144,8 +155,8 @@ async def _require_current_agents(asking: OperatorClient, within_s: float) -> No
     while older := (await fetch_config_status(asking)).older:
         if time.monotonic() >= deadline:
             raise CommandError(
-                f"{', '.join(older)}: down, or of an older release, which could not follow; start "
-                "them with this release first"
+                "these agents are down or run an older release that cannot read the new "
+                f"format: {', '.join(older)}. Start them with this release first"
             )
         await asyncio.sleep(POLL_INTERVAL_S)
 
@@ -162,9 +173,10 @@ async def _require_current_nodes(paths: DataPaths, nodes: Set[AuthorId], within_
         nodes = nodes - {AuthorId(it.name) for it in rows if it.version}
         if nodes and time.monotonic() >= deadline:
             raise CommandError(
-                f"these nodes are unreachable or run an older release: {', '.join(sorted(nodes))}. "
-                f"An older release cannot follow format {NEWEST.fold} and would stop fixing services, "
-                "so the format is unchanged. Install this release there and restart join, then "
+                "these nodes are unreachable or run an older release: "
+                f"{', '.join(sorted(nodes))}. An older release cannot read format "
+                f"{NEWEST.fold} and would stop fixing services, so the format is "
+                "unchanged. Install this release there and restart node join, then "
                 "repeat this command. To upgrade anyway, add --force"
             )
         await asyncio.sleep(POLL_INTERVAL_S)

@@ -60,13 +60,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--trust",
         type=Path,
         metavar="KEYS",
-        help="trust the keys in this genesis.json file, or in a list of them (default: the keys pinned "
-        "on this machine)",
+        help=(
+            "trust only the public keys in this file: an instance's genesis.json, or a list "
+            "of them (default: the keys saved on this machine when the instance was created)"
+        ),
     )
     parser.add_argument(
         "--unsealed",
         action="store_true",
-        help="accept a ledger that is still being written; missing entries at its end cannot be detected",
+        help=(
+            "accept a ledger (audit log) that is still being written; missing entries at its "
+            "end cannot be detected"
+        ),
     )
     parser.add_argument(
         "--export",
@@ -78,7 +83,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "path",
         type=Path,
         metavar="LEDGER|CERTIFICATE|EVIDENCE",
-        help="verify this file, or the ledger copy in dynamodb:TABLE[/CLUSTER]",
+        help=(
+            "verify this ledger, certificate or evidence file, or the copy of a ledger in "
+            "dynamodb:TABLE[/CLUSTER]"
+        ),
     )
 
 
@@ -93,7 +101,7 @@ def run(args: argparse.Namespace) -> int:
             print(f"ok    {export(args.path, args.export)}")
     except (VerificationFailed, Malformed) as error:
         print(f"FALSE {plain(str(error))}")
-        raise CommandError(f"{args.path} does not verify") from None
+        raise CommandError(f"{args.path} failed verification") from None
     return 0
 
 
@@ -130,7 +138,7 @@ def _require_readable(path: Path) -> None:
         path.open("rb").close()
     except OSError as error:
         is_missing = isinstance(error, FileNotFoundError)
-        fact = "the file is missing" if is_missing else f"cannot read it: {error.strerror}"
+        fact = "the file is missing" if is_missing else f"cannot read the file: {error.strerror}"
         raise CommandError(
             f"{path}: {fact}. Name a ledger (engine/ledger.sqlite in the data directory), "
             "an export, a certificate or an evidence file."
@@ -188,7 +196,8 @@ def _read(path: Path) -> LedgerStream | Certificate | ByzantineEvidence:
         if len(found) != 1:
             names = ", ".join(it.hex()[:12] for it in found) or "none"
             raise VerificationFailed(
-                f"{table}: name one ledger, dynamodb:{table}/CLUSTER; there are: {names}"
+                f"{table}: select one ledger with dynamodb:{table}/CLUSTER. Clusters in "
+                f"the table: {names}"
             )
         return stream_from_export(read_mirror(dynamodb, table, found[0]))
     except AWS_ERRORS as error:
@@ -209,7 +218,7 @@ def _trusted(trust: Path | None) -> tuple[list[Genesis], str]:
     pinned = [genesis for path in sorted(folder.glob("*.json")) for genesis in read_keys(path)]
     if not pinned:
         raise VerificationFailed(
-            f"no keys are pinned in {folder}; name those to trust with --trust KEYS"
+            f"no keys are pinned in {folder}. Select the trusted keys with --trust KEYS"
         )
     return pinned, f"pinned on this machine in {folder}"
 
@@ -227,8 +236,9 @@ def _trusted_genesis(cluster: bytes, trust: Path | None) -> tuple[Genesis, str]:
                 f"quorum {genesis.quorum}): its keys are {source}"
             )
     raise VerificationFailed(
-        f"cluster {cluster.hex()[:12]} is none of the {len(geneses)} whose keys are {source}: "
-        "a key was replaced, or it is another cluster's"
+        f"cluster {cluster.hex()[:12]} is not among the {len(geneses)} trusted clusters "
+        f"whose keys are {source}. A key was replaced, or the file belongs to another "
+        "cluster"
     )
 
 
@@ -250,8 +260,9 @@ def _epoch_configs(genesis: Genesis, path: Path) -> Sequence[Genesis]:
 
 def _describe_epoch(charter: Genesis, before: Genesis, founding: Rules) -> str:
     return (
-        f"epoch {charter.epoch} from entry {charter.base[0] + 1} on, ordered by an operator under "
-        f"the quorum of epoch {before.epoch}: {describe_epoch_changes(charter, before, founding)}"
+        f"epoch {charter.epoch} from entry {charter.base[0] + 1}, requested by an "
+        f"operator and signed by a quorum of epoch {before.epoch}: "
+        f"{describe_epoch_changes(charter, before, founding)}"
     )
 
 
@@ -270,8 +281,9 @@ def _seal_of(ledger: LedgerStream, *, unsealed: bool) -> Seal | None:
     if unsealed:
         return None
     raise _NotSealedYet(
-        f"entries {seal.sequence_number + 1} to {ledger.count} hold, but no quorum has sealed that the ledger ends "
-        "there. While its swarm runs, that takes seconds: run this again. --unsealed lets it pass"
+        f"entries {seal.sequence_number + 1} to {ledger.count} are valid, but no quorum "
+        "has sealed the end of the ledger yet. On a running instance this takes seconds, "
+        "so run this command again. To accept the ledger as it is, add --unsealed"
     )
 
 
@@ -301,11 +313,14 @@ def _verify_ledger(
     except InvalidProof as error:
         raise VerificationFailed(str(error)) from None
     end = "a quorum sealed its end" if report.sealed else "its end is NOT sealed"
-    yield f"{report.entries} entries, each committed by a quorum; chain and signatures hold; {end}"
+    yield (
+        f"{report.entries} entries, each committed by a quorum; hash chain and signatures are "
+        f"valid; {end}"
+    )
     if isinstance(founding, Exception):
         raise founding
-    assert auditor is not None, "there is one wherever the founding files are"
-    yield "policy, catalogue and fleet manifest are those that genesis pins"
+    assert auditor is not None, "the auditor exists whenever the bootstrap files do"
+    yield "policy, action catalogue and fleet manifest match the hashes in the genesis"
     for charter in report.constitutions[1:]:
         before = report.constitutions[charter.epoch - 1]
         yield _describe_epoch(charter, before, founding[0])
@@ -313,19 +328,25 @@ def _verify_ledger(
     if audit.objections:
         more = len(audit.objections) - 1
         raise VerificationFailed(
-            audit.objections[0] + (f" (and {more} more like it)" if more else "")
+            audit.objections[0] + (f" (and {more} more errors)" if more else "")
         )
     yield (
-        f"{count} submissions folded again: {audit.incidents} incidents, "
+        f"{count} submissions replayed: {audit.incidents} incidents, "
         f"{len(audit.certificates)} certificates, each signed by a quorum"
     )
     for certificate in audit.certificates:
         yield _describe_certificate(certificate, report.constitutions[certificate.body.epoch])
     by_node = ", ".join(f"{count} from {node}" for node, count in audit.node_actions)
-    nodes = f" and of other nodes ({by_node})" if by_node else ""
-    yield f"{audit.actions} reports of the actuator{nodes}, each on a step of a complete certificate"
+    nodes = f" and from other nodes ({by_node})" if by_node else ""
+    yield (
+        f"{audit.actions} action reports from the actuator{nodes}, each for a step of a "
+        "complete certificate"
+    )
     if audit.offline_actions:
-        yield f"{audit.offline_actions} reports of nodes that acted while disconnected, each under a permit"
+        yield (
+            f"{audit.offline_actions} action reports from disconnected nodes, each covered by "
+            "a permit"
+        )
 
 
 def _bootstrap_config(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest]:
@@ -335,8 +356,8 @@ def _bootstrap_config(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest]:
         if policy.is_file() and manifest.is_file():
             return check_pins(genesis, policy, manifest)
     raise VerificationFailed(
-        f"{ledger.parent}: no policy.toml and fleet.toml beside the ledger; "
-        "copy them there from its run, so that the council's fold can be run again"
+        f"{ledger.parent}: policy.toml and fleet.toml are missing. They are needed to "
+        "replay the ledger; copy them here from the data directory"
     )
 
 
@@ -349,8 +370,9 @@ def _verify_certificate(certificate: Certificate, path: Path, trust: Path | None
     epochs = _epoch_configs(genesis, path)
     if not 0 <= certificate.body.epoch < len(epochs):
         raise VerificationFailed(
-            f"the certificate is of epoch {certificate.body.epoch}; beside it only charters up to "
-            f"epoch {len(epochs) - 1} are proven: copy the run's {EPOCHS_FILE_NAME} there"
+            f"the certificate is from epoch {certificate.body.epoch}, but only epochs up "
+            f"to {len(epochs) - 1} can be verified here. Copy {EPOCHS_FILE_NAME} from the "
+            "data directory next to the certificate"
         )
     constitution = epochs[certificate.body.epoch]
     objection = certificate_rejection_reason(certificate, constitution, Ed25519Verifier())
@@ -369,12 +391,12 @@ def _verify_evidence(evidence: ByzantineEvidence, path: Path, trust: Path | None
         constitutions = _epoch_configs(genesis, path)
         if is_valid_evidence(evidence, constitutions, Ed25519Verifier()):
             yield (
-                f"{evidence.culprit} of cluster {genesis.cluster.hex()[:12]} is convicted of "
-                f"{evidence.kind}; its keys are {source}"
+                f"the evidence proves {evidence.kind} by {evidence.culprit} of cluster "
+                f"{genesis.cluster.hex()[:12]}; its keys are {source}"
             )
             return
     raise VerificationFailed(
-        f"the two messages convict nobody of the {len(geneses)} clusters {source}"
+        f"the two messages prove no fault of any agent in the {len(geneses)} clusters {source}"
     )
 
 

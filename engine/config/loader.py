@@ -131,7 +131,7 @@ class LogFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def __post_init__(self) -> None:
         """Require exactly one log source and a valid level pattern."""
         if sum(map(bool, (self.path, self.unit, self.container, self.command))) != 1:
-            raise ValueError("name one of path, unit, container and command")
+            raise ValueError("set exactly one of path, unit, container and command")
         objection = level_pattern_error(self.level) if self.level else ""
         if objection:
             raise ValueError(objection)
@@ -152,7 +152,10 @@ class MetricLimitConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True)
     def __post_init__(self) -> None:
         """Require a kind of limited resource and a finite limit."""
         if not self.kind.is_bounded or not isfinite(self.limit):
-            raise ValueError("kind is memory, disk, files, pool, queue or quota, limit a number")
+            raise ValueError(
+                "kind must be memory, disk, files, pool, queue or quota, and limit must be a "
+                "finite number"
+            )
 
 
 class ProbeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -174,11 +177,11 @@ class ProbeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def __post_init__(self) -> None:
         """Require either a valid URL or a query, and an absolute ``ca_file``."""
         if bool(self.url) == bool(self.query):
-            raise ValueError("name url or query, and not both")
+            raise ValueError("set either url or query, but not both")
         if self.url:
             _check_url("url", self.url)
         if self.ca_file and not Path(self.ca_file).is_absolute():
-            raise ValueError(f"ca_file {self.ca_file!r} is a relative path. Write the whole path")
+            raise ValueError(f"ca_file {self.ca_file!r} is a relative path. Use an absolute path")
 
     def asked(self, server: PrometheusConfig | None) -> ProbeSource:
         """Return the URL or Prometheus query that the probe sends. A query goes to ``server``."""
@@ -199,7 +202,7 @@ class ExternalAlertsConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=Tr
     def __post_init__(self) -> None:
         """Require ``repeat`` to be a non-zero duration."""
         if not parse_duration_s(self.repeat):
-            raise ValueError("repeat is a time, such as 4h")
+            raise ValueError("repeat must be a duration, such as 4h")
 
     @property
     def last_ms(self) -> int:
@@ -372,7 +375,7 @@ def _parse(path: Path) -> tuple[EngineSettings, Manifest | None, AliasedToml]:
     except msgspec.ValidationError as error:
         page = "notifications" if "`$.tell" in str(error) else "operations"
         raise Malformed(
-            f"{path}: {file.as_written(error)}; see docs/how-to/{page}.md for the form"
+            f"{path}: {file.as_written(error)}; see docs/how-to/{page}.md for the format"
         ) from None
 
 
@@ -391,7 +394,7 @@ def _with_known_names(settings: EngineSettings, manifest: Manifest) -> EngineSet
         named = {known(name): value for name, value in found.items()}
         if len(named) < len(found):
             twice = next(it for it in found if known(it) != it)
-            raise Malformed(f"{twice!r} stands twice in [{table}], with two spellings; keep one")
+            raise Malformed(f"{twice!r} appears twice in [{table}], with two spellings; remove one")
         return named
 
     def row(found: R) -> R:
@@ -444,15 +447,20 @@ def _settings_error(settings: EngineSettings, manifest: Manifest) -> str:
             return f"service {service!r} is not in {where}; add it there or remove it"
     for table in ("automation", "handover") if settings.policy else ():
         if getattr(settings, table) is not None:
-            return f"[{table}] stands here and in {settings.policy}; remove one of the two"
+            return f"[{table}] is set both here and in {settings.policy}; remove one of the two"
     if settings.promise is not None and settings.promise.query and not settings.prometheus:
-        return "promise: a query needs a Prometheus server to ask; add [[prometheus]]"
+        return "[probe]: a query needs a Prometheus server; add [[prometheus]]"
     for service, binding in on_this_machine(settings.resources).items():
         commands = dict(binding.commands) if isinstance(binding, CommandBinding) else {}
         for dial in binding.dial:
-            commands |= {f"dial {dial.title}: {it}": argv for it, argv in dial.commands.items()}
+            commands |= {
+                f"parameter {dial.title}: {it}": argv for it, argv in dial.commands.items()
+            }
             if dial.caller and dial.caller not in callers:
-                return f"resources.{service}: dial {dial.title}: nobody of that name calls anything"
+                return (
+                    f"resources.{service}: parameter {dial.title}: its caller is not a "
+                    "service that calls another service"
+                )
         for field, argv in commands.items():
             objection = objection_to(argv) if argv else ""
             if objection:

@@ -7,6 +7,7 @@ import structlog
 
 from engine.config.loader import EngineSettings, settings_of
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 
 POLL_INTERVAL_S = 2.0
@@ -34,7 +35,7 @@ async def watch_settings(
             if settings_of(paths) != known():
                 changed.set()
         except (Malformed, OSError) as error:
-            log.warning("settings_unreadable", why=str(error), remedy="main.py fleet set FILE")
+            log.warning("settings_unreadable", why=str(error), remedy=f"{COMMAND} fleet set FILE")
 
 
 def _stamp(paths: DataPaths) -> tuple[int, int]:

@@ -26,6 +26,7 @@ from engine.consensus.cluster.fleet_manifest import (
     read_manifest,
 )
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.telemetry.service_names import ServiceNames
 
 __all__ = [
@@ -74,11 +75,14 @@ def take_fleet(found: Tables, default_name: str) -> tuple[Manifest | None, Table
     here = [key for key in FLEET_KEYS if key in found]
     if "fleet" in found:
         if here:
-            raise Malformed(f"fleet names a file, and {here[0]!r} stands here too; remove one")
+            raise Malformed(
+                f"{here[0]!r} cannot be set here, because fleet refers to a separate file; "
+                "remove one of the two"
+            )
         return None, found
     if "service" not in found:
         raise Malformed(
-            "there is no service; write [[service]] with a name, or run: main.py connect"
+            f"no services are defined. Add a [[service]] with a name, or run: {COMMAND} connect"
         )
     rest = {key: value for key, value in found.items() if key not in FLEET_KEYS}
     rows = [_table(f"service {place}", row) for place, row in enumerate(_list(found, "service"), 1)]
@@ -88,7 +92,7 @@ def take_fleet(found: Tables, default_name: str) -> tuple[Manifest | None, Table
     for place, row in enumerate(rows, 1):
         name = row.get("name")
         if not isinstance(name, str) or not name.strip():
-            raise Malformed(f'service {place} has no name; write name = "orders" as you call it')
+            raise Malformed(f'service {place} has no name. Add one, such as name = "orders"')
         calls += _calls_of(name, row.pop("calls", []))
         _put(rest, "resources", name, _resource_with_parameters(name, row))
         _put(rest, "health", name, row.pop("health", None))
@@ -110,8 +114,8 @@ def _resource_with_parameters(service: str, row: Tables) -> object:
         return resource
     if resource is None:
         raise Malformed(
-            f"service {service!r} has a dial and no resource beside it; write both there, "
-            f"or both below [resources.{service}]"
+            f"service {service!r} has a parameter but no resource. Define both in its "
+            f"[[service]], or both under [resources.{service}]"
         )
     return {**_table("resource", resource), "dial": dials}
 
@@ -124,7 +128,7 @@ def _calls_of(caller: str, callees: object) -> list[Tables]:
     if isinstance(callees, dict):
         return [{"caller": caller, "callee": it, "known_by": how} for it, how in callees.items()]
     if not isinstance(callees, list):
-        raise Malformed('calls is no list; write calls = ["NAME"]')
+        raise Malformed('calls must be a list, such as calls = ["NAME"]')
     return [{"caller": caller, "callee": it} for it in callees]
 
 
@@ -154,7 +158,8 @@ def read_fleet(path: Path) -> Manifest:
         raise Malformed(f"{path}: {file.as_written(error)}") from None
     if manifest is None or rest:
         raise Malformed(
-            f"{path}: a manifest has {', '.join(map(file.key, FLEET_KEYS))} alone; remove {next(iter(rest))!r}"
+            f"{path}: a fleet file may contain only "
+            f"{', '.join(map(file.key, FLEET_KEYS))}; remove {next(iter(rest))!r}"
         )
     return manifest
 
@@ -178,7 +183,7 @@ def _manifest(found: Tables, rows: list[Tables], calls: list[Tables], name: str)
     try:
         manifest = msgspec.convert(tables, Manifest)
     except msgspec.ValidationError as error:
-        raise Malformed(f"{error}; see docs/how-to/operations.md for the form") from None
+        raise Malformed(f"{error}; see docs/how-to/operations.md for the format") from None
     objection = _manifest_error(manifest)
     if objection:
         raise Malformed(objection)
@@ -208,7 +213,8 @@ def _put(rest: Tables, table: str, service: str, value: object) -> None:
     there = _table(table, rest.get(table, {}))
     if service in there:
         raise Malformed(
-            f"{table} of {service!r} stands in its [[service]] and in [{table}]; keep one"
+            f"{table} of {service!r} is set both in its [[service]] and in [{table}]; "
+            "remove one of the two"
         )
     rest[table] = {**there, service: value}
 
@@ -217,13 +223,13 @@ def _list(found: Mapping[str, Any], key: str) -> list[Any]:
     value = found.get(key, [])
     if not isinstance(value, list):
         form = 'aliases = ["NAME"]' if key == "aliases" else f"[[{key}]]"
-        raise Malformed(f"{key} is no list; write {form}")
+        raise Malformed(f"{key} must be a list; use {form}")
     return value
 
 
 def _table(place: str, value: object) -> Tables:
     if not isinstance(value, dict):
-        raise Malformed(f"{place} is no table; see docs/how-to/operations.md for the form")
+        raise Malformed(f"{place} must be a table; see docs/how-to/operations.md for the format")
     return dict(value)
 
 

@@ -33,7 +33,7 @@ def with_resource_error(service: DiscoveredService) -> DiscoveredService:
         if service.resource:
             _parse_binding(service.name, service.resource)
     except (Malformed, msgspec.ValidationError) as error:
-        return msgspec.structs.replace(service, missing=(*service.missing, f"repairs ({error})"))
+        return msgspec.structs.replace(service, missing=(*service.missing, f"fixes ({error})"))
     return service
 
 

@@ -6,6 +6,7 @@ import textwrap
 
 import msgspec
 
+from engine.core.installation import COMMAND
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.kubernetes.rights import role, role_for
 
@@ -64,7 +65,7 @@ def compose_text(
     settings, run = json.dumps(f"/config/{name}.toml"), json.dumps(f"/state/{PROJECT}/{name}")
     socket = docker.removeprefix("unix://")
     reached = f"""\
-      # As good as root. A proxy that only lists and restarts: main.py connect --rights
+      # Equivalent to root. For a restricted proxy, see: {COMMAND} connect --print-permissions
       - {{ type: bind, source: {json.dumps(socket)}, target: /var/run/docker.sock }}
 """
     if socket == docker:
@@ -74,7 +75,7 @@ name: {PROJECT}
 x-ours: &ours
   image: {json.dumps(image or PROJECT)}
 {"" if image else build}\
-  network_mode: host       # it asks for health pages, and telemetry comes in here
+  network_mode: host       # needed for health checks and to receive telemetry
   volumes: [{{ type: volume, source: state, target: /state }}]
 services:
   prepare:
@@ -134,7 +135,7 @@ spec:
   template:
     metadata:
       labels: {{ app: {PROJECT} }}
-      annotations: {{ checksum/settings: {digest} }}       # another file counts from a new start on
+      annotations: {{ checksum/settings: {digest} }}       # restarts the pod when the settings change
     spec:
       serviceAccountName: {PROJECT}
       automountServiceAccountToken: false
@@ -146,7 +147,7 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {{ type: RuntimeDefault }}
       initContainers:
-        - name: folder                 # Kubernetes opens what lies in a volume to the group, and keys that others can read are refused
+        - name: folder                 # Kubernetes makes volume files group-readable, but the engine rejects readable keys
           image: {image}
           command: [sh, -c, {json.dumps(_MAKE_PRIVATE_SCRIPT)}, {json.dumps(run)}]
           securityContext: &confined
@@ -179,7 +180,7 @@ spec:
         - {{ name: config, configMap: {{ name: {PROJECT} }} }}
         - {{ name: state, persistentVolumeClaim: {{ claimName: {PROJECT} }} }}
         - {{ name: tmp, emptyDir: {{}} }}
-        - name: token          # what Kubernetes gives to each container of a pod unless told otherwise
+        - name: token          # the service account token, mounted only in the actuator
           projected:
             sources:
               - serviceAccountToken: {{ path: token, expirationSeconds: 3607 }}

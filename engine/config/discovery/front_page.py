@@ -19,6 +19,7 @@ from engine.config.discovery.site_requests import (
     trust_for,
     visit,
 )
+from engine.core.installation import COMMAND
 from engine.remediation.orchestrators.discovered import DiscoveredService
 from engine.remediation.orchestrators.health_checks import (
     PageResponse,
@@ -32,8 +33,9 @@ from engine.telemetry.redirects import RequestTarget, port_of, shown_url
 MAX_PORTS = 8
 HTTPS_PORT = 443
 SET_URL = (
-    "In [probe], set url to a page that visitors get from the application. Add host if url has an IP address, "
-    "and ca_file for a private certificate authority. Check the result with main.py doctor --config FILE."
+    "In [probe], set url to a page that visitors get from the application. Add host if "
+    "url has an IP address, and ca_file for a private certificate authority. Check the "
+    f"result with {COMMAND} doctor --config FILE."
 )
 
 

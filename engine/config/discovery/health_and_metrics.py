@@ -109,24 +109,26 @@ async def query_prometheus_metrics(
             names = request_metrics(await _data(session, f"{url}/api/v1/label/__name__/values"))
             series = await _data(session, f"{url}/api/v1/series", names[0]) if names else []
     except (aiohttp.ClientError, TimeoutError, OSError):
-        return DiscoveryResult("prometheus", False, f"{url}: nobody answers"), Metrics(url)
+        return DiscoveryResult("prometheus", False, f"{url}: no response"), Metrics(url)
     except ValueError as error:
         return DiscoveryResult("prometheus", False, f"{url}: {error}"), Metrics(url)
     rows = [it for it in series if isinstance(it, dict)]
     metrics = choose_service_label(url, names, rows, services, aliases)
     if not metrics.names:
-        return DiscoveryResult("prometheus", False, f"{url}: it counts no calls of these"), metrics
-    said = f"{url}: {metrics.names[0]} of {pluralize(len(metrics.services), 'service')}"
+        return DiscoveryResult(
+            "prometheus", False, f"{url}: no request metrics for these services"
+        ), metrics
+    said = f"{url}: {metrics.names[0]} for {pluralize(len(metrics.services), 'service')}"
     return DiscoveryResult("prometheus", True, said), metrics
 
 
 async def _data(session: aiohttp.ClientSession, url: str, match: str = "") -> list[Any]:
     async with session.get(url, params={"match[]": match} if match else {}) as answer:
         if answer.status in {401, 403}:
-            raise ValueError("it wants a token: write token_file in [[prometheus]]")
+            raise ValueError("the server requires a token: set token_file in [[prometheus]]")
         body = await read_up_to(MAX_BYTES, answer.content)
     found = parse_json_output(body)
     data = found.get("data") if isinstance(found, dict) else None
     if not isinstance(data, list):
-        raise ValueError("it does not answer as Prometheus does")
+        raise ValueError("the response is not from a Prometheus API")
     return data

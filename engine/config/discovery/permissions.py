@@ -16,4 +16,4 @@ def permissions_text(services: Iterable[DiscoveredService], user: str) -> str:
         "\n".join([f"# {it.what}", *([f"# {it.place}"] if it.place else []), it.text.rstrip()])
         for it in required_permissions(bindings, user)
     ]
-    return "\n\n".join(parts) or f"{user} may do all that is needed"
+    return "\n\n".join(parts) or f"{user} already has all required permissions"

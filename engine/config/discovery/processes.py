@@ -101,7 +101,7 @@ def _with_log(service: DiscoveredService, family: Iterable[int], proc: Path) -> 
     binding = binding_of(service.resource)
     if not files and isinstance(binding, OrchestratorBinding) and binding.keeps_log:
         return service
-    why = f"may not read {files[0].path}" if files else "it writes no file"
+    why = f"no permission to read {files[0].path}" if files else "no log file found"
     return msgspec.structs.replace(service, log="", missing=service.missing or (f"log ({why})",))
 
 

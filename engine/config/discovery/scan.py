@@ -145,7 +145,7 @@ async def _discover_metrics(
     )
     alerting = [
         DiscoveryResult(
-            "alertmanager", True, f"{url}: it may send its alerts here: docs/how-to/operations.md"
+            "alertmanager", True, f"{url}: to forward its alerts, see docs/how-to/operations.md"
         )
         for url, kind in watchers.items()
         if kind is MonitoringTool.ALERTMANAGER

@@ -10,6 +10,7 @@ from engine.config.discovery.capabilities import supported_actions
 from engine.config.discovery.prometheus_metrics import Metrics
 from engine.config.services import internal_name, toml
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.toml_editing import EditableToml, Row, add_key, string_like
 from engine.core.types import Policy
 from engine.remediation.orchestrators.discovered import (
@@ -29,20 +30,31 @@ __all__ = [
     "with_mode",
 ]
 
-_HEAD = """\
-# Your fleet, as `main.py connect` found it. Edit it as you like: `main.py connect` shows what is new since.
-# Everything that can stand here: docs/how-to/operations.md
-"""
-_NODE_HEAD = """\
-# What `main.py join` found on this machine. Edit it as you like, then run `main.py join` again.
-# Everything that can stand here: docs/how-to/operations.md
-"""
-_TRUST = "earns_trust = true      # step by step, service by service: main.py trust; what is new there asks first"
+_HEAD = (
+    f"# Services discovered by `{COMMAND} connect`. You can edit this file; run the command "
+    "again to add new services.\n"
+    "# All settings: docs/reference/settings.md\n"
+)
+_NODE_HEAD = (
+    f"# Services discovered on this machine by `{COMMAND} node join`. After editing this "
+    "file, run the command again.\n"
+    "# All settings: docs/reference/settings.md\n"
+)
+_TRUST = (
+    "earns_trust = true      # a fix needs approval until it has worked on that service; see "
+    f"`{COMMAND} policy trust`"
+)
 _MODES = {
+    "observe": "fixes are only reported, not run",
+    "ask": "each fix requires approval",
+    "auto": "fixes run automatically",
+}
+_RELEASED_MODES = {
     "observe": "it says what it would do, and does nothing",
     "ask": "it asks before it does anything",
     "auto": "it repairs alone",
 }
+"""The descriptions that older releases wrote. Existing files record their mode in these words."""
 _RISKS = ("low", "medium", "high")
 FIRST_PORT = 4_318
 """The default OTLP/HTTP port."""
@@ -69,7 +81,11 @@ def new_settings_text(
     parts = [
         f"{_HEAD}name = {toml(name)}\n{_TRUST}",
         _automation(mode),
-        f"[ingest]                # send traces, metrics, logs and alerts here, if you have them\nport = {port}",
+        (
+            "[ingest]                # optional: send traces, metrics, logs and alerts to "
+            "this port\n"
+            f"port = {port}"
+        ),
     ]
     if promise is not None:
         parts.append(probe_table_text(promise, [it.name for it in services]).rstrip())
@@ -99,11 +115,16 @@ def probe_table_text(promise: DiscoveredEntryPoint, known: Container[str]) -> st
     who = f"\nservice = {toml(promise.service)}" if promise.service in known else ""
     who += f"\nhost = {toml(promise.host)}" if promise.host else ""
     who += f"\nca_file = {toml(promise.ca_file)}" if promise.ca_file else ""
-    who += "" if promise.verify_tls else "\nverify_tls = false      # only its dates are checked"
-    return f"""\
-[probe]                 # what people use: each agent asks for it, as one of them
-url = {toml(promise.url)}{who}
-"""
+    who += (
+        ""
+        if promise.verify_tls
+        else "\nverify_tls = false      # only the certificate's validity dates are checked"
+    )
+    return (
+        "[probe]                 # the URL that your users open; each agent requests it "
+        "regularly\n"
+        f"url = {toml(promise.url)}{who}\n"
+    )
 
 
 def _automation(mode: str) -> str:
@@ -113,7 +134,11 @@ def _automation(mode: str) -> str:
 
 
 def _mode_comment(mode: str) -> str:
-    return f"# {_MODES[mode]}; else: {', '.join(it for it in _MODES if it != mode)}"
+    return f"# {_MODES[mode]}; other modes: {', '.join(it for it in _MODES if it != mode)}"
+
+
+def _released_mode_comment(mode: str) -> str:
+    return f"# {_RELEASED_MODES[mode]}; else: {', '.join(it for it in _MODES if it != mode)}"
 
 
 def with_mode(text: str, mode: str) -> str | None:
@@ -137,7 +162,7 @@ def with_mode(text: str, mode: str) -> str | None:
     if isinstance(table, Table) and not is_repeated:
         own = table.trivia.comment
         for it in _MODES:
-            own = own.replace(_mode_comment(it), "")
+            own = own.replace(_mode_comment(it), "").replace(_released_mode_comment(it), "")
         table.trivia.comment = f"{_mode_comment(mode)} {own.strip()}".rstrip()
         table.trivia.comment_ws = table.trivia.comment_ws or "  "
     return document.text()
@@ -160,7 +185,9 @@ def _automation_in(document: EditableToml) -> Row | None:
 
 
 def _names_mode(table: Row | None, mode: str) -> bool:
-    return isinstance(table, Table) and _MODES[mode] in table.trivia.comment
+    return isinstance(table, Table) and any(
+        it[mode] in table.trivia.comment for it in (_MODES, _RELEASED_MODES)
+    )
 
 
 def _prometheus(metrics: Metrics) -> str:

@@ -15,17 +15,17 @@ from engine.remediation.orchestrators.discovered import (
 
 __all__ = ["calls_lines", "probe_lines", "table_lines", "tool_status_lines"]
 
-HEAD = ("service", "runs in", "now", "is seen by", "can be", "missing")
-_DONE = {"restart": "restarted", "roll back": "rolled back"}
+HEAD = ("service", "runs in", "state", "monitored by", "fixes", "missing")
 GAP = "  "
 _UNSEEN = (
-    "write an address that answers here into [probe], or run it there (--keep), "
-    "or hangs may go unseen"
+    "to detect hangs, set a URL that is reachable from here in [probe], or run the "
+    "engine next to the service (--install)"
 )
 
 _NO_CALLS = (
-    "no calls between these services were found: whose fault it is will be known late or never; "
-    'write whom each one calls below its name in the file: calls = ["NAME"]'
+    "no calls between these services were found, so finding the root cause may be slow "
+    "or impossible. In the settings file, list each service's dependencies: calls = "
+    '["NAME"]'
 )
 
 
@@ -54,7 +54,7 @@ def _row(service: DiscoveredService, metrics: Metrics) -> tuple[str, ...]:
     seen = {
         "status": bool(can) or (service.job and bool(service.resource)),
         "port": service.health.startswith("tcp://"),
-        "health page": service.health.startswith("http"),
+        "health endpoint": service.health.startswith("http"),
         "health check": service.has_health_check,
         "log": bool(service.log) or _has_orchestrator_log(service),
         "metrics": is_counted,
@@ -62,15 +62,15 @@ def _row(service: DiscoveredService, metrics: Metrics) -> tuple[str, ...]:
     missing = [*service.missing]
     is_checked = service.health or service.has_health_check
     if not (is_checked or service.job) and not kind_of(service.program)[1]:
-        missing.append("health page")
+        missing.append("health endpoint")
     if not can and not service.job:
         missing.append("status, restart")
     return (
         service.name,
         service.place,
-        service.state or "runs",
+        service.state or "running",
         ", ".join(name for name, is_there in seen.items() if is_there) or "nothing yet",
-        ", ".join(_DONE[it] for it in can) or ("a job" if service.job else "watched only"),
+        ", ".join(can) or ("none (job)" if service.job else "monitored only"),
         ", ".join(missing),
     )
 
@@ -104,11 +104,14 @@ def probe_lines(promise: DiscoveredEntryPoint | None) -> Iterator[str]:
     if promise is None:
         return
     if promise.ca_file:
-        yield f"its certificate is verified with the private certificate authority in {promise.ca_file}"
+        yield (
+            "the site's certificate is verified with the private certificate authority in "
+            f"{promise.ca_file}"
+        )
     if not promise.verify_tls:
         yield (
-            "its certificate cannot be verified on this machine, so only its dates are checked. "
-            "To verify it, replace verify_tls with ca_file in [probe]."
+            "the site's certificate cannot be verified on this machine, so only its "
+            "dates are checked. To verify it, replace verify_tls with ca_file in [probe]."
         )
     if promise.warning:
         yield f"warning: {promise.warning}"
@@ -116,17 +119,24 @@ def probe_lines(promise: DiscoveredEntryPoint | None) -> Iterator[str]:
 
 def _address_lines(promise: DiscoveredEntryPoint | None) -> Iterator[str]:
     if promise is None:
-        yield "no address that people use was found: write it into [probe], or hangs may go unseen"
+        yield "no user-facing URL was found. Add one to [probe], or hangs may go undetected"
         return
     named = f" (as {promise.host})" if promise.host else ""
     if not promise.service:
-        what = promise.url or "what a query counts"
-        yield f"people use {what}{named}: [probe] watches it"
+        what = promise.url or "a Prometheus query"
+        yield f"[probe] monitors {what}{named}"
         return
     if promise.is_reached:
-        who = "people use" if promise.is_page else "no page for people was found, but programs use"
-        yield f"{who} {promise.url}{named}, which {promise.service} answers: [probe] watches it"
+        who = (
+            "[probe] monitors"
+            if promise.is_page
+            else "no web page was found, so [probe] monitors the API at"
+        )
+        yield f"{who} {promise.url}{named}, which {promise.service} serves"
     elif promise.url == promise.within:
-        yield f"{promise.service} answers people only within its cluster, at {promise.url}: {_UNSEEN}"
+        yield f"{promise.service} is reachable only inside its cluster, at {promise.url}: {_UNSEEN}"
     else:
-        yield f"people use {promise.url}{named}, where {promise.service} does not answer this machine: {_UNSEEN}"
+        yield (
+            f"{promise.service} serves {promise.url}{named}, but does not respond to this "
+            f"machine: {_UNSEEN}"
+        )
