@@ -16,7 +16,7 @@ from engine.telemetry.sliding_window import SlidingWindow
 
 __all__ = ["RELAYED_ONLY", "has_direct_evidence", "is_relayed_only"]
 
-RELAYED_ONLY = "relayed telemetry only"
+RELAYED_ONLY = "the only evidence is relayed telemetry, which the agents cannot verify"
 """The reason for requiring approval when no agent has direct evidence."""
 RECENT_MS = 60_000
 ERROR_LEVELS = ("error", "critical")

@@ -146,7 +146,7 @@ class AgentPlanner:
         date. ``spoken`` is the durable record of this agent's votes.
         """
         role = role_of(agent, council.genesis)
-        assert role is not None, f"{agent} is no agent of this cluster"
+        assert role is not None, f"{agent} is not an agent of this cluster"
         self.agent = agent
         self.role = role
         self._signer = signer

@@ -7,6 +7,7 @@ import msgspec
 import structlog
 
 from engine.core.codec import Malformed, decode, encode
+from engine.core.installation import COMMAND
 from engine.core.io.append_file import AppendFile
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.types import Operation
@@ -58,13 +59,13 @@ class StatementFile:
             if len(head) < _FRAME or not data[position:].strip(b"\0"):
                 break
             if zlib.crc32(head[:4]) != int.from_bytes(head[4:8], "big"):
-                raise self._damaged(position, "the length is damaged")
+                raise self._damaged(position, "a record's length is corrupt")
             end = position + _FRAME + int.from_bytes(head[:4], "big")
             body = data[position + _FRAME : end]
             if end > len(data) or (end == len(data) and head != _head(body)):
                 break
             if head != _head(body):
-                raise self._damaged(position, "the record is damaged")
+                raise self._damaged(position, "a record is corrupt")
             try:
                 line = decode(body, _StatementRecord)
             except Malformed as error:
@@ -75,8 +76,9 @@ class StatementFile:
 
     def _damaged(self, position: int, why: str) -> Malformed:
         return Malformed(
-            f"{self._path}: byte {position}: {why}; this agent might contradict itself: "
-            "give it a new key"
+            f"{self._path}: byte {position}: {why}. Without its earlier votes the agent "
+            f"could cast a conflicting one. Give it a new key: {COMMAND} admin "
+            "replace-agent ID"
         )
 
     def _keep(self, identity: str, operation: Operation) -> None:
@@ -96,7 +98,7 @@ class StatementFile:
             OSError: There is no space for the record.
         """
         if self._said.get(identity, operation) != operation:
-            raise ValueError(f"{self._path}: {identity}: something else was said before")
+            raise ValueError(f"{self._path}: {identity}: a different vote is already recorded")
         self._file.append(_record(identity, operation))
         self._keep(identity, operation)
         self._records += 1

@@ -171,7 +171,7 @@ def action_block_reason(window: SlidingWindow, action: Repair, now_ms: int) -> s
     if isinstance(action, RestartService) and is_widespread_failure(window, action.service, now_ms):
         return _WIDESPREAD_REASON
     if isinstance(action, RestartService) and restart_cannot_fix(window, action.service, now_ms):
-        return "a restart cannot fix the reason why its check fails"
+        return "a restart cannot fix the cause of its failing health check"
     if view is None:
         return ""
     if view.life.state is ProcessLifecycleState.DEAD and view.life.again:
@@ -226,13 +226,13 @@ def should_keep_waiting(
     return now_ms - since_ms < (RETRY_WAIT_MS if is_dead else MAX_START_WAIT_MS)
 
 
-_WIDESPREAD_REASON = "most others do not answer either, and may share what is wrong"
-_FAILS_AFTER_START = "it has only just started, and has answered with errors since then"
-_AUTO_RESTART_REASON = "its orchestrator is starting it again by itself"
+_WIDESPREAD_REASON = "most other services are not responding either, so the cause may be shared"
+_FAILS_AFTER_START = "it has only just started, and has returned errors since then"
+_AUTO_RESTART_REASON = "its orchestrator is already restarting it"
 _BLOCK_REASONS = {
-    ProcessLifecycleState.ENDED: "it has done its work",
-    ProcessLifecycleState.STOPPED: "somebody has stopped it",
-    ProcessLifecycleState.RESTARTED: "somebody has restarted it, and it is still starting",
+    ProcessLifecycleState.ENDED: "it has finished its job",
+    ProcessLifecycleState.STOPPED: "it was stopped manually",
+    ProcessLifecycleState.RESTARTED: "it was restarted manually and is still starting",
     ProcessLifecycleState.STARTING: "it is still starting",
     ProcessLifecycleState.MENDED: "it is still starting",
 }

@@ -138,7 +138,7 @@ class CatchUp:
         """
         s = self._state
         if not s.committee.signed(frame, status):
-            raise FrameRejected("signature does not fit")
+            raise FrameRejected("invalid signature")
         kept = self._peers.get(status.replica)
         if kept is not None and (
             kept[0].executed == status.executed and kept[0].chain != status.chain

@@ -59,8 +59,9 @@ class Checkpoints:
         own = self._reached[offered.sequence_number]
         if own != offered.chain:
             raise ReplicaDiverged(
-                f"a quorum has chain {offered.chain.hex()[:12]} at {offered.sequence_number}, "
-                f"this replica has {own.hex()[:12]}; stop it and compare the ledgers"
+                f"the ledgers have diverged at entry {offered.sequence_number}: a quorum "
+                f"has hash {offered.chain.hex()[:12]}, and this replica has "
+                f"{own.hex()[:12]}. Stop this replica and compare the ledgers."
             )
         self.adopt(offered)
         return True

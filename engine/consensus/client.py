@@ -87,7 +87,9 @@ class Submitter:
             Overloaded: Too many submissions are already waiting.
         """
         if self._waiting >= MAX_WAITING:
-            raise Overloaded(f"{self._author}: {self._waiting} submissions wait to be ordered")
+            raise Overloaded(
+                f"{self._author}: {self._waiting} submissions are already waiting for consensus"
+            )
         await self._subscribe()
         self._waiting += 1
         try:

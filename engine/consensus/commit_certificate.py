@@ -30,27 +30,29 @@ def check_entry(entry: LedgerEntry, committee: Committee) -> None:
         InvalidProof: The commit certificate is invalid.
     """
     if entry.sequence_number < 1:
-        raise InvalidProof(f"entry {entry.sequence_number}: numbers begin at 1")
+        raise InvalidProof(f"entry {entry.sequence_number}: entry numbers must start at 1")
     digest = committee.digest_of(entry.batch)
     if len(entry.commits) > committee.quorum:
-        raise InvalidProof(f"entry {entry.sequence_number}: it holds more votes than a quorum")
+        raise InvalidProof(f"entry {entry.sequence_number}: it has more commit votes than a quorum")
     voters: set[int] = set()
     for frame in entry.commits:
         try:
             vote = committee.read(frame)
             if not isinstance(vote, Commit) or vote.digest != digest:
-                raise FrameRejected("is no COMMIT for this batch")
+                raise FrameRejected("not a COMMIT for this batch")
             if (vote.view, vote.sequence_number) != (entry.view, entry.sequence_number):
-                raise FrameRejected("is for another place")
+                raise FrameRejected("for another view or entry")
             if not committee.signed(frame, vote):
-                raise FrameRejected("is not signed by its sender")
+                raise FrameRejected("not signed by its sender")
         except FrameRejected as error:
-            raise InvalidProof(f"entry {entry.sequence_number}: a commit vote {error}") from None
+            raise InvalidProof(
+                f"entry {entry.sequence_number}: invalid commit vote: {error}"
+            ) from None
         voters.add(vote.replica)
     if len(voters) < committee.quorum:
         raise InvalidProof(
-            f"entry {entry.sequence_number}: {len(voters)} replicas committed it, "
-            f"{committee.quorum} are needed"
+            f"entry {entry.sequence_number}: {len(voters)} replicas committed it, but "
+            f"{committee.quorum} are required"
         )
 
 
@@ -62,13 +64,16 @@ def verify_seal(seal: Seal, head: int, chain: bytes, genesis: Genesis, verifier:
     """
     if (seal.sequence_number, seal.chain) != (head, chain):
         raise InvalidProof(
-            f"the seal is for sequence number {seal.sequence_number}, the ledger ends at {head}: "
-            "entries are missing, or were changed"
+            "the seal (the signed end of the ledger) is for entry "
+            f"{seal.sequence_number}, but the ledger ends at entry {head}: entries are "
+            "missing or were changed"
         )
     committee = Committee(genesis, verifier)
     sealed = seal_from(seal.statuses[: genesis.n], head, chain, committee)
     if sealed is None:
-        raise InvalidProof(f"no quorum of {genesis.quorum} signed the seal at {head}")
+        raise InvalidProof(
+            f"the seal at entry {head} is not signed by a quorum of {genesis.quorum}"
+        )
 
 
 def seal_from(

@@ -37,7 +37,7 @@ class OtherEpoch(FrameRejected):
 
     def __init__(self, epoch: int) -> None:
         """Record ``epoch``, the epoch that the rejected message belongs to."""
-        super().__init__("of another epoch")
+        super().__init__("from another epoch")
         self.epoch = epoch
 
 
@@ -85,7 +85,9 @@ class Committee:
         following = self._following
         if following is None or following.genesis != charter:
             following = self._following = Committee(charter, self.verifier, self.unpack)
-            assert (following.n, following.f) == (self.n, self.f), "an epoch changes keys alone"
+            assert (following.n, following.f) == (self.n, self.f), (
+                "a new epoch cannot change n or f"
+            )
             following.quorum = self.quorum
         return following
 
@@ -116,11 +118,11 @@ class Committee:
         except Malformed as error:
             raise FrameRejected(f"malformed: {error}") from None
         if message.cluster != self.cluster:
-            raise FrameRejected("of another cluster")
+            raise FrameRejected("from another cluster")
         if message.epoch != self.epoch:
             raise OtherEpoch(message.epoch)
         if message.replica >= self.n:
-            raise FrameRejected("of no member")
+            raise FrameRejected("sender is not a member")
         return message
 
     def signed(self, frame: bytes, message: AnyMessage) -> bool:
@@ -145,7 +147,7 @@ class Committee:
             return known
         message = self.read(frame)
         if not self.signed(frame, message):
-            raise FrameRejected("signature does not fit")
+            raise FrameRejected("invalid signature")
         return message
 
     def read_submission(self, frame: bytes) -> Key:
@@ -164,9 +166,9 @@ class Committee:
         if heading.cluster != self.cluster or heading.epoch != self.epoch:
             raise FrameRejected("submission for another cluster or epoch")
         if heading.author not in self._author_keys:
-            raise FrameRejected("submission of an unknown author")
+            raise FrameRejected("submission from an unknown author")
         if not 0 <= heading.counter < 2**62:
-            raise FrameRejected("submission with an impossible counter")
+            raise FrameRejected("submission counter is out of range")
         return heading.author, heading.counter
 
     def check_submission(self, frame: bytes, key: Key) -> None:
@@ -182,7 +184,7 @@ class Committee:
         payload, signature = split_signed(frame)
         author_key = self._author_keys[key[0]]
         if not self.verifier.verify(author_key, _SUBMISSION, payload, signature):
-            raise FrameRejected("signature of the submission does not fit")
+            raise FrameRejected("invalid signature on the submission")
         self._submissions.keep(frame, key)
 
     def open_submission(self, frame: bytes) -> Key:

@@ -23,6 +23,8 @@ def next_committee(began: EpochStartProof, committee: Committee) -> Committee:
     """
     charter = began.charter
     if charter.cluster != committee.cluster or charter.epoch != committee.epoch + 1:
-        raise FrameRejected("charter of another cluster, or not of the next epoch")
+        raise FrameRejected(
+            "the epoch configuration is for another cluster, or not for the next epoch"
+        )
     check_stable(StableCheckpoint(*charter.base, began.proof), committee)
     return committee.amended(charter)

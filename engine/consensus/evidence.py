@@ -158,8 +158,8 @@ def shortest_conflict(
     if whole is None or whole.kind != f"double-{NewView.kind}":
         return whole
     one, other = committee.read(first), committee.read(second)
-    assert isinstance(one, NewView), "as the kind of the evidence says"
-    assert isinstance(other, NewView), "as the kind of the evidence says"
+    assert isinstance(one, NewView), "the evidence is a double NEW-VIEW"
+    assert isinstance(other, NewView), "the evidence is a double NEW-VIEW"
     headers, others = (_headers(it.pre_prepares, committee) for it in (one, other))
     parts = (conflict(headers[it], others[it], committee) for it in headers.keys() & others.keys())
     return min((it for it in parts if it is not None), key=lambda it: it.first, default=whole)

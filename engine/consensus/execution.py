@@ -84,13 +84,13 @@ class Execution:
         s = self._state
         number = vote.sequence_number
         if number % s.settings.checkpoint_period or not s.log.low < number <= s.log.high:
-            raise FrameRejected("outside the window")
+            raise FrameRejected("sequence number is outside the window")
         votes = s.checkpoints.votes.setdefault(number, {})
         kept = votes.get(vote.replica)
         if kept is not None and kept.digest == vote.chain:
             return
         if not s.committee.signed(frame, vote):
-            raise FrameRejected("signature does not fit")
+            raise FrameRejected("invalid signature")
         if kept is not None:
             s.accuse(kept.frame, frame)
             return

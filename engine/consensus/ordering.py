@@ -55,7 +55,7 @@ class NormalCaseProtocol:
             return
         s.committee.check_submission(frame, key)
         if not s.pending.add(key, frame, s.now_ms):
-            raise FrameRejected("too many submissions wait")
+            raise FrameRejected("too many submissions are waiting")
 
     def relay(self) -> None:
         """Forward submissions that have waited too long: first to the primary, then to all replicas."""
@@ -114,7 +114,7 @@ class NormalCaseProtocol:
         s = self._state
         slot = s.slot(header.sequence_number)
         if slot is None:
-            raise FrameRejected("outside the window")
+            raise FrameRejected("sequence number is outside the window")
         if not self._first_header(slot, header, proposal.frame):
             return
         if slot.header is not None:
@@ -123,7 +123,7 @@ class NormalCaseProtocol:
         if header.sequence_number <= s.executed or slot.entry is not None:
             return
         if s.digest_of(proposal.batch) != header.digest:
-            raise FrameRejected("batch does not fit its digest")
+            raise FrameRejected("batch does not match its digest")
         self._check_batch(header.sequence_number, proposal.batch)
         s.log.batches[header.digest] = proposal.batch
         # Use the first frame, which was verified. This frame may carry a different, invalid
@@ -146,12 +146,12 @@ class NormalCaseProtocol:
     def _first_header(self, slot: LogSlot, header: PrePrepare, frame: bytes) -> bool:
         s = self._state
         if header.replica != s.primary:
-            raise FrameRejected("pre-prepare of another than the primary")
+            raise FrameRejected("pre-prepare is not from the primary")
         first = slot.first_header
         if first is not None and first.digest == header.digest:
             return True
         if not s.committee.signed(frame, header):
-            raise FrameRejected("signature does not fit")
+            raise FrameRejected("invalid signature")
         if first is not None:
             s.accuse(first.frame, frame)
             return False
@@ -163,7 +163,7 @@ class NormalCaseProtocol:
         if not batch and s.log.last is not None:
             return
         if not 0 < len(batch) <= s.settings.batch_submissions:
-            raise FrameRejected(f"batch of {len(batch)} submissions")
+            raise FrameRejected(f"invalid batch size: {len(batch)} submissions")
         if sum(map(len, batch)) > s.settings.batch_bytes:
             raise FrameRejected("batch is too long")
         seen = s.log.keys_in_flight(s.executed, number)
@@ -217,7 +217,7 @@ class NormalCaseProtocol:
             return
         for slot in list(s.log.undecided(s.executed)):
             header = slot.header
-            assert header is not None, "only what has a header is undecided"
+            assert header is not None, "an undecided slot has a header"
             if header.digest not in s.log.batches:
                 continue
             if not s.is_primary and "prepare" not in slot.own:
@@ -237,11 +237,11 @@ class NormalCaseProtocol:
         s = self._state
         slot = s.log.slots.get(vote.sequence_number) or s.slot(vote.sequence_number)
         if slot is None:
-            raise FrameRejected("outside the window")
+            raise FrameRejected("sequence number is outside the window")
         replica, digest, header = vote.replica, vote.digest, slot.header
         is_prepare = type(vote) is Prepare
         if is_prepare and replica == s.primary:
-            raise FrameRejected("prepare of the primary")
+            raise FrameRejected("the primary must not send a prepare")
         votes = slot.prepares if is_prepare else slot.commits
         if header is not None and header.digest == digest and replica not in votes:
             votes[replica] = Ballot(digest, frame, vote)
@@ -268,7 +268,7 @@ class NormalCaseProtocol:
         ):
             return False
         if not signed(frame, vote):
-            raise FrameRejected("signature does not fit")
+            raise FrameRejected("invalid signature")
         if kept is not None and (kept.vote is None or signed(kept.frame, kept.vote)):
             s.accuse(kept.frame, frame)
             return False
@@ -302,7 +302,7 @@ class NormalCaseProtocol:
         """
         slot = self._state.slot(vote.sequence_number)
         if slot is None:
-            raise FrameRejected("outside the window")
+            raise FrameRejected("sequence number is outside the window")
         votes = slot.prepares if vote.kind == "prepare" else slot.commits
         kept = votes.get(vote.replica)
         if kept is not None and kept.digest != vote.digest:

@@ -86,7 +86,10 @@ class Replica:
         """
         place = committee.place_of(agent)
         if place is None:
-            raise ValueError(f"{agent} is no agent of this cluster: {', '.join(committee.ids)}")
+            raise ValueError(
+                f"{agent} is not an agent of this cluster, whose agents are: "
+                f"{', '.join(committee.ids)}"
+            )
         settings.checked_for(committee.n, committee.f)
         epochs = resume.epochs or Epochs(committee, settings, resume.head)
         self._application = application
@@ -306,7 +309,7 @@ class Replica:
         old = self._state
         following = old.epochs.committees[old.committee.epoch + 1]
         charter, stable = following.genesis, old.checkpoints.stable
-        assert isinstance(charter, EpochConfig), "every epoch but the first has a charter"
+        assert isinstance(charter, EpochConfig), "every epoch after the first has an EpochConfig"
         me = old.committee.ids[old.me]
         proof = stable.proof if stable.sequence_number == charter.after else ()
         if charter.agent_keys()[me] != old.signer.public_key:
@@ -395,13 +398,15 @@ class Replica:
             if peer is None:
                 peer = s.committee.place_of(event.peer)
                 if peer is None or peer == s.me:
-                    raise FrameRejected("from no peer")
+                    raise FrameRejected("sender is not a peer")
                 kind = s.committee.unpack(frame).kind
                 self._check_asks(kind)
             if frame[1:2] not in SIGNED:
                 packet = s.committee.unpack(frame)
                 kind = packet.kind
-                assert not isinstance(packet, Vote), "a vote begins as what is signed does"
+                assert not isinstance(packet, Vote), (
+                    "a vote starts with the prefix of a signed frame"
+                )
                 if not isinstance(packet, ProposalPacket):
                     self._serve(peer, packet)
                     return True
@@ -422,7 +427,7 @@ class Replica:
                 self._hear(message, frame, proposal, event)
         except OtherEpoch as error:
             refused = str(error)
-            assert peer is not None, "strangers were refused before anything of theirs was read"
+            assert peer is not None, "unknown senders are rejected before their frames are read"
             self._catch_up.on_other_epoch(peer, error.epoch, self._handovers.get(error.epoch))
         except (Malformed, FrameRejected) as error:
             refused = str(error)
@@ -437,7 +442,7 @@ class Replica:
         """
         if kind != Fetch.kind:
             halted = self._state.quarantine.is_violated or self._retired
-            raise FrameRejected("this replica has halted" if halted else "its sender is convicted")
+            raise FrameRejected("this replica has halted" if halted else "sender is quarantined")
 
     def _serve(self, peer: int, packet: Request) -> None:
         match packet:
@@ -480,7 +485,7 @@ class Replica:
             case NewView():
                 self._succession.on_new_view(message, frame)
             case OrderedReply():
-                raise FrameRejected("not for replicas")
+                raise FrameRejected("message is for clients, not replicas")
             case status:
                 self._catch_up.on_status(status, frame)
 
@@ -497,7 +502,7 @@ class Replica:
         """
         s = self._state
         if message.replica in s.quarantine.places:
-            raise FrameRejected("its signer is convicted")
+            raise FrameRejected("signer is quarantined")
         match message:
             case Commit() | Prepare() if message.replica != s.me:
                 self._check_view(message.view, event)
@@ -508,16 +513,16 @@ class Replica:
             case NewView():
                 self._succession.on_new_view(message, frame)
             case _:
-                raise FrameRejected("sent by another than its signer")
+                raise FrameRejected("sender is not the signer")
 
     def _check_view(self, view: int, event: Receive) -> None:
         """Reject a message that is not for the current view, and buffer it if it is for a future view."""
         s = self._state
         if view < s.view:
-            raise FrameRejected("of an old view")
+            raise FrameRejected("from an old view")
         if view > s.view or not s.entered:
             self._keep_for_later(event)
-            raise FrameRejected("kept until its view is entered")
+            raise FrameRejected("buffered until its view starts")
 
     # --- messages for future views ----------------------------------------------------------------
 

@@ -46,7 +46,8 @@ def vote_log_committee(epochs: Epochs, began: Sequence[EpochStartProof]) -> Comm
         known = epochs.committees[charter.epoch]
         if known.genesis != charter:
             raise ReplicaDiverged(
-                f"votes of another epoch {charter.epoch} than the ledger's: people must look"
+                "the vote log and the ledger have different configurations for epoch "
+                f"{charter.epoch}. An operator must investigate."
             )
         return known
     return epochs.committees[0].amended(charter)

@@ -93,8 +93,8 @@ class ConsensusSettings(msgspec.Struct, frozen=True):
         fitting = max_checkpoint_period(n, f)
         if self.checkpoint_period > fitting:
             raise ValueError(
-                f"checkpoint_period {self.checkpoint_period} makes a NEW-VIEW of {n} replicas "
-                f"longer than anyone takes; use {fitting} or less"
+                f"with checkpoint_period {self.checkpoint_period}, a NEW-VIEW message of "
+                f"{n} replicas would exceed the size limit; use {fitting} or less"
             )
         return self
 
@@ -111,7 +111,7 @@ SCALED_TIMEOUTS = (
 LARGE_IN_FLIGHT = 2
 """Number of batches in flight in a large cluster.
 
-With one, no bus messages are shared: ``main.py agent replace`` took 18 s instead of 7 s with
+With one, no bus messages are shared: ``admin replace-agent`` took 18 s instead of 7 s with
 fifteen agents. With more than two, each batch gets smaller.
 """
 

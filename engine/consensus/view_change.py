@@ -41,15 +41,15 @@ def check_stable(stable: StableCheckpoint, committee: Committee) -> None:
     first, chain = committee.base
     if stable.sequence_number <= first:
         if (stable.sequence_number, stable.chain) != (first, chain) or stable.proof:
-            raise FrameRejected("checkpoint is not where the epoch begins")
+            raise FrameRejected("checkpoint does not match the start of the epoch")
         return
     if len(stable.proof) > committee.quorum:
-        raise FrameRejected("checkpoint proof of more votes than a quorum")
+        raise FrameRejected("checkpoint proof has more votes than a quorum")
     voters: set[int] = set()
     for frame in stable.proof:
         vote = committee.open(frame)
         if not isinstance(vote, Checkpoint):
-            raise FrameRejected("checkpoint proof holds something else")
+            raise FrameRejected("checkpoint proof contains a message that is not a checkpoint")
         if (vote.sequence_number, vote.chain) != (stable.sequence_number, stable.chain):
             raise FrameRejected("checkpoint proof is for another checkpoint")
         voters.add(vote.replica)
@@ -68,14 +68,14 @@ def check_prepared(proof: PreparedCertificate, committee: Committee) -> PrePrepa
         raise FrameRejected("prepared proof without a pre-prepare")
     primary = committee.primary_of(header.view)
     if header.replica != primary:
-        raise FrameRejected("prepared proof of the wrong primary")
+        raise FrameRejected("prepared proof is from the wrong primary")
     if len(proof.prepares) > committee.quorum - 1:
-        raise FrameRejected("prepared proof of more votes than a quorum")
+        raise FrameRejected("prepared proof has more votes than a quorum")
     voters: set[int] = set()
     for frame in proof.prepares:
         vote = committee.open(frame)
         if not isinstance(vote, Prepare) or vote.replica == primary:
-            raise FrameRejected("prepared proof holds something else than a backup's prepare")
+            raise FrameRejected("prepared proof contains a message that is not a backup's prepare")
         place = (vote.view, vote.sequence_number, vote.digest)
         if place != (header.view, header.sequence_number, header.digest):
             raise FrameRejected("prepared proof mixes votes")
@@ -99,9 +99,11 @@ def check_view_change(message: ViewChange, committee: Committee, window: int) ->
     for proof in message.prepared[: window + 1]:
         header = check_prepared(proof, committee)
         if header.view >= message.view:
-            raise FrameRejected("view-change shows a view that it has not left")
+            raise FrameRejected("view-change has a proof that is not from an earlier view")
         if not last < header.sequence_number <= highest:
-            raise FrameRejected("view-change shows a number out of order or outside the window")
+            raise FrameRejected(
+                "view-change has a sequence number out of order or outside the window"
+            )
         last = header.sequence_number
 
 
@@ -142,14 +144,16 @@ def verify_new_view(message: NewView, committee: Committee, window: int) -> NewV
         FrameRejected: A VIEW-CHANGE in it is invalid, or its PRE-PREPAREs do not follow from them.
     """
     if message.replica != committee.primary_of(message.view):
-        raise FrameRejected("new-view of the wrong primary")
+        raise FrameRejected("new-view is from the wrong primary")
     if len(message.view_changes) > committee.quorum:
-        raise FrameRejected("new-view of more votes than a quorum")
+        raise FrameRejected("new-view has more votes than a quorum")
     votes: dict[int, ViewChange] = {}
     for frame in message.view_changes:
         vote = committee.open(frame)
         if not isinstance(vote, ViewChange) or vote.view != message.view:
-            raise FrameRejected("new-view holds something else than view-changes to it")
+            raise FrameRejected(
+                "new-view contains a message that is not a view-change for its view"
+            )
         check_view_change(vote, committee, window)
         votes[vote.replica] = vote
     if len(votes) < committee.quorum:
@@ -163,5 +167,5 @@ def verify_new_view(message: NewView, committee: Committee, window: int) -> NewV
         for number, digest in plan.slots
     ]
     if headers != wanted:
-        raise FrameRejected("new-view does not start with what follows from its view-changes")
+        raise FrameRejected("new-view has pre-prepares that do not follow from its view-changes")
     return plan

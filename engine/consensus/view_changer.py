@@ -102,7 +102,7 @@ class ViewChanger:
         This replica never votes in an earlier view again. Views whose primary is quarantined are skipped.
         """
         s = self._state
-        assert view > s.view, "views only rise"
+        assert view > s.view, "view numbers only increase"
         while s.committee.primary_of(view) in s.quarantine.places:
             view += 1
         committee, log = s.committee, s.log
@@ -134,7 +134,7 @@ class ViewChanger:
         """
         s = self._state
         if len(frame) > max_view_change_bytes(s.committee.n, s.committee.f):
-            raise FrameRejected("longer than a view-change can be")
+            raise FrameRejected("view-change exceeds the size limit")
         kept = self._newest.get(message.replica)
         if kept is not None and message.view <= kept[0].view:
             if message.view == kept[0].view and message != kept[0]:
@@ -143,7 +143,7 @@ class ViewChanger:
         if message.view < s.view:
             return
         if not s.committee.signed(frame, message):
-            raise FrameRejected("signature does not fit")
+            raise FrameRejected("invalid signature")
         check_view_change(message, s.committee, s.settings.window)
         self._newest[message.replica] = (message, frame)
         self._join()
@@ -199,15 +199,15 @@ class ViewChanger:
         """
         s = self._state
         if len(frame) > NEW_VIEW_BYTES:
-            raise FrameRejected("longer than a new-view can be")
+            raise FrameRejected("new-view exceeds the size limit")
         if message.view < s.view or (message.view == s.view and s.entered):
             if frame != s.new_view_frame and message.view == s.view and s.new_view_frame:
                 s.accuse(s.new_view_frame, frame)
             return
         if message.replica != s.committee.primary_of(message.view):
-            raise FrameRejected("new-view of the wrong primary")
+            raise FrameRejected("new-view is from the wrong primary")
         if not s.committee.signed(frame, message):
-            raise FrameRejected("signature does not fit")
+            raise FrameRejected("invalid signature")
         try:
             plan = verify_new_view(message, s.committee, s.settings.window)
         except FrameRejected:
@@ -236,7 +236,7 @@ class ViewChanger:
                 continue
             if slot.entry is not None and s.digest_of(slot.entry.batch) != digest:
                 raise ReplicaDiverged(
-                    f"view {s.view} begins with another batch at {number} than was committed here; "
-                    "stop this replica and compare the ledgers"
+                    f"view {s.view} starts with a different batch at entry {number} than "
+                    "this replica committed. Stop this replica and compare the ledgers."
                 )
             self._ordering.take_header(slot, Ballot(digest, header))

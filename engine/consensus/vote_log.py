@@ -19,6 +19,7 @@ from engine.consensus.vote_frames import (
     encode_record_group,
     parse_vote_log,
 )
+from engine.core.installation import COMMAND
 from engine.core.io.append_file import AppendFile
 from engine.core.io.files import PRIVATE, replace_file
 
@@ -46,7 +47,9 @@ class VoteLog:
             self.records = self._open(may_begin=may_begin)
         except BlockingIOError:
             os.close(self._lock)
-            raise VotesDamaged(f"{path}: another process of this agent is alive; end it") from None
+            raise VotesDamaged(
+                f"{path}: another process of this agent is running. Stop it first."
+            ) from None
         except BaseException:
             os.close(self._lock)
             raise
@@ -60,14 +63,18 @@ class VoteLog:
         if not self._path.exists():
             if not may_begin:
                 raise VotesDamaged(
-                    f"{self._path}: the votes are gone but the ledger is not; this agent might "
-                    "contradict itself: give it a new key (main.py agent replace ID), or take away "
-                    "its ledger too if it has never run"
+                    f"{self._path}: the vote log is missing but the ledger exists, so "
+                    "this agent could cast a conflicting vote. Give it a new key "
+                    f"({COMMAND} admin replace-agent ID). If the agent has never run, "
+                    "remove its ledger instead."
                 )
             replace_file(self._path, MAGIC, mode=PRIVATE, durable=True)
         data = self._path.read_bytes()
         if not data.startswith(MAGIC):
-            raise VotesDamaged(f"{self._path}: this is no vote log; give the agent a new key")
+            raise VotesDamaged(
+                f"{self._path}: the file is not a vote log. Give the agent a new key: "
+                f"{COMMAND} admin replace-agent ID"
+            )
         records, end = self._parse(data)
         self._file = AppendFile(self._path, end)
         return records
@@ -77,8 +84,9 @@ class VoteLog:
             return parse_vote_log(data)
         except VoteGroupCorrupt as error:
             raise VotesDamaged(
-                f"{self._path}: damaged at byte {error.position}; this agent might contradict "
-                "itself: give it a new key"
+                f"{self._path}: damaged at byte {error.position}, so this agent could "
+                f"cast a conflicting vote. Give it a new key: {COMMAND} admin "
+                "replace-agent ID"
             ) from None
 
     def append(self, records: Sequence[AnyRecord]) -> None:

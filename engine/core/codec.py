@@ -44,7 +44,7 @@ def make_decoder(kind: type[T]) -> Callable[[bytes], T]:
 
     def read(data: bytes) -> T:
         if len(data) > MAX_FRAME_BYTES:
-            raise Malformed(f"{len(data)} bytes are over the limit of {MAX_FRAME_BYTES}")
+            raise Malformed(f"{len(data)} bytes exceed the limit of {MAX_FRAME_BYTES}")
         try:
             value = from_bytes(data)
         except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
@@ -69,7 +69,7 @@ def make_signed_decoder(kind: type[T]) -> Callable[[bytes], T]:
 
     def read(data: bytes) -> T:
         if len(data) > MAX_FRAME_BYTES:
-            raise Malformed(f"{len(data)} bytes are over the limit of {MAX_FRAME_BYTES}")
+            raise Malformed(f"{len(data)} bytes exceed the limit of {MAX_FRAME_BYTES}")
         try:
             payload = read_signed(data).payload
             value = from_bytes(payload)

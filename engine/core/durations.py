@@ -16,5 +16,5 @@ def parse_duration_s(text: str) -> int:
         Malformed: The text is not a duration.
     """
     if not re.fullmatch(r"(\d{1,7}[smhd])+", text):
-        raise Malformed(f"{text!r} is no time; write 30m, 1h or 1h30m")
+        raise Malformed(f"{text!r} is not a duration. Use a form such as 30m, 1h or 1h30m.")
     return sum(int(n) * UNITS_S[unit] for n, unit in re.findall(r"(\d+)([smhd])", text))

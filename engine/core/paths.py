@@ -365,7 +365,7 @@ class DataPaths:
 
     @property
     def evidence(self) -> Path:
-        """The directory of proofs that an agent misbehaved, one per file, for ``main.py verify``."""
+        """The directory of proofs that an agent misbehaved, one per file, for ``admin verify``."""
         return self.engine / "evidence"
 
     @property

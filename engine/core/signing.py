@@ -115,9 +115,11 @@ class Ed25519Signer:
         # Windows reports every file as readable by others. There the user's directory provides the
         # protection.
         if mode & 0o077 and os.name == "posix":
-            raise KeyFileError(f"{path}: others can read this key; run: chmod 600 {path}")
+            raise KeyFileError(f"{path}: other users can read this key. Run: chmod 600 {path}")
         if len(seed) != 32:
-            raise KeyFileError(f"{path}: {len(seed)} bytes are no Ed25519 key (32 bytes)")
+            raise KeyFileError(
+                f"{path}: invalid Ed25519 key: it has {len(seed)} bytes instead of 32"
+            )
         return cls.from_seed(seed)
 
     @property

@@ -44,7 +44,7 @@ def log_of_actuator(socket: Path, log: str) -> LogOpener:
             with socket_name(socket) as name:
                 reader, writer = await asyncio.open_unix_connection(name)
         except OSError as error:
-            raise OSError(f"the actuator does not answer: {error.strerror}") from None
+            raise OSError(f"the actuator is not responding: {error.strerror}") from None
         try:
             writer.write(msgspec.json.encode(LogStreamRequest(log, since_s)) + b"\n")
             yield reader

@@ -133,10 +133,10 @@ def read_buffer(path: Path, from_s: float, to_s: float) -> Iterator[BufferedSeco
                 unpacker = zlib.decompressobj()
                 data = unpacker.decompress(packed, MAX_PIECE_BYTES)
                 if not unpacker.eof:
-                    raise Malformed(f"a second is cut off, or has over {MAX_PIECE_BYTES} bytes")
+                    raise Malformed(f"a row is truncated or exceeds {MAX_PIECE_BYTES} bytes")
                 yield _decoder.decode(data)
     except (sqlite3.DatabaseError, msgspec.DecodeError, zlib.error, TypeError, ValueError) as error:
-        raise Malformed(f"{path}: no tape of an engine: {error}") from None
+        raise Malformed(f"{path}: the telemetry buffer is missing or damaged: {error}") from None
 
 
 def is_demo_buffer(path: Path) -> bool:
@@ -149,7 +149,7 @@ def is_demo_buffer(path: Path) -> bool:
         with open_sqlite_readonly(path, ROW_BYTES) as database:
             (version,) = database.execute("PRAGMA user_version").fetchone()
     except sqlite3.DatabaseError as error:
-        raise Malformed(f"{path}: no tape of an engine: {error}") from None
+        raise Malformed(f"{path}: the telemetry buffer is missing or damaged: {error}") from None
     return bool(version != _USER_FLEET_VERSION)
 
 
@@ -163,7 +163,10 @@ def buffer_time_range(path: Path) -> tuple[float, float]:
         with open_sqlite_readonly(path, ROW_BYTES) as database:
             first, last = database.execute("SELECT min(at_s), max(at_s) FROM tape").fetchone()
     except sqlite3.DatabaseError as error:
-        raise Malformed(f"{path}: no tape of an engine: {error}") from None
+        raise Malformed(f"{path}: the telemetry buffer is missing or damaged: {error}") from None
     if first is None:
-        raise Malformed(f"{path}: the tape is empty; the engine has seen nothing yet")
+        raise Malformed(
+            f"{path}: the telemetry buffer is empty, because the engine has received no "
+            "telemetry yet"
+        )
     return first, last

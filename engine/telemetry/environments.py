@@ -66,7 +66,9 @@ class EnvironmentFilter:
         if not label or any(_is_same(words, it) for it in self._own):
             return ""
         own = ", ".join(map(repr, self._names))
-        return f"telemetry of another environment ({label}); the setting environment is {own}"
+        return (
+            f"the telemetry is from another environment ({label}); the setting environment is {own}"
+        )
 
     def warning(self, service: str, labels: Mapping[str, str]) -> str:
         """Return a warning if ``labels`` name a non-production environment and no filter is set.
@@ -79,6 +81,6 @@ class EnvironmentFilter:
         if words.isdisjoint(_NON_PRODUCTION):
             return ""
         return (
-            f"telemetry with {label} counts for {service}. Name the environment that you monitor "
-            'at the top of the settings, such as environment = "production"'
+            f"telemetry with {label} is counted for {service}. Set the environment that "
+            'you monitor at the top of the settings, such as environment = "production"'
         )

@@ -87,7 +87,7 @@ class FollowedLogs:
 
     def __init__(self, logs: Sequence[FollowedLog], register: SourceRegister) -> None:
         """Follow ``logs``, recording line counts and read errors in ``register``."""
-        hint = "no line since we look"
+        hint = "no lines since monitoring began"
         self._logs = [_LogFollower(it, register.new(f"log {it.name}", hint=hint)) for it in logs]
 
     def poll(self, now_ms: int) -> Iterator[Batch]:
@@ -102,11 +102,13 @@ class FollowedLogs:
                 yield Batch(tuple(records), unread)
             if unread > 0:
                 source.drop(
-                    now_ms, unread, f"lines that are no {log.format}; see format in [[log]]"
+                    now_ms,
+                    unread,
+                    f"lines are not in the format {log.format}; check format in [[log]]",
                 )
             lost, followed.lost = log.lines.lost - followed.lost, log.lines.lost
             if lost > 0:
-                source.drop(now_ms, lost, "lines that are too long, or came too fast to be read")
+                source.drop(now_ms, lost, "lines are too long, or are written too fast to be read")
             if log.lines.trouble:
                 source.fail(log.lines.trouble)
             else:

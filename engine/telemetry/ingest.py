@@ -116,9 +116,9 @@ class Ingest:
     @property
     def lost(self) -> dict[str, tuple[int, str]]:
         """The number of records dropped at each stage because of a limit, with the reason."""
-        found = {"replicas": (self._replicas.dropped, "more series than can be added up")}
+        found = {"replicas": (self._replicas.dropped, "too many metric series to aggregate")}
         if self._calls is not None:
-            found["calls"] = (self._calls.dropped, "more spans and samples than can be counted")
+            found["calls"] = (self._calls.dropped, "too many spans and samples to count")
         return found
 
     @property

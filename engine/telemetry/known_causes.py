@@ -50,37 +50,42 @@ class CauseMatch(NamedTuple):
 CAUSES: Mapping[str, KnownCause] = {
     "disk-full": KnownCause("a disk is full", "free space on the disk, or enlarge it"),
     "shared-memory-full": KnownCause(
-        "its shared memory is used up",
-        "give its container more of it (shm_size), or have it use less",
+        "its shared memory is exhausted",
+        "give the container more shared memory (shm_size), or reduce its usage",
     ),
     "database-full": KnownCause(
-        "a database has no room left",
-        "enlarge what the line names (a tablespace, a file group, a log), or free room in it",
+        "a database is out of space",
+        "enlarge the tablespace, file group or log that the log line names, or free space in it",
     ),
     "inodes-used-up": KnownCause(
-        "a disk takes no more files",
-        "delete files there: its inodes are used up, whatever its space",
+        "a disk is out of inodes",
+        "delete files on the disk to free inodes, even if it has free space",
     ),
     "kernel-limit": KnownCause(
-        "a limit of the machine's kernel is reached",
-        "raise the limit on what the line could not create, or end what holds so many",
+        "a kernel limit is reached",
+        "raise the kernel limit for the resource in the log line, or stop the process "
+        "that uses it up",
     ),
     "data-not-saved": KnownCause(
         "it cannot save its data",
-        "read above in its log why: a full disk, a missing permission or too little memory",
+        "check the earlier log lines for the cause: a full disk, a missing permission or "
+        "too little memory",
     ),
-    "disk-broken": KnownCause("a disk fails", "replace the disk, or move the data to another"),
+    "disk-broken": KnownCause(
+        "a disk is failing", "replace the disk, or move the data to another disk"
+    ),
     "read-only": KnownCause(
-        "a disk takes no writes",
-        "see whether it was made read-only, or its file system broke (dmesg)",
+        "a file system is read-only",
+        "check whether it was mounted read-only or has file system errors (dmesg)",
         may_come_with_release=True,
     ),
-    "data-damaged": KnownCause("stored data is damaged", "restore the data from a backup"),
+    "data-damaged": KnownCause("stored data is corrupt", "restore the data from a backup"),
     "certificate-expired": KnownCause(
-        "a certificate has expired", "renew the certificate, and load it where it is served"
+        "a certificate has expired", "renew the certificate, and reload the server that uses it"
     ),
     "certificate-out-of-time": KnownCause(
-        "a certificate is not valid at this time", "compare its dates with the machine's clock"
+        "a certificate has expired or is not valid yet",
+        "compare the certificate's dates with the machine's clock",
     ),
     "tls-rejected": KnownCause(
         "clients cannot establish TLS with it",
@@ -88,77 +93,79 @@ CAUSES: Mapping[str, KnownCause] = {
         may_come_with_release=True,
     ),
     "license-expired": KnownCause("a license has expired", "renew the license"),
-    "quota-used-up": KnownCause("a quota is used up", "raise the quota, or pay the account's bill"),
+    "quota-used-up": KnownCause(
+        "a quota is exhausted", "raise the quota, or pay the account's bill"
+    ),
     "credential-refused": KnownCause(
-        "a password or key is refused",
-        "renew the password or key, and give it to the service",
+        "a password or key is rejected",
+        "renew the password or key, and update it in the service's configuration",
         may_come_with_release=True,
     ),
     "permission-denied": KnownCause(
         "a permission is missing",
-        "grant the service's account what the line says it may not do",
+        "grant the service's account the permission that the log line names",
         may_come_with_release=True,
     ),
     "rights-refused": KnownCause(
         "a permission is missing",
-        "grant the account that the service uses what the line says it may not do",
+        "grant the account that the service logs in with the permission that the log line names",
         may_come_with_release=True,
     ),
     "clock-wrong": KnownCause(
-        "a machine's clock is wrong", "set the clock, and keep it set by NTP"
+        "a machine's clock is wrong", "correct the clock, and synchronize it with NTP"
     ),
     "name-not-resolved": KnownCause(
-        "a host's name is unknown",
-        "correct the name in the settings or in DNS",
+        "a host name cannot be resolved",
+        "correct the host name in the configuration or in DNS",
         may_come_with_release=True,
     ),
     "settings-refused": KnownCause(
-        "its configuration is refused",
-        "correct what the line names, and start it again",
+        "its configuration is invalid",
+        "correct the setting that the log line names, and restart the service",
         may_come_with_release=True,
     ),
     "workers-used-up": KnownCause(
         "all its workers are busy",
-        "find what its workers wait for, or allow it more of them",
+        "find what the workers are waiting for, or add more workers",
         may_pass=True,
     ),
     "locked": KnownCause(
-        "somebody holds a lock that it waits for",
-        "find who holds the lock, and end that session or process",
+        "it is blocked by a lock",
+        "find the session or process that holds the lock, and end it",
         may_pass=True,
     ),
     "memory-used-up": KnownCause(
-        "it has no memory left",
-        "find what in it keeps memory, or allow it more",
+        "it is out of memory",
+        "look for a memory leak, or raise the memory limit",
         may_pass=True,
         restart_mends=True,
     ),
     "memory-limit": KnownCause(
-        "a limit on memory in its settings is reached",
-        "raise the limit that the line names, or find what needs so much",
+        "a memory limit in its configuration is reached",
+        "raise the limit that the log line names, or find what uses the memory",
         may_come_with_release=True,
         may_pass=True,
     ),
     "threads-used-up": KnownCause(
-        "it can start no more threads",
-        "find what in it starts so many, or allow it more (pids limit)",
+        "it cannot start more threads",
+        "look for a thread leak, or raise the pids limit",
         may_pass=True,
         restart_mends=True,
     ),
     "files-used-up": KnownCause(
-        "it has too many files or connections open",
-        "find what in it leaves them open, or allow it more",
+        "it has too many open files or connections",
+        "look for a file descriptor leak, or raise the open files limit",
         may_pass=True,
         restart_mends=True,
     ),
     "connections-used-up": KnownCause(
-        "all connections that it may have are in use",
-        "find what holds them, or allow more",
+        "its connection limit is reached",
+        "find what holds the connections, or raise the limit",
         may_pass=True,
         restart_mends=True,
     ),
     "dependency-fails": KnownCause(
-        "a service that it calls answers with errors", "tell whoever runs the called service"
+        "a service that it calls returns errors", "contact the owner of the called service"
     ),
 }
 """The known causes by ID. If a line matches several, the first in this table wins."""

@@ -55,7 +55,7 @@ def likely_service(
     found.pop("", None)
     if len(found) == 1:
         ((service, place),) = found.items()
-        return ServiceGuess(service, f"it answers at {place}, as {service} does")
+        return ServiceGuess(service, f"it serves requests at {place}, as {service} does")
     called = {it for text in stranger.calls for it in _called(text, names, manifest, pages)}
     scores: list[tuple[float, str, bool]] = []
     for spec in manifest.service:

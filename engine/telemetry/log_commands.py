@@ -92,7 +92,7 @@ async def command_output(argv: Sequence[str]) -> AsyncGenerator[CommandOutput]:
             preexec_fn=die_with_parent_hook(os.getpid()),
         )
     except OSError as error:
-        raise OSError(f"cannot be started: {error.strerror}; is it installed?") from None
+        raise OSError(f"cannot be started: {error.strerror}; check that it is installed") from None
     assert process.stdout is not None
     printed = (
         process.stdout
@@ -172,7 +172,7 @@ class CommandLog:
             last = await self._follow(since_s)
             ended_s = self._clock.unix_ms() // 1_000
             failures = 0 if ended_s - began_s >= STEADY_S else failures + 1
-            self.trouble = f"{self._argv(0)[0]} ended: {last or 'without a word'}"
+            self.trouble = f"{self._argv(0)[0]} exited: {last or 'no output'}"
             # Resume from the exit time, so that lines logged in the meantime are not lost.
             since_s = ended_s
             await asyncio.sleep(RESTART_DELAYS_S[min(failures, len(RESTART_DELAYS_S) - 1)])

@@ -300,8 +300,8 @@ class OpenLog:
 
 
 _READ_ERROR_HINTS: dict[type[OSError], str] = {
-    FileNotFoundError: "there is no such file; is the path right?",
-    PermissionError: "we may not read it; run: chmod a+r FILE",
+    FileNotFoundError: "no such file; check the path",
+    PermissionError: "permission denied; run: chmod a+r FILE",
 }
 
 

@@ -98,7 +98,7 @@ class TextReader:
         """Parse a series' name and labels. Return None if the metric is not wanted."""
         match = _SERIES.match(head.decode())
         if match is None:
-            raise ValueError("no series")
+            raise ValueError("invalid series")
         if match[1] not in self._wanted:
             return None
         return match[1], _labels(match[2] or "")

@@ -1,6 +1,6 @@
 """Export of a time range from the telemetry buffer as a recording, for use in tests.
 
-A recording is a directory in the format that ``recording`` reads and ``main.py evaluate`` replays.
+A recording is a directory in the format that ``recording`` reads and ``lab evaluate`` replays.
 It is written to a temporary directory and then renamed, so it is never incomplete.
 """
 
@@ -54,14 +54,14 @@ def export_recording(
         Malformed: The directory exists, or the buffer is corrupt or has no metrics in that range.
     """
     if folder.exists():
-        raise Malformed(f"{folder}: exists already; name a folder that does not")
+        raise Malformed(f"{folder} already exists. Choose a new directory.")
     found = list(read_buffer(tape, from_s, to_s))
     known: set[str] = {spec.name for spec in manifest.service}
     points = _known_records(found, known, lambda piece: piece.points)
     logs = _known_records(found, known, lambda piece: piece.logs)
     spans = _known_records(found, known, lambda piece: piece.spans)
     if not points:
-        raise Malformed(f"{tape}: holds no metrics between {from_s:.0f} and {to_s:.0f}")
+        raise Malformed(f"{tape}: there are no metrics between {from_s:.0f} and {to_s:.0f}")
     unknown = sum(len(p.points) + len(p.logs) + len(p.spans) for p in found)
     unknown -= len(points) + len(logs) + len(spans)
     statuses = [piece.status for piece in found if piece.status is not None]

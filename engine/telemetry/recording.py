@@ -174,10 +174,13 @@ def find(folder: Path) -> list[Path]:
         Malformed: There is no recording.
     """
     if not folder.is_dir():
-        raise Malformed(f"{folder}: no such folder; name one that holds recordings")
+        raise Malformed(f"{folder}: no such directory. Pass a directory that contains recordings.")
     found = sorted(path.parent for path in folder.rglob(HEADER))
     if not found:
-        raise Malformed(f"{folder}: no {HEADER} anywhere below; name a folder of recordings")
+        raise Malformed(
+            f"{folder}: no {HEADER} found in it or its subdirectories. Pass a directory that "
+            "contains recordings."
+        )
     return found
 
 
@@ -189,17 +192,21 @@ def read(folder: Path) -> TelemetryRecording:
     """
     path = folder / HEADER
     try:
-        text = read_bounded_text(path, MAX_HEADER_BYTES, "leave out what is in no other file of it")
+        text = read_bounded_text(
+            path, MAX_HEADER_BYTES, "remove entries that the recording's other files do not use"
+        )
         header = msgspec.json.decode(text, type=_Header)
     except OSError as error:
         raise Malformed(f"{path}: cannot be read: {error.strerror}; record it again") from None
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise Malformed(f"{path}: {error}; compare it with the format's description") from None
+        raise Malformed(
+            f"{path}: {error}; see docs/reference/recordings.md for the format"
+        ) from None
     objection = _header_error(header)
     if objection:
         raise Malformed(f"{path}: {objection}")
     if not (folder / METRICS).exists():
-        raise Malformed(f"{folder / METRICS}: missing; every recording has metrics")
+        raise Malformed(f"{folder / METRICS} is missing; every recording needs metrics")
     return _recording(folder, header)
 
 
@@ -208,24 +215,27 @@ def _header_error(header: _Header) -> str:
     if header.alert is not None:
         times.append(header.alert.t)
     if not all(map(_is_time, times)) or not math.isfinite(header.step_s):
-        return "a time is no count of Unix seconds; write it as one"
+        return "a time is invalid; use Unix seconds"
     if header.end < header.start:
-        return f"it ends at {header.end} before it starts at {header.start}; exchange them"
+        return f"the end ({header.end}) is before the start ({header.start}); swap them"
     names = set(header.services)
     if not names or len(header.services) > MAX_SERVICES:
-        return f"{len(header.services)} services; a recording has 1 to {MAX_SERVICES}"
+        return (
+            f"{len(header.services)} services are listed, but a recording must have 1 to "
+            f"{MAX_SERVICES}"
+        )
     if len(names) < len(header.services):
         return "a service is listed twice in 'services'; remove one"
     for caller, callee in header.calls:
         for name in (caller, callee):
             if name not in names:
-                return f"a call names {name!r}, which is not among its services; add it there"
+                return f"a call refers to {name!r}, which is not in 'services'; add it there"
     if header.fleet is not None:
         watched = {str(spec.name) for spec in header.fleet.service}
         if watched != names or any(call.callee not in names for call in header.fleet.call):
-            return "its fleet is of other services than it lists; record it again"
+            return "'fleet' and 'services' list different services; record it again"
     if any(limit.direction not in ("above", "below") for limit in header.limits):
-        return "the direction of a limit is 'above' or 'below'; write one of them"
+        return "the direction of a limit must be 'above' or 'below'"
     return ""
 
 
@@ -280,7 +290,7 @@ class _FileLine(NamedTuple):
 
     def wrong(self, what: str) -> Malformed:
         """Return an error for this line, with the problem and the fix."""
-        return Malformed(f"{self.path}:{self.number}: {what}; mend or remove the line")
+        return Malformed(f"{self.path}:{self.number}: {what}; correct or remove the line")
 
 
 def _lines(path: Path) -> Iterator[str]:
@@ -293,12 +303,14 @@ def _lines(path: Path) -> Iterator[str]:
             while line := file.readline(MAX_LINE_CHARACTERS):
                 number += 1
                 if len(line) == MAX_LINE_CHARACTERS and not line.endswith("\n"):
-                    raise _FileLine(path, number).wrong(f"over {MAX_LINE_CHARACTERS} characters")
+                    raise _FileLine(path, number).wrong(
+                        f"the line exceeds {MAX_LINE_CHARACTERS} characters"
+                    )
                 yield line
     except (OSError, EOFError, zlib.error) as error:
-        raise Malformed(f"{path}: after line {number}: {error}; pack the file again") from None
+        raise Malformed(f"{path}: after line {number}: {error}; compress the file again") from None
     except UnicodeDecodeError:
-        raise _FileLine(path, number + 1).wrong("no UTF-8") from None
+        raise _FileLine(path, number + 1).wrong("invalid UTF-8") from None
 
 
 def _samples(path: Path, known: dict[str, str], counters: Collection[str]) -> Iterator[MetricPoint]:
@@ -315,15 +327,19 @@ def _samples(path: Path, known: dict[str, str], counters: Collection[str]) -> It
                 at_s, value = float(written), float(number)
             except ValueError:
                 raise _FileLine(path, rows.line_num).wrong(
-                    "not a time, two names, a number"
+                    "expected a time, a service, a metric and a number"
                 ) from None
             if not last_s <= at_s < 1e12 or not math.isfinite(value) or not metric:
                 raise _FileLine(path, rows.line_num).wrong(
-                    "times do not ascend" if at_s < last_s else "a number that is none, or no name"
+                    "the times are not in ascending order"
+                    if at_s < last_s
+                    else "a number is invalid, or the metric name is empty"
                 )
             last_s = at_s
             if service not in known:
-                raise _FileLine(path, rows.line_num).wrong(f"{service!r} is not among its services")
+                raise _FileLine(path, rows.line_num).wrong(
+                    f"{service!r} is not among the recording's services"
+                )
             if len(metrics) == MAX_NAMES:
                 metrics.clear()
             # Share one string object per name to save memory.
@@ -342,9 +358,11 @@ def _records(path: Path, kind: type[_Log] | type[_Span], known: dict[str, str]) 
         except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
             raise _FileLine(path, number).wrong(str(error)) from None
         if not last_s <= record.t < 1e12:
-            raise _FileLine(path, number).wrong("times do not ascend")
+            raise _FileLine(path, number).wrong("the times are not in ascending order")
         if record.service not in known:
-            raise _FileLine(path, number).wrong(f"{record.service!r} is not among its services")
+            raise _FileLine(path, number).wrong(
+                f"{record.service!r} is not among the recording's services"
+            )
         last_s = record.t
         yield record
 
@@ -395,7 +413,8 @@ def _by_end(spans: Iterable[TraceSpan], path: Path) -> Iterator[TraceSpan]:
         size += _size_of(span)
         if size > MAX_IN_FLIGHT_BYTES:
             raise _FileLine(path, place + 1).wrong(
-                f"{len(under_way)} spans are under way at once, over {format_size(MAX_IN_FLIGHT_BYTES)}"
+                f"{len(under_way)} spans are open at once and need more than "
+                f"{format_size(MAX_IN_FLIGHT_BYTES)}"
             )
     while under_way:
         yield heapq.heappop(under_way)[2]

@@ -44,6 +44,6 @@ def _in_environment(variable: str) -> str:
         raise Malformed(f"[ingest]: the environment variable {variable} is not set; {mend}")
     if len(token) < TOKEN_BYTES or not (token.isascii() and token.isprintable()) or " " in token:
         raise Malformed(
-            f"[ingest]: {variable} holds no token of {TOKEN_BYTES} characters or more; {mend}"
+            f"[ingest]: {variable} must hold a token of at least {TOKEN_BYTES} characters; {mend}"
         )
     return token

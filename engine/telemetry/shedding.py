@@ -19,7 +19,7 @@ def has_room(path: str, left: float) -> bool:
     return least is None or left > least
 
 
-OVERLOAD_MESSAGE = "more comes than can be looked at"
+OVERLOAD_MESSAGE = "telemetry arrives faster than it can be processed"
 """The overload message for senders and the UI."""
 LATE_S = 0.25
 """Scheduling delay above which the process or its machine counts as overloaded."""

@@ -50,7 +50,7 @@ class SourceState(msgspec.Struct, frozen=True):
     """Whether ``why`` has a warning about records that were kept."""
 
 
-UNKNOWN_SERVICE_MESSAGE = "is no service of the manifest"
+UNKNOWN_SERVICE_MESSAGE = "is not a monitored service"
 """Drop reason for telemetry with an unknown service name."""
 
 
@@ -61,7 +61,7 @@ class SourceTracker:
         self,
         name: str,
         every_ms: int = 0,
-        hint: str = "nothing has come yet",
+        hint: str = "no data received yet",
         strangers: UnknownServices | None = None,
     ) -> None:
         """Create a tracker for the telemetry source ``name``.
@@ -111,7 +111,7 @@ class SourceTracker:
         claimed = Counter(record.service for record in batch.records)
         strangers = [name for name in claimed if names.match(name) is None]
         if len(strangers) == len(claimed):
-            why = f"{min(claimed)!r} {UNKNOWN_SERVICE_MESSAGE}, which has {names}"
+            why = f"{min(claimed)!r} {UNKNOWN_SERVICE_MESSAGE}; the monitored services are {names}"
             self.drop(now_ms, len(batch.records), why)
         else:
             # A collector that forwards a whole cluster's telemetry is still healthy.
@@ -176,7 +176,7 @@ class SourceRegister:
         """The senders whose service names are unknown."""
 
     def add(
-        self, name: str, every_ms: int = 0, hint: str = "nothing has come yet"
+        self, name: str, every_ms: int = 0, hint: str = "no data received yet"
     ) -> SourceTracker:
         """Return the tracker of the telemetry source ``name``, registering it if it is new."""
         known = self._sources.get(name)
@@ -194,7 +194,7 @@ class SourceRegister:
         self._former, self._sources = self._sources, {}
 
     def new(
-        self, name: str, every_ms: int = 0, hint: str = "nothing has come yet"
+        self, name: str, every_ms: int = 0, hint: str = "no data received yet"
     ) -> SourceTracker:
         """Register a new telemetry source, adding a number to its name if the name is taken."""
         number, numbered = 1, name

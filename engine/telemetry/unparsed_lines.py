@@ -19,10 +19,12 @@ MAX_EXAMPLE_CHARACTERS = 100
 MIN_LINES_TO_REPORT = 3
 """Minimum count at which lines without a level are reported. One or two may be a startup banner."""
 IN_LOG = "in its [[log]]: "
-LEVEL_HINT = rf"{IN_LOG}level = 'sev\W+(\w+)', a pattern whose group is the word for the level"
+LEVEL_HINT = f"{IN_LOG}level = 'sev\\W+(\\w+)', a pattern whose group captures the level word"
 """Suggested level setting. Its pattern matches plain text, fields and escaped fields."""
-WRONG_LEVEL_HINT = f"{IN_LOG}level = '{{}}' finds no word for a level there; fit it to such a line"
-SENDER_HINT = "at its sender: give each record a severity; in a Collector, by severity_parser"
+WRONG_LEVEL_HINT = (
+    f"{IN_LOG}level = '{{}}' captures no level word in these lines; adjust the pattern"
+)
+SENDER_HINT = "at the sender: give each record a severity; in a Collector, use severity_parser"
 _VALUE = re.compile(r"""(?<=":)\s*(?:"(?:[^"\\]++|\\.)*+"?|[^\s"{}\[\],]++)""")
 
 
@@ -68,8 +70,11 @@ class UnparsedLineTracker:
             return "", ""
         form, _ = found
         count = self._seen[bool(form.setting)]
-        what = "left out" if form.setting else "without a level"
-        return f"{count:,} lines {what}, most like “{form.masked}”", form.setting or self._of_level
+        what = "dropped" if form.setting else "without a level"
+        return (
+            f"{count:,} lines {what}, most of them like “{form.masked}”",
+            form.setting or self._of_level,
+        )
 
     def _add(self, form: _Form) -> None:
         self._seen[bool(form.setting)] += 1

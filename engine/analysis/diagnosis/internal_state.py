@@ -74,15 +74,15 @@ class ServiceInternals(NamedTuple):
 def internal_state_evidence(service: str, inside: ServiceInternals) -> Iterator[CauseEvidence]:
     """Yield evidence that ``service`` is the root cause, such as held locks or full storage."""
     if inside.waiting:
-        words = f"{inside.waiting} sessions wait for one that holds a lock"
+        words = f"{inside.waiting} sessions are blocked by a session that holds a lock"
         yield CauseEvidence(service, EvidenceKind.EVENTS, REPORTED_WEIGHT, words)
     if inside.is_full:
         yield CauseEvidence(
-            service, EvidenceKind.EVENTS, REPORTED_WEIGHT, "it is full and refuses more"
+            service, EvidenceKind.EVENTS, REPORTED_WEIGHT, "it is full and rejects new data"
         )
     if inside.has_ill_run:
         yield CauseEvidence(
-            service, EvidenceKind.EVENTS, REPORTED_WEIGHT, "one of its runs does not answer"
+            service, EvidenceKind.EVENTS, REPORTED_WEIGHT, "one of its replicas is not responding"
         )
     if inside.asked_times:
         yield CauseEvidence(service, EvidenceKind.RESOURCE, OVERLOAD_WEIGHT, "requests")

@@ -15,7 +15,7 @@ from engine.analysis.diagnosis.topology import Callees
 from engine.telemetry.bins import BIN_S, Binned
 from engine.telemetry.history import History
 
-LINES = "lines for each request"
+LINES = "log lines per request"
 _Counts = Mapping[int, int]
 """Counts by time bin index."""
 

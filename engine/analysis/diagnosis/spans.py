@@ -111,7 +111,7 @@ def _time(
             max(off.get(name, (0.0, ""))[0], way.get(name, _NO_TRANSIT_TIME)[1]),
             off[name][1]
             if own.get(name, 0.0) >= way.get(name, _NO_TRANSIT_TIME)[0]
-            else "time on the way",
+            else "time in transit",
             way[name][2] if way.get(name, _NO_TRANSIT_TIME)[0] > own.get(name, 0.0) else "",
         )
         for name in sorted({*own, *way})

@@ -67,5 +67,5 @@ def split_bundle(data: bytes) -> tuple[bytes, ...]:
     try:
         payloads: tuple[bytes, ...] = _decoder.decode(data)
     except (msgspec.DecodeError, RecursionError) as error:
-        raise Malformed(f"no bundle: {error}") from None
+        raise Malformed(f"invalid message bundle: {error}") from None
     return payloads

@@ -64,11 +64,11 @@ def read_credential(path: Path) -> BusCredential:
     except OSError as error:
         raise Malformed(f"{path}: cannot read the bus credential: {error.strerror}") from None
     if mode & 0o077:
-        raise Malformed(f"{path}: others can read this password; run: chmod 600 {path}")
+        raise Malformed(f"{path}: other users can read this password. Run: chmod 600 {path}")
     try:
         return msgspec.json.decode(data, type=BusCredential)
     except msgspec.DecodeError as error:
-        raise Malformed(f"{path}: no bus credential: {error}; restart the engine") from None
+        raise Malformed(f"{path}: invalid bus credential: {error}. Restart the engine.") from None
 
 
 class NatsBus:
@@ -171,7 +171,7 @@ class NatsBus:
     async def publish(self, subject: str, payload: bytes) -> None:
         """Send ``payload`` to the current subscribers of ``subject``. Without any, it is lost."""
         if not self._bundles.put(subject, payload):
-            self._lost(subject, 1, "too much waits to be sent")
+            self._lost(subject, 1, "the send buffer is full")
         if self._sending is None or self._sending.done():
             self._sending = asyncio.create_task(self._send())
 

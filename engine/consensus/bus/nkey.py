@@ -63,7 +63,7 @@ def read_bus_key(path: Path) -> str:
     try:
         text = path.read_text().strip()
     except (OSError, UnicodeDecodeError) as error:
-        raise Malformed(f"{path}: cannot read the key to the bus: {error}") from None
+        raise Malformed(f"{path}: cannot read the bus key: {error}") from None
     return validate_bus_key(text, str(path))
 
 
@@ -74,7 +74,11 @@ def validate_bus_key(text: str, where: str) -> str:
         Malformed: The key is invalid. A server configured with it would not start.
     """
     if not _NKEY_PATTERN.fullmatch(text):
-        raise Malformed(f"{where}: no key to the bus; remove it and start its process anew")
+        raise Malformed(
+            f"{where}: invalid bus key. Remove it and restart the process that owns it."
+        )
     if _encode_nkey(base64.b32decode(text)[1:33]) != text:
-        raise Malformed(f"{where}: a key to the bus with a letter wrong; start its process anew")
+        raise Malformed(
+            f"{where}: the bus key has a wrong checksum. Restart the process that owns it."
+        )
     return text

@@ -73,7 +73,7 @@ class RemoteBusConfig(msgspec.Struct, frozen=True, omit_defaults=True):
 def read_remote_bus(paths: DataPaths) -> RemoteBusConfig:
     """Return the remote bus configuration in the data directory, or an empty one if it is unreadable."""
     try:
-        data = read_bounded_bytes(paths.bus / "far.json", MAX_BYTES, "start the engine anew")
+        data = read_bounded_bytes(paths.bus / "far.json", MAX_BYTES, "restart the engine")
         return msgspec.json.decode(data, type=RemoteBusConfig)
     except (OSError, Malformed, msgspec.DecodeError):
         return RemoteBusConfig()

@@ -19,7 +19,9 @@ def name_in_subject(name: str) -> str:
         ValueError: The name is not valid.
     """
     if not _NAME.fullmatch(name):
-        raise ValueError(f"{name!r} cannot be a word of a subject; use letters, digits, - and _")
+        raise ValueError(
+            f"{name!r} is not valid in a bus subject. Use only letters, digits, - and _."
+        )
     return name
 
 

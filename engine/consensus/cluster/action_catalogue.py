@@ -146,31 +146,31 @@ def plan_rejection_reason(
     Every agent and the actuator run these same checks.
     """
     if not 1 <= len(proposed.actions) <= catalogue.most_actions:
-        return f"has {len(proposed.actions)} actions, not 1 to {catalogue.most_actions}"
+        return f"has {len(proposed.actions)} actions, but must have 1 to {catalogue.most_actions}"
     for action in proposed.actions:
         spec = manifest.spec(action.service)
         if spec is None:
-            return "acts on a service that is not in the manifest"
+            return "acts on a service that is not monitored"
         rule = rule_of(action, catalogue)
         if rule is None:
-            return f"would {tag_of(action)}, which the catalogue in force does not have"
+            return f"uses the action {tag_of(action)}, which is not in the current action catalogue"
         if not rule.proposable:
-            return f"would {tag_of(action)}, which may only undo something"
+            return f"uses the action {tag_of(action)}, which is allowed only as an undo"
         if isinstance(action, RollBack) and (
             spec.kind != "http" or action.to_release == action.generation.release
         ):
-            return "rolls back to where it is, or a service that has no releases of ours"
+            return "rolls back to the current release, or rolls back a service that has no releases"
         if isinstance(action, SetParameter) and not _is_valid_adjustment(action):
-            return "turns something to where it is, or for a time that is none"
+            return "sets a parameter to its current value, or for an invalid duration"
     expected = plan(
         proposed.actions, proposed.hypothesis, manifest, proposed.not_after_ms, catalogue
     )
     if proposed.undo != expected.undo:
-        return "has another undo than the catalogue declares"
+        return "has an undo that does not match the action catalogue"
     if proposed.risk is not expected.risk:
-        return "has another risk than the catalogue says"
+        return "has a risk level that does not match the action catalogue"
     if proposed.blast_radius != expected.blast_radius:
-        return "has another blast radius than the call graph says"
+        return "has a blast radius that does not match the call graph"
     if proposed.hypothesis.service not in {action.service for action in proposed.actions}:
-        return "does not act on the service that it suspects"
+        return "does not act on the suspected service"
     return ""

@@ -65,7 +65,10 @@ def read_claim(path: Path) -> SuccessorClaim | None:
     except FileNotFoundError:
         return None
     except (OSError, msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise Malformed(f"{path}: no claim: {error}; remove it, its agent writes it anew") from None
+        raise Malformed(
+            f"{path}: invalid key claim: {error}. Remove the file, and its agent will write "
+            "it again."
+        ) from None
 
 
 def generations(paths: DataPaths, agent: AgentId) -> list[int]:

@@ -54,7 +54,8 @@ def agent_roster(size: int) -> list[tuple[AgentId, AgentRole]]:
     roles = list(AgentRole)
     if size < len(roles) or size % len(roles):
         raise ValueError(
-            f"{size} agents: a swarm has 5, 10, 15 … agents, one of each role at least"
+            f"cannot run {size} agents: the number must be 5, 10, 15 …, so that each of "
+            "the five roles has equally many"
         )
     return [
         (AgentId(AuthorId(f"{roles[i % len(roles)]}-{i // len(roles) + 1}")), roles[i % len(roles)])
@@ -107,8 +108,8 @@ async def wait_for_files(wanted: Sequence[Path], within_s: float) -> None:
         if left_s <= 0:
             names = ", ".join(path.name for path in missing)
             raise Malformed(
-                f"{missing[0].parent}: {names} did not come within {within_s:.0f} s; see the log of "
-                "whose it is"
+                f"{missing[0].parent}: {names} did not appear within {within_s:.0f} s. "
+                "Check the log of the process that writes each file."
             )
         try:
             async with asyncio.timeout(min(WAIT_LOG_INTERVAL_S, left_s)):
@@ -122,9 +123,11 @@ def _public_key(paths: DataPaths, author: AuthorId) -> bytes:
     try:
         key = bytes.fromhex(path.read_text().strip())
     except ValueError:
-        raise Malformed(f"{path}: no public key; remove it and start {author} anew") from None
+        raise Malformed(
+            f"{path}: invalid public key. Remove the file and restart {author}."
+        ) from None
     if len(key) != 32:
-        raise Malformed(f"{path}: {len(key)} bytes are no public key (32 bytes)")
+        raise Malformed(f"{path}: invalid public key: it has {len(key)} bytes instead of 32")
     return key
 
 
@@ -160,7 +163,7 @@ async def bootstrap_cluster(
     objection = genesis_file.genesis_rejection_reason(genesis)
     if objection:
         # Every process would reject this genesis. Write nothing, so there is nothing to clean up.
-        raise Malformed(f"{paths.public_keys}: {objection}; start the run anew")
+        raise Malformed(f"{paths.public_keys}: {objection}. Start the instance again.")
     genesis_file.write(genesis, paths.genesis)
     _pin(genesis)
     return genesis
@@ -174,9 +177,12 @@ def check_key(genesis: Genesis, author: AuthorId, signer: Signer, key_file: Path
     """
     pinned = genesis.author_keys().get(author)
     if pinned is None:
-        raise Malformed(f"{key_file}: {author} is nobody in cluster {genesis.name}")
+        raise Malformed(f"{key_file}: {author} is not a member of cluster {genesis.name}")
     if pinned != signer.public_key:
-        raise Malformed(f"{key_file}: not the key of {author} that the genesis pins; put it back")
+        raise Malformed(
+            f"{key_file}: this key does not match the key of {author} in the genesis. Restore "
+            "the original file."
+        )
 
 
 def trust_directory() -> Path:
@@ -224,7 +230,9 @@ def _pin_first_genesis(paths: DataPaths) -> None:
                 genesis
             )  # Bootstrap ran as another user and pinned it in that user's state directory.
     elif genesis_file.read(kept) != genesis:
-        raise Malformed(f"{paths.genesis}: not the one that {kept} keeps; put the original back")
+        raise Malformed(
+            f"{paths.genesis}: the file differs from its copy in {kept}. Restore the original file."
+        )
 
 
 def _is_group_writable(folder: Path) -> bool:
@@ -258,5 +266,8 @@ def check_pins(genesis: Genesis, policy_path: Path, manifest_path: Path) -> tupl
         (manifest_path, manifest.digest_in(fold), genesis.manifest),
     ):
         if found_digest != pinned:
-            raise Malformed(f"{path}: not what the genesis pins; put the original back")
+            raise Malformed(
+                f"{path}: the file does not match its hash in the genesis. Restore the "
+                "original file."
+            )
     return rules, manifest

@@ -96,7 +96,8 @@ def genesis_catalogue(digest: bytes) -> Catalogue:
         if catalogue.digest == digest:
             return catalogue
     raise Malformed(
-        "founded by a later release, with repairs that this one does not know; use that release"
+        "this cluster was bootstrapped by a newer release, with actions that this "
+        "release does not support. Use the newer release."
     )
 
 
@@ -107,13 +108,15 @@ def decode_catalogue(data: bytes) -> Catalogue:
         Malformed: The data is not a catalogue, or the catalogue is inconsistent.
     """
     if len(data) > MAX_CATALOGUE_BYTES:
-        raise Malformed(f"{len(data)} bytes; {MAX_CATALOGUE_BYTES} are allowed")
+        raise Malformed(
+            f"the action catalogue has {len(data)} bytes; the limit is {MAX_CATALOGUE_BYTES}"
+        )
     catalogue = decode(data, Catalogue)
     names = [rule.action for rule in catalogue.rules]
     if len(set(names)) != len(names) or not names:
-        raise Malformed("an action is listed twice, or none is")
+        raise Malformed("the action catalogue is empty or lists an action twice")
     if any(rule.undo not in {"none", *names} for rule in catalogue.rules):
-        raise Malformed("an action is undone by one that is not listed")
+        raise Malformed("the action catalogue refers to an undo action that it does not list")
     return catalogue
 
 
@@ -125,6 +128,7 @@ def require_supported_format(catalogue: Catalogue) -> None:
     """
     if not 1 <= catalogue.fold <= NEWEST.fold:
         raise Malformed(
-            f"fold {catalogue.fold} is in force and this release knows {NEWEST.fold} at most; "
-            "start it anew with a later release, and it goes on where it is"
+            f"the cluster uses format {catalogue.fold}, but this release supports only "
+            f"formats up to {NEWEST.fold}. Restart with a newer release, which will "
+            "continue from the same ledger entry."
         )

@@ -37,17 +37,17 @@ def certificate_rejection_reason(
     """Return why ``certificate`` is invalid, or an empty string if a quorum of this cluster signed it."""
     body = certificate.body
     if body.cluster != genesis.cluster:
-        return "is of another cluster"
+        return "belongs to another cluster"
     if body.epoch != genesis.epoch:
-        return f"is of epoch {body.epoch}, not {genesis.epoch}"
+        return f"belongs to epoch {body.epoch}, not {genesis.epoch}"
     if body.policy != genesis.policy:
-        return "was made under another policy"
+        return "was signed under a different policy"
     if body.plan != plan_digest(certificate.plan):
-        return "does not name this plan"
+        return "does not match the plan"
     if body.undo != undo_digest(certificate.plan):
-        return "does not name this plan's undo"
+        return "does not match the plan's undo"
     if body.not_after_ms != certificate.plan.not_after_ms:
-        return "ends at another time than its plan"
+        return "has a different expiry time than its plan"
     signers = signers_of(certificate, genesis, verifier)
     if len(signers) < genesis.quorum:
         return f"has {len(signers)} valid signatures; the quorum is {genesis.quorum}"

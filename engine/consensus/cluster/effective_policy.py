@@ -122,7 +122,7 @@ class EffectivePolicy(NamedTuple):
     def in_words(self) -> str:
         """Describe the policy's automation modes, and how many services have modes of their own."""
         own = sum(bool(spec.may) for spec in self.fleet.service)
-        more = f"; otherwise at {own} service{'s' if own > 1 else ''}" if own else ""
+        more = f"; overridden for {own} service{'s' if own > 1 else ''}" if own else ""
         return f"{self.rules.in_words()}{more}"
 
     def lets(self, operator: AuthorId, duty: OperatorRole) -> bool:

@@ -34,6 +34,7 @@ from engine.consensus.cluster.next_epoch import (
 )
 from engine.consensus.cluster.policy import decode_rules
 from engine.core.codec import Malformed, encode
+from engine.core.installation import COMMAND
 from engine.core.signing import Domain
 from engine.core.types import (
     MAX_TEXT,
@@ -81,7 +82,7 @@ MAX_INVITATIONS = 16
 MAX_JOIN_TOKENS = 16
 MAX_JOINS = 16
 """Maximum token joins per epoch. Separate from ``MAX_CHANGES``, so joins cannot delay a revocation."""
-NAME_UNAVAILABLE = "this name is somebody's, or none"
+NAME_UNAVAILABLE = "this name is invalid or already in use"
 
 
 class EpochChanges(PendingEpoch):
@@ -123,9 +124,9 @@ class EpochChanges(PendingEpoch):
     def objection(self, number: int, author: AuthorId, epoch: int, change: Change) -> str:
         """Return why this configuration change would be rejected, or an empty string if it is valid."""
         if not self._may_order(author, change):
-            return "its author has no authority for it"
+            return "the signer is not authorized to make this change"
         if epoch != self.constitution.epoch:
-            return "of another cluster or epoch"
+            return "the change was signed for the configuration of another cluster or epoch"
         if self.catalogue.fold < change.SINCE and not isinstance(change, CatalogueUpgraded):
             return self._too_new
         objection = self._objection_to(author, change)
@@ -133,20 +134,25 @@ class EpochChanges(PendingEpoch):
             return objection
         boundary = self.boundary
         if boundary is not None and number > boundary - 2 * self.period:
-            return f"an epoch is about to begin; {RETRY_HINT} in that one"
+            return f"a new epoch is about to begin; {RETRY_HINT} in the new epoch"
         joins = sum(isinstance(it, NodeJoined) for it in self.orders)
         if isinstance(change, NodeJoined):
-            return f"{MAX_JOINS} nodes wait for the next epoch" if joins >= MAX_JOINS else ""
+            return (
+                f"{MAX_JOINS} nodes already wait for the next epoch" if joins >= MAX_JOINS else ""
+            )
         if (
             not isinstance(change, ServiceDiscovered | InvitationExpired)
             and len(self.orders) - joins >= MAX_CHANGES
         ):
-            return f"{MAX_CHANGES} changes wait for the next epoch"
+            return f"{MAX_CHANGES} changes already wait for the next epoch"
         return ""
 
     @property
     def _too_new(self) -> str:
-        return f"this cluster is of format {self.catalogue.fold}; upgrade it first"
+        return (
+            f"the cluster uses format {self.catalogue.fold}, which does not support this "
+            f"change. Run {COMMAND} admin upgrade first"
+        )
 
     def _may_order(self, author: AuthorId, change: Change) -> bool:
         now = self.constitution
@@ -169,7 +175,7 @@ class EpochChanges(PendingEpoch):
     def _objection_to(self, author: AuthorId, change: Change) -> str:  # noqa: C901 -- one line an order
         command = getattr(change, "command", "")
         if len(command) > MAX_TEXT:
-            return f"a text has {len(command)} characters; {MAX_TEXT} are allowed"
+            return f"a text field has {len(command)} characters; the limit is {MAX_TEXT}"
         try:
             match change:
                 case AgentKeyReplaced():
@@ -211,36 +217,40 @@ class EpochChanges(PendingEpoch):
     def _objection_to_holder(self, name: AuthorId, public_key: bytes, claimed: bytes) -> str:
         now = self.constitution
         if len(public_key) != 32 or public_key in self.used:
-            return "not a new Ed25519 key"
+            return "the key is not an Ed25519 key, or was used before"
         body = encode(KeyClaim(now.cluster, now.epoch, AgentId(name), public_key))
         if not self.verifier.verify(public_key, Domain.CLAIM, body, claimed):
-            return "nobody proves to hold this key"
+            return "the sender did not prove to hold this key"
         return ""
 
     def _objection_to_rules(self, change: PolicyChanged) -> str:
         try:
             wanted = decode_rules(change.rules)
         except Malformed as error:
-            return f"no policy: {error}"
+            return f"invalid policy: {error}"
         # Compare with the pending policy, so that a change can be reverted before it takes effect.
         due = self.rules
         if wanted.digest == (self.constitution.policy if due is None else due.digest):
-            return "this policy is in force, or ordered, already"
+            return "this policy is already in effect or pending"
         return ""
 
     def _objection_to_fleet(self, change: FleetReplaced) -> str:
         fleet = decode_fleet(change.fleet)
         if fleet.format > self.catalogue.fold:
             return self._too_new
-        return "this fleet is in force, or ordered, already" if fleet == self.due.fleet else ""
+        return (
+            "this list of services is already in effect or pending"
+            if fleet == self.due.fleet
+            else ""
+        )
 
     def _objection_to_catalogue(self, change: CatalogueUpgraded) -> str:
         wanted = decode_catalogue(change.catalogue)
         require_supported_format(wanted)
         if wanted.fold < self.catalogue.fold:
-            return f"format {self.catalogue.fold} is in force; there is no way back from it"
+            return f"the cluster uses format {self.catalogue.fold} and cannot be downgraded"
         due = self.due.catalogue or self.catalogue
-        return "this is in force, or ordered, already" if wanted == due else ""
+        return "this action catalogue is already in effect or pending" if wanted == due else ""
 
     def _objection_to_appointment(self, change: RoleGranted) -> str:
         now, name = self.constitution, change.name
@@ -252,12 +262,12 @@ class EpochChanges(PendingEpoch):
         if name in {*self.due.posts, *self.due.expiring}:
             return NAME_UNAVAILABLE
         if len(now.operators) + len(speakers) >= MAX_OPERATORS:
-            return f"{MAX_OPERATORS} may sign already; dismiss one first"
+            return f"the limit of {MAX_OPERATORS} operators is reached; revoke a key first"
         return self._objection_to_holder(name, change.public_key, change.claim)
 
     def _objection_to_dismissal(self, author: AuthorId, change: KeyRevoked) -> str:
         if change.name == author:
-            return "nobody dismisses himself: somebody must be left who may"
+            return "you cannot revoke your own key, because at least one admin must remain"
         if change.name not in {*self.operators, *self.due.keys}:
             return "no such operator"
         return ""
@@ -266,13 +276,16 @@ class EpochChanges(PendingEpoch):
         sighted_service_spec(change)
         seen = [it for it in self.ordered if isinstance(it, AgentSighting) and it.agent == author]
         if len(seen) >= MAX_SIGHTINGS:
-            return f"{MAX_SIGHTINGS} services of this agent wait for the next epoch"
+            return (
+                f"{MAX_SIGHTINGS} services that this agent discovered already wait for the "
+                "next epoch"
+            )
         if AgentSighting(author, change) in seen:
-            return "this agent has said so"
+            return "this agent has already reported this"
         known = amendments_of(self.constitution)
         fleet = known.fleet.service if known.fleet is not None else ()
         if change.service in {spec.name for spec in (*fleet, *known.joined)}:
-            return "it is in the fleet"
+            return "the service is already monitored"
         return ""
 
     # --- format 3 and later -----------------------------------------------------------------------
@@ -289,7 +302,9 @@ class EpochChanges(PendingEpoch):
     def _require_founding(self, fleet: bytes) -> None:
         founding = decode_fleet(fleet)
         if self.constitution.manifest not in (founding.digest, founding.digest_in(1)):
-            raise Malformed("not the fleet that this cluster was founded with")
+            raise Malformed(
+                "the list of services differs from the one that this cluster was bootstrapped with"
+            )
 
     def _objection_to_newcomer(self, change: MemberEnrolled | OperatorInvited) -> str:
         due, name = self.due, change.name
@@ -298,31 +313,35 @@ class EpochChanges(PendingEpoch):
             return NAME_UNAVAILABLE
         most = MAX_POSTS if isinstance(change, MemberEnrolled) else MAX_INVITATIONS
         if len(due.posts if isinstance(change, MemberEnrolled) else due.invitations) >= most:
-            return f"there are {most} already; dismiss one first"
+            return f"the limit of {most} is reached; revoke one first"
         if isinstance(change, MemberEnrolled) and len(change.place) > MAX_TEXT:
-            return f"the name of a place has up to {MAX_TEXT} characters"
+            return f"a node name can have at most {MAX_TEXT} characters"
         return self._objection_to_holder(name, change.public_key, change.claim)
 
     def _objection_to_guest(self, change: InvitationAccepted) -> str:
         if change.name not in self.due.invitations:
-            return f"{INVITATION_UNUSABLE}; ask for another one"
+            return f"{INVITATION_UNUSABLE}; ask an admin for a new invitation"
         if len(self.operators) + len(self.due.speakers) >= MAX_OPERATORS:
-            return f"{MAX_OPERATORS} may sign already; dismiss one first"
+            return f"the limit of {MAX_OPERATORS} operators is reached; revoke a key first"
         return self._objection_to_holder(change.name, change.public_key, change.claim)
 
     def _objection_to_move(self, change: MemberMoved) -> str:
         due = self.due
         if change.name not in {*self.constitution.agent_keys(), *due.posts}:
-            return "no such agent, hands or watcher"
+            return "no such agent, executor or external monitor"
         if len(change.place) > MAX_TEXT:
-            return f"the name of a place has up to {MAX_TEXT} characters"
+            return f"a node name can have at most {MAX_TEXT} characters"
         stands = due.places.get(change.name, "")
-        return "it stands there already" if stands == change.place else ""
+        return "it is already on that node" if stands == change.place else ""
 
     def _objection_to_expiry(self, author: AuthorId, change: InvitationExpired) -> str:
         if change.name not in amendments_of(self.constitution).expiring:
-            return "nobody is invited under this name"
-        return "this agent has said so" if AgentSighting(author, change) in self.ordered else ""
+            return "there is no invitation with this name"
+        return (
+            "this agent has already reported this"
+            if AgentSighting(author, change) in self.ordered
+            else ""
+        )
 
     # --- format 4 and later -----------------------------------------------------------------------
 
@@ -339,7 +358,7 @@ class EpochChanges(PendingEpoch):
         if not self.is_name_free(change.name):
             return NAME_IN_USE
         if len(due.join_tokens) >= MAX_JOIN_TOKENS:
-            return f"there are {MAX_JOIN_TOKENS} join tokens already; revoke one first"
+            return f"the limit of {MAX_JOIN_TOKENS} join tokens is reached; revoke one first"
         if due.fleet is None or change.founding:
             self._require_founding(change.founding)
         return self._objection_to_holder(change.name, change.public_key, change.claim)
@@ -351,7 +370,7 @@ class EpochChanges(PendingEpoch):
         if not self.is_name_free(change.name):
             return NAME_IN_USE
         if len(due.posts) >= MAX_POSTS:
-            return f"there are {MAX_POSTS} nodes already; remove one first"
+            return f"the limit of {MAX_POSTS} nodes is reached; remove one first"
         fleet_after_join(change, self.ordered_so_far)
         return self._objection_to_holder(change.name, change.public_key, change.claim)
 

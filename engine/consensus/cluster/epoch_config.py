@@ -58,9 +58,9 @@ class EpochConfig(Genesis, frozen=True, forbid_unknown_fields=True):
         """Reject rules or a catalogue that do not match the ``policy`` and ``catalogue`` digests."""
         amendments = self.amendments
         if amendments.rules is not None and amendments.rules.digest != self.policy:
-            raise ValueError("its rules are not those of its policy")
+            raise ValueError("the epoch's rules do not match its policy hash")
         if amendments.catalogue is not None and amendments.catalogue.digest != self.catalogue:
-            raise ValueError("its repairs are not those of its catalogue")
+            raise ValueError("the epoch's actions do not match its catalogue hash")
 
     @property
     def chain(self) -> Digest:
@@ -146,23 +146,23 @@ def describe_epoch_changes(charter: Genesis, before: Genesis, founding: Rules) -
     """Describe how the epoch configuration ``charter`` differs from the previous one, ``before``."""
     old, keys = before.agent_keys(), charter.agent_keys()
     replaced = sorted(agent for agent, key in keys.items() if old[agent] != key)
-    words = [f"another key for {', '.join(replaced)}"] if replaced else []
+    words = [f"new key for {', '.join(replaced)}"] if replaced else []
     rules = describe_policy_changes(rules_of(before, founding), rules_of(charter, founding))
     words += [f"policy {', '.join(rules)}"] if rules else []
     words += _describe_amendments(amendments_of(before), amendments_of(charter))
     words += _describe_signer_changes(before, charter)
-    return "; ".join(words) or "what was ordered was taken back"
+    return "; ".join(words) or "the pending changes were reverted"
 
 
 def _describe_amendments(old: Amendments, new: Amendments) -> Sequence[str]:
     words = []
     if new.fleet != old.fleet and new.fleet is not None:
-        words.append(f"a fleet of {len(new.fleet.service)} services")
+        words.append(f"fleet changed ({len(new.fleet.service)} services)")
     known = {spec.name for spec in old.joined}
     joined = [str(spec.name) for spec in new.joined if spec.name not in known]
-    words += [f"{', '.join(joined)} joined the fleet"] if joined else []
+    words += [f"{', '.join(joined)} added to the fleet"] if joined else []
     if new.catalogue != old.catalogue and new.catalogue is not None:
-        words.append(f"repairs and rules of format {new.catalogue.fold}")
+        words.append(f"upgraded to format {new.catalogue.fold}")
     return words
 
 
@@ -171,8 +171,8 @@ def _describe_signer_changes(before: Genesis, charter: Genesis) -> Sequence[str]
     agents = {str(agent) for agent in charter.agent_keys()}
     given = sorted(name for name, key in new.items() if old.get(name) != key and name not in agents)
     gone = sorted(name for name in old if name not in new)
-    words = [f"{', '.join(given)} may sign"] if given else []
-    return [*words, f"{', '.join(gone)} may sign no more"] if gone else words
+    words = [f"key added for {', '.join(given)}"] if given else []
+    return [*words, f"key revoked for {', '.join(gone)}"] if gone else words
 
 
 class KeyClaim(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):

@@ -9,6 +9,7 @@ from enum import StrEnum
 
 import msgspec
 
+from engine._compat.finding_phrases import FORMER_FINDING_PHRASES
 from engine.core.lifecycle import MAX_DEPLOYMENT_MS
 
 MAX_FINDINGS = 4
@@ -116,7 +117,10 @@ class FindingExplanation(msgspec.Struct, frozen=True):
     """The description, suggested fix and properties of one kind of Kubernetes or Docker problem."""
 
     says: str
-    """The phrase that follows the object's name. It is unique to this kind."""
+    """The phrase that follows the object's name. It is unique to this kind.
+
+    Ledgers store it. If you change it, keep the old one in ``FORMER_FINDING_PHRASES``.
+    """
     remedy: str
     """The suggested fix: one imperative sentence without a full stop."""
     restart_may_mend: bool = False
@@ -141,214 +145,219 @@ _SHOW_HEALTH = "docker inspect --format '{{{{json .State.Health}}}}' {name}"
 FINDING_EXPLANATIONS: Mapping[OrchestratorFindingKind, FindingExplanation] = {
     OrchestratorFindingKind.MISSING: FindingExplanation(
         "does not exist, or lacks a key",
-        "create what is missing, or correct its name",
+        "create the missing object or key, or correct its name",
         command="kubectl describe {kind}",
     ),
     OrchestratorFindingKind.NO_VOLUME: FindingExplanation(
-        "gives no volume",
-        "see the claim's events, and which node holds its volume",
+        "provides no volume",
+        "check the claim's events, and which node its volume is attached to",
         may_pass=True,
     ),
     OrchestratorFindingKind.HOLDS: FindingExplanation(
-        "keeps the volume that its new pods wait for",
-        "let it end its old pods first, by the strategy Recreate",
+        "holds the volume that its new pods are waiting for",
+        "set the strategy to Recreate, so that the old pods stop first",
     ),
     OrchestratorFindingKind.HAS_PORT: FindingExplanation(
-        "has the port of their nodes that its pods ask for",
-        "let one of the two use another port, or none of the node",
+        "uses the host port that the pods need",
+        "change the host port of one of the two workloads, or remove it",
     ),
     OrchestratorFindingKind.HAS_PLACE: FindingExplanation(
-        "has the place that its pods look for",
-        "see whether both are needed, and what each asks for",
+        "keeps the pods off their eligible nodes",
+        "check whether both workloads are needed, and compare their scheduling constraints",
         release_may_bring=False,
     ),
     OrchestratorFindingKind.NO_ROOM: FindingExplanation(
-        "have no room for its pods",
-        "add a node, or let its pods ask for less",
+        "have no capacity for the pods",
+        "add a node, or lower the pods' resource requests",
         release_may_bring=False,
         may_pass=True,
     ),
     OrchestratorFindingKind.FULL: FindingExplanation(
-        "has no room for its pods",
-        "add a node, or let its pods ask for less",
+        "has no capacity for the pods",
+        "add a node, or lower the pods' resource requests",
         release_may_bring=False,
         may_pass=True,
     ),
     OrchestratorFindingKind.TOO_LARGE: FindingExplanation(
-        "asks for more than a node can give",
-        "let its pods ask for less, or add a larger node",
+        "requests more resources than any node has",
+        "lower the pods' resource requests, or add a larger node",
         command="kubectl describe nodes",
     ),
     OrchestratorFindingKind.NO_NODE_FITS: FindingExplanation(
-        "asks for a node that there is not",
-        "compare its node selector with the nodes' labels",
+        "has scheduling constraints that no node matches",
+        "compare the node selector with the nodes' labels",
         command="kubectl get nodes --show-labels",
     ),
     OrchestratorFindingKind.QUOTA: FindingExplanation(
-        "is used up", "raise the quota, or free a part of it", release_may_bring=False
+        "is exhausted", "raise the quota, or free some of it", release_may_bring=False
     ),
     OrchestratorFindingKind.REFUSED: FindingExplanation(
-        "may not make its pods",
-        "see the events of its newest ReplicaSet",
+        "causes the cluster to reject new pods",
+        "check the events of the newest ReplicaSet",
         command="kubectl get events --sort-by=.lastTimestamp",
     ),
     OrchestratorFindingKind.NO_ANSWER: FindingExplanation(
-        "does not answer the cluster, which makes no pods without it",
-        "mend the pods behind that Service, or take its webhook away",
+        "does not respond to admission requests, so no pods can be created",
+        "fix the pods behind that Service, or remove its webhook",
         release_may_bring=False,
     ),
     OrchestratorFindingKind.NOT_ALLOWED: FindingExplanation(
-        "does not allow what its pods ask for", "let its pods ask for less, or allow them more"
+        "does not allow the resources that the pods request",
+        "lower the pods' resource requests, or raise the limit",
     ),
     OrchestratorFindingKind.NO_RIGHT: FindingExplanation(
-        "lacks a right", "bind it to a role that has it", release_may_bring=False
+        "lacks a permission",
+        "bind the service account to a role that has the permission",
+        release_may_bring=False,
     ),
     OrchestratorFindingKind.NODE: FindingExplanation(
-        "fails, or throws pods out",
-        "mend the node, or drain it",
+        "is failing or evicting pods",
+        "repair or drain the node",
         release_may_bring=False,
         may_pass=True,
     ),
     OrchestratorFindingKind.TAINTED: FindingExplanation(
-        "has a taint that its pods do not tolerate",
-        "let them tolerate it, or take it away",
+        "has a taint that the pods do not tolerate",
+        "add a toleration to the pods, or remove the taint",
     ),
     OrchestratorFindingKind.CORDONED: FindingExplanation(
-        "is cordoned, and takes no new pods",
-        "let it take pods again, once the work on it is done",
+        "is cordoned and accepts no new pods",
+        "uncordon the node when its maintenance is finished",
         release_may_bring=False,
         may_pass=True,
         command="kubectl uncordon {name}",
     ),
     OrchestratorFindingKind.NO_NETWORK: FindingExplanation(
-        "cannot connect its pods", "see the network plugin on that node", release_may_bring=False
+        "cannot set up networking for its pods",
+        "check the network plugin on that node",
+        release_may_bring=False,
     ),
     OrchestratorFindingKind.FINDS_NO_POD: FindingExplanation(
-        "looks for labels or ports that no pod has",
-        "give the Service the pods' labels and ports",
+        "selects labels or ports that no pod has",
+        "change the Service's selector and ports to match the pods",
         command="kubectl get pods --show-labels",
     ),
     OrchestratorFindingKind.NO_IMAGE: FindingExplanation(
         "has an image that cannot be pulled",
-        "correct the image's name or the registry's login, or take the release back",
+        "correct the image name or the registry credentials, or roll back the release",
         command="kubectl rollout undo {thing}",
     ),
     OrchestratorFindingKind.CANNOT_START: FindingExplanation(
-        "has a program that cannot be started",
-        "correct the command, the image or the settings",
+        "has a container that cannot be started",
+        "correct the command, the image or the configuration",
         command="kubectl get events --sort-by=.lastTimestamp",
     ),
     OrchestratorFindingKind.OUT_OF_MEMORY: FindingExplanation(
-        "uses more memory than it may",
-        "allow it more memory, or find what keeps it",
+        "exceeded its memory limit",
+        "raise the memory limit, or look for a memory leak",
         restart_may_mend=True,
     ),
     OrchestratorFindingKind.OUT_OF_STORAGE: FindingExplanation(
-        "uses more storage than it may",
-        "allow it more storage, or find what fills it",
+        "exceeded its ephemeral storage limit",
+        "raise the storage limit, or find what fills the storage",
         restart_may_mend=True,
     ),
     OrchestratorFindingKind.AILS_BESIDE: FindingExplanation(
-        "is missing or complains, though the pods work",
-        "see its events",
+        "is missing or reports a problem, although the pods are running",
+        "check the object's events",
         keeps_from_work=False,
     ),
     OrchestratorFindingKind.LEADS_ASTRAY: FindingExplanation(
-        "leads to nothing, or to a wrong port",
-        "compare the names and ports in it with what there is",
+        "routes to a missing backend or a wrong port",
+        "compare the object's names and ports with the existing Services and pods",
         keeps_from_work=False,
     ),
     OrchestratorFindingKind.SHUTS_OUT: FindingExplanation(
-        "lets nobody call its pods",
-        "allow those who have to",
+        "blocks all incoming traffic to the pods",
+        "allow traffic from the pods' callers",
         keeps_from_work=False,
     ),
     OrchestratorFindingKind.NEEDED: FindingExplanation(
-        "is called by its pods and does not work",
-        "mend that first",
+        "is a dependency of the pods and is down",
+        "fix that dependency first",
         release_may_bring=False,
         may_pass=True,
         is_symptom=True,
     ),
     OrchestratorFindingKind.CHANGED: FindingExplanation(
-        "was changed just before its pods began to fail",
-        "compare it with what it was before",
+        "was changed just before the pods began to fail",
+        "compare the object with its previous version",
         release_may_bring=False,
     ),
     OrchestratorFindingKind.OUTDATED: FindingExplanation(
-        "is older than what uses it, or has expired",
-        "renew it, or make it anew together with what uses it",
+        "is outdated or has expired",
+        "renew the object, or recreate it together with the workloads that use it",
         release_may_bring=False,
     ),
     OrchestratorFindingKind.UNREADABLE: FindingExplanation(
-        "holds what its program cannot use",
-        "see the program's log for the line that it does not accept, and what the settings lack",
+        "contains configuration that the application cannot use",
+        "check the application's log for the rejected line or the missing setting",
         release_may_bring=False,
     ),
     OrchestratorFindingKind.LEAVES_OUT: FindingExplanation(
         "has no working pod on a node that needs one",
-        "let it tolerate that node's taints",
+        "add a toleration for that node's taints",
         release_may_bring=False,
     ),
     OrchestratorFindingKind.SWITCHED_OFF: FindingExplanation(
-        "shall have no pods, though others call it",
-        "scale it up, or take it out of their settings",
+        "is scaled to zero, although other services call it",
+        "scale the workload up, or remove it from its callers' configuration",
         release_may_bring=False,
         keeps_from_work=False,
         command="kubectl scale {thing} --replicas=1",
     ),
     OrchestratorFindingKind.CALLS_NOBODY: FindingExplanation(
-        "calls a Service or a port that there is not",
-        "correct the address in its settings",
+        "calls a Service or port that does not exist",
+        "correct the address in the workload's configuration",
         keeps_from_work=False,
         command="kubectl get services",
     ),
     OrchestratorFindingKind.CUTS_OFF: FindingExplanation(
-        "keeps its pods from what they call",
-        "allow what they call, and port 53 for names",
+        "blocks the pods from reaching their dependencies",
+        "allow traffic to the dependencies, and to port 53 for DNS",
         release_may_bring=False,
     ),
     OrchestratorFindingKind.HIDES: FindingExplanation(
-        "lets no node ask its pods whether they are well",
-        "allow the nodes' addresses, at the ports of the probes",
+        "blocks the nodes' health probes to the pods",
+        "allow traffic from the nodes' addresses to the probe ports",
         release_may_bring=False,
     ),
     OrchestratorFindingKind.FORGETS: FindingExplanation(
-        "has lost its data with its last pod",
-        "make its tables anew, and give it a claim for its data",
+        "lost its data when its pod was replaced",
+        "recreate the tables, and store the data on a PersistentVolumeClaim",
         release_may_bring=False,
     ),
     OrchestratorFindingKind.CHANGED_BESIDE: FindingExplanation(
-        "was changed of late, though the pods work",
-        "compare it with what it was before",
+        "was changed recently, although the pods are running",
+        "compare the object with its previous version",
         is_symptom=True,
         keeps_from_work=False,
     ),
     OrchestratorFindingKind.ENDS: FindingExplanation(
-        "ends by itself",
-        "see the log of the run that ended",
+        "exits unexpectedly",
+        "read the log of the container that exited",
         restart_may_mend=True,
         is_symptom=True,
         command="kubectl logs {thing} --previous",
     ),
     OrchestratorFindingKind.FAILS_PROBE: FindingExplanation(
         "fails its probe",
-        "see what the probe asks, and how long it waits",
+        "check the probe's target and timeout",
         restart_may_mend=True,
         may_pass=True,
         is_symptom=True,
     ),
     OrchestratorFindingKind.NOT_STARTED: FindingExplanation(
-        "has not started, and nothing says why",
-        "see whether what makes and connects pods works",
+        "has not started, and no reason is reported",
+        "check the scheduler, the controllers and the network plugin",
         restart_may_mend=True,
         may_pass=True,
         is_symptom=True,
         command="kubectl get events --sort-by=.lastTimestamp",
     ),
     OrchestratorFindingKind.NOT_CARRIED_OUT: FindingExplanation(
-        "of the cluster do not work: nothing that is ordered gets carried out",
-        "look at kube-controller-manager",
+        "of the cluster are down, so no changes are applied",
+        "check kube-controller-manager",
         release_may_bring=False,
         command="kubectl describe lease kube-controller-manager --namespace=kube-system",
     ),
@@ -436,8 +445,18 @@ class OrchestratorFinding(msgspec.Struct, frozen=True, forbid_unknown_fields=Tru
         return f"{self.thing} {self.meaning.says}{f' ({self.detail})' if self.detail else ''}"
 
 
+def in_current_wording(words: str) -> str:
+    """Return the text of a finding with an earlier release's phrase replaced by the current one."""
+    for kind, former in FORMER_FINDING_PHRASES.items():
+        if words.partition(" (")[0].endswith(f" {former}"):
+            current = FINDING_EXPLANATIONS[OrchestratorFindingKind(kind)].says
+            return words.replace(f" {former}", f" {current}", 1)
+    return words
+
+
 def explanation_for(words: str) -> FindingExplanation | None:
     """Return the explanation of the Kubernetes or Docker problem that ``words`` describes, or None."""
+    words = in_current_wording(words)
     return next((it for it in FINDING_EXPLANATIONS.values() if f" {it.says}" in words), None)
 
 
@@ -448,6 +467,7 @@ def remedy_for_finding(words: str, tool: str = "kubectl", undo: str = "") -> str
     that selects the object's namespace. ``undo`` is the command that rolls back the new release, if
     that release is at fault.
     """
+    words = in_current_wording(words)
     meaning = explanation_for(words)
     if meaning is None:
         return ""
@@ -463,6 +483,6 @@ def remedy_for_finding(words: str, tool: str = "kubectl", undo: str = "") -> str
     exactly = f"{meaning.remedy}: {command.replace('kubectl', tool, 1)}"
     if not undo or " rollout undo " in command:
         return exactly
-    back = f"take its new release back: {undo}"
+    back = f"roll back the new release: {undo}"
     # Omit a ``logs`` command: it would pick one of the healthy pods.
     return back if " logs " in command else f"{exactly}; or {back}"

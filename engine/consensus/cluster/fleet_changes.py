@@ -14,9 +14,9 @@ def differences(before: Manifest, after: Manifest) -> Iterator[str]:
     old = {spec.name: spec for spec in before.service}
     new = {spec.name: spec for spec in after.service}
     if gone := sorted(set(old) - set(new)):
-        yield f"looks after no more: {', '.join(gone)}"
+        yield f"no longer monitored: {', '.join(gone)}"
     if came := sorted(set(new) - set(old)):
-        yield f"looks after from now on: {', '.join(came)}"
+        yield f"now monitored: {', '.join(came)}"
     for name in sorted(set(old) & set(new)):
         if old[name] != new[name]:
             fields = [
@@ -24,18 +24,18 @@ def differences(before: Manifest, after: Manifest) -> Iterator[str]:
                 for field in new[name].__struct_fields__
                 if getattr(old[name], field) != getattr(new[name], field)
             ]
-            words = {"bound": "what restarts it", "may": "what the swarm may do"}
-            yield f"{name}: another {', '.join(words.get(it, it) for it in fields)}"
+            words = {"bound": "resource", "may": "mode"}
+            yield f"{name}: changed {', '.join(words.get(it, it) for it in fields)}"
     if before.call != after.call:
-        yield "other calls between services"
+        yield "changed calls between services"
     if before.earns_trust != after.earns_trust:
         yield (
-            "trust is earned service by service"
+            "a fix needs approval until it has worked on that service"
             if after.earns_trust
-            else "the policy alone says what may be done"
+            else "only the policy determines which fixes need approval"
         )
     if before.objective != after.objective:
-        yield "another promise to users"
+        yield "changed SLO"
 
 
 def merge_remote_services(wanted: Manifest, before: Manifest) -> Manifest:

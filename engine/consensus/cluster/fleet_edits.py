@@ -53,10 +53,12 @@ def decode_edits(data: bytes) -> Edits:
         Malformed: The data is invalid, or has no edits or too many.
     """
     if len(data) > MAX_FLEET_BYTES:
-        raise Malformed(f"{len(data)} bytes; {MAX_FLEET_BYTES} are allowed")
+        raise Malformed(f"the fleet changes have {len(data)} bytes; the limit is {MAX_FLEET_BYTES}")
     edits = decode(data, Edits)
     if not 1 <= len(edits.edits) <= MAX_EDITS:
-        raise Malformed(f"{len(edits.edits)} changes; 1 to {MAX_EDITS} are allowed")
+        raise Malformed(
+            f"the command has {len(edits.edits)} changes, but must have 1 to {MAX_EDITS}"
+        )
     return edits
 
 
@@ -92,7 +94,7 @@ def apply_edits(fleet: Manifest, edits: Sequence[Edit]) -> Manifest:
         elif table in plain and not rest:
             plain[table] = _compare_and_swap(edit, plain[table])
         else:
-            raise Malformed(f"{_edit_path(edit)}: a fleet has no such place")
+            raise Malformed(f"{_edit_path(edit)}: no such fleet setting")
     whole = {**plain, **{table: tuple(found.values()) for table, found in rows.items()}}
     return validate_fleet(encode(whole))
 
@@ -131,11 +133,13 @@ def _edit_row(
             rows[key] = _row(table, new, edit)
         return
     if row is None:
-        raise Malformed(f"{_edit_path(edit)}: there is no {' '.join(key)} any more; look again")
+        raise Malformed(
+            f"{_edit_path(edit)}: {' '.join(key)} no longer exists; check the current fleet"
+        )
     fields: dict[str, Any] = {name: getattr(row, name) for name in row.__struct_fields__}
     field, *inner = rest
     if field not in fields or len(inner) > 1:
-        raise Malformed(f"{_edit_path(edit)}: a fleet has no such place")
+        raise Malformed(f"{_edit_path(edit)}: no such fleet setting")
     if inner and isinstance(fields[field], dict):
         words = dict(fields[field])
         new = _compare_and_swap(edit, words.get(inner[0]))
@@ -144,7 +148,7 @@ def _edit_row(
     elif not inner:
         fields[field] = _compare_and_swap(edit, fields[field])
     else:
-        raise Malformed(f"{_edit_path(edit)}: a fleet has no such place")
+        raise Malformed(f"{_edit_path(edit)}: no such fleet setting")
     rows[key] = _row(table, fields, edit)
 
 
@@ -163,11 +167,14 @@ def _compare_and_swap(edit: Edit, stands: Any) -> Any:  # noqa: ANN401 -- any va
     """
     if _bytes_of(stands) != edit.old:
         now = "nothing" if stands is None else msgspec.json.encode(stands).decode()[:80]
-        raise Malformed(f"{_edit_path(edit)} is {now} by now; look again, and order it anew")
+        raise Malformed(
+            f"{_edit_path(edit)} was changed by another command and is {now} by now; check "
+            "the new value, then run the command again"
+        )
     try:
         return msgspec.msgpack.decode(edit.new) if edit.new else None
     except (msgspec.DecodeError, RecursionError) as error:
-        raise Malformed(f"{_edit_path(edit)}: no value: {error}") from None
+        raise Malformed(f"{_edit_path(edit)}: invalid value: {error}") from None
 
 
 def _bytes_of(value: Any) -> bytes:  # noqa: ANN401 -- any value of a fleet

@@ -19,6 +19,7 @@ from engine.consensus.cluster.runtime_parameters import (
     RuntimeParameter,
 )
 from engine.core.codec import Malformed, decode, digest_of, encode
+from engine.core.installation import COMMAND
 from engine.core.lifecycle import ProcessLifecycle
 from engine.core.types import (
     Digest,
@@ -262,7 +263,9 @@ def decode_fleet(data: bytes) -> Manifest:
         Malformed: The data is not a manifest, or the manifest is inconsistent.
     """
     if len(data) > MAX_FLEET_BYTES:
-        raise Malformed(f"{len(data)} bytes; {MAX_FLEET_BYTES} are allowed")
+        raise Malformed(
+            f"the list of services has {len(data)} bytes; the limit is {MAX_FLEET_BYTES}"
+        )
     decode(data, Manifest)
     return validate_fleet(data)
 
@@ -281,7 +284,7 @@ def validate_fleet(data: bytes) -> Manifest:
     if objection:
         raise Malformed(objection)
     if len(encode(manifest)) > MAX_FLEET_BYTES:
-        raise Malformed(f"more than {MAX_FLEET_BYTES} bytes")
+        raise Malformed(f"the list of services exceeds the limit of {MAX_FLEET_BYTES} bytes")
     return manifest
 
 
@@ -302,7 +305,7 @@ def read_manifest(path: Path) -> Manifest:
         manifest = msgspec.convert(file.tables, Manifest)
     except msgspec.ValidationError as error:
         raise Malformed(
-            f"{path}: {file.as_written(error)}; see assets/fleets/shop.toml for the form"
+            f"{path}: {file.as_written(error)}. See assets/fleets/shop.toml for an example."
         ) from None
     objection = _manifest_error(manifest)
     if objection:
@@ -327,8 +330,8 @@ def _invalid_names_error(found: Mapping[str, object]) -> str:
         else ""
     )
     return (
-        f"change the name {changes}{more}: a name has up to 64 small letters, digits, - and _; "
-        "telemetry may go on spelling it with capitals and points"
+        f"change the name {changes}{more}: a name can have up to 64 lower-case letters, "
+        "digits, - and _. Telemetry can still spell it with capitals and dots"
     )
 
 
@@ -351,36 +354,55 @@ def _suggest_name(text: str) -> str:
 def _manifest_error(manifest: Manifest) -> str:
     names = Counter(service.name for service in manifest.service)
     if not 1 <= names.total() <= MAX_SERVICES:
-        return f"{names.total()} services are listed; a fleet has 1 to {MAX_SERVICES}"
+        return f"{names.total()} services are listed, but a fleet must have 1 to {MAX_SERVICES}"
     for service in manifest.service:
         if names[service.name] > 1:
             return f"service {service.name!r} is listed twice; remove one"
         if service.kind not in KINDS:
-            return f"service {service.name!r} is {service.kind!r}; kinds are {sorted(KINDS)}"
+            return (
+                f"service {service.name!r} has the unknown kind {service.kind!r}; use one of "
+                f"{sorted(KINDS)}"
+            )
     calls = Counter(manifest.call)
     for call in manifest.call:
         if call.callee not in names:
-            return f"call to {call.callee!r}, which is no service of the fleet; add it or remove it; one on another machine: main.py fleet call CALLER CALLEE"
+            return (
+                f"a call goes to {call.callee!r}, which is not a service of the fleet; add "
+                "the service or remove the call. For a service on another node, run: "
+                f"{COMMAND} fleet call CALLER CALLEE"
+            )
         if call.protocol not in PROTOCOLS:
-            return f"call to {call.callee!r} by {call.protocol!r}; it is one of {sorted(PROTOCOLS)}"
+            return (
+                f"the call to {call.callee!r} has the unknown protocol {call.protocol!r}; use "
+                f"one of {sorted(PROTOCOLS)}"
+            )
         if calls[call] > 1 or call.caller == call.callee:
-            return f"call from {call.caller!r} to {call.callee!r} is listed twice or to itself"
+            return (
+                f"the call from {call.caller!r} to {call.callee!r} is listed twice, or is "
+                "from a service to itself"
+            )
     return _slo_or_permit_error(manifest, names)
 
 
 def _slo_or_permit_error(manifest: Manifest, names: Collection[str]) -> str:
     if max(len(manifest.promise), len(manifest.permit)) > MAX_SLOS:
-        return f"more than {MAX_SLOS} promises or permissions"
+        return f"more than {MAX_SLOS} SLOs or permits are listed"
     subjects = [it.subject for it in manifest.promises]
     for promise in manifest.promises:
         if subjects.count(promise.subject) > 1:
-            return f"promise {promise.subject!r} is listed twice; remove one"
+            return f"SLO {promise.subject!r} is listed twice; remove one"
         if promise.service and promise.service not in names:
-            return f"promise {promise.subject!r} is kept by {promise.service!r}, which is no service of the fleet"
+            return (
+                f"SLO {promise.subject!r} refers to {promise.service!r}, which is not a "
+                "service of the fleet"
+            )
     permitted = [(it.service, it.repair) for it in manifest.permit]
     for service, repair in permitted:
         if service not in names or permitted.count((service, repair)) > 1:
-            return f"permission to {repair} {service!r} is listed twice, or for no service of the fleet"
+            return (
+                f"the permit for {repair} on {service!r} is listed twice, or that service is "
+                "not in the fleet"
+            )
     return ""
 
 
@@ -495,6 +517,8 @@ def read_endpoints(path: Path) -> Endpoints:
     try:
         return msgspec.json.decode(path.read_bytes(), type=Endpoints)
     except OSError as error:
-        raise Malformed(f"{path}: no endpoints: {error.strerror}; is the fleet up?") from None
+        raise Malformed(
+            f"{path}: cannot read the endpoints: {error.strerror}. Check that the fleet is running."
+        ) from None
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise Malformed(f"{path}: {error}; start the fleet anew") from None
+        raise Malformed(f"{path}: {error}. Restart the fleet.") from None

@@ -97,20 +97,20 @@ def genesis_rejection_reason(genesis: Genesis) -> str:
     names = Counter([*agents, *genesis.operators, ACTUATOR, PROBE])
     twice = sorted(name for name, times in names.items() if times > 1)
     if twice:
-        return f"{twice[0]!r} is named twice"
+        return f"the name {twice[0]!r} is used twice"
     if not all(names):
-        return "somebody has no name"
+        return "a member has an empty name"
     keys = [member.public_key for member in genesis.agents]
     keys += [*genesis.operators.values(), genesis.actuator]
     keys += [genesis.probe] if genesis.probe else []
     if any(len(key) != 32 for key in keys):
         return "a public key is not 32 bytes long"
     if len(set(keys)) != len(keys):
-        return "two share a key, so one of them could speak as both"
+        return "two members have the same key, so either could sign as the other"
     if any(len(one) != 32 for one in (genesis.policy, genesis.catalogue, genesis.manifest)):
         return "a digest is not 32 bytes long"
     if not 0 <= genesis.epoch < 1 << 62:
-        return f"epoch {genesis.epoch} is impossible"
+        return f"epoch {genesis.epoch} is out of range"
     return ""
 
 
@@ -125,7 +125,7 @@ def read(path: Path) -> Genesis:
     except OSError as error:
         raise Malformed(f"{path}: cannot read the genesis: {error.strerror}") from None
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise Malformed(f"{path}: no genesis: {error}; {REMEDY}") from None
+        raise Malformed(f"{path}: invalid genesis: {error}; {REMEDY}") from None
     objection = genesis_rejection_reason(genesis)
     if objection:
         raise Malformed(f"{path}: {objection}; {REMEDY}")

@@ -81,7 +81,10 @@ def fleet_with_node(fleet: Manifest, joined: NodeJoined, mode: Policy) -> Manife
         Malformed: The node refers to a service that is not its own, or the fleet would be invalid.
     """
     if len(joined.services) > MAX_FLEET_BYTES:
-        raise Malformed(f"{len(joined.services)} bytes; {MAX_FLEET_BYTES} are allowed")
+        raise Malformed(
+            f"the node's list of services has {len(joined.services)} bytes; the limit is "
+            f"{MAX_FLEET_BYTES}"
+        )
     found, used = decode(joined.services, NodeServices), names_in_use(fleet)
     for spec in found.service:
         if name_key(spec.name) in used:

@@ -46,7 +46,10 @@ from engine.core.types import (
 )
 
 RETRY_HINT = "order it again"
-"""Phrase in a rejection that marks a command as worth retrying in the next epoch."""
+"""Phrase in a rejection that marks a command as worth retrying in the next epoch.
+
+Released clients search rejections for this phrase and the next one, so neither may change.
+"""
 INVITATION_UNUSABLE = "this invitation is used, withdrawn or over"
 
 
@@ -275,7 +278,7 @@ def fleet_after_join(joined: NodeJoined, due: Amendments) -> Manifest:
     Raises:
         Malformed: The node cannot add these services.
     """
-    assert due.fleet is not None, "the order for a join token brings the fleet into the charter"
+    assert due.fleet is not None, "creating a join token adds the fleet to the epoch configuration"
     return fleet_with_node(due.fleet_in(due.fleet), joined, due.join_tokens[joined.token].mode)
 
 
@@ -290,4 +293,4 @@ def sighted_service_spec(sighted: ServiceDiscovered) -> ServiceSpec:
             sighted.service, sighted.kind, sighted.release, sighted.shown
         )
     except msgspec.ValidationError as error:
-        raise Malformed(f"no name for a service: {error}") from None
+        raise Malformed(f"invalid service name: {error}") from None

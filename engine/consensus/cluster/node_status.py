@@ -104,5 +104,5 @@ def read_status(
     if key is None or status.cluster != constitution.cluster:
         raise Malformed(f"{status.author[:64]!r} is not a node of this cluster")
     if not verifier.verify(key, Domain.NODE_STATUS, signed.payload, signed.signature):
-        raise Malformed("the signature does not verify")
+        raise Malformed("the signature is invalid")
     return status

@@ -207,9 +207,11 @@ def read_operator_request(
     wish = decode(signed.payload, cast("type[OperatorRequest]", cast("Any", OperatorRequest)))
     key = constitution.operators.get(wish.operator)
     if key is None or wish.cluster != constitution.cluster:
-        raise Malformed("not of an operator of this cluster")
+        raise Malformed("the request is not signed by an operator of this cluster")
     if not verifier.verify(key, Domain.WISH, signed.payload, signed.signature):
-        raise Malformed("the signature does not verify")
+        raise Malformed("the signature is invalid")
     if abs(now_ms - wish.at_ms) > MAX_REQUEST_AGE_MS:
-        raise Malformed("too old, or from a clock that is wrong; say it again")
+        raise Malformed(
+            "the request has expired, or the sender's clock is wrong; check the clock and try again"
+        )
     return wish

@@ -102,13 +102,13 @@ class EscalationConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def __post_init__(self) -> None:
         """Reject settings that would fail at the time of an escalation."""
         if self.command and not self.command[0]:
-            raise ValueError("handover.command names no program")
+            raise ValueError("handover.command must start with a program")
         parts = urlsplit(self.webhook)
         near = parts.scheme == "http" and parts.hostname in {"127.0.0.1", "::1", "localhost"}
         if self.webhook and not (parts.hostname and (parts.scheme == "https" or near)):
-            raise ValueError("handover.webhook must be https, or http on this machine")
+            raise ValueError("handover.webhook must be an https URL, or an http URL on localhost")
         if not 0 < self.within_ms <= 60_000:
-            raise ValueError("handover.within_ms must be 1 to 60000")
+            raise ValueError("handover.within_ms must be between 1 and 60000")
 
 
 class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -180,10 +180,13 @@ def decode_rules(data: bytes) -> Rules:
         Malformed: The data is not a policy, or includes escalation settings.
     """
     if len(data) > MAX_POLICY_BYTES:
-        raise Malformed(f"{len(data)} bytes; {MAX_POLICY_BYTES} are allowed")
+        raise Malformed(f"the policy has {len(data)} bytes; the limit is {MAX_POLICY_BYTES}")
     rules = decode(data, Rules)
     if rules != rules.ordered:
-        raise Malformed("handover: how people are told is not ordered in the log")
+        raise Malformed(
+            "[handover] cannot be changed by a command, because escalation settings are not "
+            "stored in the ledger"
+        )
     return rules
 
 

@@ -28,12 +28,17 @@ def quorum_of(n: int, f: int) -> int:
         ValueError: No quorum is both safe and live for these numbers.
     """
     if f < 0 or n < 1:
-        raise ValueError(f"n = {n} replicas with f = {f} faults is no cluster")
+        raise ValueError(f"invalid cluster size: n = {n} replicas with f = {f} faults")
     quorum = (n + f + 2) // 2
     if 2 * quorum - n < f + 1:
-        raise ValueError(f"quorums of {quorum} of {n} can meet in {f} liars alone")
+        raise ValueError(
+            f"two quorums of {quorum} out of {n} replicas could overlap only in the {f} "
+            "Byzantine replicas"
+        )
     if quorum > n - f:
-        raise ValueError(f"n = {n} cannot stay live with f = {f} faults: n must be at least 3f+1")
+        raise ValueError(
+            f"n = {n} replicas cannot tolerate f = {f} faults: n must be at least 3f+1"
+        )
     return quorum
 
 
@@ -90,6 +95,6 @@ def swarm_size_error(size: int, most: int = MAX_AGENTS) -> str:
     if size <= most:
         return ""
     return (
-        f"{size} agents are too many: what more than {most} say to change their primary would be "
-        "longer than anyone takes"
+        f"{size} agents are too many: with more than {most}, the messages that elect a "
+        "new primary would exceed the size limit"
     )

@@ -25,17 +25,23 @@ def missing_track_record(results: Results, service: str, repair: str) -> str:
         if at == service and repair in (EVERY_REPAIR, name)
     }
     if not here:
-        what = "no repair" if repair == EVERY_REPAIR else repair
-        return f"{what} has been carried out there yet; {REQUIRED_SUCCESSES} must have helped"
+        what = "no fix" if repair == EVERY_REPAIR else repair
+        return (
+            f"{what} has been run on this service yet, and {REQUIRED_SUCCESSES} successes in "
+            "a row are required"
+        )
     return "; ".join(
-        f"{name} {describe_track_record(found)} there, and must have helped {REQUIRED_SUCCESSES} times on end"
+        (
+            f"{name} {describe_track_record(found)} on this service, and {REQUIRED_SUCCESSES} "
+            "successes in a row are required"
+        )
         for name, found in here.items()
         if sum(found[-REQUIRED_SUCCESSES:]) < REQUIRED_SUCCESSES
     )
 
 
 def describe_track_record(found: Sequence[bool]) -> str:
-    """Describe how often an action has worked, such as ``has helped 2 of the last 3 times``."""
+    """Describe how often an action has worked, such as ``worked 2 of the last 3 times``."""
     if len(found) == 1:
-        return "has helped once" if found[0] else "was done once and did not help"
-    return f"has helped {sum(found)} of the last {len(found)} times"
+        return "worked once" if found[0] else "was run once and did not work"
+    return f"worked {sum(found)} of the last {len(found)} times"

@@ -89,27 +89,27 @@ def read_archive(ledger: Path, archived: ArchiveFile) -> tuple[StoredEntryRow, .
     path = ledger.parent / archived.file
     count = archived.last - archived.first + 1
     if not _FILE.fullmatch(archived.file) or not 1 <= count <= MAX_ROWS:
-        raise Malformed(f"{archived.file!r} is no archive of entries")
+        raise Malformed(f"{archived.file!r} is not a valid ledger archive")
     try:
         with path.open("rb") as file:
             rows = _rows_in(BoundedDecompressor(file, MAX_BYTES), count)
     except OSError as error:
         raise Malformed(
-            f"entries {archived.first} to {archived.last} are in {archived.file}, and that cannot be "
-            f"read ({error.strerror}): the folder {path.parent.name} belongs to this ledger, copy it "
-            f"to {path.parent.parent} as well"
+            f"cannot read {archived.file} ({error.strerror}), which holds entries "
+            f"{archived.first} to {archived.last}. The directory {path.parent.name} is "
+            f"part of this ledger: copy it to {path.parent.parent} too"
         ) from None
     except Malformed as error:
-        raise Malformed(f"{path} is damaged ({error}); take another copy of it") from None
+        raise Malformed(f"{path} is damaged ({error}); use another copy") from None
     if [row.number for row in rows] != list(range(archived.first, archived.last + 1)):
-        raise Malformed(f"{path} is damaged (it has other entries); take another copy of it")
+        raise Malformed(f"{path} is damaged (it holds the wrong entries); use another copy")
     return rows
 
 
 def _rows_in(packed: BoundedDecompressor, count: int) -> tuple[StoredEntryRow, ...]:
     """Parse the ``count`` MessagePack rows of an archive as a stream, to avoid a second copy in memory."""
     if _length(packed, _LISTS) != count:
-        raise Malformed("it has not as many entries as the ledger says")
+        raise Malformed("its number of entries does not match the ledger")
     rows = tuple(_row(packed) for _ in range(count))
     packed.end()
     return rows
@@ -117,7 +117,7 @@ def _rows_in(packed: BoundedDecompressor, count: int) -> tuple[StoredEntryRow, .
 
 def _row(packed: BoundedDecompressor) -> StoredEntryRow:
     if _length(packed, _LISTS) != len(StoredEntryRow._fields):
-        raise Malformed("an entry has other parts")
+        raise Malformed("an entry has the wrong number of fields")
     number, entry = _length(packed, _NUMBERS), packed.take(_length(packed, _BYTES))
     chain = packed.take(_length(packed, _BYTES))
     return StoredEntryRow(
@@ -134,7 +134,7 @@ def _length(packed: BoundedDecompressor, forms: Mapping[int, int]) -> int:
         return lead
     if forms is _LISTS and lead & 0xF0 == 0x90:
         return lead & 0x0F
-    raise Malformed("it holds something else than entries")
+    raise Malformed("it contains data that is not a ledger entry")
 
 
 def copy_archives(source: Path, target: Path) -> None:

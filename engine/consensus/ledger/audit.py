@@ -63,7 +63,9 @@ class Auditor:
             genesis, rules, manifest, verifier, make_evidence_checker(verifier)
         )
         pinned = (rules.digest, manifest.digest_in(self._council.law.fold))
-        assert pinned == (genesis.policy, genesis.manifest), "the files are not the founding ones"
+        assert pinned == (genesis.policy, genesis.manifest), (
+            "the policy and the manifest must match the genesis"
+        )
         self._certificates: dict[Digest, Certificate] = {}
         self._decided: set[tuple[IncidentKey, int]] = set()
         self._undone: set[Digest] = set()
@@ -127,7 +129,7 @@ class Auditor:
         if incident is None or happening.kind not in {"certificate", "undoing"}:
             return
         certificate = incident.attempt.certificate
-        assert certificate is not None, "the fold tells of a certificate that it does not have"
+        assert certificate is not None, "a certificate event requires a certificate"
         if happening.kind == "undoing":
             self._undone.add(certificate_digest(certificate.body))
             return
@@ -138,7 +140,7 @@ class Auditor:
             self._objections.append(f"{place} {objection}")
         attempt = (certificate.body.incident, certificate.body.attempt)
         if attempt in self._decided:
-            self._objections.append(f"{place} is the second one of this attempt")
+            self._objections.append(f"{place} is the second certificate for this attempt")
         self._decided.add(attempt)
         self._certificates[certificate_digest(certificate.body)] = certificate
 
@@ -176,7 +178,7 @@ class Auditor:
         place = f"entry {number}: {reporter} reports step {operation.step} of {name.hex()[:12]}"
         certificate = self._certificates.get(name)
         if certificate is None:
-            self._objections.append(f"{place}, and no complete certificate has that name")
+            self._objections.append(f"{place}, but no complete certificate has that hash")
             return
         if node and not any(
             all(_hosts(fleet, node, action.service) for action in certificate.plan.actions)
@@ -188,7 +190,7 @@ class Auditor:
         if not 0 <= operation.step < len(steps):
             self._objections.append(f"{place}, which has {len(steps)} steps")
         if undo and name not in self._undone:
-            self._objections.append(f"{place} as undone, and nobody had ordered that")
+            self._objections.append(f"{place} as undone, but no undo was requested")
 
 
 def _hosts(fleet: Manifest, node: str, service: ServiceName) -> bool:

@@ -30,12 +30,12 @@ def decompress_bounded(data: bytes, most: int = MAX_STATE_BYTES) -> bytes:
     except zlib.error as error:
         raise Malformed(str(error)) from None
     if not reader.eof or reader.unused_data:
-        raise Malformed("it is cut off")
+        raise Malformed("the data is truncated")
     return found
 
 
 def _too_long(most: int) -> Malformed:
-    return Malformed(f"unpacked it has over {most >> 20} MiB, more than was ever written")
+    return Malformed(f"the decompressed data exceeds the limit of {most >> 20} MiB")
 
 
 class BoundedDecompressor:
@@ -65,7 +65,7 @@ class BoundedDecompressor:
         while missing:
             self._ready = self._next()
             if not self._ready:
-                raise Malformed("it is cut off")
+                raise Malformed("the data is truncated")
             parts.append(self._ready[:missing])
             self._at = missing
             missing -= len(parts[-1])
@@ -91,6 +91,6 @@ class BoundedDecompressor:
             Malformed: There is trailing data, or the stream is truncated.
         """
         if self._at < len(self._ready) or self._next():
-            raise Malformed("something follows its last entry")
+            raise Malformed("there is extra data after the last entry")
         if not self._reader.eof or self._reader.unused_data or self._file.read(1):
-            raise Malformed("it is cut off")
+            raise Malformed("the data is truncated")

@@ -106,8 +106,9 @@ class DynamoDbMirror:
                 return False  # The local ledger is being fetched again. Wait until it catches up.
             if self._ledger.chain_at(head.number) != head.chain:
                 raise MirrorDiverged(
-                    f"table {self._table}: entry {head.number} is not the one of this ledger; "
-                    "another cluster's history, or a forged one"
+                    f"table {self._table}: entry {head.number} does not match this "
+                    "ledger. The table holds another cluster's ledger, or was tampered "
+                    "with."
                 )
             self.head = head
             return True

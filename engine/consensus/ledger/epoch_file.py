@@ -44,7 +44,8 @@ def read_unverified_epoch_proofs(path: Path) -> tuple[EpochStartProof, ...]:
         return ()
     except (OSError, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise Malformed(
-            f"{path}: no charters: {error}; remove it, the engine writes it anew"
+            f"{path}: invalid epoch configurations: {error}. Remove the file, and the "
+            "engine will write it again."
         ) from None
 
 
@@ -75,7 +76,8 @@ def read_verified_epoch_proofs(
             committee = next_committee(began, committee)
         except FrameRejected as error:
             raise Malformed(
-                f"{path}: epoch {began.charter.epoch}: {error}; remove it, the engine writes it anew"
+                f"{path}: epoch {began.charter.epoch}: {error}. Remove the file, and the "
+                "engine will write it again."
             ) from None
         found.append(began)
     return found

@@ -177,7 +177,7 @@ class LedgerEventPublisher:
                 self._left[service] = [event for event, _ in failed] + left[most:]
                 if failed:
                     raise PartialBatchFailure(
-                        f"{service} did not take {len(failed)} events: {failed[0][1]}"
+                        f"{service} rejected {len(failed)} events: {failed[0][1]}"
                     )
 
     def _put_records(self, events: list[PublishedOperation]) -> RecordResults:

@@ -170,7 +170,7 @@ def parse_export(text: str) -> Export:
 
 def _opened(parts: Callable[[], Iterator[Genesis | LedgerEntry | Seal]]) -> LedgerStream:
     genesis = next(parts())
-    assert isinstance(genesis, Genesis), "it comes first"
+    assert isinstance(genesis, Genesis), "an export starts with the genesis"
     return LedgerStream(genesis, lambda: (it for it in parts() if not isinstance(it, Genesis)))
 
 
@@ -181,7 +181,7 @@ def _parts_of(lines: Iterable[str]) -> Iterator[Genesis | LedgerEntry | Seal]:
     for number, line in enumerate(lines, 1):
         where = f"line {number}"
         if is_sealed:
-            raise Malformed(f"{where}: nothing may follow the seal")
+            raise Malformed(f"{where}: unexpected data after the seal, which must be the last line")
         fields = _fields(line, where)
         part: Genesis | LedgerEntry | Seal
         if epochs is None:
@@ -193,14 +193,14 @@ def _parts_of(lines: Iterable[str]) -> Iterator[Genesis | LedgerEntry | Seal]:
         elif "entry" in fields:
             part = _decoded(fields, "entry", LedgerEntry, where)
             if not 1 <= part.sequence_number < 1 << 62:
-                raise Malformed(f"{where}: no entry has number {part.sequence_number}")
+                raise Malformed(f"{where}: entry number {part.sequence_number} is out of range")
             due = _entry_line(part, epochs)
         else:
             part = _decoded(fields, "seal", Seal, where)
             is_sealed, due = True, _line({"seal": _text(encode(part))})
         # The human-readable fields must exactly match the encoded data next to them.
         if line != due:
-            raise Malformed(f"{where}: not the line that its own contents make")
+            raise Malformed(f"{where}: the readable fields do not match the encoded data")
         yield part
     if epochs is None:
         raise Malformed("line 1: the genesis is missing")
@@ -227,6 +227,6 @@ def _decoded(fields: dict[str, str | int], name: str, kind: type[T], where: str)
     try:
         return decode(base64.b64decode(str(fields[name]), validate=True), kind)
     except KeyError:
-        raise Malformed(f"{where}: no {name} where one is due") from None
+        raise Malformed(f"{where}: the {name} is missing") from None
     except ValueError as error:
         raise Malformed(f"{where}: the {name} is damaged: {error}") from None

@@ -226,23 +226,29 @@ class LedgerFollower:
         """The problem to page for, or None: writes keep failing, or missing entries do not arrive."""
         if self._failing_turns >= ALARM_AFTER_TURNS:
             effect = (
-                "it has stopped following the agents, so new incidents page nobody"
+                (
+                    "it has stopped receiving entries from the agents, so you will not be "
+                    "paged for new incidents"
+                )
                 if self._is_full
-                else "it keeps new entries in memory, and stops reporting incidents when that is full"
+                else (
+                    "it keeps new entries in memory, and will stop reporting incidents when "
+                    "that buffer is full"
+                )
             )
             return LedgerFault(
                 f"the engine cannot write its ledger ({self._write_error}): {effect}",
-                f"free space on the disk of {self._store.path.parent}, or repair the disk; "
-                "the engine then stores the entries by itself",
+                f"free space on the disk of {self._store.path.parent}, or repair the "
+                "disk; the engine then stores the entries automatically",
             )
         if self._stalled_turns < ALARM_AFTER_TURNS:
             return None
         missing = self._gap or f"entries after {self._core.head[0]} are missing"
         return LedgerFault(
-            f"the engine cannot follow the ledger, so new incidents page nobody: {missing} "
-            "and no agent has sent a copy",
-            "check that the agents run and can reach the engine; "
-            "if they no longer have the entries, restore a backup",
+            "the engine cannot follow the ledger, so you will not be paged for new "
+            f"incidents: {missing} and no agent has sent a copy",
+            "check that the agents are running and can reach the engine; if they no "
+            "longer have the entries, restore a backup",
         )
 
     @property

@@ -93,7 +93,7 @@ def all_entries(shelf: LedgerRowReader, epochs: Epochs) -> Iterator[LedgerEntry]
     """
     yield from _chained_entries(shelf, epochs)
     if has_detached(shelf.database):
-        raise Malformed(str(first_gap(shelf) or "the engine is still filling a gap"))
+        raise Malformed(str(first_gap(shelf) or "the engine is still fetching missing entries"))
 
 
 def _chained_entries(
@@ -114,10 +114,12 @@ def _chained_entries(
             raise Malformed(f"entry {number} is not stored as bytes")
         entry = decode(row.entry, LedgerEntry)
         if entry.sequence_number != number:
-            raise Malformed(f"entry {entry.sequence_number} stands where {number} is due")
+            raise Malformed(
+                f"found entry {entry.sequence_number} where entry {number} was expected"
+            )
         epochs.take(entry)
         if epochs.head[1] != row.chain:
-            raise Malformed(f"entry {number}: its chain digest is not the one that it makes")
+            raise Malformed(f"entry {number}: the stored hash does not match the hash chain")
         yield entry
 
 

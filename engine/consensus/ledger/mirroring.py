@@ -97,7 +97,7 @@ def chunk(rows: Sequence[MirrorRow], head: MirrorHead) -> list[MirrorRow]:
     size = items = 0
     for expected, row in enumerate(rows, head.number + 1):
         if row.number != expected:
-            raise MirrorDiverged(f"entry {row.number} stands where {expected} is due")
+            raise MirrorDiverged(f"found entry {row.number} where entry {expected} was expected")
         parts = len(_parts(row.entry))
         size, items = size + len(row.entry) + 200 * parts, items + parts
         if taken and (size > MAX_TRANSACTION_BYTES or items > MAX_TRANSACTION_ENTRIES):
@@ -178,7 +178,7 @@ def head_in(item: Item | None) -> MirrorHead | None:
     try:
         return MirrorHead(int(item["number"]["N"]), bytes(item["chain"]["B"]))
     except (KeyError, TypeError, ValueError):
-        raise Malformed("the mirror's head is damaged; move the table away") from None
+        raise Malformed("the mirror's head item is damaged; use a new, empty table") from None
 
 
 def export_in(items: Iterator[Item]) -> Export:
@@ -202,7 +202,7 @@ def export_in(items: Iterator[Item]) -> Export:
                 case _:
                     pass
     except (KeyError, TypeError) as error:
-        raise Malformed(f"an item of the mirror has no {error}") from None
+        raise Malformed(f"an item in the mirror lacks the attribute {error}") from None
     if genesis is None:
         raise Malformed("the mirror has no genesis")
     return Export(genesis, tuple(decode(entry, LedgerEntry) for entry in entries.values()), seal)

@@ -52,7 +52,7 @@ def open_any(path: Path) -> LedgerStream | Certificate | ByzantineEvidence:
         with path.open("rb") as file:
             start = file.read(len(_SQLITE))
     except OSError as error:
-        raise Malformed(f"{path}: cannot read it: {error.strerror}") from None
+        raise Malformed(f"{path}: cannot read the file: {error.strerror}") from None
     if start == _SQLITE:
         return open_database(path)
     if start.startswith(b'{"genesis"'):
@@ -79,7 +79,8 @@ def open_database(path: Path) -> LedgerStream:
         begins = _read_meta(database, "begins", tuple[int, bytes])
         if begins is not None:
             raise Malformed(
-                f"it begins after entry {begins[0]}, as an agent's may; the engine's has them all"
+                f"it starts after entry {begins[0]}, because an agent may prune its "
+                "ledger (the engine's ledger has all entries)"
             )
         genesis = _read_meta(database, "genesis", Genesis)
         if genesis is None:
@@ -101,7 +102,9 @@ def _errors_with_path(path: Path) -> Generator[None]:
     try:
         yield
     except (sqlite3.DatabaseError, Malformed, OverflowError) as error:
-        raise Malformed(f"{path}: this is no whole ledger: {error}; take another copy") from None
+        raise Malformed(
+            f"{path}: the ledger is incomplete or damaged: {error}; use another copy"
+        ) from None
 
 
 def _read_meta(database: sqlite3.Connection, name: str, kind: type[T]) -> T | None:
@@ -112,12 +115,14 @@ def _read_meta(database: sqlite3.Connection, name: str, kind: type[T]) -> T | No
 
 def _blob(value: object) -> bytes:
     if not isinstance(value, bytes):
-        raise Malformed("a value is missing, or is no bytes")
+        raise Malformed("a value is missing or is not stored as bytes")
     return value
 
 
 def _read_proof(path: Path) -> Certificate | ByzantineEvidence:
-    data = read_bounded_bytes(path, MAX_PROOF_BYTES, "no certificate is, and no ledger starts so")
+    data = read_bounded_bytes(
+        path, MAX_PROOF_BYTES, "the file is not a ledger, and is too large for a certificate"
+    )
     kinds: tuple[type[Certificate], type[ByzantineEvidence]] = (Certificate, ByzantineEvidence)
     for kind in kinds:
         for decoded in (_from_json, decode):
@@ -125,7 +130,7 @@ def _read_proof(path: Path) -> Certificate | ByzantineEvidence:
                 return decoded(data, kind)
             except Malformed:
                 continue
-    raise Malformed(f"{path}: this is no ledger, no export, no certificate and no evidence")
+    raise Malformed(f"{path}: the file is not a ledger, an export, a certificate or evidence")
 
 
 def _from_json(data: bytes, kind: type[T]) -> T:
@@ -147,13 +152,14 @@ def read_keys(path: Path) -> list[Genesis]:
         Malformed: The file is missing or invalid. The message gives the file and the fix.
     """
     try:
-        data = read_bounded_bytes(path, MAX_KEYS_BYTES, "give the genesis.json of one run")
+        data = read_bounded_bytes(path, MAX_KEYS_BYTES, "pass the genesis.json of one instance")
         found = msgspec.json.decode(data, type=Genesis | list[Genesis])
     except OSError as error:
         raise Malformed(f"{path}: cannot read the trusted keys: {error.strerror}") from None
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         raise Malformed(
-            f"{path}: no trusted keys: {error}; give the genesis.json of the run, or a list of them"
+            f"{path}: invalid trusted keys: {error}. Pass the instance's genesis.json, or "
+            "a JSON list of such files' contents."
         ) from None
     geneses = [found] if isinstance(found, Genesis) else found
     for genesis in geneses:

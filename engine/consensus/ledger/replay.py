@@ -71,7 +71,7 @@ class Replay:
     def _begin(self) -> list[StateEvent]:
         """Start the epoch that the log has just reached in the state machine."""
         before, charter = self.council.genesis.agent_keys(), self.epochs.constitution
-        assert isinstance(charter, EpochConfig), "every epoch but the first has a charter"
+        assert isinstance(charter, EpochConfig), "every epoch after the first has an EpochConfig"
         happenings = self.council.begin(charter)
         for agent, key in charter.agent_keys().items():
             if before[agent] != key:
@@ -151,7 +151,9 @@ def _decode_state(state: bytes) -> dict[str, Any]:
     try:
         shape, kinds, packed = msgspec.msgpack.decode(state)
         if shape != STATE_VERSION:
-            raise Malformed(f"it has shape {shape}, and this release makes {STATE_VERSION}")
+            raise Malformed(
+                f"the snapshot has format {shape}, but this release uses format {STATE_VERSION}"
+            )
         return cast("dict[str, Any]", make_unpacker(dict(kinds))(packed))
     except (msgspec.MsgspecError, TypeError, ValueError, LookupError, RecursionError) as error:
         raise Malformed(str(error)) from None

@@ -58,7 +58,7 @@ def read_snapshot(path: Path) -> SignedSnapshot | None:
         Malformed: The file is not a snapshot.
     """
     try:
-        return _decoder.decode(read_bounded_bytes(path, MAX_BYTES, "remove it"))
+        return _decoder.decode(read_bounded_bytes(path, MAX_BYTES, "remove the file"))
     except FileNotFoundError:
         return None
     except (OSError, msgspec.DecodeError) as error:
@@ -77,7 +77,7 @@ def verify_snapshot(snapshot: SignedSnapshot, committees: Sequence[Committee]) -
     for frame in snapshot.sums:
         submission = submission_in(frame)
         if not 0 <= submission.epoch < len(committees):
-            raise Malformed(f"nobody knows the keys of epoch {submission.epoch}")
+            raise Malformed(f"the keys of epoch {submission.epoch} are unknown")
         committee = committees[submission.epoch]
         try:
             committee.open_submission(frame)
@@ -86,5 +86,5 @@ def verify_snapshot(snapshot: SignedSnapshot, committees: Sequence[Committee]) -
         if due in submission.operations and submission.author in committee.genesis.agent_keys():
             voices.setdefault(submission.epoch, set()).add(AgentId(submission.author))
     if not any(len(them) >= committees[epoch].quorum for epoch, them in voices.items()):
-        raise Malformed("no quorum has signed this state")
+        raise Malformed("the snapshot is not signed by a quorum")
     return state

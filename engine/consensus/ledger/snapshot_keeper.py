@@ -125,9 +125,9 @@ class SnapshotKeeper:
             log.warning("snapshot_not_used", path=str(self._path), why=str(error), remedy=_REMEDY)
         if self.kept < self._store.begins[0]:
             raise LedgerDamaged(
-                f"{self._store.path}: it begins after entry {self._store.begins[0]}, and the snapshot "
-                f"that belongs to it cannot be used; {self._path.name} and the ledger have to be moved "
-                "away together, and are fetched again"
+                f"{self._store.path}: the ledger starts after entry "
+                f"{self._store.begins[0]}, and its snapshot cannot be used. Move both "
+                f"{self._path.name} and the ledger away, and they will be fetched again."
             )
         return self.kept + 1
 
@@ -135,7 +135,9 @@ class SnapshotKeeper:
         state = verify_snapshot(snapshot, self._store.epochs.committees)
         number, chain = snapshot_head_and_epochs(state)[0]
         if number != snapshot.number or self._store.chain_at(number) != chain:
-            raise Malformed(f"the ledger has another entry {snapshot.number}, or none")
+            raise Malformed(
+                f"entry {snapshot.number} of the ledger is missing or does not match the snapshot"
+            )
         if self._beside is None:
             self._replay.resume(state)
             return
@@ -163,7 +165,9 @@ class SnapshotKeeper:
             state = self._replay.state()
             beside = self._beside.state() if self._beside is not None else b""
             if max(len(state), len(beside)) > MAX_STATE_BYTES:
-                log.warning("state_too_long", entry=number, remedy="none needed: all entries stay")
+                log.warning(
+                    "state_too_long", entry=number, remedy="none needed: all entries are kept"
+                )
                 return
             self._held = UnconfirmedSnapshot(
                 StateDigestReported(number, digest_of_state(state)), state, beside
@@ -213,7 +217,7 @@ class SnapshotKeeper:
         except (OSError, sqlite3.Error, LedgerDamaged) as error:
             # No data is lost, and a full disk must not stop consensus on a remediation.
             log.warning(
-                "snapshot_not_kept", why=str(error), remedy="none needed once there is room"
+                "snapshot_not_kept", why=str(error), remedy="free disk space; no data is lost"
             )
             self._proved, self._moves = None, False
 
@@ -235,11 +239,13 @@ class SnapshotKeeper:
             gone = self._store.forget(self._archives)
             if gone:
                 log.info(
-                    "entries_forgotten", count=gone, remedy="none needed: the engine keeps all"
+                    "entries_forgotten",
+                    count=gone,
+                    remedy="none needed: the engine keeps all entries",
                 )
 
 
-_REMEDY = "none needed: the whole ledger is folded, and the next snapshot takes its place"
+_REMEDY = "none needed: the whole ledger is replayed, and the next snapshot replaces this one"
 
 
 def _snapshot_of(held: UnconfirmedSnapshot, sums: list[SignedStateDigest]) -> SignedSnapshot:

@@ -90,7 +90,7 @@ class SqliteLedger:
         except sqlite3.DatabaseError as error:
             if is_disk_error(error):
                 raise LedgerDamaged(disk_error_message(path, error)) from None
-            raise self._damaged(f"SQLite says: {error}") from None
+            raise self._damaged(f"SQLite error: {error}") from None
         self._stored_epochs = self._epochs.kept()
         """The epoch state as stored in the file. A failed append rolls back to it."""
 
@@ -107,8 +107,8 @@ class SqliteLedger:
 
     def _damaged(self, why: str) -> LedgerDamaged:
         return LedgerDamaged(
-            f"{self._path}: this ledger cannot be used: {why}; "
-            "move it away, and it is fetched again from the other agents"
+            f"{self._path}: this ledger cannot be used: {why}. Move it away, and it will "
+            "be fetched again from the other agents."
         )
 
     def _check_genesis(self) -> None:
@@ -116,7 +116,7 @@ class SqliteLedger:
         self._database.execute("INSERT OR IGNORE INTO meta VALUES ('genesis', ?)", (encoded,))
         (kept,) = self._database.execute("SELECT value FROM meta WHERE name='genesis'").fetchone()
         if kept != encoded:
-            raise self._damaged("it is of another cluster")
+            raise self._damaged("it belongs to another cluster")
 
     def _check_head(self) -> Epochs:
         begins = self.begins
@@ -135,7 +135,7 @@ class SqliteLedger:
         epochs = Epochs(self._committee, head=(last, chain), kept=self._kept())
         fits = previous is not None and epochs.follows(previous, entry, chain)
         if entry.sequence_number != last or not fits:
-            raise self._damaged(f"entry {last} does not fit the chain")
+            raise self._damaged(f"entry {last} does not match the hash chain")
         return epochs
 
     def _kept(self) -> SavedEpochState:
@@ -143,7 +143,7 @@ class SqliteLedger:
         try:
             return SavedEpochState() if row is None else decode(row[0], SavedEpochState)
         except Malformed as error:
-            raise self._damaged(f"its epochs: {error}") from None
+            raise self._damaged(f"its epoch state is invalid: {error}") from None
 
     def _decode(self, blob: bytes) -> LedgerEntry:
         try:
@@ -248,7 +248,9 @@ class SqliteLedger:
             ValueError: The ledger is not empty.
         """
         if self.head[0]:
-            raise ValueError(f"{self._path}: it goes on after entry {self.head[0]}")
+            raise ValueError(
+                f"{self._path}: the ledger is not empty: it ends at entry {self.head[0]}"
+            )
         with self._database:
             self._database.execute("BEGIN IMMEDIATE")
             for name, value in (("begins", head), ("epochs", kept)):
@@ -343,7 +345,7 @@ def open_ledger(path: Path, *, detach_after_gap: bool = False) -> SqliteLedger:
         LedgerDamaged: The file is missing or is not a ledger.
     """
     if not path.is_file():
-        raise LedgerDamaged(f"{path}: there is no ledger here")
+        raise LedgerDamaged(f"{path}: no ledger found")
     try:
         with open_ledger_readonly(path) as (database, _):
             row = database.execute("SELECT value FROM meta WHERE name='genesis'").fetchone()
@@ -353,7 +355,7 @@ def open_ledger(path: Path, *, detach_after_gap: bool = False) -> SqliteLedger:
     except (sqlite3.DatabaseError, Malformed) as error:
         if is_disk_error(error):
             raise LedgerDamaged(disk_error_message(path, error)) from None
-        raise LedgerDamaged(f"{path}: this is no ledger: {error}") from None
+        raise LedgerDamaged(f"{path}: the file is not a ledger: {error}") from None
 
 
 def read_received(path: Path, first: int, limit: int = 256) -> list[tuple[LedgerEntry, int]]:

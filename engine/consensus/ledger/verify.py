@@ -35,9 +35,9 @@ def verify_genesis(genesis: Genesis, trusted_keys: Mapping[AuthorId, bytes]) -> 
     """
     for author, key in genesis.author_keys().items():
         if author not in trusted_keys:
-            raise InvalidProof(f"genesis: the key of {author} is not among the trusted ones")
+            raise InvalidProof(f"genesis: the key of {author} is not among the trusted keys")
         if trusted_keys[author] != key:
-            raise InvalidProof(f"genesis: {author} has another key than the trusted one")
+            raise InvalidProof(f"genesis: the key of {author} differs from the trusted key")
     if len(genesis.agents) != genesis.n:
         raise InvalidProof(
             f"genesis: n is {genesis.n}, but {len(genesis.agents)} agents are listed"
@@ -72,7 +72,9 @@ class LedgerVerifier:
         """
         number, committee = self.epochs.head[0] + 1, self.epochs.committee
         if entry.sequence_number != number:
-            raise InvalidProof(f"entry {entry.sequence_number} stands where {number} is due")
+            raise InvalidProof(
+                f"found entry {entry.sequence_number} where entry {number} was expected"
+            )
         check_entry(entry, committee)
         try:
             for frame in entry.batch:
@@ -92,7 +94,10 @@ class LedgerVerifier:
         """
         number, chain = self.epochs.head
         if seal is None and require_seal:
-            raise InvalidProof(f"no seal at {number}: entries may be missing at the end")
+            raise InvalidProof(
+                f"no seal (the signed end of the ledger) at entry {number}: later entries may "
+                "be missing"
+            )
         if seal is not None:
             _verify_seal(seal, self.epochs, self._verifier)
         constitutions = tuple(self.epochs.constitutions)

@@ -28,7 +28,7 @@ def apply_explanation(docket: MachineState, operation: StepFailureExplained) -> 
     if not 0 <= operation.step < len(steps):
         raise OperationIgnored("no such step in the plan")
     if attempt.why_not == operation.why:
-        raise OperationIgnored("the actuator has said so")
+        raise OperationIgnored("the actuator has already reported this")
     attempt.why_not = operation.why
 
 
@@ -40,7 +40,7 @@ def apply_action_result(docket: MachineState, operation: StepExecuted) -> None:
     incident, attempt, certificate = _find_by_certificate(docket, operation.certificate)
     steps = len(certificate.plan.actions)
     if operation.step in attempt.outcomes:
-        raise OperationIgnored("this step was reported before")
+        raise OperationIgnored("this step was already reported")
     if not 0 <= operation.step < steps:
         raise OperationIgnored("no such step in the plan")
     attempt.outcomes[operation.step] = operation.outcome
@@ -64,7 +64,7 @@ def apply_undo_result(docket: MachineState, operation: UndoStepExecuted) -> None
     incident, attempt, certificate = _find_by_certificate(docket, operation.certificate)
     steps = len(certificate.plan.undo)
     if operation.step in attempt.undo_outcomes:
-        raise OperationIgnored("this step was reported before")
+        raise OperationIgnored("this step was already reported")
     if not 0 <= operation.step < steps:
         raise OperationIgnored("no such step in the undo")
     attempt.undo_outcomes[operation.step] = operation.outcome
@@ -88,12 +88,12 @@ def apply_worse_report(docket: MachineState, operation: IncidentWorsened) -> Non
     """Count an agent's report that the action made things worse. f+1 reports trigger the undo."""
     incident, attempt = docket.current(operation.incident, operation.attempt)
     if incident.status is not IncidentStatus.ACTED:
-        raise OperationIgnored("nothing was done that could have made it worse")
+        raise OperationIgnored("no action has run that could have made the incident worse")
     if docket.author in attempt.undo_orders:
-        raise OperationIgnored("this agent has spoken")
+        raise OperationIgnored("this agent has already reported this")
     attempt.undo_orders[docket.author] = docket.signed
     if docket.says_enough(attempt.undo_orders):
-        _fire_undo(docket, incident, "worse, and it has no undo")
+        _fire_undo(docket, incident, "the fix made the incident worse and cannot be undone")
 
 
 def apply_undo_request(docket: MachineState, operation: UndoRequested) -> None:
@@ -102,11 +102,11 @@ def apply_undo_request(docket: MachineState, operation: UndoRequested) -> None:
     attempt = incident.attempt
     certificate = attempt.certificate
     if certificate is None or certificate.body.plan != operation.plan:
-        raise OperationIgnored("this plan was not certified in the attempt under way")
+        raise OperationIgnored("this plan was not certified in the current attempt")
     if incident.status not in _UNDOABLE or not attempt.outcomes or attempt.undo_outcomes:
-        raise OperationIgnored("nothing was done, or it is being undone")
+        raise OperationIgnored("no action has run, or the undo has already started")
     if not certificate.plan.undo:
-        raise OperationIgnored("the catalogue declares that this plan has no undo")
+        raise OperationIgnored("this plan cannot be undone")
     attempt.undo_orders[docket.author] = docket.signed
     _fire_undo(docket, incident, "")
 
@@ -122,7 +122,8 @@ def _fire_undo(docket: MachineState, incident: IncidentLifecycleState, why_not: 
 
 
 def _describe_outcome(what: str, outcome: OutcomeKind, attempt: Attempt) -> str:
-    return f"{what} is {outcome}{f': {attempt.why_not}' if attempt.why_not else ''}"
+    result = "was not done" if outcome is OutcomeKind.NOT_DONE else "has an unknown outcome"
+    return f"{what} {result}{f': {attempt.why_not}' if attempt.why_not else ''}"
 
 
 def _find_by_certificate(
@@ -138,7 +139,7 @@ def _find_by_certificate(
                 is_executor_of(docket, action.service) for action in complete.plan.actions
             ):
                 raise OperationIgnored(
-                    "it acts on a service that is not at the place of these hands"
+                    "the plan acts on a service that is not on this executor's node"
                 )
             return incident, attempt, complete
-    raise OperationIgnored("no complete certificate has this name")
+    raise OperationIgnored("no complete certificate has this hash")

@@ -15,9 +15,9 @@ def apply_evidence(docket: MachineState, operation: EquivocationProven) -> None:
     if operation.culprit not in docket.genesis.agent_keys():
         raise OperationIgnored("no such agent")
     if operation.culprit in docket.proven:
-        raise OperationIgnored("convicted before")
+        raise OperationIgnored("this agent is already quarantined")
     if not docket.convict(operation, docket.constitutions):
-        raise OperationIgnored("the two messages prove nothing")
+        raise OperationIgnored("the two messages do not prove Byzantine behaviour")
     _exclude_agent(docket, operation.culprit)
 
 
@@ -31,7 +31,13 @@ def quarantine_agent(docket: MachineState, culprit: AgentId, why: str) -> None:
 def _exclude_agent(docket: MachineState, culprit: AgentId) -> None:
     if len(docket.convicted) >= docket.genesis.f:
         docket.excess.add(culprit)
-        docket.tell("violated", note=f"more than f agents lied, {culprit} too: people must look")
+        docket.tell(
+            "violated",
+            note=(
+                f"more than f agents are proven Byzantine, including {culprit}: an operator must "
+                "investigate"
+            ),
+        )
         return
     docket.convicted.add(culprit)
     for incident in docket.open_incidents:

@@ -29,11 +29,13 @@ def apply_recovery_report(docket: MachineState, operation: IncidentRecovered) ->
     """Count an agent's report that its telemetry is back to the baseline."""
     incident, attempt = docket.current(operation.incident, operation.attempt)
     if docket.author in attempt.recovered:
-        raise OperationIgnored("this agent has spoken")
+        raise OperationIgnored("this agent has already reported this")
     if incident.status in ACTION_IN_PROGRESS:
-        raise OperationIgnored("an action is under way")
+        raise OperationIgnored("an action is in progress")
     if author_has_failing_source(docket, incident):
-        raise OperationIgnored("this agent has heard no good yet of what showed it the trouble")
+        raise OperationIgnored(
+            "an alert or check that this agent reported as failing has not recovered yet"
+        )
     attempt.recovered.add(docket.author)
     try_to_close(docket, incident)
 
@@ -74,13 +76,13 @@ def probe_agrees(docket: MachineState) -> bool:
 def apply_probe_result(docket: MachineState, operation: SloProbeReported) -> None:
     """Record a probe result, and close any incident that was waiting only for it."""
     if operation.subject not in {it.subject for it in docket.manifest.promises}:
-        raise OperationIgnored("a subject that the manifest does not know")
+        raise OperationIgnored("no such SLO")
     # Results from external monitors are stored separately and do not close incidents.
     own = docket.author == PROBE
     place = operation.subject if own else f"{operation.subject} {docket.author}"
     last = docket.probes.get(place)
     if last is not None and operation.counter <= last.counter:
-        raise OperationIgnored("older than what the probe said before")
+        raise OperationIgnored("the result is older than the probe's previous result")
     docket.probes[place] = ProbeState(operation.counter, operation.green, operation.held_ms)
     for incident in docket.open_incidents:
         try_to_close(docket, incident)
@@ -112,7 +114,7 @@ def escalate_incident(docket: MachineState, incident: IncidentLifecycleState, wh
 def mark_observe_only(docket: MachineState, incident: IncidentLifecycleState) -> None:
     """Mark the incident as observe-only: the chosen plan is shown, but the policy forbids running it."""
     if docket.law.fold == 1:
-        escalate_incident(docket, incident, "policy is observe")
+        escalate_incident(docket, incident, "the policy is set to observe")
         return
     incident.move(IncidentStatus.OBSERVED)
     docket.tell("observed", incident.key)

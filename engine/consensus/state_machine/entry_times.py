@@ -28,9 +28,9 @@ HORIZON = 256
 MAX_UNIX_MS = 1 << 45
 """In the year 3084. A larger time or step could not be printed as a date."""
 RECEIPT_NOTE = (
-    "times are when the engine received the ledger's entries, because the agents recorded none "
-    "(formats 1 to 3 have none); they are wrong if the engine was down, fetched the ledger again "
-    "or had a wrong clock"
+    "times show when the engine received each ledger entry, because the agents recorded "
+    "no times (formats 1 to 3 have none); they are wrong if the engine was down, fetched "
+    "the ledger again or had a wrong clock"
 )
 BOOKKEEPING = (EntryTimes, ProbeSummary, StateDigestReported)
 """An entry with only these operations gets no time reports, or reports would trigger reports forever."""

@@ -50,7 +50,8 @@ def apply_config_change(docket: MachineState, operation: Change, epoch: int) -> 
         raise OperationIgnored(objection)
     if docket.changes.boundary is not None:
         docket.tell(
-            "changing", note=f"{_subject_of(operation)}: epoch ends at {docket.changes.boundary}"
+            "changing",
+            note=f"{_subject_of(operation)}: takes effect after entry {docket.changes.boundary}",
         )
 
 
@@ -103,14 +104,16 @@ def begin(docket: MachineState, charter: EpochConfig) -> None:
                 proposal.assessments.pop(AuthorId(agent), None)
         if incident.status is IncidentStatus.DECIDED:
             # The certificate body is for the old epoch, in which no agent signs any more.
-            next_attempt(docket, incident, "a new epoch began before it was certified")
+            next_attempt(
+                docket, incident, "the configuration changed before the plan was certified"
+            )
         elif incident.status in AWAITING_DECISION and _plan_relevant_policy(
             docket.law
         ) != _plan_relevant_policy(before):
             # The plan's mode and lifetime were determined by a policy that no longer applies.
-            next_attempt(docket, incident, "another policy counts for its plan")
+            next_attempt(docket, incident, "the policy for the plan has changed")
         elif incident.status is IncidentStatus.OBSERVED and _may_act_now(docket, incident):
-            next_attempt(docket, incident, "the swarm may do more than observe")
+            next_attempt(docket, incident, "the policy now allows fixes")
     for name in [name for name in docket.planned if docket.manifest.spec(name) is None]:
         del docket.planned[name]
     for name in [name for name in docket.lives if docket.manifest.spec(name) is None]:
@@ -146,4 +149,4 @@ def _escalate_removed_services(docket: MachineState, before: Manifest) -> None:
     gone = {spec.name for spec in before.service} - {spec.name for spec in docket.manifest.service}
     for incident in docket.open_incidents:
         if incident.subject in gone and incident.status.is_automatic:
-            escalate_incident(docket, incident, "its service has left the fleet")
+            escalate_incident(docket, incident, "the service is no longer monitored")

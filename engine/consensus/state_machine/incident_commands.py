@@ -22,6 +22,6 @@ def apply_manual_close(docket: MachineState, operation: IncidentClosedManually) 
     """Close an incident on an operator's command, unless an action may be in progress."""
     incident = docket.seen(operation.incident, operation.version)
     if incident.status in ACTION_IN_PROGRESS:
-        raise OperationIgnored("an action is under way")
+        raise OperationIgnored("an action is in progress")
     incident.ended = operation
     close(docket, incident, IncidentStatus.ENDED)

@@ -16,24 +16,24 @@ MAX_CLAIMS_PER_AGENT = 2
 def apply_incident_report(docket: MachineState, operation: IncidentOpened) -> None:
     """Record a report of a new incident, or count it as confirmation if that incident already exists."""
     if not operation.anomalies:
-        raise OperationIgnored("names no anomaly")
+        raise OperationIgnored("the report lists no anomaly")
     existing = docket.incidents.get(operation.incident)
     if existing is not None:
         add_witness(docket, existing, operation)
         return
     subject = subject_of(docket, operation.incident)
     if subject in docket.planned:
-        raise OperationIgnored("people work on it")
+        raise OperationIgnored("the service is in a maintenance window")
     waiting = docket.open_incidents
     if len(waiting) >= MAX_OPEN_INCIDENTS and docket.law.fold < 3:
-        raise OperationIgnored(f"{MAX_OPEN_INCIDENTS} incidents are open")
+        raise OperationIgnored(f"{MAX_OPEN_INCIDENTS} incidents are already open")
     if any(incident.subject == subject for incident in waiting):
-        raise OperationIgnored("an incident about this subject is open")
+        raise OperationIgnored("an incident is already open for this service or SLO")
     if len(waiting) >= MAX_OPEN_INCIDENTS:
         _join_newest_incident(docket, waiting, subject)
         return
     if sum(_is_lone_claim(docket, incident) for incident in waiting) >= MAX_CLAIMS_PER_AGENT:
-        raise OperationIgnored("this agent's earlier claims wait for a second witness")
+        raise OperationIgnored("this agent's earlier reports are still unconfirmed")
     docket.opened += 1
     docket.incidents[operation.incident] = IncidentLifecycleState(
         key=operation.incident,
@@ -70,14 +70,14 @@ def _join_newest_incident(
     Once f+1 agents have reported it, the failure is merged into the newest incident.
     """
     if incident_covering(docket, subject) is not None:
-        raise OperationIgnored("an open incident stands for it")
+        raise OperationIgnored("an open incident already covers this failure")
     seen = [it for it in waiting if it.status is not IncidentStatus.CLAIMED]
     crowd = (seen or waiting)[-1]
     joined = docket.case(crowd).joined
     if docket.author in joined.get(subject, ()):
-        raise OperationIgnored("this agent has spoken")
+        raise OperationIgnored("this agent has already reported this")
     if subject not in joined and len(joined) >= MAX_JOINED:
-        raise OperationIgnored(f"{MAX_JOINED} subjects have joined it")
+        raise OperationIgnored(f"{MAX_JOINED} failures are already merged into the incident")
     joined.setdefault(subject, set()).add(docket.author)
     if docket.says_enough(joined[subject]):
         crowd.version += 1
@@ -87,7 +87,7 @@ def _join_newest_incident(
 def apply_corroboration(docket: MachineState, operation: IncidentCorroborated) -> None:
     """Count an agent that confirms the incident from its own telemetry."""
     if not operation.anomalies:
-        raise OperationIgnored("names no anomaly")
+        raise OperationIgnored("the report lists no anomaly")
     add_witness(docket, docket.incident(operation.incident), operation)
 
 
@@ -98,7 +98,7 @@ def add_witness(
 ) -> None:
     """Count an agent that sees the failure. With f+1 agents, the report becomes an open incident."""
     if incident.status.is_closed or docket.author in incident.witnesses:
-        raise OperationIgnored("this agent has spoken, or the incident is closed")
+        raise OperationIgnored("this agent has already reported this, or the incident is closed")
     incident.witnesses[docket.author] = operation.anomalies
     if incident.status is IncidentStatus.CLAIMED and docket.says_enough(incident.witnesses):
         incident.attempts = [Attempt(1)]
@@ -109,14 +109,14 @@ def add_witness(
 def apply_forecast(docket: MachineState, operation: ForecastWarning) -> None:
     """Record a forecast for an open incident, or for the incident that would open next."""
     if docket.manifest.spec(operation.signal.service) is None:
-        raise OperationIgnored("warns of a service that is not in the manifest")
+        raise OperationIgnored("the forecast is for a service that is not monitored")
     existing = docket.incidents.get(operation.incident)
     if existing is None:
         subject_of(docket, operation.incident)
     elif existing.status.is_closed:
         raise OperationIgnored("no such open incident")
     if docket.author in docket.warnings.get(operation.incident, {}):
-        raise OperationIgnored("this agent has warned of it")
+        raise OperationIgnored("this agent has already reported this forecast")
     docket.warnings.setdefault(operation.incident, {})[docket.author] = operation
 
 
@@ -124,9 +124,9 @@ def subject_of(docket: MachineState, key: IncidentKey) -> str:
     """Return the service or SLO named in an incident key, which must be valid for the next incident."""
     subject = key.removeprefix(f"{docket.manifest.name}/").rpartition("#")[0]
     if key != docket.next_key(subject):
-        raise OperationIgnored("not the next running number")
+        raise OperationIgnored("the incident number is not the next in sequence")
     if subject != docket.manifest.objective.subject and docket.manifest.spec(subject) is None:
-        raise OperationIgnored("its subject is neither the objective nor a service")
+        raise OperationIgnored("the incident is about neither the SLO nor a monitored service")
     return subject
 
 

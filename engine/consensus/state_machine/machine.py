@@ -178,18 +178,20 @@ class IncidentStateMachine(MachineState):
         """Raise ``OperationIgnored`` for an operation that is for another cluster or epoch, unauthorized or too large."""
         genesis = self.genesis
         if (submission.cluster, submission.epoch) != (self.cluster, genesis.epoch):
-            raise OperationIgnored("of another cluster or epoch")
+            raise OperationIgnored(
+                "the operation was signed for the configuration of another cluster or epoch"
+            )
         if not authority.may_sign(operation, submission.author, genesis):
-            raise OperationIgnored("its author has no authority for it")
+            raise OperationIgnored("the signer is not authorized for this operation")
         if self.law.fold < NEWEST.fold and operation_sizes.needs_newer_format(
             operation, self.law.fold
         ):
-            raise OperationIgnored("of a later format than this cluster's")
+            raise OperationIgnored("the operation needs a newer format than this cluster uses")
         duty = authority.required_operator_role(operation)
         if duty is not None and not self.law.lets(submission.author, duty):
-            raise OperationIgnored("it takes another duty than this operator has")
+            raise OperationIgnored("this operator's role does not allow the operation")
         if submission.author in self.convicted:
-            raise OperationIgnored("its author is convicted")
+            raise OperationIgnored("the signer is quarantined")
         objection = operation_sizes.size_rejection_reason(operation)
         if objection:
             raise OperationIgnored(objection)
@@ -248,7 +250,7 @@ class IncidentStateMachine(MachineState):
                 epochs.apply_config_change(self, operation, submission.epoch)
             case ServiceDiscovered():
                 if self.manifest.spec(operation.service) is not None:
-                    raise OperationIgnored("it is in the fleet")
+                    raise OperationIgnored("the service is already monitored")
                 epochs.apply_config_change(self, operation, submission.epoch)
             case CommandExpired():
                 maintenance_windows.apply_expiry_report(self, operation)

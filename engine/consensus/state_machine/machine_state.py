@@ -220,7 +220,9 @@ class MachineState:
         """Return the open incident ``key`` if it is still at the ``version`` that the operator saw."""
         incident = self.incident(key)
         if incident.version != version:
-            raise OperationIgnored(f"the incident is at version {incident.version}, not {version}")
+            raise OperationIgnored(
+                f"the incident has changed: it is at version {incident.version}, not {version}"
+            )
         return incident
 
     def current(self, key: IncidentKey, attempt: int) -> tuple[IncidentLifecycleState, Attempt]:
@@ -231,7 +233,7 @@ class MachineState:
         """
         incident = self.incident(key)
         if incident.attempt.number != attempt:
-            raise OperationIgnored("not about the attempt under way")
+            raise OperationIgnored("the operation is not for the current attempt")
         return incident, incident.attempt
 
     # --- events -----------------------------------------------------------------------------------

@@ -13,9 +13,13 @@ def start_maintenance(docket: MachineState, operation: MaintenanceStarted) -> No
     """Start a maintenance window. It replaces any earlier window for the same service."""
     unknown = [name for name in operation.services if docket.manifest.spec(name) is None]
     if unknown or not operation.services:
-        raise OperationIgnored(f"no service of the fleet: {', '.join(unknown) or 'none is named'}")
+        raise OperationIgnored(
+            f"not a monitored service: {', '.join(unknown) or 'no name was given'}"
+        )
     if len({*docket.planned, *operation.services}) > MAX_SERVICES_IN_MAINTENANCE:
-        raise OperationIgnored(f"{MAX_SERVICES_IN_MAINTENANCE} services are paused already")
+        raise OperationIgnored(
+            f"at most {MAX_SERVICES_IN_MAINTENANCE} services can be in maintenance windows at once"
+        )
     work = TimedCommand(docket.author, operation)
     docket.planned.update(dict.fromkeys(operation.services, work))
 
@@ -24,7 +28,7 @@ def end_maintenance(docket: MachineState, operation: MaintenanceEnded) -> None:
     """End a maintenance window early."""
     found = [name for name in operation.services if name in docket.planned]
     if not found:
-        raise OperationIgnored("nothing is paused there")
+        raise OperationIgnored("none of these services is in a maintenance window")
     for name in found:
         del docket.planned[name]
     _decide_deferred_plans(docket)
@@ -34,9 +38,9 @@ def apply_expiry_report(docket: MachineState, operation: CommandExpired) -> None
     """Count an agent's report that a maintenance window or acknowledgement expired. f+1 reports end it."""
     timed = next((it for it in active_timed_commands(docket) if _is_named(it, operation)), None)
     if timed is None:
-        raise OperationIgnored("nothing stands by this order")
+        raise OperationIgnored("no such active maintenance window or acknowledgement")
     if docket.author in timed.over:
-        raise OperationIgnored("this agent has said so")
+        raise OperationIgnored("this agent has already reported this")
     timed.over.add(docket.author)
     if not docket.says_enough(timed.over):
         return
@@ -45,11 +49,15 @@ def apply_expiry_report(docket: MachineState, operation: CommandExpired) -> None
         del docket.planned[name]
     if over:
         _decide_deferred_plans(docket)
-        docket.tell("resumed", note=f"{', '.join(over)}: the planned time is over")
+        docket.tell("resumed", note=f"{', '.join(over)}: the maintenance window has expired")
     for incident in docket.open_incidents:
         if incident.acknowledged is timed:
             incident.acknowledged = None
-            docket.tell("unacknowledged", incident.key, note="nobody ended it in that time")
+            docket.tell(
+                "unacknowledged",
+                incident.key,
+                note="the acknowledgement expired before the incident was resolved",
+            )
 
 
 def _decide_deferred_plans(docket: MachineState) -> None:

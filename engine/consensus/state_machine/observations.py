@@ -11,9 +11,9 @@ from engine.core.types import EntryTimes, ProbeSummary
 def check_entry_times(docket: MachineState, operation: EntryTimes) -> None:
     """Validate an agent's timestamps for ledger entries: each must refer to an earlier entry."""
     if not operation.times:
-        raise OperationIgnored("names no entry")
+        raise OperationIgnored("the report lists no entry")
     if not all(0 < it.entry < docket.sequence_number for it in operation.times):
-        raise OperationIgnored("names an entry that does not precede it")
+        raise OperationIgnored("the report lists an entry that does not precede it")
 
 
 def check_probe_summary(docket: MachineState, operation: ProbeSummary) -> None:
@@ -25,4 +25,6 @@ def check_probe_summary(docket: MachineState, operation: ProbeSummary) -> None:
     if incident is None or not incident.status.is_closed:
         raise OperationIgnored("no such closed incident")
     if not all(it.count > 0 and 0 <= it.last_age_ms <= it.first_age_ms for it in operation.runs):
-        raise OperationIgnored("has a run without probes, or one that ends before it begins")
+        raise OperationIgnored(
+            "the summary has a period without probes, or one that ends before it begins"
+        )

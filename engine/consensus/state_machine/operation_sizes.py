@@ -13,14 +13,14 @@ MAX_DEPTH = 8
 def size_rejection_reason(value: object, depth: int = 0) -> str:
     """Return why an operation, or a part of one, is too large, or an empty string if it is not."""
     if depth > MAX_DEPTH:
-        return f"nests deeper than {MAX_DEPTH}"
+        return f"the operation is nested more than {MAX_DEPTH} levels deep"
     match value:
         case str() if len(value) > MAX_TEXT:
-            return f"a text has {len(value)} characters; {MAX_TEXT} are allowed"
+            return f"a text field has {len(value)} characters; the limit is {MAX_TEXT}"
         case bytes() if len(value) > MAX_BYTES:
-            return f"{len(value)} bytes in one piece; {MAX_BYTES} are allowed"
+            return f"a binary field has {len(value)} bytes; the limit is {MAX_BYTES}"
         case tuple() if len(value) > MAX_ITEMS:
-            return f"a list has {len(value)} elements; {MAX_ITEMS} are allowed"
+            return f"a list has {len(value)} elements; the limit is {MAX_ITEMS}"
         case tuple():
             parts: tuple[object, ...] = value
         case msgspec.Struct():

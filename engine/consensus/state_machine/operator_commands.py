@@ -23,7 +23,7 @@ def deduplicate_command(docket: MachineState, command: CommandId) -> None:
     """
     known = docket.commands.setdefault(docket.author, {})
     if command in known:
-        raise OperationIgnored("this command was ordered before")
+        raise OperationIgnored("this command was already submitted")
     known[command] = None
     if len(known) > MAX_COMMANDS_PER_OPERATOR:
         del known[next(iter(known))]

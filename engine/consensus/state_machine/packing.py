@@ -59,7 +59,7 @@ class Packer:
                 fields = (pack(getattr(value, name)) for name in value.__struct_fields__)
                 return [_STATE, self._place(kind), *fields]
             case _:
-                raise TypeError(f"a {kind.__name__} is no value of a state that can be kept")
+                raise TypeError(f"a {kind.__name__} cannot be stored in a snapshot")
 
     def _place(self, kind: type) -> int:
         place = self._places.get(kind)
@@ -100,7 +100,7 @@ def make_unpacker(kinds: dict[str, tuple[str, ...]]) -> Callable[[object], objec
             case 7 | 8:
                 return known[rest[0]](*map(unpack, rest[1:]))
             case _:
-                raise Malformed(f"{code!r} is no kind of value")
+                raise Malformed(f"unknown type code {code!r}")
 
     return unpack
 
@@ -122,7 +122,7 @@ def _resolve_class(name: str, fields: tuple[str, ...]) -> type:
         else None
     )
     if not isinstance(found, type) or not issubclass(found, msgspec.Struct | Enum | tuple):
-        raise Malformed(f"this release has no {name}")
+        raise Malformed(f"this release has no class {name}")
     if _fields_of(found) != tuple(fields):
-        raise Malformed(f"{called} has other fields in this release")
+        raise Malformed(f"{called} has different fields in this release")
     return found

@@ -40,10 +40,10 @@ def apply_diagnosis(docket: MachineState, operation: IncidentDiagnosed) -> None:
         raise OperationIgnored(f"the incident is {incident.status}")
     require_role(docket, operation, attempt)
     if docket.author in attempt.diagnoses:
-        raise OperationIgnored("this agent has diagnosed this attempt")
+        raise OperationIgnored("this agent has already submitted a diagnosis in this attempt")
     named = (*operation.hypotheses, *operation.ruled_out)
     if any(docket.manifest.spec(hypothesis.service) is None for hypothesis in named):
-        raise OperationIgnored("suspects a service that is not in the manifest")
+        raise OperationIgnored("the diagnosis suspects a service that is not monitored")
     attempt.diagnoses[docket.author] = operation
     incident.move(IncidentStatus.DIAGNOSED)
 
@@ -56,14 +56,14 @@ def apply_proposal(docket: MachineState, operation: PlanProposed) -> None:
     require_role(docket, operation, attempt)
     plan = operation.plan
     if any(other.author == docket.author for other in attempt.proposals.values()):
-        raise OperationIgnored("this agent has proposed in this attempt")
+        raise OperationIgnored("this agent has already proposed a plan in this attempt")
     if any(plan_digest(other.plan) == plan_digest(plan) for other in attempt.proposals.values()):
-        raise OperationIgnored("the same plan was put to the council in this attempt")
+        raise OperationIgnored("the same plan was already proposed in this attempt")
     objection = action_catalogue.plan_rejection_reason(plan, docket.manifest, docket.law.catalogue)
     if objection:
         raise OperationIgnored(f"the plan {objection}")
     if any(action.service in docket.planned for action in plan.actions):
-        raise OperationIgnored("people work on a service that it acts on")
+        raise OperationIgnored("the plan acts on a service that is in a maintenance window")
     require_not_repeated(docket, incident, plan)
     digest = proposal_digest(docket.author, operation)
     attempt.proposals[digest] = ProposalState(digest, docket.author, attempt.number, plan)
@@ -75,12 +75,12 @@ def apply_outdated_report(docket: MachineState, operation: PlanOutdated) -> None
     incident = docket.incident(operation.incident)
     proposal = incident.attempt.proposals.get(operation.proposal)
     if proposal is None or proposal.refused or incident.status not in _NOT_YET_CERTIFIED:
-        raise OperationIgnored("no such plan waits in the attempt under way")
+        raise OperationIgnored("no such plan is pending in the current attempt")
     if incident.attempt.chosen not in (None, operation.proposal):
-        raise OperationIgnored("another plan was decided")
+        raise OperationIgnored("another plan was chosen")
     case = docket.cases.get(incident.key)
     if case is not None and docket.author in case.outdated.get(operation.proposal, ()):
-        raise OperationIgnored("this agent has said so")
+        raise OperationIgnored("this agent has already reported this")
     case = docket.case(incident)
     voices = case.outdated.setdefault(operation.proposal, set())
     voices.add(docket.author)
@@ -107,7 +107,7 @@ def require_role(
     """
     step = authority.step_before_takeover(operation, docket.author, docket.genesis)
     if step is not None and not docket.says_enough(attempt.elapsed.get(step, ())):
-        raise OperationIgnored("another role's duty, and its time is not over")
+        raise OperationIgnored("another role is responsible for this step and has not timed out")
 
 
 def require_not_repeated(
@@ -117,7 +117,9 @@ def require_not_repeated(
     wanted = Counter(action_digest(action) for action in plan.actions)
     for digest, times in wanted.items():
         if incident.tried.get(digest, 0) + times > docket.rules.limits.repeats:
-            raise OperationIgnored("this action on this run was tried before in this incident")
+            raise OperationIgnored(
+                "this action was already tried on this process instance in this incident"
+            )
 
 
 def action_digest(action: Repair) -> Digest:

@@ -30,15 +30,15 @@ def apply_lifecycle_report(docket: MachineState, operation: ServiceChangeObserve
     The event is recorded once f+1 agents, or the executor on the service's node, have reported it.
     """
     if docket.manifest.spec(operation.service) is None:
-        raise OperationIgnored("of a service that is not in the manifest")
+        raise OperationIgnored("the service is not monitored")
     if operation in docket.lives.get(operation.service, ()):
-        raise OperationIgnored("this is known")
+        raise OperationIgnored("this event is already recorded")
     is_known = is_executor_of(docket, operation.service)
     if not is_known and author_kind_of(docket.author, docket.genesis) is AuthorKind.HANDS:
-        raise OperationIgnored("a service that is not at the place of these hands")
+        raise OperationIgnored("the service is not on this executor's node")
     voices = docket.altering.get(operation, set())
     if docket.author in voices:
-        raise OperationIgnored("this agent has said so")
+        raise OperationIgnored("this agent has already reported this")
     voices = voices | {docket.author}
     if not (docket.says_enough(voices) or is_known):
         alone = [it for it, who in docket.altering.items() if who == {docket.author}]
@@ -56,16 +56,16 @@ def apply_lifecycle_report(docket: MachineState, operation: ServiceChangeObserve
 def apply_offline_action(docket: MachineState, operation: ActedWhilePartitioned) -> None:
     """Record an action that a node ran, with prior permission, while it was cut off from the swarm."""
     if not is_executor_of(docket, operation.service):
-        raise OperationIgnored("a service that is not at the place of these hands")
+        raise OperationIgnored("the service is not on this executor's node")
     permitted = {(it.service, it.repair) for it in docket.manifest.permit}
     if (operation.service, operation.repair) not in permitted:
-        raise OperationIgnored("done without a permission that stands in the fleet")
+        raise OperationIgnored("the node has no permit for this action")
     what = _ALTERATION_BY_ACTION.get(operation.repair, ServiceChangeKind.CONFIGURED)
     done = ServiceChangeObserved(
         operation.service, what, ChangeInitiator.SWARM, operation.at_ms, new=operation.outcome
     )
     if done in docket.lives.get(operation.service, ()):
-        raise OperationIgnored("this is known")
+        raise OperationIgnored("this event is already recorded")
     _keep(docket, done)
 
 

@@ -41,9 +41,11 @@ def apply_failing_sources(docket: MachineState, operation: SymptomSourcesCited) 
         if docket.author not in known.get(it, ()) and docket.manifest.spec(it.service) is not None
     ]
     if not new:
-        raise OperationIgnored("names nothing of the fleet that this agent has not named")
+        raise OperationIgnored("the report lists no new alert or check of a monitored service")
     if sum(docket.author in who for who in known.values()) + len(new) > MAX_SOURCES:
-        raise OperationIgnored(f"this agent names {MAX_SOURCES} already")
+        raise OperationIgnored(
+            f"this agent has reached the limit of {MAX_SOURCES} failing alerts and checks"
+        )
     sources = docket.case(incident).sources
     for source in new:
         sources.setdefault(source, set()).add(docket.author)
@@ -61,7 +63,9 @@ def apply_cleared_sources(
     known = docket.cases[incident.key].sources if incident.key in docket.cases else {}
     over = [it for it in operation.sources if docket.author in known.get(it, ())]
     if not over:
-        raise OperationIgnored("names nothing that shows this agent trouble")
+        raise OperationIgnored(
+            "the report lists no alert or check that this agent reported as failing"
+        )
     for source in over:
         known[source].discard(docket.author)
         if not known[source]:
@@ -76,7 +80,7 @@ def apply_early_recovery(docket: MachineState, operation: RecoveryPrecededAction
         raise OperationIgnored(f"the incident is {incident.status}")
     case = docket.cases.get(incident.key)
     if case is not None and docket.author in case.eased.get(attempt.number, ()):
-        raise OperationIgnored("this agent has said so")
+        raise OperationIgnored("this agent has already reported this")
     docket.case(incident).eased.setdefault(attempt.number, set()).add(docket.author)
 
 

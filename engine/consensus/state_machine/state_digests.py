@@ -28,9 +28,9 @@ def apply_state_digest(docket: MachineState, operation: StateDigestReported) -> 
     agent = AgentId(docket.author)
     newest = docket.sums.get(agent)
     if newest is not None and operation.number <= newest.number:
-        raise OperationIgnored("older than what this agent said before")
+        raise OperationIgnored("the digest is older than this agent's previous digest")
     if not 0 < operation.number < docket.sequence_number:
-        raise OperationIgnored("not about an entry that was there")
+        raise OperationIgnored("the digest is not for an earlier entry")
     docket.sums[agent] = operation
 
 
@@ -69,7 +69,7 @@ def restore_state(
         constitutions.append(charter)
     if set(standing) != {"changes", *_names_in(docket, law.fold)}:
         # There is no safe default for a field that the snapshot lacks.
-        raise Malformed("the council has other parts in this release")
+        raise Malformed("the state machine has different fields in this release")
     changes.resume(*standing["changes"])
     docket.law, docket.changes, docket.constitutions = law, changes, constitutions
     for name in standing.keys() - {"changes"}:

@@ -30,11 +30,11 @@ def apply_timeout_report(docket: MachineState, operation: StepTimedOut) -> None:
     incident, attempt = docket.current(operation.incident, operation.attempt)
     voices = attempt.elapsed.get(operation.step, set())
     if docket.author in voices:
-        raise OperationIgnored("this agent has said so")
+        raise OperationIgnored("this agent has already reported this")
     if incident.status not in AWAITED_IN[operation.step]:
-        raise OperationIgnored(f"the incident is {incident.status}: this step is not awaited")
+        raise OperationIgnored(f"the incident is {incident.status}, so this step cannot time out")
     if docket.worked_on(incident) is not None:
-        raise OperationIgnored("people work on it: it waits for them")
+        raise OperationIgnored("steps do not time out during a maintenance window")
     attempt.elapsed[operation.step] = now = voices | {docket.author}
     if docket.says_enough(now) and not docket.says_enough(voices):
         docket.tell("elapsed", incident.key, note=str(operation.step))
@@ -54,12 +54,12 @@ def _on_step_timeout(
         case IncidentStep.ASSESS:
             try_to_decide(docket, incident)
         case IncidentStep.APPROVE:
-            escalate_incident(docket, incident, "nobody approved in time")
+            escalate_incident(docket, incident, "the plan was not approved in time")
         case IncidentStep.CERTIFY:
-            next_attempt(docket, incident, "not certified in time")
+            next_attempt(docket, incident, "the agents did not sign the plan in time")
         case IncidentStep.ACT:
-            next_attempt(docket, incident, "not acted in time")
+            next_attempt(docket, incident, "the fix was not executed in time")
         case IncidentStep.UNDO:
-            escalate_incident(docket, incident, "not undone in time")
+            escalate_incident(docket, incident, "the undo did not finish in time")
         case IncidentStep.RECOVER:
-            next_attempt(docket, incident, "not recovered in time")
+            next_attempt(docket, incident, "the service did not recover in time")

@@ -46,20 +46,22 @@ def apply_assessment(docket: MachineState, operation: PlanAssessed) -> None:
     incident = docket.incident(operation.incident)
     proposal = incident.attempt.proposals.get(operation.proposal)
     if proposal is None:
-        raise OperationIgnored("no such proposal in the attempt under way")
+        raise OperationIgnored("no such proposal in the current attempt")
     given = proposal.assessments.get(docket.author)
     if given == operation:
-        raise OperationIgnored("this agent has assessed this proposal")
+        raise OperationIgnored("this agent has already voted on this proposal")
     if given is not None:
-        raise OperationContradicted("this agent has assessed this proposal differently")
+        raise OperationContradicted("this agent cast two different votes on the same proposal")
     if not 0 <= operation.score_permille <= 1000:
-        raise OperationIgnored("a score is 0 to 1000")
+        raise OperationIgnored("the score must be between 0 and 1000")
     proposal.assessments[docket.author] = operation
     try_to_decide(docket, incident)
 
 
 def try_to_decide(
-    docket: MachineState, incident: IncidentLifecycleState, why: str = "refused by the council"
+    docket: MachineState,
+    incident: IncidentLifecycleState,
+    why: str = "the agents rejected the plan",
 ) -> None:
     """Reject the proposed plans that can no longer get enough votes, and choose among the rest.
 
@@ -139,7 +141,7 @@ def apply_approval(docket: MachineState, operation: PlanApproved) -> None:
     incident = docket.seen(operation.incident, operation.version)
     proposal = _find_pending_proposal(incident, operation.plan)
     if operation.not_after_ms != proposal.plan.not_after_ms:
-        raise OperationIgnored("its expiry is not the plan's")
+        raise OperationIgnored("the approval's expiry time does not match the plan's")
     proposal.approval = operation
     try_to_decide(docket, incident)
 
@@ -150,7 +152,7 @@ def apply_rejection(docket: MachineState, operation: PlanRejected) -> None:
     proposal = _find_pending_proposal(incident, operation.plan)
     proposal.refused = True
     incident.move(IncidentStatus.PROPOSED)
-    try_to_decide(docket, incident, "refused by an operator")
+    try_to_decide(docket, incident, "an operator rejected the plan")
 
 
 def _find_pending_proposal(incident: IncidentLifecycleState, plan: Digest) -> ProposalState:
@@ -159,7 +161,7 @@ def _find_pending_proposal(incident: IncidentLifecycleState, plan: Digest) -> Pr
     for proposal in incident.attempt.proposals.values():
         if plan_digest(proposal.plan) == plan and not proposal.refused:
             return proposal
-    raise OperationIgnored("no live proposal has this plan")
+    raise OperationIgnored("this plan is not pending")
 
 
 # --- the certificate ------------------------------------------------------------------------------
@@ -171,18 +173,18 @@ def apply_certificate_signature(docket: MachineState, operation: CertificateSign
     attempt, agent = incident.attempt, AgentId(docket.author)
     body = attempt.body
     if body is None or attempt.chosen != operation.proposal:
-        raise OperationIgnored("nothing is decided about this proposal")
+        raise OperationIgnored("this proposal was not chosen")
     if incident.status not in _SIGNABLE:
         raise OperationIgnored(f"the incident is {incident.status}")
     if operation.body != certificate_digest(body):
-        raise OperationIgnored("another body than the fold's")
+        raise OperationIgnored("the signature is for a different certificate body")
     if agent in attempt.signatures:
-        raise OperationIgnored("this agent has certified this decision")
+        raise OperationIgnored("this agent has already signed this certificate")
     if body.epoch != docket.genesis.epoch:
-        raise OperationIgnored("it was decided in an older epoch")
+        raise OperationIgnored("the plan was chosen in an earlier epoch")
     key = docket.genesis.agent_keys()[agent]
     if not docket.verifier.verify(key, Domain.CERTIFICATE, encode(body), operation.signature):
-        raise OperationIgnored("the signature does not verify")
+        raise OperationIgnored("the signature is invalid")
     attempt.signatures[agent] = operation.signature
     if len(attempt.signatures) == docket.genesis.quorum:
         _complete(docket, incident, body, attempt.proposals[operation.proposal])

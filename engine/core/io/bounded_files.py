@@ -24,7 +24,7 @@ def read_bounded_bytes(path: Path, most: int, remedy: str) -> bytes:
     with path.open("rb") as file:
         data = file.read(most + 1)
     if len(data) > most:
-        raise Malformed(f"{path}: longer than {format_size(most)}; {remedy}")
+        raise Malformed(f"{path}: the file is larger than {format_size(most)}; {remedy}")
     return data
 
 
@@ -40,5 +40,7 @@ def read_bounded_text(path: Path, most: int, remedy: str) -> str:
         text = data.decode(encoding_of(data))
     except UnicodeDecodeError as error:
         line = data.count(b"\n", 0, error.start) + 1
-        raise Malformed(f"{path}: line {line} is no UTF-8; save the file as UTF-8") from None
+        raise Malformed(
+            f"{path}: line {line} is not valid UTF-8. Save the file as UTF-8."
+        ) from None
     return text.removeprefix("\ufeff").replace("\r\n", "\n")

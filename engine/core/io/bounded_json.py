@@ -42,7 +42,7 @@ def check(data: bytes, most_values: int, most_depth: int = MAX_DEPTH) -> None:
     signs = _structural_bytes(data)
     values = signs.count(b",") + signs.count(b"[") + signs.count(b"{")
     if values > most_values:
-        raise JsonLimitExceeded(f"{values:,} values are over the limit of {most_values:,}")
+        raise JsonLimitExceeded(f"{values:,} values exceed the limit of {most_values:,}")
     # Each round removes the innermost pairs of brackets, which is one level of nesting.
     brackets = signs.translate(_BRACKETS, b",")
     for _ in range(most_depth):
@@ -50,7 +50,7 @@ def check(data: bytes, most_values: int, most_depth: int = MAX_DEPTH) -> None:
         if b"[]" not in brackets:
             break
     if b"[]" in brackets or len(brackets) > most_depth:
-        raise JsonLimitExceeded(f"it is nested more than {most_depth} deep")
+        raise JsonLimitExceeded(f"the JSON is nested more than {most_depth} levels deep")
 
 
 def _structural_bytes(data: bytes) -> bytes:

@@ -18,7 +18,10 @@ def output_size_error(text: str) -> str:
     """Return an error message if ``text`` has too many objects to parse, or else an empty string."""
     count = text.count("{") + text.count("[")
     if count > MAX_OBJECTS:
-        return f"it prints {count:,} objects, and {MAX_OBJECTS:,} are read: ask for less of it"
+        return (
+            f"the output is too large: {count:,} objects, and the limit is {MAX_OBJECTS:,}. "
+            "Narrow the query"
+        )
     return ""
 
 
@@ -37,4 +40,4 @@ def parse_json_output(text: str | bytes) -> Any:  # noqa: ANN401 -- as other pro
     try:
         return json.loads(text)
     except RecursionError:
-        raise ValueError("it is nested too deep") from None
+        raise ValueError("the JSON is nested too deeply") from None

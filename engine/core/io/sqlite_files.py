@@ -44,5 +44,5 @@ def apply_sqlite_limits(database: sqlite3.Connection, most: int) -> None:
     ).fetchone()
     if other is not None:
         raise sqlite3.DatabaseError(
-            f"it has a {other[0]}, {other[1]!r:.80}, and no program of ours makes one"
+            f"it contains the {other[0]} {other[1]!r:.80}, which Incident Commander never creates"
         )

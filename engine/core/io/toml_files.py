@@ -50,7 +50,7 @@ def toml_text(path: Path) -> str:
         OSError: The file cannot be read.
         Malformed: The file is too large or is not text.
     """
-    return read_bounded_text(path, MAX_BYTES, "leave out what is not needed")
+    return read_bounded_text(path, MAX_BYTES, "remove what is not needed")
 
 
 def replace_toml(path: Path, text: str) -> None:
@@ -86,14 +86,16 @@ def parse_toml(text: str) -> dict[str, Any]:
     """
     parts = sum(map(text.count, _SEPARATORS))
     if parts > MAX_PARTS:
-        raise Malformed(f"{parts} keys and values; {MAX_PARTS} are read: leave some out")
+        raise Malformed(
+            f"the file has {parts} keys and values, and the limit is {MAX_PARTS}; remove some"
+        )
     if (found := _LONG_KEY.search(text)) is not None:
         line = text.count("\n", 0, found.end()) + 1
-        raise Malformed(f"line {line}: a key with over {MAX_DOTS} dots; write tables instead")
+        raise Malformed(f"line {line}: a key has more than {MAX_DOTS} dots; use tables instead")
     try:
         return tomllib.loads(text)
     except (
         ValueError,
         RecursionError,
     ) as error:  # ValueError also covers a number that is too long.
-        raise Malformed(f"no TOML: {error}; write it anew") from None
+        raise Malformed(f"invalid TOML: {error}; correct the syntax") from None

@@ -78,8 +78,8 @@ class ListenConfig(msgspec.Struct, frozen=True):
             raise Malformed("TLS needs both a certificate and its key")
         if not self.tls and not is_loopback(self.host):
             raise Malformed(
-                f"{self.host}: beyond loopback the stream is served with TLS only; "
-                "name --tls-certificate and --tls-key"
+                f"{self.host}: TLS is required on an address other than loopback. Pass "
+                "--tls-certificate and --tls-key."
             )
 
     def answers_to(self, host: str) -> bool:
@@ -156,5 +156,5 @@ def _b64(data: bytes) -> str:
 def _unb64(text: str) -> bytes:
     data = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
     if _b64(data) != text:
-        raise ValueError("the spare bits of the last letter are not zero")
+        raise ValueError("the base64 padding bits are not zero")
     return data

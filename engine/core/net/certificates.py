@@ -49,7 +49,7 @@ def fingerprint_of(pem: str) -> bytes:
     try:
         return hashlib.sha256(ssl.PEM_cert_to_DER_cert(first_certificate(pem))).digest()
     except ValueError as error:
-        raise Malformed(f"no certificate: {error}") from None
+        raise Malformed(f"invalid certificate: {error}") from None
 
 
 def pinned_ssl_context(pem: str) -> ssl.SSLContext:
@@ -79,7 +79,7 @@ def read_pem(path: Path) -> str:
         Malformed: The file cannot be read.
     """
     try:
-        return read_bounded_text(path, MAX_BYTES, "name a PEM file with the engine's certificate")
+        return read_bounded_text(path, MAX_BYTES, "use a PEM file with the engine's certificate")
     except OSError as error:
         raise Malformed(f"{path}: cannot read the certificate: {error.strerror}") from None
 

@@ -41,9 +41,12 @@ def read_token(path: Path, *, is_ours: bool = True) -> str:
     Raises:
         Malformed: The file is missing, is readable by other users or contains no token.
     """
-    why_not = "no token; write it there, and nothing else"
+    why_not = "the file must contain a token and nothing else"
     if is_ours:
-        why_not = f"no token of {TOKEN_BYTES} characters or more; remove the file and start the engine anew"
+        why_not = (
+            f"the file has no valid token of at least {TOKEN_BYTES} characters. Remove it and "
+            "restart the engine."
+        )
     try:
         mode = path.stat().st_mode & 0o777
         token = path.read_text(encoding="ascii").strip()
@@ -54,7 +57,7 @@ def read_token(path: Path, *, is_ours: bool = True) -> str:
     # Windows reports every file as readable by others. There, the user's directory restricts
     # access.
     if mode & 0o077 and sys.platform != "win32":
-        raise Malformed(f"{path}: others can read this token; run: chmod 600 {path}")
+        raise Malformed(f"{path}: other users can read this token. Run: chmod 600 {path}")
     if len(token) < (TOKEN_BYTES if is_ours else 1) or not token.isprintable() or " " in token:
         raise Malformed(f"{path}: {why_not}")
     return token

@@ -29,9 +29,11 @@ def read_child_config(path: Path, kind: type[ConfigT]) -> ConfigT:
     try:
         return msgspec.json.decode(path.read_bytes(), type=kind)
     except OSError as error:
-        raise Malformed(f"{path}: {error.strerror}; the engine writes it: start that") from None
+        raise Malformed(
+            f"{path}: {error.strerror}. Start the engine, which writes this file."
+        ) from None
     except msgspec.DecodeError as error:
-        raise Malformed(f"{path}: {error}; start the engine anew") from None
+        raise Malformed(f"{path}: {error}. Restart the engine.") from None
 
 
 def read_secret_file(path: Path, called: str, *, may_be_missing: bool = False) -> str:
@@ -42,7 +44,7 @@ def read_secret_file(path: Path, called: str, *, may_be_missing: bool = False) -
     """
     try:
         if path.stat().st_mode & 0o077:
-            raise Malformed(f"{path}: others can read this {called}; run: chmod 600 {path}")
+            raise Malformed(f"{path}: other users can read this {called}. Run: chmod 600 {path}")
         return path.read_text(encoding="utf-8").strip()
     except (OSError, UnicodeDecodeError) as error:
         if may_be_missing and isinstance(error, FileNotFoundError):

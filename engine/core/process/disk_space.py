@@ -9,6 +9,7 @@ from pathlib import Path
 
 import structlog
 
+from engine.core.installation import COMMAND
 from engine.core.io.files import MIN_FREE_BYTES
 
 POLL_INTERVAL_S = 1.0
@@ -71,7 +72,7 @@ class DiskSpaceGuard:
         """Wait until the disk has enough free space."""
         if self._free(self._folder) >= MIN_FREE_BYTES:
             return
-        self._say("too little is free")
+        self._say("too little disk space is free")
         # Poll, because other processes free the space and there is no event to wait for.
         while self._free(self._folder) < MIN_FREE_BYTES:  # noqa: ASYNC110
             await asyncio.sleep(POLL_INTERVAL_S)
@@ -107,7 +108,10 @@ class DiskSpaceGuard:
     def _say(self, why: str) -> None:
         if self.is_there:
             self.is_there = False
-            remedy = "make room there; it goes on by itself (main.py doctor says what is largest)"
+            remedy = (
+                f"free space on that disk, and the process resumes automatically ({COMMAND} "
+                "doctor shows what uses the most)"
+            )
             log.critical("disk_full", folder=str(self._folder), why=why, remedy=remedy)
 
     def _found(self) -> None:

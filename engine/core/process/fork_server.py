@@ -67,7 +67,7 @@ class ForkedProcess:
         os.close(told)
         self.stdin.close()
         if not self.pid:
-            self.begun.set_exception(ChildProcessError("the fork server has ended"))
+            self.begun.set_exception(ChildProcessError("the fork server has exited"))
         # End of file means that the server has exited and the kernel has killed its children.
         code = int.from_bytes(number, sys.byteorder, signed=True) if number else -signal.SIGKILL
         self._ended.set_result(code)

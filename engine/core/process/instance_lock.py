@@ -74,7 +74,7 @@ async def acquire_instance_lock(folder: Path, who: str, within_s: float = 0.0) -
     told = False
     while not try_lock(folder):
         if asyncio.get_running_loop().time() >= deadline:
-            raise Malformed(f"{folder}/lock: another {who} is alive; end it first")
+            raise Malformed(f"{folder}/lock: another {who} is running. Stop it first.")
         if not told:
             log.warning("waits_for_predecessor", folder=str(folder), at_most_s=within_s)
             told = True

@@ -29,7 +29,7 @@ async def watch_wall_clock(clock: Clock, begin_anew: Callable[[], None]) -> None
         if ahead_ms is None:
             continue
         if known_ms is not None and known_ms - ahead_ms >= MIN_BACKWARD_STEP_MS:
-            remedy = "none needed: the fleet is watched anew"
+            remedy = "none needed: detection restarts with new baselines"
             log.warning("clock_set_back", seconds=(known_ms - ahead_ms) / 1_000, remedy=remedy)
             begin_anew()
         known_ms = ahead_ms

@@ -68,7 +68,9 @@ MAX_HELD = 64
 """Maximum number of blocked steps for which the reported reason is remembered."""
 MAX_REFUSALS = 64
 """Refused freezes and unfreezes that are remembered as logged."""
-SPANS_SEVERAL_NODES = "its services stand at several places, and no hands reach them all"
+SPANS_SEVERAL_NODES = (
+    "the plan's services are on several nodes, and no single executor can reach them all"
+)
 
 log = structlog.get_logger()
 
@@ -159,7 +161,7 @@ class Actuator:
 
         A quorum of the previous epoch's agents has signed that configuration.
         """
-        assert charter.epoch == len(self._constitutions), "charters come one after another"
+        assert charter.epoch == len(self._constitutions), "epochs begin in order"
         log.warning("epoch_begins", epoch=charter.epoch)
         self._constitutions.append(charter)
         self._laws.append(effective_policy_of(charter, self._laws[0]))
@@ -284,7 +286,10 @@ class Actuator:
         spec = self._law.fleet.spec(action.service)
         pinned = spec.bound if spec is not None else ""
         if pinned and self.bound.get(action.service, "") != pinned:
-            return f"the settings bind {action.service} to something else than was ordered"
+            return (
+                f"the resource of {action.service} in the settings differs from the one that "
+                "was applied to the fleet"
+            )
         return ""
 
     def _conditions(self, order: ActionRequest) -> ExecutionConditions:
@@ -420,10 +425,10 @@ class Actuator:
             case (AutomationUnfrozen(),):
                 # The ledger keeps every unfreeze, so a replayed one must have no effect.
                 if submission.epoch != self._genesis.epoch:
-                    raise Malformed("of another epoch")
+                    raise Malformed("the command was signed for another epoch")
                 self._unfreeze(submission)
             case _:
-                raise Malformed("neither a freeze nor a thaw")
+                raise Malformed("the command is neither a freeze nor an unfreeze")
 
     def _apply_missed(self, signed: Signed, submission: Submission) -> None:
         match submission.operations:
@@ -438,7 +443,7 @@ class Actuator:
                 if state.frozen or submission.counter > state.counter:
                     self._unfreeze(submission)
             case _:
-                raise Malformed("neither a freeze nor a thaw")
+                raise Malformed("the command is neither a freeze nor an unfreeze")
 
     def _apply_adopted(self, signed: Signed, submission: Submission) -> None:
         if [type(it) for it in submission.operations] != [AutomationFrozen]:
@@ -461,13 +466,13 @@ class Actuator:
         key = self._constitutions[epoch].operators.get(submission.author)
         self._require_signature(signed, submission, key)
         if not self._laws[epoch].lets(submission.author, OperatorRole.RESPOND):
-            raise Malformed("it takes another duty than this operator has")
+            raise Malformed("this operator's role does not allow the operation")
 
     def _require_signature(self, signed: Signed, submission: Submission, key: bytes | None) -> None:
         if key is None or submission.cluster != self._genesis.cluster:
             raise Malformed("not signed by an operator of this cluster")
         if not self._verifier.verify(key, Domain.SUBMISSION, signed.payload, signed.signature):
-            raise Malformed("the signature does not verify")
+            raise Malformed("the signature is invalid")
 
     def _latest_counter(self) -> int:
         """Return the latest timestamp that a freeze or unfreeze command may carry as its counter.
@@ -479,13 +484,13 @@ class Actuator:
     def _freeze(self, signed: Signed, submission: Submission) -> None:
         counter = min(submission.counter, self._latest_counter())
         if not self._journal.freeze(counter, digest_of("freeze", signed.payload), encode(signed)):
-            raise Malformed("obeyed and thawed before; freeze anew")
+            raise Malformed("this freeze was already applied and then lifted; send a new freeze")
 
     def _unfreeze(self, submission: Submission) -> None:
         if submission.counter > self._latest_counter():
-            raise Malformed("your clock is ahead of the actuator's; set it, and thaw anew")
+            raise Malformed("your clock is ahead of the actuator's; correct it and unfreeze again")
         if not self._journal.thaw(submission.counter):
-            raise Malformed("older than the last word")
+            raise Malformed("the command is older than the latest freeze or unfreeze")
 
 
 def _build_explanation(key: ActionKey, why: str) -> StepFailureExplained:

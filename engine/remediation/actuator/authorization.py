@@ -29,7 +29,7 @@ from engine.core.types import (
     UndoRequested,
 )
 
-PLAN_EXPIRED = "its time is over"
+PLAN_EXPIRED = "the plan has expired"
 """The reason given when a plan has expired."""
 
 
@@ -119,29 +119,29 @@ def execution_objection(
         return _undo_timing_objection(rules, conditions)
     body = order.certificate.body
     if conditions.undo_begun:
-        return "it is being undone, or was"
+        return "the plan is being undone or was undone"
     if body.attempt < conditions.newest_attempt:
-        return "a later attempt of this incident was carried out"
+        return "a later attempt for this incident has already run"
     if conditions.now_ms >= body.not_after_ms:
         return PLAN_EXPIRED
     mode = mode or rules.automation.mode(order.certificate.plan.risk)
     if mode is Policy.OBSERVE:
-        return "policy lets the swarm only observe at this risk"
+        return "the policy is set to observe for this risk level"
     if mode is Policy.ASK and body.approval == NO_DIGEST:
-        return "policy asks for an operator's approval, and it names none"
+        return "the policy requires approval, and the plan is not approved"
     if body.not_after_ms > conditions.now_ms + rules.spans.of(mode):
-        return "it ends later than policy lets a plan live"
+        return "the plan expires later than the policy allows"
     return ""
 
 
 def _undo_timing_objection(rules: Rules, conditions: ExecutionConditions) -> str:
     if conditions.begun_ms is None:
-        return "nothing of it was carried out, so there is nothing to undo"
+        return "no step of the plan has run, so there is nothing to undo"
     if conditions.changed_since:
-        return "something newer was done to the same service"
+        return "a newer action has run on the same service"
     # f faulty agents could hold back one honest agent's statement and add their own much later.
     if not conditions.by_operator and conditions.now_ms > conditions.begun_ms + rules.spans.undo_ms:
-        return "agents may fire an undo only soon after the action; an operator still can"
+        return "the agents' time limit for an undo has passed; an operator can still request it"
     return ""
 
 
@@ -161,7 +161,10 @@ def _undo_objection(
     agents = voices - genesis.operators.keys()
     if agents != voices or len(agents) > genesis.f:
         return ""
-    return f"{len(agents)} agents say that it got worse; {genesis.f + 1} must, or an operator"
+    return (
+        f"{len(agents)} agents report that the incident got worse; an undo needs "
+        f"{genesis.f + 1} agents or an operator"
+    )
 
 
 def _undo_signers(

@@ -64,7 +64,7 @@ class AwsExecutor:
         binding = self._bindings.get(action.service)
         if binding is None:
             return ExecutorReport(
-                OutcomeKind.NOT_DONE, None, "the service is bound to nothing on AWS"
+                OutcomeKind.NOT_DONE, None, "no AWS resource is configured for the service"
             )
         known = await self.observe(key, action)
         if known.outcome is not OutcomeKind.NOT_DONE:
@@ -74,7 +74,11 @@ class AwsExecutor:
             run, action.generation, binding
         ):
             live = None if run is None else run.generation
-            return ExecutorReport(OutcomeKind.NOT_DONE, live, "another run is live")
+            return ExecutorReport(
+                OutcomeKind.NOT_DONE,
+                live,
+                "the process instance has changed since the plan was made",
+            )
         match action:
             case RestartService():
                 done = await self._call(self._restart, binding, run, key)
@@ -83,7 +87,9 @@ class AwsExecutor:
             case _:
                 assert_never(action)
         if not done:
-            return ExecutorReport(OutcomeKind.NOT_DONE, None, "this resource has no such action")
+            return ExecutorReport(
+                OutcomeKind.NOT_DONE, None, "this resource does not support the action"
+            )
         return await self._settled(key, action, binding)
 
     async def observe(self, key: ActionKey, action: Action) -> ExecutorReport:
@@ -95,7 +101,7 @@ class AwsExecutor:
         binding = self._bindings.get(action.service)
         if binding is None:
             return ExecutorReport(
-                OutcomeKind.NOT_DONE, None, "the service is bound to nothing on AWS"
+                OutcomeKind.NOT_DONE, None, "no AWS resource is configured for the service"
             )
         report = await self._call(self._observed, binding, key, action)
         if report.outcome is OutcomeKind.DONE and _is_replaced(binding, action):
@@ -113,7 +119,7 @@ class AwsExecutor:
                         return report
                     await asyncio.sleep(self._look_every_s)
         except TimeoutError:
-            return ExecutorReport(OutcomeKind.UNKNOWN, None, "no new run in time")
+            return ExecutorReport(OutcomeKind.UNKNOWN, None, "no new instance started in time")
 
     async def _call(self, work: Callable[..., T], *args: object) -> T:
         """Run blocking ``work`` in a thread and convert AWS errors to ``OSError``."""
@@ -174,7 +180,9 @@ class AwsExecutor:
             return ExecutorReport(OutcomeKind.DONE, NO_GENERATION)
         ended = command["Status"] not in {"Pending", "InProgress"}
         return ExecutorReport(
-            OutcomeKind.UNKNOWN, None, "the command failed" if ended else "the command runs"
+            OutcomeKind.UNKNOWN,
+            None,
+            "the command failed" if ended else "the command is still running",
         )
 
     def _command(self, binding: SsmDocument, key: ActionKey) -> Mapping[str, Any] | None:

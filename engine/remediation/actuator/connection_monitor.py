@@ -84,11 +84,9 @@ class ConnectionMonitor:
     def _partly(self) -> str:
         """Return a note if the connection data is delayed or incomplete, else an empty string."""
         late = (
-            f"looked at every {self.rest_s:.0f} s only"
-            if self.rest_s > SLOW_POLL_INTERVAL_S
-            else ""
+            f"checked only every {self.rest_s:.0f} s" if self.rest_s > SLOW_POLL_INTERVAL_S else ""
         )
-        left_out = "not all of them read" if self._is_cut else ""
+        left_out = "only partly read" if self._is_cut else ""
         why = " and ".join(filter(None, (late, left_out)))
         return f"this machine has so many connections that they are {why}" if why else ""
 

@@ -77,7 +77,7 @@ class FleetExecutor:
         try:
             answer = msgspec.json.decode(line, type=RepairAnswer)
         except msgspec.DecodeError as error:
-            raise ConnectionError(f"{self._socket}: not an answer: {error}") from None
+            raise ConnectionError(f"{self._socket}: invalid response: {error}") from None
         if answer.report is None:
             raise PermissionError(f"{self._socket}: refused: {answer.refused}")
         return answer.report
@@ -95,9 +95,9 @@ async def exchange_line(socket: Path, request: bytes) -> bytes:
         await writer.drain()
         line = await reader.readline()
     except ValueError:
-        raise ConnectionError(f"{socket}: an answer over {MAX_LINE_BYTES} bytes") from None
+        raise ConnectionError(f"{socket}: the response exceeds {MAX_LINE_BYTES} bytes") from None
     finally:
         writer.close()
     if not line.endswith(b"\n"):
-        raise ConnectionError(f"{socket}: closed before it answered")
+        raise ConnectionError(f"{socket}: the connection closed without a response")
     return line

@@ -43,9 +43,9 @@ def make_freeze_handler(
         try:
             request = b""
             if callers[machine] > most:
-                answer = "refused: too many at the door; try again"
+                answer = "refused: too many connections; try again"
             elif (heard := await _read_request(reader)) is None:
-                answer = "refused: not a line of hexadecimal"
+                answer = "refused: the request is not a line of hexadecimal digits"
             else:
                 request, answer = heard, obey(heard)
             writer.write(say(request, answer) + b"\n")

@@ -75,7 +75,9 @@ async def send_remote_freeze_command(
         proven = verifier.verify(public_key, Domain.ANSWER, _reply_digest(request, answer), proof)
         if proven and (request or parse_reply(answer).refused):
             return answer
-    raise ConnectionError("who answers at the actuator's door cannot prove to be the actuator")
+    raise ConnectionError(
+        "the reply from the actuator's address is not signed with the actuator's key"
+    )
 
 
 def _reply_digest(request: bytes, answer: str) -> bytes:

@@ -99,7 +99,9 @@ class ActionJournal:
         except sqlite3.DatabaseError as error:
             if is_disk_error(error):
                 raise Malformed(disk_error_message(path, error)) from None
-            raise Malformed(f"{path}: no journal: {error}; restore it from a backup") from None
+            raise Malformed(
+                f"{path}: invalid journal: {error}. Restore it from a backup."
+            ) from None
         self._unsaved: FreezeState | None = None
         self._unsaved_words: deque[bytes] = deque(maxlen=MAX_UNSAVED_FREEZES)
 

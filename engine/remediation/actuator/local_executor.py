@@ -38,7 +38,7 @@ from engine.remediation.resources.sources import change
 
 __all__ = ["LocalExecutor"]
 
-NOT_BOUND = "the service is bound to nothing on this machine"
+NOT_BOUND = "no resource is configured for the service on this machine"
 
 DEFAULT_SETTLING = SettlingPolicy()
 TOOL_TIMEOUT_S = 180.0
@@ -77,12 +77,14 @@ class LocalExecutor:
             return known
         status = await self._reader.look(action.service)
         if status is None:
-            return ExecutorReport(OutcomeKind.NOT_DONE, None, "its state cannot be told")
+            return ExecutorReport(OutcomeKind.NOT_DONE, None, "the service's state cannot be read")
         objection = self._objection_to(action, binding, status)
         if objection:
             return ExecutorReport(OutcomeKind.NOT_DONE, status.generation, objection)
         if isinstance(action, RedeployRelease) and _is_live(action.to_release, status):
-            return ExecutorReport(OutcomeKind.DONE, status.generation, "it is live already")
+            return ExecutorReport(
+                OutcomeKind.DONE, status.generation, "that release is already deployed"
+            )
         mark = StartedActionRecord(status.generation, status.alive)
         log.warning("changing", service=action.service, by=describe_action(binding, action))
         with self._reader.acting_on(action.service):
@@ -118,15 +120,19 @@ class LocalExecutor:
         await user_commands.wait_for_orphaned_command(
             action.service, mark.pid, mark.start, within_s
         )
-        report = await self._settled(action, mark, "it was interrupted")
+        report = await self._settled(action, mark, "the action was interrupted")
         if report.outcome is OutcomeKind.DONE:
             self._end(key, report)
         elif not isinstance(binding, CommandBinding):
             # A retry cannot repeat the action, because it first checks the targeted process
             # instance.
-            return ExecutorReport(OutcomeKind.NOT_DONE, report.generation, "it was interrupted")
+            return ExecutorReport(
+                OutcomeKind.NOT_DONE, report.generation, "the action was interrupted"
+            )
         else:
-            report = ExecutorReport(OutcomeKind.UNKNOWN, report.generation, "it was interrupted")
+            report = ExecutorReport(
+                OutcomeKind.UNKNOWN, report.generation, "the action was interrupted"
+            )
             self._end(key, report)
         return report
 
@@ -134,18 +140,18 @@ class LocalExecutor:
         if hold := self._reader.current_hold(action.service):
             return str(hold)
         if not isinstance(action, RedeployRelease) and action.generation != status.generation:
-            return "another run is live"
+            return "the process instance has changed since the plan was made"
         if isinstance(action, RestartService):
             life = status.life
             is_retried = (
                 life is not None and life.state is ProcessLifecycleState.DEAD and life.again
             )
-            return "its orchestrator is starting it again by itself" if is_retried else ""
+            return "its orchestrator is already restarting it" if is_retried else ""
         if not knows_releases(binding):
-            return "this service has no such action"
+            return "this service does not support the action"
         release = action.to_release
         if not is_release(release) or not self._reader.has_run(action.service, release):
-            return "that release was never seen live here"
+            return "that release was never seen running on this service"
         return ""
 
     async def _change(
@@ -191,8 +197,11 @@ class LocalExecutor:
             log.warning(
                 "runs_look_alike",
                 service=action.service,
-                why="status prints the same for each run: a restart is judged by exit codes alone",
-                remedy="have it print the process id, like: pid 1234",
+                why=(
+                    "the status command prints the same output for every process instance, "
+                    "so only exit codes can confirm a restart"
+                ),
+                remedy="make the status command print the process ID, for example: pid 1234",
             )
         return report
 

@@ -33,7 +33,7 @@ from engine.remediation.resources.reader import ServiceStateReader
 
 __all__ = ["ParameterExecutor"]
 
-NO_SUCH_PARAMETER = "this service has nothing of the kind that can be turned"
+NO_SUCH_PARAMETER = "this service has no such runtime parameter"
 MIN_REPLICA_LIFETIME_S = 600
 """Minimum lifetime of an added replica. It takes time to start, and the actuator does not measure traffic."""
 READ_EVERY_S = 0.25
@@ -106,13 +106,15 @@ class ParameterExecutor:
         try:
             now = await handle.read()
         except StateUnavailableError:
-            return self._not(action, "its value cannot be told")
+            return self._not(action, "the parameter's value cannot be read")
         if now == action.new:
-            return ExecutorReport(OutcomeKind.DONE, self._run_of(action), "it stands there already")
+            return ExecutorReport(
+                OutcomeKind.DONE, self._run_of(action), "the parameter already has that value"
+            )
         if now != action.old:
-            return self._not(action, "it was turned meanwhile")
+            return self._not(action, "the parameter has changed since the plan was made")
         if not handle.allows(action.new):
-            return self._not(action, "it may not be turned to that")
+            return self._not(action, "that value is not allowed for the parameter")
         mark = StartedActionRecord(self._run_of(action), was_alive=True)
         effect = ActionContext(
             format_action_id(key),
@@ -146,7 +148,7 @@ class ParameterExecutor:
         await user_commands.wait_for_orphaned_command(
             action.service, mark.pid, mark.start, handle.within_s
         )
-        report = await self._came_of(action, handle, "it was interrupted")
+        report = await self._came_of(action, handle, "the action was interrupted")
         # If the old value is still set, nothing happened and the action may run now.
         return report if report.outcome is OutcomeKind.NOT_DONE else self._end(key, action, report)
 
@@ -169,9 +171,11 @@ class ParameterExecutor:
                 break
             await asyncio.sleep(READ_EVERY_S)
         if now == action.old:
-            return self._not(action, failure or "it still stands where it did")
+            return self._not(action, failure or "the parameter still has its old value")
         return ExecutorReport(
-            OutcomeKind.UNKNOWN, self._run_of(action), failure or "its value cannot be told"
+            OutcomeKind.UNKNOWN,
+            self._run_of(action),
+            failure or "the parameter's value cannot be read",
         )
 
     def _begin(self, key: ActionKey, action: SetParameter, mark: StartedActionRecord) -> None:

@@ -31,5 +31,5 @@ def parse_reply(line: str) -> SocketReply:
         ConnectionError: The line is empty because the server exited before it replied.
     """
     if not line:
-        raise ConnectionError("whoever is behind the door ended before he answered")
+        raise ConnectionError("the server closed the connection without a reply")
     return SocketReply(line, line.startswith(_REFUSED))

@@ -17,7 +17,7 @@ def objection_to(argv: Sequence[str]) -> str:
     """Return why ``argv`` is unsafe to run and how to fix that, or an empty string if it is safe."""
     program, *rest = argv
     if not program.startswith("/"):
-        return f"{program!r} is no absolute path; write one"
+        return f"{program!r} is not an absolute path; use the full path"
     objection = _objection_to_file(Path(program), to_run=True)
     if objection:
         return objection
@@ -28,7 +28,7 @@ def objection_to(argv: Sequence[str]) -> str:
     if _INTERPRETER.fullmatch(name):
         script = _script_in(rest)
         if script and not script.startswith("/"):
-            return f"{name} would run {script!r}, which is no absolute path; write one"
+            return f"{name} would run {script!r}, which is not an absolute path; use the full path"
         return _objection_to_file(Path(script), to_run=False) if script else ""
     return ""
 
@@ -46,9 +46,9 @@ def _objection_to_file(path: Path, *, to_run: bool) -> str:
     try:
         found = path.stat()
         if not stat.S_ISREG(found.st_mode):
-            return f"{path} is no file; name the program itself"
+            return f"{path} is not a regular file; use the path of the program"
         if to_run and not os.access(path, os.X_OK):
-            return f"{path} cannot be run by us; run: chmod +x {path}"
+            return f"{path} is not executable by this user; run: chmod +x {path}"
         for place in _paths_to_check(path):
             objection = _objection_to_path(place)
             if objection:
@@ -75,12 +75,12 @@ def _objection_to_path(place: Path) -> str:
     # Check the owner of a symlink too, who could point it elsewhere.
     for owner in (place.lstat().st_uid, found.st_uid):
         if owner not in {0, os.geteuid()}:
-            whose = f"{place} belongs to {_name_of(owner)}, neither root nor us"
+            whose = f"{place} is owned by {_name_of(owner)}, not by root or this user"
             return f"{whose}; run: chown -h root {place}"
     # In a sticky directory, other users can add files but cannot replace existing ones.
     sticky = stat.S_ISDIR(found.st_mode) and found.st_mode & stat.S_ISVTX
     if found.st_mode & 0o022 and not sticky:
-        return f"others can write {place}; run: chmod go-w {place}"
+        return f"other users can write to {place}; run: chmod go-w {place}"
     return ""
 
 

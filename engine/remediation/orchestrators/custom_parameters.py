@@ -48,7 +48,7 @@ def check_commands(commands: Mapping[str, Sequence[str]]) -> None:
     """
     for field, argv in commands.items():
         if argv and not argv[0].startswith("/"):
-            raise ValueError(f"{field} begins with {argv[0]!r}; write its absolute path")
+            raise ValueError(f"{field} begins with {argv[0]!r}; use the program's absolute path")
         if any("\0" in word for word in argv):
             raise ValueError(f"{field} has a zero byte; remove it")
 
@@ -73,25 +73,31 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Validate the parameter as far as possible without reading any file."""
         check_commands(self.commands)
         if not any(VALUE_PLACEHOLDER in word for word in self.turn[1:]):
-            raise ValueError(f'turn has no "{VALUE_PLACEHOLDER}"; write it where the value goes')
+            raise ValueError(f'turn has no placeholder "{VALUE_PLACEHOLDER}" for the new value')
         if self.knob not in CONFIGURABLE_PARAMETERS:
             raise ValueError(
-                f"knob is {self.knob}; it is one of {', '.join(CONFIGURABLE_PARAMETERS)}"
+                f"knob is {self.knob}, but must be one of {', '.join(CONFIGURABLE_PARAMETERS)}"
             )
         if (self.knob is RuntimeParameterKind.ROUTE) != bool(self.caller):
-            raise ValueError('caller belongs to knob = "route", and to nothing else')
+            raise ValueError(
+                'caller is required for knob = "route", and is not allowed for other parameters'
+            )
         self._check_values()
 
     def _check_values(self) -> None:
         if self.knob is RuntimeParameterKind.SETTINGS:
             if self.values:
-                raise ValueError("settings have no values: they go back to what was live before")
+                raise ValueError(
+                    "a settings parameter takes no values, because it reverts to its previous value"
+                )
             return
         if len(set(self.steps)) != len(self.steps) or not 2 <= len(self.steps) <= MAX_VALUES:
-            raise ValueError(f"values are 2 to {MAX_VALUES}, from the usual one on, each once")
+            raise ValueError(
+                f"values must list 2 to {MAX_VALUES} different values, starting with the normal one"
+            )
         for value in self.steps:
             if not is_release(value):
-                raise ValueError(f"value {value!r} could be taken for something else; rename it")
+                raise ValueError(f"value {value!r} is not safe to pass to a command; rename it")
 
     @property
     def title(self) -> str:
@@ -162,9 +168,9 @@ def parse_parameter_output(printed: str) -> tuple[str, bool]:
     """
     words = printed.split()
     if not words or len(words) > 2 or words[1:] not in ([], [FULL]):
-        raise ValueError(f"it prints {len(words)} words, and should print the value alone")
+        raise ValueError(f"the command printed {len(words)} words, but must print only the value")
     if not is_release(words[0]):
-        raise ValueError("what it prints could be taken for something else than a value")
+        raise ValueError("the command printed a value that is not safe to pass to a command")
     return words[0], len(words) == 2
 
 

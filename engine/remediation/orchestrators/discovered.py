@@ -246,9 +246,9 @@ class CallEvidence(StrEnum):
 
 
 _EVIDENCE = {
-    CallEvidence.SOCKETS: "an open connection",
-    CallEvidence.ENVIRONMENT: "named in its settings",
-    CallEvidence.GUESS: "a guess: it starts after it",
+    CallEvidence.SOCKETS: "open connection",
+    CallEvidence.ENVIRONMENT: "named in its configuration",
+    CallEvidence.GUESS: "guessed from the start order",
 }
 
 

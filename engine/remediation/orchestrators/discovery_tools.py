@@ -30,7 +30,7 @@ class DiscoveryTool(NamedTuple):
 def missing(tool: DiscoveryTool) -> DiscoveryResult:
     """Return the result for a missing tool, with an install command if this machine needs it."""
     mend = f"sudo apt-get install {tool.package}" if tool.needed_by.exists() else ""
-    return DiscoveryResult(tool.asks, False, f"there is no {tool.name} here", mend)
+    return DiscoveryResult(tool.asks, False, f"{tool.name} is not installed", mend)
 
 
 async def query_or_explain(tool: DiscoveryTool, *words: str) -> ToolOutput | DiscoveryResult:
@@ -46,13 +46,11 @@ async def query_or_explain(tool: DiscoveryTool, *words: str) -> ToolOutput | Dis
         return answer
     complaint = answer.complaint.lower()
     if any(word in complaint for word in _DENIED):
-        return DiscoveryResult(
-            tool.asks, False, "it refuses: this user has no rights", tool.for_rights
-        )
+        return DiscoveryResult(tool.asks, False, "permission denied for this user", tool.for_rights)
     if any(word in complaint for word in UNREACHABLE):
-        return DiscoveryResult(tool.asks, False, "nobody answers", tool.for_silence)
+        return DiscoveryResult(tool.asks, False, "cannot connect", tool.for_silence)
     return DiscoveryResult(
-        tool.asks, False, f"{tool.name} ended with code {answer.code}", tool.for_silence
+        tool.asks, False, f"{tool.name} exited with code {answer.code}", tool.for_silence
     )
 
 

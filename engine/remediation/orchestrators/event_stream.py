@@ -52,7 +52,7 @@ class EventStream:
             preexec_fn=die_with_parent_hook(os.getpid()),
             start_new_session=True,
         )
-        assert process.stdout is not None, "it was asked for"
+        assert process.stdout is not None, "stdout is a pipe"
         self._open_since_s = asyncio.get_running_loop().time()
         try:
             while await process.stdout.read(65_536):

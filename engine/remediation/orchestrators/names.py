@@ -17,4 +17,7 @@ def check_name(name: str, value: str, pattern: re.Pattern[str], example: str) ->
     This rejects names that are empty or that a tool would read as an option or a wildcard.
     """
     if not pattern.fullmatch(value):
-        raise ValueError(f"{name} is {value!r}; write it as its tool does, like {example!r}")
+        raise ValueError(
+            f"{name} is {value!r}, which is not a valid name; use the name that the "
+            f"orchestrator shows, such as {example!r}"
+        )

@@ -10,5 +10,5 @@ PARSE_ERRORS = (msgspec.DecodeError, ValueError, LookupError, TypeError, Recursi
 
 def describe_parse_error(error: Exception) -> str:
     """Return a human-readable message for a parse error."""
-    why = f"it has no {error}" if isinstance(error, KeyError) else str(error)
-    return f"what it prints cannot be read: {why}"
+    why = f"the field {error} is missing" if isinstance(error, KeyError) else str(error)
+    return f"cannot parse the output: {why}"

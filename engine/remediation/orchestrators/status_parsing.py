@@ -66,7 +66,8 @@ def state_from_command(
         return ObservedState(alive=False, exit="stopped")
     if code:
         raise StateUnavailableError(
-            f"the status command ended with {code}; 0 is running, 1 to 3 is stopped"
+            f"the status command exited with code {code}; it must exit with 0 (running) "
+            "or 1 to 3 (stopped)"
         )
     pid, release = pid_in(output), release_in(output)
     # Nothing restarts the service automatically, so a new process was started on purpose by someone
@@ -87,7 +88,7 @@ def state_from_supervisord(info: Mapping[str, object]) -> ObservedState:
     """
     state, pid, start = str(info.get("statename")), _int(info, "pid"), _int(info, "start")
     if state not in _UP | _DOWN:
-        raise StateUnavailableError(f"supervisord calls its state {state}")
+        raise StateUnavailableError(f"supervisord reports the state {state}")
     run = f"{pid} {start}" if pid else ""
     phase = _PHASES.get(state, OrchestratorPhase.NONE)
     if state in _UP and pid:

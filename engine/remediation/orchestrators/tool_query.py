@@ -52,7 +52,7 @@ async def query_tool(*argv: str, within_s: float = TIMEOUT_S) -> ToolOutput:
             printed, complaint = await asyncio.gather(_read(process.stdout), _read(process.stderr))
             code = await process.wait()
     except TimeoutError:
-        raise ToolQueryError(f"{argv[0]} does not answer within {within_s:g} s") from None
+        raise ToolQueryError(f"{argv[0]} did not respond within {within_s:g} s") from None
     finally:
         if process.returncode is None:
             process.kill()
@@ -69,5 +69,5 @@ async def _read(stream: asyncio.StreamReader) -> bytes:
     while data := await stream.read(1 << 16):
         found += data
         if len(found) > MAX_BYTES:
-            raise ToolQueryError(f"it prints more than {MAX_BYTES >> 20} MB")
+            raise ToolQueryError(f"the output is too large: more than {MAX_BYTES >> 20} MB")
     return bytes(found)

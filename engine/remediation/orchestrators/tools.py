@@ -87,7 +87,7 @@ async def run(
         if not in_time:
             await end_group(process.pid)
             process.wait()
-            why = f"{argv[0]} did not answer within {within_s:g} s"
+            why = f"{argv[0]} did not respond within {within_s:g} s"
             raise StateUnavailableError(why, f"time {' '.join(argv[:2])}")
         code = process.wait()
         return CompletedTool(code, _text_of(output, argv), _text_of(errors, argv))
@@ -133,7 +133,7 @@ def _in_memory() -> BinaryIO:
 
 
 def _text_of(file: BinaryIO, argv: Sequence[str]) -> str:
-    objection = f"it prints {MAX_BYTES >> 20} MiB or more: ask for less of it"
+    objection = f"the output is too large: {MAX_BYTES >> 20} MiB or more. Narrow the query"
     if file.seek(0, os.SEEK_END) < MAX_BYTES:
         file.seek(0)
         text = file.read().decode(errors="replace")

@@ -73,7 +73,7 @@ async def change(argv: Sequence[str], within_s: float, begun: Callable[[int], No
     if not in_time:
         await end_group(process.pid)
         process.wait()
-        raise CommandTimeoutError(f"{argv[0]} took over {within_s:g} s")
+        raise CommandTimeoutError(f"{argv[0]} timed out after {within_s:g} s")
     return process.wait()
 
 
@@ -86,7 +86,7 @@ async def run_change_command(
     except OSError as error:
         log.warning("command_failed", service=service, why=str(error))
         took_long = isinstance(error, CommandTimeoutError)
-        return "the command took too long" if took_long else "the command cannot be run"
+        return "the command timed out" if took_long else "the command cannot be run"
     if code:
         log.warning("command_failed", service=service, code=code, see_why=shlex.join(argv))
     return "the command failed" if code else ""
@@ -131,7 +131,7 @@ async def capture_output(argv: Sequence[str], within_s: float) -> tuple[int, str
         _signal_group(process.pid, signal.SIGKILL)
         process.wait()
     if not in_time:
-        raise CommandTimeoutError(f"{argv[0]} took over {within_s:g} s")
+        raise CommandTimeoutError(f"{argv[0]} timed out after {within_s:g} s")
     return process.returncode, heard.decode(errors="replace")
 
 

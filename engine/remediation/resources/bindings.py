@@ -107,7 +107,7 @@ def _restart_on_aws(binding: aws.Binding) -> str:
         case aws.SsmDocument(document, instance):
             return f"SSM runs {document} on {instance}"
         case aws.LambdaAlias():
-            return "nothing: a Lambda function has no runs to restart"
+            return "nothing: a Lambda function cannot be restarted"
         case _:
             assert_never(binding)
 
@@ -115,12 +115,12 @@ def _restart_on_aws(binding: aws.Binding) -> str:
 def _release_on_aws(binding: aws.Binding, release: str) -> str:
     match binding:
         case aws.EcsService(cluster, service):
-            return f"ECS puts {release} live in {cluster}/{service}"
+            return f"ECS deploys {release} to {cluster}/{service}"
         case aws.AutoScalingGroup(group, template):
-            return f"Auto Scaling gives {group} version {release} of {template}"
+            return f"Auto Scaling switches {group} to version {release} of {template}"
         case aws.LambdaAlias(function, alias):
             return f"Lambda points {function}:{alias} at version {release}"
         case aws.SsmDocument():
-            return "nothing: an SSM document knows no releases"
+            return "nothing: an SSM document does not support rollbacks"
         case _:
             assert_never(binding)

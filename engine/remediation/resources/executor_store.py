@@ -85,7 +85,9 @@ class ExecutorStore:
         except sqlite3.DatabaseError as error:
             if is_disk_error(error):
                 raise Malformed(disk_error_message(path, error)) from None
-            raise Malformed(f"{path}: not what we remember: {error}; move it away") from None
+            raise Malformed(
+                f"{path}: invalid executor state: {error}. Move the file away."
+            ) from None
 
     def close(self) -> None:
         """Close the file."""

@@ -91,7 +91,7 @@ class ReplicaCountHandle:
     async def turn(self, action: SetParameter, effect: ActionContext) -> str:
         """Add or remove one replica, unless another tool controls the count."""
         if abs(int(action.new) - int(action.old)) != 1:
-            raise ActionRefusedError("it gets one more at a time, and loses one at a time")
+            raise ActionRefusedError("the replica count can change by only one at a time")
         return await change_module(self._binding).scale(self._binding, action, effect)
 
 

@@ -124,7 +124,7 @@ async def read_parameter(own: CustomParameter) -> tuple[str, bool]:
     except OSError as error:
         raise StateUnavailableError(str(error), by_hand) from None
     if code:
-        raise StateUnavailableError(f"{own.read[0]} ended with {code}", by_hand)
+        raise StateUnavailableError(f"{own.read[0]} exited with code {code}", by_hand)
     try:
         return parse_parameter_output(printed)
     except ValueError as error:

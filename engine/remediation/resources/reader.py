@@ -282,7 +282,7 @@ class ServiceStateReader:
             return
         self._unsteady[service] += 1
         if self._unsteady[service] == UNSTABLE_ID_POLLS:
-            remedy = "have it print the process id, like: pid 1234"
+            remedy = "make the status command print the process ID, for example: pid 1234"
             log.warning("status_names_no_run", service=service, remedy=remedy)
 
     def _say(self, service: str, why: str, mend: str = "") -> None:

@@ -72,6 +72,8 @@ class SettlingPolicy(msgspec.Struct, frozen=True):
             await asyncio.sleep(self.look_every_s)
         if status is not None and live == wanted.before and status.alive == wanted.was_alive:
             return ExecutorReport(
-                OutcomeKind.NOT_DONE, live, failure or "the same run is still there"
+                OutcomeKind.NOT_DONE, live, failure or "the old process instance is still running"
             )
-        return ExecutorReport(OutcomeKind.UNKNOWN, live, failure or "no new run has stayed up")
+        return ExecutorReport(
+            OutcomeKind.UNKNOWN, live, failure or "no new process instance stayed up"
+        )

@@ -79,5 +79,5 @@ async def change(binding: LocalBinding, action: Action, effect: ActionContext) -
         ActionRefusedError: Nothing was changed. The error has the reason and what an operator can do.
         StateUnavailableError: The orchestrator does not respond.
     """
-    assert not isinstance(binding, CommandBinding), "it has commands of its own"
+    assert not isinstance(binding, CommandBinding), "a command binding runs its own commands"
     return await change_module(binding).change(binding, action, effect)

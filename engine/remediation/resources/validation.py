@@ -29,18 +29,18 @@ def read_resources(tables: object) -> dict[str, dict[str, object]]:
         Malformed: A table is invalid.
     """
     if not isinstance(tables, Mapping):
-        raise Malformed("resources is no table; write [resources.NAME] for each service")
+        raise Malformed("resources must be a table; write [resources.NAME] for each service")
     return {str(service): _checked(f"resources.{service}", it) for service, it in tables.items()}
 
 
 def _checked(place: str, table: object) -> dict[str, object]:
     if not isinstance(table, Mapping):
-        raise Malformed(f"{place} is no table; write [{place}]")
+        raise Malformed(f"{place} must be a table; write [{place}]")
     tag = str(table.get("type", "")).strip().lower()
     kind = _KINDS.get(tag)
     if kind is None:
-        said = f"type {table['type']!r} is unknown" if "type" in table else "there is no type"
-        raise Malformed(f"{place}: {said}; it is one of {', '.join(sorted(_KINDS))}")
+        said = f"type {table['type']!r} is unknown" if "type" in table else "type is missing"
+        raise Malformed(f"{place}: {said}; use one of {', '.join(sorted(_KINDS))}")
     _refuse_unknown(place, tag, table, ("type", *kind.__struct_fields__))
     if kind is CommandBinding:
         _reject_shell_strings(place, table, ("status", "restart", "roll_back"))
@@ -51,24 +51,29 @@ def _checked(place: str, table: object) -> dict[str, object]:
 
 
 def _check_parameters(place: str, rows: object) -> None:
-    """Validate each runtime parameter separately, so that an error can name its position."""
+    """Validate each runtime parameter separately, so that an error can name its position.
+
+    Errors use the struct's field names. ``AliasedToml.as_written`` spells them as the file does.
+    """
     if not isinstance(rows, list) or not all(isinstance(it, Mapping) for it in rows):
-        raise Malformed(f"{place}: dial is no list of tables; write [[{place}.dial]] for each")
+        raise Malformed(f"{place}: dial must be a list of tables; write [[{place}.dial]] for each")
     titles = []
     for number, row in enumerate(rows, 1):
         where = f"{place}: dial {number}"
-        _refuse_unknown(where, "a dial", row, CustomParameter.__struct_fields__)
+        _refuse_unknown(where, "a parameter", row, CustomParameter.__struct_fields__)
         _reject_shell_strings(where, row, ("read", "turn"))
         knob = row.get("knob")
         if knob not in CONFIGURABLE_PARAMETERS:
-            said = f"knob {knob!r} is unknown" if knob else "there is no knob"
-            raise Malformed(f"{where}: {said}; it is one of {', '.join(CONFIGURABLE_PARAMETERS)}")
+            said = f"knob {knob!r} is unknown" if knob else "knob is missing"
+            raise Malformed(f"{where}: {said}; use one of {', '.join(CONFIGURABLE_PARAMETERS)}")
         titles.append(_convert(where, row, CustomParameter).title)
     twice = next((it for it in titles if titles.count(it) > 1), "")
     if twice:
-        raise Malformed(f"{place}: there are two dials for {twice}; keep one")
+        raise Malformed(f"{place}: the parameter {twice} is defined twice; remove one")
     if len(titles) > MAX_CUSTOM_PARAMETERS:
-        raise Malformed(f"{place}: {len(titles)} dials; {MAX_CUSTOM_PARAMETERS} are allowed")
+        raise Malformed(
+            f"{place}: {len(titles)} parameters are defined; the limit is {MAX_CUSTOM_PARAMETERS}"
+        )
 
 
 def _convert(place: str, table: Mapping[str, object], kind: type[T]) -> T:
@@ -76,7 +81,7 @@ def _convert(place: str, table: Mapping[str, object], kind: type[T]) -> T:
         return msgspec.convert(table, kind)
     except msgspec.ValidationError as error:
         why = str(error).replace("`$.", "`").replace("Object missing", "missing")
-        raise Malformed(f"{place}: {why}; see docs/how-to/operations.md for the form") from None
+        raise Malformed(f"{place}: {why}; see docs/how-to/operations.md for the format") from None
 
 
 def _refuse_unknown(
@@ -101,4 +106,7 @@ def _reject_shell_strings(place: str, table: Mapping[str, object], fields: Seque
             except ValueError:
                 words = line.split()
             form = msgspec.json.encode(words).decode()
-            raise Malformed(f"{place}: {field} is a line, and no shell reads it; write {form}")
+            raise Malformed(
+                f"{place}: {field} must be a list of arguments, because it runs without a "
+                f"shell; write {form}"
+            )

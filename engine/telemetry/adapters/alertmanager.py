@@ -46,7 +46,7 @@ OWN_HOSTS = frozenset({"host", "hostname", "servername"})
 URGENCY_LABELS = ("severity", "level")
 INFORMATIONAL_LEVELS = frozenset({"debug", "info"})
 DATASOURCE_ALERTS = {
-    "DatasourceNoData": "finds no data",
+    "DatasourceNoData": "returns no data",
     "DatasourceError": "cannot be evaluated",
 }
 """Alerts that Grafana generates when it cannot evaluate a rule.
@@ -65,7 +65,7 @@ MAX_CHARACTERS = 60
 """Maximum length of each quoted label value."""
 _NON_ALPHANUMERIC = re.compile(r"[^a-z0-9]")
 
-FORM = "the webhook of Alertmanager, or of Grafana's unified alerting"
+FORM = "an Alertmanager webhook or a Grafana unified alerting webhook"
 
 
 class _Alert(msgspec.Struct):
@@ -102,7 +102,10 @@ def read(body: bytes, names: ServiceNames | None = None) -> Batch:
     except Malformed as error:
         raise Malformed(f"Alertmanager: {error}; send {FORM}") from None
     if message.version not in VERSIONS:
-        raise Malformed(f"Alertmanager: version {message.version[:8]!r} instead of '4'")
+        raise Malformed(
+            f"Alertmanager: message version {message.version[:8]!r} is not supported; use "
+            "version '4'"
+        )
     alerts, rejected, why = [], message.truncatedAlerts, ""
     strangers: list[AlertRecord] = []
     warning = ""
@@ -129,7 +132,7 @@ def read(body: bytes, names: ServiceNames | None = None) -> Batch:
         else:
             alerts.append(alert)
     if message.truncatedAlerts and not why:
-        why = "alerts that their sender left out; raise its max_alerts"
+        why = "the sender truncated its list of alerts; raise its max_alerts"
     return Batch(tuple(alerts), rejected, why, strangers=tuple(strangers), warning=warning)
 
 
@@ -139,7 +142,7 @@ def _from_elsewhere(
     """Return why an alert belongs to another namespace or environment, or "" if it does not."""
     qualified = names.qualify(service, namespace_of(labels, subject))
     if qualified != service:
-        return f"an alert about {qualified!r}; {service} runs in another namespace"
+        return f"an alert is about {qualified!r}, but {service} runs in another namespace"
     return names.environments.objection(labels)
 
 
@@ -202,17 +205,17 @@ def _fingerprint(labels: Mapping[str, str]) -> str:
 
 def _datasource_error(labels: Mapping[str, str], trouble: str) -> str:
     rule = redact(labels.get("rulename", ""))[:MAX_CHARACTERS]
-    return f"Grafana's rule {rule!r} {trouble}; look at its query and data source"
+    return f"the Grafana rule {rule!r} {trouble}; check its query and data source"
 
 
 def _rejection_reason(found: Mapping[str, str], service: str, names: ServiceNames | None) -> str:
     if service:
-        return "an alert without alertname, startsAt or time zone, or with a name that is too long"
+        return "an alert lacks alertname, startsAt or a time zone, or has a name that is too long"
     if names is None:
-        return f"an alert without a label {' or '.join(SERVICE_LABELS)}"
+        return f"an alert has no label {' or '.join(SERVICE_LABELS)}"
     labels = list(_service_labels(found).items())[:MAX_SHOWN_LABELS]
     said = ", ".join(f"{label}={redact(value)[:MAX_CHARACTERS]!r}" for label, value in labels)
     return (
-        f"an alert about no service of the manifest: it has {said or 'no label that names one'}; "
-        f"the manifest has {names}"
+        f"an alert matches no monitored service: it has {said or 'no service label'}; the "
+        f"monitored services are {names}"
     )

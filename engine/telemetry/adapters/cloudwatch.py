@@ -58,7 +58,7 @@ def points_in(results: Iterable[Mapping[str, Any]], metrics: Sequence[CloudWatch
     for result in results:
         place = str(result.get("Id", ""))[1:]
         if not place.isdecimal() or int(place) >= len(metrics):
-            rejected, why = rejected + 1, why or "an answer to no query of ours"
+            rejected, why = rejected + 1, why or "a result does not match any query"
             continue
         metric = metrics[int(place)]
         for at, value in zip(result.get("Timestamps", ()), result.get("Values", ()), strict=False):
@@ -145,9 +145,9 @@ def alarm_in(body: str, services: Mapping[str, str], dimension: str) -> AlertRec
         alarm = _parse_alarm(body)
         at = datetime.fromisoformat(alarm.StateChangeTime)
     except (msgspec.DecodeError, ValueError, RecursionError) as error:
-        raise Malformed(f"CloudWatch: no alarm: {str(error)[:200]}") from None
+        raise Malformed(f"CloudWatch: invalid alarm: {str(error)[:200]}") from None
     if alarm.NewStateValue not in ALARM_STATES or at.tzinfo is None:
-        raise Malformed(f"CloudWatch: alarm in the state {alarm.NewStateValue[:40]!r}")
+        raise Malformed(f"CloudWatch: invalid alarm state or time: {alarm.NewStateValue[:40]!r}")
     service = services.get(alarm.AlarmName) or alarm.Service or _named_by(alarm.Trigger, dimension)
     fingerprint = alarm.Fingerprint or alarm.AlarmName
     if alarm.NewStateValue == NO_DATA or not service:
@@ -180,7 +180,7 @@ def _parse_alarm(body: str) -> _Alarm:
 
 def _object(text: str) -> dict[str, object]:
     if len(text) > MAX_ALARM_BYTES:
-        raise Malformed(f"{len(text):,} characters are over the limit of {MAX_ALARM_BYTES:,}")
+        raise Malformed(f"{len(text):,} characters exceed the limit of {MAX_ALARM_BYTES:,}")
     return bounded_json.read(text, dict[str, object], MAX_ALARM_VALUES)
 
 
@@ -245,8 +245,8 @@ def lines_in(events: Iterable[Mapping[str, Any]], group: LogGroup) -> Batch:
         if record is None:
             rejected += 1
             why = why or (
-                f"a line that is no {group.format}, such as “{mask(line.decode())}”; "
-                "see format in [[cloudwatch.log]]"
+                f"a line is not in the format {group.format}, for example "
+                f"“{mask(line.decode())}”; check format in [[cloudwatch.log]]"
             )
         else:
             records.append(record)

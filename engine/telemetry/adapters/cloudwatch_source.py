@@ -232,17 +232,17 @@ class CloudWatch:
             self.malformed += 1
             log.warning("no_alarm_on_the_queue", why=str(error))
             self._register.add("CloudWatch alarms").drop(
-                self._clock.unix_ms(), 1, f"a message that is no alarm: {error}"
+                self._clock.unix_ms(), 1, f"a message is not an alarm: {error}"
             )
             return None
         if alert is None and not is_without_data(body):
             self.unmeant += 1
-            why = f"the alarm {name_in(body)!r} names no service; name it in alarm_services"
+            why = f"the alarm {name_in(body)!r} matches no service; add it to alarm_services"
             self._register.add("CloudWatch alarms").drop(self._clock.unix_ms(), 1, why)
             log.warning(
                 "alarm_about_no_service",
                 alarm=name_in(body),
-                remedy="name its service in alarm_services",
+                remedy="add the alarm and its service to alarm_services",
             )
         return alert
 

@@ -40,9 +40,9 @@ MIN_SERVER_ERROR_STATUS = 500
 """A lower error status indicates a wrong URL or missing credentials, not an unhealthy service."""
 
 NEVER_HEALTHY_REASONS = {
-    HealthCheckResult.UNWELL: "its status is 400 or more; is the path right?",
-    HealthCheckResult.REFUSED: "nobody listens there, or the name is not known",
-    HealthCheckResult.SILENT: "no answer in time",
+    HealthCheckResult.UNWELL: "HTTP status 400 or higher; check the path",
+    HealthCheckResult.REFUSED: "connection refused, or host name not resolved",
+    HealthCheckResult.SILENT: "timed out",
 }
 
 log = structlog.get_logger()
@@ -118,7 +118,7 @@ class HealthChecker:
         why = (
             NEVER_HEALTHY_REASONS[said.answer] if is_general else said.why.removeprefix(f"{url}: ")
         )
-        self._sources[service].fail(f"{url} has never answered well since we ask: {why}")
+        self._sources[service].fail(f"{url} has never been healthy since monitoring began: {why}")
         if self._never_well[service] == WARN_AFTER_FAILURES:
             log.warning(
                 "health_never_well",

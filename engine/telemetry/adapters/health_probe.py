@@ -243,7 +243,7 @@ def _newest(said: CheckResponse, heard: RequestOutcome, url: str) -> CheckRespon
 
 def _timed_out(url: str) -> CheckResponse:
     return CheckResponse(
-        HealthCheckResult.SILENT, f"{url}: no answer in time", reason=probe_failures.TIMEOUT
+        HealthCheckResult.SILENT, f"{url}: timed out", reason=probe_failures.TIMEOUT
     )
 
 

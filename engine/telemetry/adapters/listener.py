@@ -57,7 +57,7 @@ JSON = "application/json"
 MAX_REASONS = 256
 """Maximum number of distinct rejection reasons that are logged. Each is logged once."""
 
-HINT = "nobody has sent anything here"
+HINT = "no data received yet"
 _FIRST_BYTES = 4
 _PROTOCOLS = {
     # The HTTP/2 connection preface (RFC 9113, 3.4) and a TLS handshake record (RFC 8446, 5.1).
@@ -111,7 +111,7 @@ class IngestServer:
         self._copy = copy
         self._budget = budget
         register = register or SourceRegister()
-        self._sources = {path: register.add(f"door {path}", hint=HINT) for path in PATHS}
+        self._sources = {path: register.add(f"ingest {path}", hint=HINT) for path in PATHS}
         self._reasons: set[str] = set()
         self._held_bytes = 0
         self._reading, self._reading_alerts = asyncio.Lock(), asyncio.Lock()
@@ -191,12 +191,12 @@ class IngestServer:
                 if self._budget is not None:
                     self._budget.spend(max(batch.weight, len(batch.records)))
             if not intake.offer(batch, urgent=sent.is_alert):
-                raise IngestRejection(503, "too much is waiting; send it again")
+                raise IngestRejection(503, "the ingest queue is full; retry later")
         except IngestRejection as reason:
             if self._budget is not None and reason.status == TOO_LARGE:
                 self._budget.spend(TOO_LARGE_WEIGHT)
             if path in self._sources:
-                why = f"a sender was refused: {reason.why}"
+                why = f"a request was rejected: {reason.why}"
                 self._sources[path].drop(self._clock.unix_ms(), 1, why)
             raise
         finally:
@@ -213,28 +213,32 @@ class IngestServer:
             IngestRejection: The host name or the token is wrong.
         """
         if not self._listen.answers_to(request.headers.get("Host", "")):
-            raise IngestRejection(403, "this host name is not ours; add it to names in [ingest]")
+            raise IngestRejection(403, "this host name is not allowed; add it to names in [ingest]")
         scheme, _, shown = request.headers.get("Authorization", "").partition(" ")
         for token, intake in self._intakes:
             matches = hmac.compare_digest(shown.strip().encode(errors="replace"), token.encode())
             if matches and scheme.lower() == "bearer":
                 return intake
-        raise IngestRejection(401, "show the token of this door: Authorization: Bearer TOKEN")
+        raise IngestRejection(
+            401, "missing or wrong ingest token; send Authorization: Bearer TOKEN"
+        )
 
     async def _received(self, request: web.BaseRequest, packed: bytearray) -> RawIngestRequest:
         """Validate the request, read its body into ``packed``, and return it unparsed."""
         if request.path not in PATHS:
             last = request.path.rpartition("/")[2]
-            raise IngestRejection(404, f"no door {last[:40]!r}; there are {', '.join(PATHS)}")
+            raise IngestRejection(
+                404, f"unknown path {last[:40]!r}; the paths are {', '.join(PATHS)}"
+            )
         if request.method != "POST":
-            raise IngestRejection(405, "POST it")
+            raise IngestRejection(405, "use the POST method")
         media = request.content_type
         if media != JSON and (request.path not in SIGNALS or media != PROTOBUF):
-            raise IngestRejection(415, f"send {PROTOBUF} or {JSON}")
+            raise IngestRejection(415, f"Content-Type must be {PROTOBUF} or {JSON}")
         encoding = request.headers.get("Content-Encoding", "identity").lower()
         await self._fill(packed, request)
         if encoding not in WINDOWS:
-            raise IngestRejection(415, "pack with gzip, deflate or not at all")
+            raise IngestRejection(415, "Content-Encoding must be gzip, deflate or identity")
         return RawIngestRequest(request.path, media == JSON, encoding, bytes(packed))
 
     async def _fill(self, packed: bytearray, request: web.BaseRequest) -> None:
@@ -245,14 +249,14 @@ class IngestServer:
                     packed += chunk
                     self._held_bytes += len(chunk)
                     if len(packed) > MAX_BODY_BYTES:
-                        why = f"more than {MAX_BODY_BYTES} bytes; send smaller batches"
+                        why = f"the body exceeds {MAX_BODY_BYTES} bytes; send smaller batches"
                         raise IngestRejection(413, why)
                     if self._held_bytes > MAX_HELD_BYTES:
-                        raise IngestRejection(503, "too much is waiting; send it again")
+                        raise IngestRejection(503, "the ingest queue is full; retry later")
         except TimeoutError:
             # Use 503, because senders do not retry after 408 (OTLP/HTTP, "Retryable Response
             # Codes").
-            why = f"the body took longer than {READ_S:.0f} s; send it again"
+            why = f"the body did not arrive within {READ_S:.0f} s; send it again"
             raise IngestRejection(503, why) from None
         except web.RequestPayloadError:
             raise IngestRejection(400, "the body is damaged") from None
@@ -260,7 +264,7 @@ class IngestServer:
     def _refuse_what_is_too_much(self, path: str) -> None:
         if self._budget is not None and not self._budget.allows(path, self._now_s()):
             self.shed += 1
-            raise IngestRejection(503, f"{OVERLOAD_MESSAGE}; send it again later")
+            raise IngestRejection(503, f"{OVERLOAD_MESSAGE}; retry later")
 
     def _tell(self, batch: Batch, door: str) -> None:
         """Count the records received at the URL path ``door``, and log why any were rejected.

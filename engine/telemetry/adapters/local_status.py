@@ -59,7 +59,7 @@ class LocalStatus:
         try:
             status = await _ask(self._socket)
         except (OSError, TimeoutError) as error:
-            self._source.fail(f"the actuator does not answer: {str(error) or 'no answer in time'}")
+            self._source.fail(f"the actuator is not responding: {str(error) or 'timed out'}")
             self._see(MissedScrape(self._clock.unix_ms(), "status"))
             return
         now_ms = self._clock.unix_ms()
@@ -99,6 +99,6 @@ async def _ask(socket: Path) -> ReportedFleetStatus:
             line = await reader.readline()
             return msgspec.json.decode(line, type=ReportedFleetStatus)
         except ValueError as error:  # The line is too long or is not a status.
-            raise ConnectionError(f"{socket}: no status: {error}") from None
+            raise ConnectionError(f"{socket}: invalid status response: {error}") from None
         finally:
             writer.close()

@@ -246,8 +246,8 @@ def level_pattern_error(pattern: str) -> str:
     try:
         groups = re.compile(pattern).groups
     except re.error as error:
-        return f"level is no regular expression: {error}"
-    return "" if groups else "level has no group around the word, such as (\\w+)"
+        return f"level is not a valid regular expression: {error}"
+    return "" if groups else "level needs a capture group for the level word, such as (\\w+)"
 
 
 def _found_by(level: re.Pattern[str], text: str) -> str:

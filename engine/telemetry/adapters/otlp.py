@@ -104,7 +104,7 @@ def _request_in(signal: OtlpSignal, body: bytes, *, json: bool) -> Message:
         return kind(**fields_of(form, found))
     parts = otlp_parts.max_parts_in(body, form)
     if parts > MAX_PARTS:
-        raise JsonLimitExceeded(f"{parts:,} parts are over the limit of {MAX_PARTS:,}")
+        raise JsonLimitExceeded(f"{parts:,} parts exceed the limit of {MAX_PARTS:,}")
     return kind.FromString(body)
 
 

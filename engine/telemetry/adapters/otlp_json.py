@@ -53,7 +53,7 @@ def fields_of(kind: Descriptor, found: object) -> dict[str, Any]:
 
 def _object(form: _MessageSchema, found: object) -> dict[str, Any]:
     if not isinstance(found, dict):
-        raise Malformed("a request is a JSON object, and so is each of its parts")
+        raise Malformed("the request and each of its parts must be JSON objects")
     fields = {}
     for key, value in found.items():
         if value is not None and key in form:
@@ -95,7 +95,7 @@ def _reader_of(field: FieldDescriptor) -> Callable[[Any], Any] | None:
 
 def _each(value_of: Callable[[Any], Any] | None, name: str, values: object) -> list[Any]:
     if not isinstance(values, list):
-        raise Malformed(f"{name} is a list")
+        raise Malformed(f"{name} must be a list")
     if value_of is not None:
         # Convert in place to save memory.
         for place, value in enumerate(values):
@@ -109,7 +109,7 @@ def _parse_integer(value: object) -> int:
         return int(value)
     if isinstance(value, float) and value.is_integer():
         return int(value)
-    raise Malformed(f"{str(value)[:40]!r} is no whole number")
+    raise Malformed(f"{str(value)[:40]!r} is not an integer")
 
 
 def _parse_enum(kind: EnumDescriptor, value: object) -> int:

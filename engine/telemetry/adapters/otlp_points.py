@@ -88,7 +88,9 @@ def _histogram(
     if not found:
         return found
     if row.bucket_counts and len(row.bucket_counts) != len(row.explicit_bounds) + 1:
-        raise Unusable(f"metric {name[:MAX_NAME]!r}: buckets and bounds do not fit")
+        raise Unusable(
+            f"metric {name[:MAX_NAME]!r}: the numbers of buckets and bounds do not match"
+        )
     if len(row.bucket_counts) > MAX_BUCKETS:
         raise Unusable(f"metric {name[:MAX_NAME]!r}: more than {MAX_BUCKETS} buckets")
     if not row.bucket_counts:
@@ -137,7 +139,7 @@ def _labels(attributes: Iterable["KeyValue"]) -> dict[str, str]:
     labels: dict[str, str] = {}
     for pair in attributes:
         if len(labels) == MAX_ATTRIBUTES:
-            raise Unusable("a point with too many attributes; drop some in a view")
+            raise Unusable("a data point has too many attributes; drop some with an SDK view")
         text = text_of(pair.value)[:MAX_ATTRIBUTE]
         labels[pair.key[:MAX_ATTRIBUTE]] = text.replace("\\", "/").replace('"', "'")
     return labels

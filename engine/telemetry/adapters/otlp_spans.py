@@ -68,9 +68,9 @@ def span_of(service: str, row: "OtlpSpan") -> list[Record]:
     """
     lasted_ns = row.end_time_unix_nano - row.start_time_unix_nano
     if not service or not row.start_time_unix_nano or lasted_ns < 0:
-        raise Unusable("a span without service or start, or that ended before it began")
+        raise Unusable("a span has no service or start time, or ends before it starts")
     if len(row.trace_id) != 16 or len(row.span_id) != 8 or len(row.parent_span_id) not in (0, 8):
-        raise Unusable("a span without a trace id of 16 bytes and span ids of 8")
+        raise Unusable("a span needs a trace ID of 16 bytes and span IDs of 8 bytes")
     kind = _KINDS.get(row.kind, SpanKind.UNKNOWN)
     wanted = _CLIENT_ATTRIBUTES if kind in _CALLERS else _SERVER_ATTRIBUTES
     said = tuple(

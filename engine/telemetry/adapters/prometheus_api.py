@@ -33,12 +33,12 @@ MAX_VALUES = 1_500_000
 """Maximum number of JSON values per response: 10,000 series over ten minutes at 15 s intervals."""
 MAX_BACK_S = 600.0
 """Maximum backfill after an outage. Prometheus rejects queries of 11,000 points or more."""
-REMEDY = "narrow the query, for instance by sum by (service) (…)"
+REMEDY = "narrow the query, for example with sum by (service) (…)"
 TIMEOUT_S = 10.0
 REFUSALS = {
-    401: "it wants a token; name its file in token_file",
-    403: "our token may not ask; see token_file",
-    404: "there is no /api/v1/query_range; is the URL that of a Prometheus server?",
+    401: "a token is required; set token_file",
+    403: "the token is not authorized; check token_file",
+    404: "/api/v1/query_range was not found; check that the URL is a Prometheus server",
 }
 MAX_REFUSAL_BYTES = 4096
 _NO_TENANT = re.compile(rb"no org ?id|x-scope-orgid|no tenant", re.IGNORECASE)
@@ -78,7 +78,10 @@ def read(body: bytes, query: Query, names: ServiceNames | None = None) -> Batch:
     if answer.status != "success" or answer.data is None:
         raise Malformed(f"Prometheus, {query.metric}: {answer.error[:200] or 'no data'}")
     if answer.data.resultType != "matrix":
-        raise Malformed(f"Prometheus, {query.metric}: {answer.data.resultType!r} is no matrix")
+        raise Malformed(
+            f"Prometheus, {query.metric}: the result type is {answer.data.resultType!r} "
+            "instead of matrix"
+        )
     points: list[MetricPoint] = []
     rejected, why, warning = 0, "", ""
     with gc_paused():
@@ -98,7 +101,10 @@ def read(body: bytes, query: Query, names: ServiceNames | None = None) -> Batch:
 def _points(row: _Row, query: Query, names: ServiceNames | None) -> list[MetricPoint]:
     labels = {k: v for k, v in row.metric.items() if k not in {"__name__", query.service_label}}
     if not row.values:
-        raise Unusable("a native histogram; ask for its histogram_quantile or histogram_count")
+        raise Unusable(
+            "native histograms are not supported; query histogram_quantile or "
+            "histogram_count instead"
+        )
     service = row.metric.get(query.service_label, "")
     if not service or len(service) > MAX_NAME:
         raise Unusable(f"a series without the label {query.service_label!r}")
@@ -179,7 +185,7 @@ class PrometheusQueries:
             return
         if not batch.records and not batch.rejected:
             self._sources[query].fail(
-                f"{query.promql}: finds nothing; is it spelled as it should be?"
+                f"{query.promql}: the query returned no series; check its spelling"
             )
         if self._intake.offer(batch):
             self.answers += 1
@@ -227,5 +233,5 @@ async def read_limited_body(response: aiohttp.ClientResponse, most_bytes: int) -
     async for chunk in response.content.iter_any():
         body += chunk
         if len(body) > most_bytes:
-            raise Malformed(f"an answer of more than {most_bytes} bytes; {REMEDY}")
+            raise Malformed(f"the response exceeds {most_bytes} bytes; {REMEDY}")
     return bytes(body)

@@ -99,13 +99,13 @@ def decompress_body(packed: bytes, window: int) -> bytes:
     try:
         body = unpacker.decompress(packed, MAX_UNPACKED_BYTES + 1)
     except zlib.error:
-        raise IngestRejection(400, "the body is not packed as its header says") from None
+        raise IngestRejection(400, "the body does not match its Content-Encoding") from None
     if len(body) > MAX_UNPACKED_BYTES:
         raise IngestRejection(
-            413, f"unpacks to more than {MAX_UNPACKED_BYTES} bytes; send smaller batches"
+            413, f"the decompressed body exceeds {MAX_UNPACKED_BYTES} bytes; send smaller batches"
         )
     if not unpacker.eof:
-        raise IngestRejection(400, "the packed body ends too early")
+        raise IngestRejection(400, "the compressed body is truncated")
     return body
 
 
@@ -123,7 +123,10 @@ def _without_unknown_logs(batch: Batch, names: ServiceNames | None) -> Batch:
     ]
     if not strangers:
         return batch
-    why = f"log lines of {strangers[0].service!r}, which is no service here; there are {names}"
+    why = (
+        f"log lines are from {strangers[0].service!r}, which is not a monitored service; the "
+        f"monitored services are {names}"
+    )
     kept = tuple(
         record
         for record in batch.records

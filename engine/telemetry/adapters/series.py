@@ -23,7 +23,8 @@ def series_name(name: str, labels: dict[str, str]) -> str:
         text = _format_series(name, {key: _shortened(value) for key, value in labels.items()})
     if len(text) > MAX_SERIES:
         raise Unusable(
-            f"metric {name[:80]!r}: {len(text)} characters with its labels; {MAX_SERIES} are taken"
+            f"metric {name[:80]!r}: the name and labels have {len(text)} characters; the "
+            f"limit is {MAX_SERIES}"
         )
     return text
 

@@ -17,6 +17,7 @@ from engine.consensus.cluster.entry_points import user_facing_service
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io import bounded_json
 from engine.core.net.url_passwords import mask_url_passwords
 from engine.stream.state import PROBE_SOURCE
@@ -102,7 +103,7 @@ class SyntheticProbe:
         self._clock = clock
         self._phase_ms = phase_ms
         every_ms = round(1_000 * QUERY_EVERY_S) if asked.query else 0
-        self._source = register.add(PROBE_SOURCE, every_ms, "not asked yet")
+        self._source = register.add(PROBE_SOURCE, every_ms, "not probed yet")
         self._requests = self._errors = self._late = self._busy_ms = 0
         self._told_ms = 0
         self._trust = Trust(asked.ca_file, asked.verify_tls)
@@ -162,8 +163,9 @@ class SyntheticProbe:
                 # The server that redirects was down and is back: its incident must be able to end.
                 self._count(1, 0, heard[-1].took_ms, now_ms, "")
             self._warn(
-                f"{url} redirects to {said.redirected_to}, which has never answered well ({said.reason}). "
-                "The application is not monitored. Run connect to see which url to set in [probe]."
+                f"{url} redirects to {said.redirected_to}, which has never been healthy "
+                f"({said.reason}). The application is not monitored. Run {COMMAND} "
+                "connect to see which url to set in [probe]."
             )
             self._see(MissedScrape(now_ms, probe_source_name(self._service)))
             return
@@ -187,7 +189,7 @@ class SyntheticProbe:
             self._before.add(asked)
         elif not self._requests:
             if asked not in self._before:
-                self._source.fail(f"it was never kept since we ask: {why}")
+                self._source.fail(f"the probe has never succeeded since monitoring began: {why}")
                 self._see(MissedScrape(at_ms, probe_source_name(self._service)))
                 return
             # Emit a zero reading as the starting point of the counters.
@@ -216,14 +218,17 @@ class SyntheticProbe:
                 body = await read_limited_body(response, MAX_ANSWER_BYTES)
             answer = bounded_json.read(body, _Answer, MAX_VALUES)
         except (aiohttp.ClientError, TimeoutError, OSError, Malformed) as error:
-            raise Malformed(f"{query}: {str(error) or 'no answer in time'}") from None
+            raise Malformed(f"{query}: {str(error) or 'timed out'}") from None
         found = answer.data.result if answer.data is not None else []
         if answer.error or len(found) != 1:
-            why = answer.error or f"{len(found)} series; it should give one: wrap it in sum(…)"
+            why = (
+                answer.error
+                or f"the query returned {len(found)} series instead of one; wrap it in sum(…)"
+            )
             raise Malformed(f"{query}: {why}")
         share = float(found[0].value[1])
         if math.isnan(share):
             share = 0.0  # No traffic: 0 of 0.
         if not 0 <= share <= 1:
-            raise Malformed(f"{query}: {share:g} is no share of requests that fail, 0 to 1")
+            raise Malformed(f"{query}: the result {share:g} is not an error ratio between 0 and 1")
         return round(share * REQUESTS_PER_QUERY)

@@ -44,7 +44,8 @@ class CommandBinding(OrchestratorBinding, frozen=True, forbid_unknown_fields=Tru
         check_commands(self.commands)
         if self.roll_back and not any(RELEASE_PLACEHOLDER in word for word in self.roll_back[1:]):
             raise ValueError(
-                f'roll_back has no "{RELEASE_PLACEHOLDER}"; write it where the release goes'
+                f'roll_back must contain the placeholder "{RELEASE_PLACEHOLDER}" for '
+                "the target release"
             )
 
     @property

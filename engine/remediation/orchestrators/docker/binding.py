@@ -39,7 +39,7 @@ class Docker(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="do
         """Return the ``docker`` command for ``action``."""
         if isinstance(action, RestartService):
             return f"docker restart {self.container}"
-        return 'nothing: Docker alone knows no releases; bind it as type = "compose"'
+        return 'nothing: a plain Docker container cannot be rolled back; use type = "compose"'
 
 
 class Compose(_ContainerBinding, frozen=True, forbid_unknown_fields=True, tag="compose"):

@@ -31,7 +31,7 @@ async def change(binding: Docker | Compose, action: Action, effect: ActionContex
     if isinstance(action, RestartService):
         return await restart(binding, effect)
     if isinstance(binding, Docker):
-        raise ActionRefusedError("Docker alone knows no releases")
+        raise ActionRefusedError("a plain Docker container cannot be rolled back")
     return await release(binding, action.to_release, effect)
 
 
@@ -54,7 +54,7 @@ async def restart(binding: Docker | Compose, effect: ActionContext) -> str:
         others = sharing_network(container, running)
         if others:
             names = " ".join((container.name.lstrip("/"), *others))
-            why = "others use its network, and would lose it; restart them together"
+            why = "other containers share its network and would lose it; restart them together"
             raise ActionRefusedError(f"{why}: docker restart {names}")
     effect.begin()
     # Restart by ID, so that a container that was recreated meanwhile is left alone.

@@ -97,7 +97,7 @@ async def discover_containers(*, is_far: bool = False) -> DiscoveryResult:
         return answer
     found = parse_json_or_none(answer.text)
     if not isinstance(found, list):
-        return DiscoveryResult("docker", False, "it prints no JSON", "docker inspect ID")
+        return DiscoveryResult("docker", False, "the output is not JSON", "docker inspect ID")
     for container in found:
         if is_far or not _is_local_process(container):
             container.get("State", {})["Pid"] = 0
@@ -105,7 +105,7 @@ async def discover_containers(*, is_far: bool = False) -> DiscoveryResult:
     if is_far:
         services = tuple(msgspec.structs.replace(it, ports=(), pages=()) for it in services)
     more = (
-        f"; {len(ids) - MAX_CONTAINERS} containers were left out"
+        f"; {len(ids) - MAX_CONTAINERS} containers were skipped"
         if len(ids) > MAX_CONTAINERS
         else ""
     )

@@ -14,7 +14,7 @@ from engine.remediation.orchestrators.telemetry_names import find_telemetry_name
 __all__ = ["OWN_LABEL", "services"]
 
 OWN_PROJECT = "incident-commander"
-"""The Compose project that ``main.py connect --keep`` creates. The swarm does not monitor itself."""
+"""The Compose project that ``connect --install`` creates. The swarm does not monitor itself."""
 OWN_LABEL = "incident-commander.own"
 """The label on Incident Commander's own image and therefore on its containers."""
 COMPOSE = "com.docker.compose."

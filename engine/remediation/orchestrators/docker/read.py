@@ -233,7 +233,9 @@ def _remedy(why: str) -> str:
 def _not_found_error(binding: Docker | Compose, listed: str) -> StateUnavailableError:
     if isinstance(binding, Docker):
         names = ", ".join(line.split("\t")[1] for line in listed.splitlines()[:20])
-        why = f"Docker has no container {binding.container!r}; it has {names or 'none'}"
+        why = (
+            f"Docker has no container {binding.container!r}; its containers are: {names or 'none'}"
+        )
         return StateUnavailableError(why, "docker ps --all")
     why = f"no container belongs to service {binding.service!r} of project {binding.project!r}"
     return StateUnavailableError(why, f"docker compose -p {binding.project} ps --all")

@@ -54,11 +54,11 @@ async def release(binding: Compose, to_release: str, effect: ActionContext) -> s
     image = await _image(image_of(to_release))
     if image is None:
         raise ActionRefusedError(
-            f"the image of {to_release} is not here any more: pull it, or deploy it anew"
+            f"the image of {to_release} is no longer on this machine: pull it, or deploy it again"
         )
     if image == containers[0].image:
         raise ActionRefusedError(
-            f"{to_release} has the very image that is live: nothing would change"
+            f"{to_release} has the same image as the running release, so nothing would change"
         )
     files = await _files(binding, containers, effect)
     project = await project_containers(binding.project)
@@ -105,7 +105,7 @@ async def scale(binding: Compose, action: SetParameter, effect: ActionContext) -
     alone = (await _definition(compose, binding.service)).is_alone
     if alone:
         raise ActionRefusedError(
-            f"a second container cannot have {alone}: take that out of the Compose file"
+            f"a second container cannot share {alone}: remove that setting from the Compose file"
         )
     effect.begin()
     failure = await _scale(compose, binding, action.new, effect)
@@ -116,9 +116,9 @@ async def scale(binding: Compose, action: SetParameter, effect: ActionContext) -
     new = [it for it in await containers_of(binding) if it.id not in known]
     if any(it.alive for it in new):
         return ""
-    why = state_from_docker(new, {}).exit if new else "there is none"
+    why = state_from_docker(new, {}).exit if new else "no container was created"
     taken_back = await _scale(compose, binding, action.old, effect)
-    return f"its new container did not stay up ({why}); {taken_back or 'it was taken back'}"
+    return f"the new container did not stay up ({why}); {taken_back or 'the change was reverted'}"
 
 
 async def _scale(
@@ -172,15 +172,15 @@ async def _refuse_other_changes(
     by_hand = f"docker compose -p {binding.project} up -d {binding.service}"
     if said.code:
         raise ActionRefusedError(
-            f"its Compose files cannot be read: {said.why}; run yourself: {by_hand}"
+            f"its Compose files cannot be read: {said.why}; run manually: {by_hand}"
         )
     needed = msgspec.json.decode(said.output, type=Project).needed_by(binding.service)
     hashes = await tools.tool_stdout((*compose, "config", "--hash", "*"), CONFIG_TIMEOUT_S)
     changed = changed_services(hashes, needed, containers, said.output)
     if changed:
-        why = "its Compose file or environment was changed and not put live"
+        why = "its Compose file or environment has undeployed changes"
         raise ActionRefusedError(
-            f"{', '.join(changed)}: {why}; finish that first, or run yourself: {by_hand}"
+            f"{', '.join(changed)}: {why}; deploy them first, or run manually: {by_hand}"
         )
 
 
@@ -213,4 +213,6 @@ async def _tool() -> tuple[str, ...]:
         return ("docker", "compose")
     if shutil.which("docker-compose"):
         return ("docker-compose",)
-    raise ActionRefusedError("Compose is not installed here: a release can be put live where it is")
+    raise ActionRefusedError(
+        "Compose is not installed on this machine: deploy the release from a machine that has it"
+    )

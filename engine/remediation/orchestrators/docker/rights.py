@@ -7,12 +7,16 @@ from engine.remediation.orchestrators.permission import RequiredPermission
 
 __all__ = ["rights"]
 
-_DOCKER = """Docker's socket is as good as root. For restarts alone put a proxy before it, on loopback, and name it in DOCKER_HOST:
-linuxserver/socket-proxy with CONTAINERS=1 EVENTS=1 ALLOW_RESTARTS=1 POST=0
-"""
-_COMPOSE = """A roll back makes containers anew, which no proxy can tell from anything else: it needs Docker's socket itself.
-usermod --append --groups docker {user}
-"""
+_DOCKER = (
+    "Access to Docker's socket is equivalent to root. To allow only restarts, put a proxy in "
+    "front of it on loopback, and set DOCKER_HOST to the proxy:\n"
+    "linuxserver/socket-proxy with CONTAINERS=1 EVENTS=1 ALLOW_RESTARTS=1 POST=0\n"
+)
+_COMPOSE = (
+    "A rollback creates containers, which a proxy cannot restrict safely, so it needs direct "
+    "access to Docker's socket.\n"
+    "usermod --append --groups docker {user}\n"
+)
 
 
 def rights(bindings: Sequence[Docker | Compose], user: str) -> Iterator[RequiredPermission]:
@@ -20,4 +24,4 @@ def rights(bindings: Sequence[Docker | Compose], user: str) -> Iterator[Required
     if bindings:
         yield RequiredPermission("restart containers", "", _DOCKER)
     if any(isinstance(it, Compose) for it in bindings) and user != "root":
-        yield RequiredPermission("roll back services of Compose", "", _COMPOSE.format(user=user))
+        yield RequiredPermission("roll back Compose services", "", _COMPOSE.format(user=user))

@@ -84,9 +84,9 @@ class Kubernetes(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, t
     def line_for(self, action: Action) -> str:
         """Return the ``kubectl rollout`` command for ``action``."""
         if self.is_job:
-            return f"nothing: {self.workload} does its work and ends"
+            return f"nothing: {self.workload} is a job that runs to completion"
         if self.is_left_alone:
-            return f"nothing: {self.workload} replaces its pods when you delete them"
+            return f"nothing: {self.workload} replaces its pods only when you delete them"
         if isinstance(action, RestartService):
             return shlex.join((*self.kubectl, "rollout", "restart", self.workload))
         # Users paste this line, so the explanation is a shell comment.

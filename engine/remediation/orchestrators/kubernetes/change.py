@@ -61,7 +61,7 @@ async def change(binding: Kubernetes, action: Action, effect: ActionContext) -> 
     """
     if binding.is_job:
         raise ActionRefusedError(
-            f"{binding.workload} does its work and ends: people have it done again"
+            f"{binding.workload} is a job that runs to completion: rerun it manually"
         )
     rollout = await _read_with_owner(binding)
     deployment = rollout.deployment
@@ -88,7 +88,7 @@ async def change(binding: Kubernetes, action: Action, effect: ActionContext) -> 
             why = state_from_kubernetes(msgspec.structs.replace(then, sets=then.sets[-1:])).exit
             nobody = effect._replace(order="")
             taken_back = await _patch(binding, then, then.deployment.spec.template, before, nobody)
-            return f"its new pods did not start ({why}); {taken_back or 'it was taken back'}"
+            return f"the new pods did not start ({why}); {taken_back or 'the change was reverted'}"
     return failure
 
 
@@ -124,7 +124,7 @@ async def scale(binding: Kubernetes, action: SetParameter, effect: ActionContext
     if why:
         back = scaling_patch(there, action.new, action.old)
         taken_back = await _apply(binding, there, back, effect)
-        return f"its new pod did not start ({why}); {taken_back or 'it was taken back'}"
+        return f"the new pod did not start ({why}); {taken_back or 'the change was reverted'}"
     return ""
 
 
@@ -190,7 +190,11 @@ async def _apply(
         f"--patch={changes}",
     )
     why = (await tools.run(argv, REQUEST_TIMEOUT_S, effect.begun)).why
-    return "somebody has changed it just now" if PATCH_CONFLICT_MESSAGE in why else why
+    return (
+        "the workload was changed by another client at the same time"
+        if PATCH_CONFLICT_MESSAGE in why
+        else why
+    )
 
 
 async def _delete_stuck_pods(binding: Kubernetes, before: Rollout) -> str:

@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
+from engine.core.installation import COMMAND
 from engine.core.io.command_output import parse_json_output
 from engine.remediation.orchestrators.discovered import (
     DiscoveredService,
@@ -53,10 +54,10 @@ MAX_NAMESPACES = 100
 MAX_NAMES = 100
 """Maximum number of workloads whose permissions are checked individually."""
 MAX_NAMES_SHOWN = 3
-_READ_ONLY_NOTE = "may look, and restart nothing"
-_UNLISTED = "which namespaces there are it may not read"
-_NAMESPACE_HINT = "main.py connect --namespace NAME"
-_RETRY_PER_NAMESPACE = re.compile(r"forbidden|it prints", re.IGNORECASE)
+_READ_ONLY_NOTE = "read-only access"
+_UNLISTED = "no permission to list namespaces"
+_NAMESPACE_HINT = f"{COMMAND} connect --namespace NAME"
+_RETRY_PER_NAMESPACE = re.compile(r"forbidden|the output is too large", re.IGNORECASE)
 """Errors after which reading one namespace at a time may still work: forbidden, or too much output."""
 
 
@@ -74,7 +75,7 @@ def no_cluster() -> DiscoveryResult:
     """Return the reason for skipping Kubernetes: ``kubectl`` is missing or has no context."""
     if shutil.which("kubectl") is None:
         return missing(KUBECTL)
-    return DiscoveryResult("kubernetes", False, "kubectl has no context: it leads to no cluster")
+    return DiscoveryResult("kubernetes", False, "kubectl has no current context")
 
 
 async def kubernetes_context(name: str = "") -> KubeContext | None:
@@ -115,18 +116,21 @@ async def discover_workloads(
             said, mend = f"{said} in {' or '.join(cluster.looked_in)}; {_UNLISTED}", _NAMESPACE_HINT
         return DiscoveryResult("kubernetes", False, f"{context.name}: {said}", mend)
     if not services:
-        names = ", ".join(namespaces or cluster.looked_in) or "any namespace that you may read"
-        said, mend = f"{context.account}: no service of yours in {names}", ""
+        names = ", ".join(namespaces or cluster.looked_in) or "any namespace that you can read"
+        said, mend = f"{context.account}: no services found in {names}", ""
         if cluster.looked_in:
             said, mend = f"{said}; {_UNLISTED}", _NAMESPACE_HINT
         return DiscoveryResult("kubernetes", True, said, mend)
     places = {str(it.resource["namespace"]) for it in services}
     may, mend = await cluster.rights(services)
-    beside = f"; left out: {', '.join(sorted(left_out))}" if left_out else ""
+    beside = f"; skipped: {', '.join(sorted(left_out))}" if left_out else ""
     if cluster.unseen:
-        beside += f"; {pluralize(cluster.unseen, 'namespace')} more: name yours with --namespace"
+        beside += (
+            f"; {pluralize(cluster.unseen, 'namespace')} not searched: select yours with "
+            "--namespace"
+        )
     if cluster.looked_in:
-        beside += f"; {_UNLISTED}: name others with --namespace"
+        beside += f"; {_UNLISTED}: add others with --namespace"
     # Ignore denials in namespaces where nothing was found, which belong to other teams.
     refused = [it for it in parse_denials(complaint) if it.place in places.union(namespaces)]
     if refused:
@@ -188,15 +192,17 @@ class ClusterDiscoveryClient:
         ][:MAX_NAMES]
         named = await asyncio.gather(*(self._may_patch(*it) for it in rest))
         if all(named):
-            return ("may look and restart" if kinds else "may look"), ""
+            return ("can read and restart" if kinds else "can read"), ""
         refused = [it for (it, _), may in zip(rest, named, strict=True) if not may]
         some = any(all_of_them) or any(named)
         short = ", ".join(it.partition("/")[2] for it in refused[:MAX_NAMES_SHOWN])
         more = (
             f" and {len(refused) - MAX_NAMES_SHOWN} more" if len(refused) > MAX_NAMES_SHOWN else ""
         )
-        nothing = f"may look and restart, but not {short}{more}" if some else _READ_ONLY_NOTE
-        return nothing, "main.py connect --rights"
+        nothing = (
+            f"can read and restart, but cannot restart {short}{more}" if some else _READ_ONLY_NOTE
+        )
+        return nothing, f"{COMMAND} connect --print-permissions"
 
     async def _may_patch(self, what: str, namespace: str) -> bool:
         answer = await self._ask("auth", "can-i", "patch", what, f"--namespace={namespace}")

@@ -29,7 +29,7 @@ KINDS = (
 )
 """The kinds that discovery reads. It also reads ConfigMaps, but never Secrets."""
 OWN_DEPLOYMENT = "incident-commander"
-"""The Deployment that ``main.py connect --keep`` creates. The swarm does not monitor itself."""
+"""The Deployment that ``connect --install`` creates. The swarm does not monitor itself."""
 _SYSTEM_PREFIXES = ("kube-", "openshift", "gke-", "gmp-", "aks-", "amazon-", "cattle-")
 _SYSTEM_NAMESPACES = ("local-path-storage", "kubernetes-dashboard")
 
@@ -170,7 +170,7 @@ def _job_state(job: Mapping[str, Any]) -> str:
     if status.get("active"):
         return ""
     has_begun = any(status.get(it) for it in ("lastScheduleTime", "startTime"))
-    return "has done its work" if has_begun else "has not run yet"
+    return "completed" if has_begun else "has not run yet"
 
 
 def _state(workload: Mapping[str, Any]) -> str:

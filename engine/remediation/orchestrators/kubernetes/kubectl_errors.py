@@ -10,11 +10,11 @@ _LOGIN = (
 )
 """Authentication errors from the API server and from credential plugins."""
 _EXPLANATIONS = (
-    (_LOGIN, "its login has ended"),
-    (r"too many requests|try again later", "it has too much to do"),
+    (_LOGIN, "the login has expired"),
+    (r"too many requests|try again later", "the API server is overloaded"),
     (
         r"refused|did not answer|no such host|no route|timeout|timed out|unable to connect|unreachable|reset by|EOF",
-        "nobody answers",
+        "the API server is not responding",
     ),
 )
 """Patterns in the errors of ``kubectl`` and its client library, each with an actionable explanation."""
@@ -24,7 +24,7 @@ _TOO_OLD = re.compile(r"continue (parameter|token)|too old", re.IGNORECASE)
 def explain_failure(said: str) -> str:
     """Return why the cluster's state is unknown, based on the error output of ``kubectl``."""
     found = (meant for words, meant in _EXPLANATIONS if re.search(words, said, re.IGNORECASE))
-    return f"the cluster tells nothing: {next(found, 'kubectl fails')}; {said}"
+    return f"cannot read the cluster's state: {next(found, 'kubectl failed')}; {said}"
 
 
 def needs_login(said: str) -> bool:

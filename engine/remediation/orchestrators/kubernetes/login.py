@@ -31,7 +31,7 @@ _LOGINS = {
 """The login command for each credential plugin that the cloud providers' tools put in a kubeconfig."""
 _NO_PLUGIN = re.compile(r"exec: executable ([\w.+-]+) not found")
 _NOT_YET_VALID = re.compile(r"not yet valid: current time \S+ is before")
-_SLOW = re.compile(r"kubectl does not answer within \d+ s")
+_SLOW = re.compile(r"kubectl did not respond within \d+ s")
 """Matches Incident Commander's own timeout message."""
 _FORBIDDEN = re.compile(
     r'User "([\w.@:/+-]+)" cannot \w+ resource "([\w/-]+)"(?: in API group "([\w.-]*)")?'
@@ -75,7 +75,7 @@ def describe_denials(refusals: Sequence[AccessDenial], context: KubeContext) -> 
     """Return a description of the denials, and the command that grants the permission."""
     kinds = ", ".join(dict.fromkeys(it.kind for it in refusals))
     user, place = refusals[0].user, refusals[0].place or context.namespace
-    return f"{user} may not read {kinds}", _grant(user, place)
+    return f"{user} has no permission to read {kinds}", _grant(user, place)
 
 
 def explain_kubectl_error(complaint: str, context: KubeContext) -> tuple[str, str]:
@@ -84,16 +84,16 @@ def explain_kubectl_error(complaint: str, context: KubeContext) -> tuple[str, st
     program = _NO_PLUGIN.search(complaint)
     if program:
         return (
-            f"{program[1]} gives its tokens, and is not installed here",
+            f"the credential plugin {program[1]} is not installed",
             f"command -v {program[1]}",
         )
     if _NOT_YET_VALID.search(complaint):
         return (
-            "its certificate is not valid yet: the clock of this machine is behind",
+            "the cluster's certificate is not valid yet: this machine's clock is behind",
             "timedatectl",
         )
     if needs_login(complaint):
-        return "your login has ended: log in again", context.login or asked
+        return "your login has expired: log in again", context.login or asked
     refused = parse_denials(complaint)
     if refused:
         return describe_denials(refused, context)
@@ -101,7 +101,7 @@ def explain_kubectl_error(complaint: str, context: KubeContext) -> tuple[str, st
     if slow:
         return f"{slow[0]}: it may be waiting for you to log in", context.login or asked
     is_silent = any(word in complaint.lower() for word in UNREACHABLE)
-    return ("nobody answers" if is_silent else "kubectl fails"), asked
+    return ("cannot connect" if is_silent else "kubectl failed"), asked
 
 
 def _grant(user: str, namespace: str) -> str:

@@ -75,23 +75,26 @@ def objection_to(
     rollouts = f"{' '.join(binding.kubectl)} rollout"
     name = binding.workload
     if rollout.deployment.spec.paused:
-        return f"its rollout is paused; when you have done with it: {rollouts} resume {name}"
+        return f"its rollout is paused; to resume it, run: {rollouts} resume {name}"
     if rollout.by_hand:
-        why = "" if binding.is_left_alone else ", by its strategy OnDelete"
-        return f"its new pods come when you delete the old ones{why}; see {name}"
+        why = "" if binding.is_left_alone else " (update strategy OnDelete)"
+        return f"its pods are replaced only when you delete them{why}; see {name}"
     if rollout.is_unheeded:
         lease = "describe lease kube-controller-manager --namespace=kube-system"
         see = f"{' '.join(binding.anywhere)} {lease}"
-        return f"no controller of the cluster has carried out its last change yet; see {see}"
+        return f"no Kubernetes controller has applied its last change yet; see {see}"
     if rollout.is_under_way:
-        return f"another rollout is under way; see {rollouts} status {name}, or: {rollouts} undo {name}"
+        return (
+            f"another rollout is in progress; see {rollouts} status {name}, or run: "
+            f"{rollouts} undo {name}"
+        )
     live = release_of(rollout.deployment.spec.template)
     # A workload that never ran has no known release.
     if not isinstance(action, RedeployRelease) and action.generation.release not in ("", live):
-        return "another release was put live just now"
+        return "another release was just deployed"
     if isinstance(action, RestartService):
         if now_ms is not None and _restart_would_break_undo(rollout, now_ms):
-            return f"its release is new, and has not worked; {rollouts} undo {name} leads to the one before"
+            return f"its new release has never worked; to roll back, run: {rollouts} undo {name}"
         return ""
     owner = owner_of(rollout.deployment)
     if owner:
@@ -99,7 +102,7 @@ def objection_to(
             f"{owner} would undo it; revert the change in its repository, or suspend {owner} first"
         )
     if template_of(rollout, action.to_release) is None:
-        return f"the cluster keeps no revision with {action.to_release}; deploy it anew"
+        return f"the cluster has no revision with {action.to_release}; deploy that release again"
     return ""
 
 
@@ -131,7 +134,7 @@ def wanted_template(rollout: Rollout, action: Action, now: str) -> Template:
         annotations = {**(metadata.get("annotations") or {}), RESTARTED: now}
         return {**template, "metadata": {**metadata, "annotations": annotations}}
     earlier = template_of(rollout, action.to_release)
-    assert earlier is not None, "an objection says so"
+    assert earlier is not None, "objection_to rejects a release without a revision"
     return earlier
 
 

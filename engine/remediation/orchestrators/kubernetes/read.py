@@ -9,6 +9,7 @@ import msgspec
 import structlog
 
 from engine.consensus.cluster.findings import OrchestratorFinding
+from engine.core.installation import COMMAND
 from engine.core.lifecycle import OrchestratorPhase
 from engine.remediation.orchestrators import tools
 from engine.remediation.orchestrators.custom_parameters import replicas_parameter
@@ -35,13 +36,13 @@ __all__ = ["REQUEST_TIMEOUT_S", "WorkloadReader", "rollout_of", "watch"]
 
 REQUEST_TIMEOUT_S = 15.0
 _JSON = "--output=json"
-_SETTINGS = "what programs are set to"
-_OTHERS = "whoever else works here, and who may refuse pods"
+_SETTINGS = "ConfigMaps"
+_OTHERS = "other workloads, webhooks and cluster roles"
 CONTEXT_QUERIES = {
     "events": ("events", "--field-selector=type!=Normal", _JSON),
     "services and claims": ("services,persistentvolumeclaims", _JSON),
     "nodes": ("nodes", _JSON),
-    "what else makes pods, leads to them or limits them": (
+    "StatefulSets, DaemonSets, limits, routes and roles": (
         (
             "statefulsets.apps,daemonsets.apps,limitranges,"
             "ingresses.networking.k8s.io,networkpolicies.networking.k8s.io,"
@@ -174,7 +175,7 @@ class WorkloadReader:
             _diagnose_output, texts, services, _now_ms(), is_whole=is_whole, unheeded=unheeded
         )
         why, dropped = await judged
-        self._say("objects", f"{dropped} of them are strange" if dropped else "")
+        self._say("objects", f"{dropped} objects could not be parsed" if dropped else "")
         return why
 
     def _is_due(self, name: str, now_s: float, *, ail: bool) -> bool:
@@ -209,7 +210,7 @@ class WorkloadReader:
             self._say(name, str(error))
             return ""
         refused = ", ".join(dict.fromkeys(_REFUSED.findall(said.errors)))
-        self._say(name, f"it may not list {refused}" if refused else said.why)
+        self._say(name, f"no permission to list {refused}" if refused else said.why)
         return said.output  # If only some kinds are readable, this contains those.
 
     def _say(self, name: str, why: str) -> None:
@@ -218,7 +219,7 @@ class WorkloadReader:
         An empty ``why`` marks the data as readable, so that the next failure is logged again.
         """
         if why and name not in self._unread:
-            mend = "main.py connect --rights"
+            mend = f"{COMMAND} connect --print-permissions"
             log.warning("cluster_unread", what=name, why=why, mend=mend)
         (self._unread.add if why else self._unread.discard)(name)
 
@@ -337,7 +338,7 @@ def _workloads_in(printed: str) -> dict[tuple[str, str], Rollout]:
     try:
         return workloads_in(printed)
     except msgspec.DecodeError as error:
-        raise StateUnavailableError(f"kubectl says what cannot be read: {error}") from None
+        raise StateUnavailableError(f"cannot parse the output of kubectl: {error}") from None
 
 
 async def rollout_of(binding: Kubernetes) -> Rollout:

@@ -35,7 +35,7 @@ roleRef: {{apiGroup: rbac.authorization.k8s.io, kind: Role, name: {account}}}
 subjects: [{{kind: ServiceAccount, name: {account}, namespace: {home}}}]
 ---
 """
-_CLUSTER_ROLE = """# What belongs to no namespace. Without this right it is left out, and the rest works.
+_CLUSTER_ROLE = """# Cluster-wide objects. This role is optional: without it, these objects are not read.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {{name: {account}}}
@@ -73,11 +73,11 @@ def rights(bindings: Iterable[Kubernetes], _user: str) -> Iterator[RequiredPermi
         kinds = " and ".join(
             f"{it}s" for it in dict.fromkeys(it.kind for it in here if not it.is_left_alone)
         )
-        done = f"restart, roll back and scale {kinds}" if kinds else "watch workloads"
+        done = f"restart, roll back and scale {kinds}" if kinds else "monitor workloads"
         places = list(dict.fromkeys(it.namespace for it in here))
         # ``kubectl apply --namespace`` rejects objects of other namespaces.
         kubectl = here[0].kubectl if len(places) == 1 else here[0].anywhere
-        what = f"{done} of {' and '.join(places)}"
+        what = f"{done} in {' and '.join(places)}"
         yield RequiredPermission(what, " ".join((*kubectl, "apply", "-f", "-")), role_for(here))
 
 

@@ -4,6 +4,7 @@ from typing import Any
 
 import msgspec
 
+from engine.core.installation import COMMAND
 from engine.core.types import SetParameter
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.orchestrators.kubernetes.patches import owner_of
@@ -62,19 +63,23 @@ def objection_to_scaling(
     if owner:
         return f"{owner} would undo it; change replicas in its repository"
     if autoscalers is None:
-        return "an autoscaler may set the number, which we may not see; main.py connect --rights"
+        return (
+            "no permission to check whether an autoscaler controls the replica count; run: "
+            f"{COMMAND} connect --print-permissions"
+        )
     for it in autoscalers:
         if it.spec.scale_target_ref == ScaleTargetRef(binding.kind, binding.deployment):
             scaler = f"hpa/{it.metadata.name}"
             return (
-                f"the autoscaler {it.metadata.name} sets the number, up to {it.spec.max_replicas}; "
-                f"to raise that: {' '.join(binding.kubectl)} edit {scaler}"
+                f"the autoscaler {it.metadata.name} controls the replica count, up to "
+                f"{it.spec.max_replicas}; to raise that limit, run: "
+                f"{' '.join(binding.kubectl)} edit {scaler}"
             )
     if int(action.new) < int(action.old):
         return ""  # Scaling back down is allowed even during a rollout.
     if rollout.deployment.spec.paused or rollout.is_under_way:
         rollouts = f"{' '.join(binding.kubectl)} rollout"
-        return f"a rollout is paused or under way; see {rollouts} status {binding.workload}"
+        return f"a rollout is paused or in progress; see {rollouts} status {binding.workload}"
     return ""
 
 

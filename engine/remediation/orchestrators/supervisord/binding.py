@@ -30,13 +30,16 @@ class Supervisord(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, 
         for field in ("socket", "password_file"):
             path = getattr(self, field)
             if path and not path.startswith("/"):
-                raise ValueError(f"{field} is {path!r}; write its absolute path")
+                raise ValueError(f"{field} is {path!r}; use an absolute path")
         if not self.socket or not self.program.strip():
-            raise ValueError("socket and program may not be empty")
+            raise ValueError("socket and program must not be empty")
         if bool(self.username) != bool(self.password_file):
-            raise ValueError("username and password_file belong together: name both, or none")
+            raise ValueError("set both username and password_file, or neither")
         if ":" in self.username:
-            raise ValueError("username has a colon, which HTTP cannot carry; choose another")
+            raise ValueError(
+                "username contains a colon, which HTTP authentication does not allow; choose "
+                "another name"
+            )
 
     @property
     def identity(self) -> str:
@@ -55,4 +58,4 @@ class Supervisord(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, 
         """
         if isinstance(action, RestartService):
             return f"supervisord restarts {self.program}"
-        return "nothing: supervisord knows no releases"
+        return "nothing: supervisord does not support rollbacks"

@@ -31,7 +31,7 @@ async def change(binding: Supervisord, action: Action, effect: ActionContext) ->
         StateUnavailableError: supervisord does not respond.
     """
     if not isinstance(action, RestartService):
-        raise ActionRefusedError("supervisord knows no releases")
+        raise ActionRefusedError("supervisord does not support rollbacks")
     effect.begin()
     return await restart(binding, effect.runs)
 
@@ -51,7 +51,7 @@ async def restart(binding: Supervisord, runs: Sequence[PastInstance] = ()) -> st
         await call_supervisord(binding, "stopProcess", binding.program, False)
     except Fault as error:
         if error.faultCode != NOT_RUNNING:
-            return f"supervisord could not stop it: {error.faultString}"
+            return f"supervisord could not stop the program: {error.faultString}"
     with suppress(Fault):
         # A suspended process handles the stop signal only after SIGCONT. systemd does the same.
         await call_supervisord(binding, "signalProcess", binding.program, "CONT")
@@ -59,7 +59,7 @@ async def restart(binding: Supervisord, runs: Sequence[PastInstance] = ()) -> st
         async with asyncio.timeout(to_stop_s + SPARE_S):
             await _until_gone(binding)
     except TimeoutError:
-        return "supervisord could not stop it in time"
+        return "supervisord could not stop the program in time"
     left_over = await end_leftovers(runs)
     try:
         await call_supervisord(
@@ -67,7 +67,7 @@ async def restart(binding: Supervisord, runs: Sequence[PastInstance] = ()) -> st
         )
     except Fault as error:
         if error.faultCode != ALREADY_STARTED:
-            return left_over or f"supervisord could not start it: {error.faultString}"
+            return left_over or f"supervisord could not start the program: {error.faultString}"
     return left_over
 
 

@@ -47,12 +47,12 @@ async def call_supervisord(
             answer = await read_up_to(MAX_ANSWER_BYTES + 1, response.content)
         return parse_rpc_response(answer)
     except TimeoutError:
-        raise StateUnavailableError(f"supervisord does not answer within {within_s:g} s") from None
+        raise StateUnavailableError(f"supervisord did not respond within {within_s:g} s") from None
     except (aiohttp.ClientError, OSError) as error:
         raise _unreachable(binding, error) from None
     except (ExpatError, IndexError, ValueError) as error:
         raise StateUnavailableError(
-            f"{binding.socket} does not answer as supervisord does: {error}"
+            f"{binding.socket} returned an invalid supervisord response: {error}"
         ) from None
 
 
@@ -64,19 +64,21 @@ def parse_rpc_response(answer: bytes) -> Any:  # noqa: ANN401 -- as XML-RPC has 
         ExpatError, IndexError, ValueError: The response is invalid or too long.
     """
     if len(answer) > MAX_ANSWER_BYTES:
-        raise ValueError(f"over {MAX_ANSWER_BYTES >> 20} MiB")
+        raise ValueError(f"the response exceeds {MAX_ANSWER_BYTES >> 20} MiB")
     if b"<!DOCTYPE" in answer:
-        raise ValueError("it defines words of its own")  # XML entities could expand to gigabytes.
+        raise ValueError(
+            "the response contains a DOCTYPE, which is not allowed"
+        )  # XML entities could expand to gigabytes.
     return loads(answer)[0][0]
 
 
 def _refused(binding: Supervisord, status: int) -> StateUnavailableError:
     if status == HTTPStatus.UNAUTHORIZED:
-        why = "supervisord refuses the username or password"
+        why = "supervisord rejected the username or password"
         return StateUnavailableError(
             why, "grep -A5 unix_http_server /etc/supervisor/supervisord.conf"
         )
-    return StateUnavailableError(f"{binding.socket} answers with status {status}")
+    return StateUnavailableError(f"{binding.socket} returned HTTP status {status}")
 
 
 def _unreachable(binding: Supervisord, error: Exception) -> StateUnavailableError:
@@ -84,12 +86,14 @@ def _unreachable(binding: Supervisord, error: Exception) -> StateUnavailableErro
     path = binding.socket
     if isinstance(error, PermissionError) or number in {1, 13}:
         who = pwd.getpwuid(os.geteuid()).pw_name
-        why = f"{path}: permission denied; set chown={who} in [unix_http_server] to keep it so"
+        why = (
+            f"{path}: permission denied; for a permanent fix, set chown={who} in [unix_http_server]"
+        )
         return StateUnavailableError(why, f"sudo chown {who} {path}")
     if not Path(path).exists():
         return StateUnavailableError(f"{path}: no such socket", "sudo systemctl start supervisor")
     return StateUnavailableError(
-        f"{path}: nobody answers: {error}", "sudo systemctl restart supervisor"
+        f"{path}: cannot connect: {error}", "sudo systemctl restart supervisor"
     )
 
 
@@ -102,5 +106,7 @@ def _password(path: Path) -> str:
             f"{path}: cannot read the password: {error}", f"ls -l {path}"
         ) from None
     if mode & 0o077:
-        raise StateUnavailableError(f"{path}: others can read this password", f"chmod 600 {path}")
+        raise StateUnavailableError(
+            f"{path}: other users can read this password", f"chmod 600 {path}"
+        )
     return password

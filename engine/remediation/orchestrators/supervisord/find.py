@@ -28,7 +28,7 @@ def questions(
     """Return the discovery queries: one for each supervisord."""
     asked = where.supervisord or sockets()
     if not asked:
-        tell(DiscoveryResult(NAME, False, "none runs here"))
+        tell(DiscoveryResult(NAME, False, "not running on this machine"))
     return [look(it) for it in asked]
 
 
@@ -77,7 +77,9 @@ async def look(socket: str) -> DiscoveryResult:
     except StateUnavailableError as error:
         return DiscoveryResult(NAME, False, str(error), error.mend)
     except Fault as error:
-        return DiscoveryResult(NAME, False, f"{socket}: it refuses: code {error.faultCode}")
+        return DiscoveryResult(
+            NAME, False, f"{socket}: the request failed with code {error.faultCode}"
+        )
     try:
         configured = await call_supervisord(Supervisord(socket, "all"), "getAllConfigInfo")
     except (Fault, StateUnavailableError):

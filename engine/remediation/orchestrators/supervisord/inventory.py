@@ -13,7 +13,7 @@ _STATES = {
     "STARTING": "starting",
     "STOPPING": "stopping",
     "STOPPED": "stopped",
-    "DONE": "has done its work",
+    "DONE": "completed",
 }
 
 MAX_JOB_DURATION_S = 600

@@ -92,8 +92,15 @@ async def _is_gone(group: int) -> bool:
 
 def _describe_leftovers(members: Sequence[int]) -> str:
     ports = sorted({port for pid in members for port in _ports_of(pid)})
-    held = f"port {ports[0]} is held by pid {members[0]}" if ports else f"pid {members[0]} goes on"
-    return f"{held}, left over from the run that died; run: sudo kill {' '.join(map(str, members))}"
+    held = (
+        f"port {ports[0]} is held by pid {members[0]}"
+        if ports
+        else f"pid {members[0]} is still running"
+    )
+    return (
+        f"{held}, left over from the process that exited; run: sudo kill "
+        f"{' '.join(map(str, members))}"
+    )
 
 
 def _processes(groups: Container[int]) -> list[LocalProcess]:

@@ -30,10 +30,12 @@ async def look(binding: Supervisord) -> ObservedState:
         info = await call_supervisord(binding, "getProcessInfo", binding.program)
     except Fault as error:
         if error.faultCode != BAD_NAME:
-            raise StateUnavailableError(f"supervisord says {error.faultString}") from None
+            raise StateUnavailableError(
+                f"supervisord returned an error: {error.faultString}"
+            ) from None
         raise await _unknown_program_error(binding) from None
     if not isinstance(info, Mapping):
-        raise StateUnavailableError(f"{binding.socket} does not answer as supervisord does")
+        raise StateUnavailableError(f"{binding.socket} returned an invalid supervisord response")
     seen = state_from_supervisord(info)
     if not seen.alive or info.get("now", 0) - info.get("start", 0) > NEW_PROCESS_S:
         return seen
@@ -61,5 +63,5 @@ async def _unknown_program_error(binding: Supervisord) -> StateUnavailableError:
     except Fault:
         found = []
     names = ", ".join(found[:20]) + (f" and {len(found) - 20} more" if len(found) > 20 else "")
-    why = f"supervisord has no program {binding.program!r}; it has {names or 'none'}"
+    why = f"supervisord has no program {binding.program!r}; its programs are: {names or 'none'}"
     return StateUnavailableError(why, f"supervisorctl -s unix://{binding.socket} status")

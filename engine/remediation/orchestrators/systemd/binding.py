@@ -28,7 +28,7 @@ class Systemd(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, tag=
         if self.release_link and (
             not self.release_link.startswith("/") or self.release_link.endswith("/")
         ):
-            why = "write the link's absolute path, without a slash at its end"
+            why = "use the symlink's absolute path, without a trailing slash"
             raise ValueError(f"release_link is {self.release_link!r}; {why}")
 
     @property

@@ -30,8 +30,11 @@ async def change(binding: Systemd, action: Action, effect: ActionContext) -> str
     # Beyond StartLimitBurst, a restart stops the unit without starting it, so reset the counter.
     said = await _systemctl(binding, "reset-failed")
     if said.code and "not loaded" not in said.errors:
-        right = "its user needs a right for that unit, see docs/reference/orchestrators.md"
-        raise ActionRefusedError(f"systemd refuses: {said.why}; {right}")
+        right = (
+            "the actuator's user needs permission for that unit, see "
+            "docs/reference/orchestrators.md"
+        )
+        raise ActionRefusedError(f"systemd rejected the request: {said.why}; {right}")
     effect.begin()
     if back is None:
         return (await _systemctl(binding, "restart", effect.begun)).why
@@ -68,9 +71,7 @@ def _release_target(link: Path, release: str) -> Path:
     """Return the symlink target for ``release``, relative or absolute like the current target."""
     target = link.readlink().with_name(release)
     if release in {".", ".."} or not (link.parent / target).is_dir():
-        raise ActionRefusedError(
-            f"{link.parent / target} is not there any more: deploy {release} anew"
-        )
+        raise ActionRefusedError(f"{link.parent / target} no longer exists: deploy {release} again")
     return target
 
 

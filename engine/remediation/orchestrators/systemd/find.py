@@ -27,17 +27,17 @@ async def _units(*, of_user: bool = False) -> DiscoveryResult:
     try:
         answer = await query_tool(*tool, "show", "--all", properties, "*.service")
     except FileNotFoundError:
-        return DiscoveryResult("systemd", False, "there is no systemctl here")
+        return DiscoveryResult("systemd", False, "systemctl is not installed")
     except ToolQueryError as error:
         return DiscoveryResult("systemd", False, str(error), f"{' '.join(tool)} status")
     if answer.code or not answer.text.strip():
         if not Path("/run/systemd/system").is_dir():
-            return DiscoveryResult("systemd", False, "it does not run this machine")
+            return DiscoveryResult("systemd", False, "not running on this machine")
         return DiscoveryResult(
-            "systemd", False, "it does not answer this user", f"{' '.join(tool)} status"
+            "systemd", False, "not accessible to this user", f"{' '.join(tool)} status"
         )
     services = inventory.services(answer.text, of_user=of_user)
-    whose = "of your own" if of_user else "that people added"
+    whose = "of this user" if of_user else "added by users"
     return DiscoveryResult(
         "systemd", True, f"{pluralize(len(services), 'service')} {whose}", services=services
     )

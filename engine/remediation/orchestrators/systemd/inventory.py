@@ -88,7 +88,7 @@ def _state(unit: dict[str, str]) -> str:
         case "active" | "reloading":
             return ""
         case "inactive" if unit.get("Type") == "oneshot":
-            return "has done its work"
+            return "completed"
         case "inactive":
             return "stopped"
         case "failed":

@@ -54,7 +54,7 @@ class UnitReader:
         by_hand = " ".join((*systemctl, "status", *units[:1]))
         shown = units_in(await tools.tool_stdout(asked, mend=by_hand))
         if len(shown) != len(units):
-            raise StateUnavailableError("systemctl tells of other units than it was asked for")
+            raise StateUnavailableError("systemctl returned different units than were requested")
         down = await _triggers_down(systemctl, shown)
         booted_ms = (time.time_ns() - time.monotonic_ns()) // 1_000_000
         found: dict[str, ObservedState | StateUnavailableError] = {}
@@ -138,6 +138,6 @@ def _live_release(binding: Systemd, started_ms: int) -> str:
         changed_ms = link.lstat().st_mtime_ns // 1_000_000
         target = link.readlink()
     except OSError as error:
-        why = f"{link} is no link that can be read: {(error.strerror or str(error)).lower()}"
+        why = f"cannot read the symlink {link}: {(error.strerror or str(error)).lower()}"
         raise StateUnavailableError(why, f"ls -l {link}") from None
     return "" if started_ms and changed_ms > started_ms else target.name

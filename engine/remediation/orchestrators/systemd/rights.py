@@ -26,8 +26,8 @@ def rights(bindings: Iterable[Systemd], user: str) -> Iterator[RequiredPermissio
     units = [it.unit for it in bindings if not it.user]
     if units and user != "root":
         place = f"/etc/polkit-1/rules.d/50-{ACCOUNT}.rules"
-        yield RequiredPermission("restart units of systemd", place, polkit_rule(units, user))
-        what = "the same where polkit is older than 0.106 and reads no rules"
+        yield RequiredPermission("restart systemd units", place, polkit_rule(units, user))
+        what = "restart systemd units if polkit is older than 0.106 and does not support rules"
         yield RequiredPermission(what, f"/etc/sudoers.d/{ACCOUNT}", sudoers_line(units, user))
 
 

@@ -89,7 +89,7 @@ def state_from_systemd(
         StateUnavailableError: systemd has no such unit.
     """
     if shown.get("LoadState") in {"not-found", "masked", "bad-setting", "error"}:
-        why = f"systemd has no unit {unit!r} that it can run: it is {shown['LoadState']}"
+        why = f"systemd cannot run the unit {unit!r}: its load state is {shown['LoadState']}"
         raise StateUnavailableError(why, f"systemctl status {unit}")
     state, pid = shown.get("ActiveState", ""), _number(shown, "MainPID")
     started_us = _number(shown, "ExecMainStartTimestampMonotonic")

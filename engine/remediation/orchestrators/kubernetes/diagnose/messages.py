@@ -139,7 +139,7 @@ def count_unschedulable_reasons(message: str) -> Counter[UnschedulableReason]:
 def insufficient_resource(message: str) -> str:
     """Return a note on the resource that a message reports as insufficient, or an empty string."""
     found = _SHORT_OF.search(message[:MAX_CHARACTERS])
-    return f"too little {found[1].lower().rstrip('.')}" if found else ""
+    return f"insufficient {found[1].lower().rstrip('.')}" if found else ""
 
 
 class MessagePattern(Enum):

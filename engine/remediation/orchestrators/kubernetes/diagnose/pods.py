@@ -30,7 +30,7 @@ from engine.remediation.orchestrators.kubernetes.state import (
     unix_ms,
 )
 
-INIT_CONTAINER_RUNNING = "an init container goes on"
+INIT_CONTAINER_RUNNING = "an init container is still running"
 _CREATING_REASONS = ("", "ContainerCreating", "PodInitializing")
 _NO_PROGRAM = (126, 127, 128)
 _KILLED = (137, 143)
@@ -75,13 +75,11 @@ class PodDiagnoser:
                 message and "The node " not in message
             ):
                 return ObjectFault(OrchestratorFindingKind.OUT_OF_STORAGE)
-            return _node_finding(
-                pod, self._cluster.ails(pod.spec.node_name) or "ran out of something"
-            )
+            return _node_finding(pod, self._cluster.ails(pod.spec.node_name) or "out of resources")
         if not pod.spec.node_name:
             return self._places.why(pod)
         if reason.startswith(_NODE_REJECTION_PREFIXES):
-            return _node_finding(pod, "takes no more pods")
+            return _node_finding(pod, "rejects new pods")
         if pod.status.phase == "Failed" and not pod.status.container_statuses:
             is_over = reason == "DeadlineExceeded"
             return ObjectFault(
@@ -122,19 +120,21 @@ class PodDiagnoser:
         over_ms = max((unix_ms(it.finished_at or "") for it in ends), default=1 << 62)
         is_left = is_of_job and any(it.state.running for it in others)
         if is_left and self._cluster.now_ms - over_ms >= POD_STARTUP_MS:
-            yield ObjectFault(OrchestratorFindingKind.FAILS_PROBE, "", "a container goes on")
+            yield ObjectFault(
+                OrchestratorFindingKind.FAILS_PROBE, "", "a container is still running"
+            )
         if self._cluster.wavers(pod):
             yield ObjectFault(
-                OrchestratorFindingKind.AILS_BESIDE, "", "its probe fails now and again"
+                OrchestratorFindingKind.AILS_BESIDE, "", "its probe fails intermittently"
             )
         if not begun:
             yield from self._of_making(pod)
 
     def _hangs(self, pod: Pod) -> str:
-        """Return ``does not answer in time`` if all of a pod's failed probes timed out, else ""."""
+        """Return ``the probe times out`` if all of a pod's failed probes timed out, else ""."""
         told = [it.text for it in self._about(pod) if it.reason == "Unhealthy"]
         is_silent = told and all(any(one in it for one in _TIMES_OUT) for it in told)
-        return "does not answer in time" if is_silent else ""
+        return "the probe times out" if is_silent else ""
 
     def _end(self, status: ContainerStatus, *, may_end: bool) -> Terminated | None:
         """Return how a container exited unexpectedly, or None if it did not.
@@ -157,7 +157,7 @@ class PodDiagnoser:
         if end.reason in ("ContainerCannotRun", "StartError") or end.exit_code in _NO_PROGRAM:
             return ObjectFault(OrchestratorFindingKind.CANNOT_START, "", code)
         if is_ready(pod) and status.state.running and status.restart_count < 2:
-            return ObjectFault(OrchestratorFindingKind.AILS_BESIDE, "", "ended once")
+            return ObjectFault(OrchestratorFindingKind.AILS_BESIDE, "", "exited once")
         # The kubelet emits only a few events about killing a container for a failed probe.
         own = next((it for it in pod.spec.containers if it.get("name") == status.name), {})
         is_asked = end.exit_code in (0, 143) and ("livenessProbe" in own or "startupProbe" in own)
@@ -182,7 +182,7 @@ class PodDiagnoser:
         failed = [it.text for it in self._about(pod) if it.reason == "Failed"]
         told = "\n".join(waiting + failed)
         if message_matches(told, MessagePattern.MACHINE):
-            return _node_finding(pod, "cannot make containers")
+            return _node_finding(pod, "cannot create containers")
         if "Image" not in reason and reason != "RegistryUnavailable":
             return self._named([told]) or ObjectFault(OrchestratorFindingKind.CANNOT_START)
         said = [it.text for it in self._about(pod) if "ImagePullSecret" in (it.reason or "")]
@@ -219,7 +219,7 @@ class PodDiagnoser:
         ]
         for it in others:
             if it.metadata.deletion_timestamp:
-                return _node_finding(it, "lets no volume go")
+                return _node_finding(it, "does not release a volume")
         own = self._cluster.pods[self._cluster.maker(pod.metadata, "Pod")]
         is_set = any(it.kind == "StatefulSet" for it in pod.metadata.owner_references)
         away = [it for it in own if it.spec.node_name != pod.spec.node_name]
@@ -234,17 +234,17 @@ class PodDiagnoser:
             return ObjectFault(OrchestratorFindingKind.LEAVES_OUT, absent)
         if event.reason in _SANDBOX:
             if message_matches(text, MessagePattern.MACHINE, MessagePattern.NO_SANDBOX):
-                return _node_finding(pod, "cannot make containers")
+                return _node_finding(pod, "cannot create containers")
             return ObjectFault(OrchestratorFindingKind.NO_NETWORK, f"Node {pod.spec.node_name}")
         thing = self._places.source(pod, volumes_in(text))
         if key := volume_key_in(text):
             return ObjectFault(OrchestratorFindingKind.MISSING, thing, key)
         if message_matches(text, MessagePattern.NO_DRIVER):
-            return _node_finding(pod, "cannot mount such a volume")
+            return _node_finding(pod, "cannot mount this type of volume")
         if message_matches(text, MessagePattern.MACHINE) and not thing.startswith(
             "PersistentVolume"
         ):
-            return _node_finding(pod, "cannot write a volume")
+            return _node_finding(pod, "cannot write to a volume")
         if not thing:
             return ObjectFault(
                 OrchestratorFindingKind.CANNOT_START, "", "a volume cannot be mounted"
@@ -259,7 +259,7 @@ class PodDiagnoser:
                 return ObjectFault(
                     OrchestratorFindingKind.CANNOT_START, "", "it mounts a claim twice"
                 )
-            return _node_finding(pod, "does not mount a volume")
+            return _node_finding(pod, "fails to mount a volume")
         return held or self._places.of_claim(thing)
 
 

@@ -48,7 +48,7 @@ class SchedulingDiagnoser:
             return None
         for name in self._cluster.ill_nodes:
             return ObjectFault(OrchestratorFindingKind.NODE, f"Node {name}", NOT_READY)
-        return ObjectFault(OrchestratorFindingKind.NOT_STARTED, "", "no scheduler has looked at it")
+        return ObjectFault(OrchestratorFindingKind.NOT_STARTED, "", "no scheduler has processed it")
 
     def _by_count(self, pod: Pod, text: str) -> ObjectFault | None:
         """Return why a pod cannot be scheduled, from the node counts in the scheduler message ``text``.
@@ -93,7 +93,9 @@ class SchedulingDiagnoser:
                 OrchestratorFindingKind.NO_ROOM, "Nodes", insufficient_resource(text)
             )
         if lacks[UnschedulableReason.PORT]:
-            return ObjectFault(OrchestratorFindingKind.NO_NODE_FITS, "", "its ports are taken")
+            return ObjectFault(
+                OrchestratorFindingKind.NO_NODE_FITS, "", "its host ports are in use"
+            )
         if (
             lacks[UnschedulableReason.TAINT]
             and not lacks[UnschedulableReason.WISH]

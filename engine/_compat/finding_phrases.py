@@ -1,0 +1,45 @@
+"""The phrases with which earlier releases described Kubernetes findings.
+
+Agents quote a finding in their diagnosis, so stored ledgers and older agents still use these.
+"""
+
+FORMER_FINDING_PHRASES = {
+    "no-volume": "gives no volume",
+    "holds": "keeps the volume that its new pods wait for",
+    "has-port": "has the port of their nodes that its pods ask for",
+    "has-place": "has the place that its pods look for",
+    "no-room": "have no room for its pods",
+    "full": "has no room for its pods",
+    "too-large": "asks for more than a node can give",
+    "no-node-fits": "asks for a node that there is not",
+    "quota": "is used up",
+    "refused": "may not make its pods",
+    "no-answer": "does not answer the cluster, which makes no pods without it",
+    "not-allowed": "does not allow what its pods ask for",
+    "no-right": "lacks a right",
+    "node": "fails, or throws pods out",
+    "tainted": "has a taint that its pods do not tolerate",
+    "cordoned": "is cordoned, and takes no new pods",
+    "no-network": "cannot connect its pods",
+    "finds-no-pod": "looks for labels or ports that no pod has",
+    "cannot-start": "has a program that cannot be started",
+    "out-of-memory": "uses more memory than it may",
+    "out-of-storage": "uses more storage than it may",
+    "ails-beside": "is missing or complains, though the pods work",
+    "leads-astray": "leads to nothing, or to a wrong port",
+    "shuts-out": "lets nobody call its pods",
+    "needed": "is called by its pods and does not work",
+    "changed": "was changed just before its pods began to fail",
+    "outdated": "is older than what uses it, or has expired",
+    "unreadable": "holds what its program cannot use",
+    "switched-off": "shall have no pods, though others call it",
+    "calls-nobody": "calls a Service or a port that there is not",
+    "cuts-off": "keeps its pods from what they call",
+    "hides": "lets no node ask its pods whether they are well",
+    "forgets": "has lost its data with its last pod",
+    "changed-beside": "was changed of late, though the pods work",
+    "ends": "ends by itself",
+    "not-started": "has not started, and nothing says why",
+    "not-carried-out": "of the cluster do not work: nothing that is ordered gets carried out",
+}
+"""The former phrase of each finding kind whose wording has changed, by the kind's value."""
