@@ -1,6 +1,6 @@
-# One image for everybody: the demonstration, the engine and its actuator beside Docker or in a cluster, and the
-# screens of a terminal. Which command it gets decides.
-#   docker build --tag incident-commander . && docker run --rm -it incident-commander up
+# One image for the demo, the console, and the engine and actuator on Docker or Kubernetes.
+# The command selects what runs.
+#   docker build --tag incident-commander . && docker run --rm -it incident-commander demo
 FROM docker.io/library/python:3.13-slim-trixie
 
 # tini reaps processes whose parents have died.
@@ -12,7 +12,7 @@ RUN apt-get update \
     && install --directory --owner 10000 --group 10000 --mode 1777 /state
 COPY requirements/shop.txt /tmp/
 RUN pip install --no-cache-dir --require-hashes --requirement /tmp/shop.txt && rm /tmp/shop.txt
-# As a wheel lays it out, so that it calls itself as its user does. Compiled, because nobody may write there later.
+# Use the wheel's layout, so that messages print the installed command. Precompile, because the directory is read-only later.
 WORKDIR /opt/incident_commander
 COPY . ./
 RUN mv incident_commander.py __init__.py \
@@ -20,7 +20,7 @@ RUN mv incident_commander.py __init__.py \
     && printf '#!/bin/sh\nexec python /opt/incident_commander/main.py "$@"\n' >/usr/local/bin/incident-commander \
     && chmod 755 /usr/local/bin/incident-commander
 ENV PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 HOME=/state XDG_STATE_HOME=/state
-# By this `connect` knows its own containers, and leaves them out.
+# `connect` skips containers with this label.
 LABEL incident-commander.own=true
 VOLUME ["/state", "/tmp"]
 WORKDIR /state

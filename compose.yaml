@@ -1,10 +1,10 @@
-# Watches the containers beside it, and at first only says what it would do:
+# Monitors the other containers on this host. At first it only reports what it would do:
 #   docker compose up --detach && docker compose exec repair incident-commander console
-# Its settings stand in the volume; of a checkout it builds the image, elsewhere IMAGE names one.
+# The settings are in the volume. In a checkout, Compose builds the image. Elsewhere, set IMAGE.
 name: incident-commander
 x-ours: &ours
   image: ${IMAGE:-incident-commander}
-  network_mode: host       # it asks for health pages, and telemetry comes in here
+  network_mode: host       # for health checks and incoming telemetry
   read_only: true
   volumes: [state:/state]
 x-root: &root
@@ -12,7 +12,7 @@ x-root: &root
   user: "0"
   volumes: ["state:/state", "${DOCKER_SOCKET:-/var/run/docker.sock}:/var/run/docker.sock"]
 services:
-  look:                    # writes down what runs here; at each start it adds what is new
+  look:                    # discovers the containers; each start adds new ones to the settings
     <<: *root
     build: .
     command: [connect, /state/fleet.toml, --yes, --no-start, --only, docker]
@@ -20,13 +20,13 @@ services:
     <<: *root
     depends_on: { look: { condition: service_completed_successfully } }
     command: [engine, --config, /state/fleet.toml, --hand-to, incident-commander]
-  watch:                   # may change nothing, and has no socket
+  watch:                   # the engine; it has no Docker socket and cannot change anything
     <<: *ours
     depends_on: { prepare: { condition: service_completed_successfully } }
     environment: { XDG_STATE_HOME: /state/incident-commander/fleet/engine }
     command: [engine, --run-dir, /state/incident-commander/fleet, --elsewhere, actuator]
     restart: unless-stopped
-  repair:                  # as good as root. A proxy that only lists and restarts: incident-commander connect --rights
+  repair:                  # the actuator; the socket gives it root access. For a restricted proxy, see: incident-commander connect --print-permissions
     <<: *root
     depends_on: { prepare: { condition: service_completed_successfully } }
     command: [actuator, --run-dir, /state/incident-commander/fleet, --register]

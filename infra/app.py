@@ -42,7 +42,7 @@ def synthesise(place: Environment, build: str, out: Path, *, unhealthy: bool = F
         SynthesisFailed: A rule is violated or the app is inconsistent. The message names each construct.
     """
     if unhealthy and not place.emulated:
-        raise ValueError(f"{place.name}: a bad update is rehearsed on the emulator, nowhere else")
+        raise ValueError(f"{place.name}: a bad update can only be simulated on the emulator")
     if place.scribe is None:
         place = replace(
             place, scribe=read_llm_config(SWARM_SETTINGS_DIR / place.name / "swarm.toml")
@@ -71,12 +71,17 @@ def _rule_violations(out: Path) -> str:
 def main(arguments: list[str]) -> int:
     """Synthesise the cloud assembly for an environment and return the exit code."""
     parser = argparse.ArgumentParser("python -m infra.app")
-    parser.add_argument("--unhealthy", action="store_true", help="rehearse a bad update")
+    parser.add_argument(
+        "--unhealthy", action="store_true", help="simulate a bad update, whose health check fails"
+    )
     parser.add_argument(
         "--operator",
         nargs=2,
         metavar=("NAME", "KEY"),
-        help="who commands, where accounts.toml names nobody: in the emulator, whoever starts it",
+        help=(
+            "use this operator name and public key if accounts.toml lists no operators (for "
+            "the emulator)"
+        ),
     )
     parser.add_argument("environment")
     parser.add_argument("build")

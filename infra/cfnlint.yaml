@@ -1,8 +1,8 @@
-# What cfn-lint is asked about our templates: cfn-lint --config-file infra/cfnlint.yaml -- TEMPLATES
+# Settings for linting the templates: cfn-lint --config-file infra/cfnlint.yaml -- TEMPLATES
 ignore_checks:
-  # The CDK writes down a dependency that a reference implies as well; it costs nothing.
+  # The CDK declares dependencies that references already imply. That is harmless.
   - W3005
-  # The zones are named on purpose: which agent runs where decides what the loss of a zone costs.
+  # Zones are hard-coded on purpose: the agents' placement decides whether a quorum survives a zone failure.
   - W3010
-  # The tunnel's stack says itself in which subnet its task belongs: who may look reads no other.
+  # The Tunnel stack outputs its task's subnet, because tunnel users may read no other stack.
   - W6001

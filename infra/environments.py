@@ -122,8 +122,8 @@ class AccountSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         for name, key in self.operators.items():
             if not _OPERATOR_NAME.fullmatch(name) or not _KEY.fullmatch(key):
                 return (
-                    f"operators: {name} = {key!r} is no name of a person with the 64 hexadecimal digits "
-                    "of his public key"
+                    f"operators: {name} = {key!r} is invalid; expected a lowercase user "
+                    "name and a public key of 64 hexadecimal digits"
                 )
         return ""
 
@@ -165,25 +165,26 @@ class Environment:
         object.__setattr__(self, "placement", place_agents(self.agents, self.traitors, self.zones))
         if self.must_survive_zone_loss and not self.placement.survives_zone_loss:
             raise ValueError(
-                f"environment {self.name}: {self.agents} agents in {len(self.zones)} zones are no "
-                f"quorum of {self.placement.quorum} without the fullest zone"
+                f"environment {self.name}: {self.agents} agents in {len(self.zones)} "
+                f"zones lose their quorum of {self.placement.quorum} if the zone with the "
+                "most agents fails"
             )
 
     def _objection(self) -> str:
         if not re.fullmatch(r"[a-z][a-z0-9]{1,11}", self.name):
-            return "its name is 2 to 12 small letters and digits"
+            return "the name must be 2 to 12 lowercase letters and digits"
         if not self.owner.account:
-            return "it has no account"
+            return "no account is set"
         if self.emulated != (self.owner.account == LOCAL_ACCOUNT):
-            return f"account {LOCAL_ACCOUNT} is the emulator's, and only the emulator's"
+            return f"the emulator, and only the emulator, must use account {LOCAL_ACCOUNT}"
         if not 0 <= self.bake_s <= MAX_BAKE_S:
-            return f"it cannot bake for {self.bake_s} s"
+            return f"the bake period must be 0 to {MAX_BAKE_S} s, not {self.bake_s} s"
         if self.budget_usd_per_month < 1:
-            return "its budget is at least one dollar"
+            return "the budget must be at least one dollar"
         if self.protected and self.removal is DataRemovalPolicy.DESTROY:
-            return "what is protected cannot be destroyed with its stack"
+            return "a protected environment must retain its data when a stack is deleted"
         if self.protected and self.approval is DeployApprovalPolicy.NONE:
-            return "what is protected is not changed without approval"
+            return "a protected environment must require approval"
         return self.owner.objection()
 
     @property
@@ -257,14 +258,17 @@ def load_environment(name: str, owners: dict[str, AccountSettings] | None = None
         Malformed: The name is unknown, or ``accounts.toml`` has no account for it.
     """
     if name not in NAMES:
-        raise Malformed(f"{name}: no such environment; there are {', '.join(NAMES)}")
+        raise Malformed(f"{name}: unknown environment; choose one of {', '.join(NAMES)}")
     if name == "local":
         return _local_environment()
     if owners is None:
         owners = read_account_settings(ACCOUNTS_FILE)
     owner = _resolve_account_settings(name, owners)
     if not owner.account:
-        raise Malformed(f"{ACCOUNTS_FILE}: [{name}] account: whose is it? Write its twelve digits")
+        raise Malformed(
+            f"{ACCOUNTS_FILE}: [{name}] account is not set. Enter the twelve digits of your "
+            "AWS account ID."
+        )
     try:
         return _aws_environment(name, owner)
     except ValueError as error:
@@ -298,12 +302,12 @@ def read_account_settings(path: Path) -> dict[str, AccountSettings]:
     try:
         owners = msgspec.convert(read_toml(path), dict[str, AccountSettings])
     except OSError as error:
-        raise Malformed(f"{path}: {error.strerror}; put it back from the repository") from None
+        raise Malformed(f"{path}: {error.strerror}; restore the file from the repository") from None
     except msgspec.ValidationError as error:
         raise Malformed(f"{path}: {error}") from None
     for name, owner in owners.items():
         if name not in NAMES or name == "local":
-            raise Malformed(f"{path}: [{name}]: no account belongs to an environment of this name")
+            raise Malformed(f"{path}: [{name}]: not an environment that can have an AWS account")
         if objection := owner.objection():
             raise Malformed(f"{path}: [{name}] {objection}")
     return owners

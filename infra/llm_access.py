@@ -64,7 +64,7 @@ def geography_problem(models: Iterable[str], region: str) -> str:
         regions = _GEOGRAPHIES.get(model.partition(".")[0])
         if regions is not None and not region.startswith(regions):
             return (
-                f"{model} cannot be called from {region}: name others as model and strong in [models], "
-                "with their price"
+                f"{model} cannot be called from {region}. Set model and fallback_model in "
+                "[llm] to other models, and set their prices."
             )
     return ""

@@ -49,7 +49,9 @@ def place_agents(agents: int, traitors: int, zones: tuple[str, ...]) -> Placemen
             missing or repeated.
     """
     if not zones or len(set(zones)) != len(zones):
-        raise ValueError(f"zones {', '.join(zones) or '(none)'}: name each zone once")
+        raise ValueError(
+            f"zones {', '.join(zones) or '(none)'}: list at least one zone, and each only once"
+        )
     quorum = quorum_of(agents, traitors)
     zone_of = {
         agent: zones[number % len(zones)] for number, (agent, _) in enumerate(agent_roster(agents))
@@ -89,7 +91,10 @@ class ResourceSizes:
             ("agent", self.agent_cpu, self.agent_memory_mib),
         ):
             if memory_mib not in fargate_memory_mib(cpu):
-                raise ValueError(f"{part}: Fargate has no task of {cpu} CPU and {memory_mib} MiB")
+                raise ValueError(
+                    f"{part}: Fargate does not support tasks with {cpu} CPU units and "
+                    f"{memory_mib} MiB"
+                )
 
 
 def fargate_memory_mib(cpu: int) -> range | tuple[int, ...]:

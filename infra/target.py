@@ -10,6 +10,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, TypeAlias
 from urllib.parse import urlsplit
 
+from engine.core.installation import COMMAND
 from infra.environments import Environment
 
 if TYPE_CHECKING:
@@ -59,19 +60,20 @@ def check_region_and_endpoints(
     """
     if region != environment.region:
         raise WrongTarget(
-            f"{environment.name} lies in {environment.region}, the session is in "
-            f"{region or 'no region'}: set AWS_REGION={environment.region}"
+            f"{environment.name} is in {environment.region}, but the AWS session uses "
+            f"{region or 'no region'}. Set AWS_REGION={environment.region}"
         )
     for service, endpoint in endpoints.items():
         if environment.emulated and not is_loopback(endpoint):
             raise WrongTarget(
-                f"{environment.name} lives on loopback, but {service} would go to {endpoint}: "
-                "start it with main.py deploy apply local, which sets its own addresses"
+                f"{environment.name} runs on the local emulator, but {service} calls "
+                f"would go to {endpoint}. Use {COMMAND} deploy apply local, which sets "
+                "the emulator's endpoints."
             )
         if not environment.emulated and not is_aws_endpoint(endpoint):
             raise WrongTarget(
-                f"{environment.name} lies in the cloud, but {service} would go to {endpoint}: "
-                "unset AWS_ENDPOINT_URL and endpoint_url of the profile"
+                f"{environment.name} runs on AWS, but {service} calls would go to "
+                f"{endpoint}. Unset AWS_ENDPOINT_URL and the profile's endpoint_url."
             )
 
 
@@ -83,8 +85,8 @@ def check_account(environment: Environment, account: str) -> None:
     """
     if account != environment.account:
         raise WrongTarget(
-            f"{environment.name} is account {environment.account}, the credentials belong to "
-            f"{account}: choose others (AWS_PROFILE)"
+            f"{environment.name} is in account {environment.account}, but the credentials "
+            f"belong to {account}. Select another profile (AWS_PROFILE)."
         )
 
 

@@ -1,8 +1,8 @@
 apiVersion: v2
 name: incident-commander
-description: A swarm of agents that watches your services, finds what breaks and why, and repairs what you let it
+description: Monitors your services, finds the root cause of an outage and applies the fixes that you allow
 type: application
-# A release publishes it with the number of its tag.
+# The release workflow replaces both versions with the release's tag.
 version: 0.1.0
 appVersion: 0.1.0
 kubeVersion: ">=1.20.0-0"

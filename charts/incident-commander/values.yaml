@@ -1,35 +1,35 @@
-# The file that `main.py connect --no-start` writes about your services: --set-file settings=incident-commander.toml
-# From it come the namespaces that are watched, and the right to restart exactly the workloads that it names.
+# The settings file that `incident-commander connect --no-start` writes: --set-file settings=incident-commander.toml
+# It determines the monitored namespaces. The chart grants permission to restart only the workloads in it.
 settings: ""
 
 image:
-  repository: ""           # a registry that your nodes reach
-  tag: ""                  # or a digest, "sha256:…"; without it, the chart's own release
+  repository: ""           # a registry that your nodes can pull from
+  tag: ""                  # or a digest, "sha256:…" (default: the chart's version)
   pullPolicy: IfNotPresent
 imagePullSecrets: []       # [{ name: registry }]
 
-# Ledger, keys and tokens. The claim stays when the release is uninstalled.
+# Ledger, keys and tokens. The claim is kept when the release is uninstalled.
 persistence:
   size: 2Gi
-  storageClass: ""         # the cluster's default
-  existingClaim: ""        # one of yours instead
+  storageClass: ""         # default: the cluster's default class
+  existingClaim: ""        # use this claim instead of creating one
 
-# Telemetry of other pods comes in over TLS only. Name a Secret of the type kubernetes.io/tls, and a Service leads there.
+# Other pods can send telemetry only over TLS. Set a Secret of type kubernetes.io/tls to create a Service for it.
 telemetry:
   tlsSecret: ""
 
-# What [notify] and [llm] need, as variables of the engine: [{ secretRef: { name: pager } }]
+# Environment variables for the engine, such as secrets for [notify] and [llm]: [{ secretRef: { name: pager } }]
 envFrom: []
 
 resources:
-  engine:                  # with its five agents and their bus
+  engine:                  # includes the five agents and the message bus
     requests: { cpu: 250m, memory: 512Mi }
     limits: { memory: 1536Mi }
   actuator:
     requests: { cpu: 50m, memory: 128Mi }
     limits: { memory: 512Mi }
 
-# Lets it list nodes, namespaces, cluster roles and webhooks, which explain why pods do not work. It may do without.
+# Optional permission to list nodes, namespaces, cluster roles and webhooks, which helps to diagnose failing pods.
 clusterRights: true
 
 nodeSelector: {}

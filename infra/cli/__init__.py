@@ -1,4 +1,4 @@
-"""The ``main.py deploy`` command: plan, apply, check, roll back, pause or destroy with the CDK."""
+"""The ``deploy`` command: plan, apply, check, roll back, pause or destroy with the CDK."""
 
 import argparse
 from pathlib import Path
@@ -116,9 +116,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     """Run the requested subcommand and return its exit code, which is 0 on success."""
     if args.rehearse_bad_update and args.environment != "local":
-        raise CommandError("a bad update is rehearsed on local, nowhere else", exit_code=2)
+        raise CommandError(
+            "--rehearse-bad-update works only with the environment local", exit_code=2
+        )
     if args.read_only and args.verb != "plan":
-        raise CommandError("only a plan can be read-only", exit_code=2)
+        raise CommandError("--read-only works only with deploy plan", exit_code=2)
     if args.verb == "screens":
         ensure(("aws",), ("boto3",), install=not args.no_install)
     elif args.verb != "history":

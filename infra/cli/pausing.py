@@ -17,6 +17,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from engine.cli import CommandError
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from infra.deploy.account_lock import AccountLock
 from infra.deploy.assembly import AssemblyStack, stacks_of, template_of
 from infra.deploy.cleanup import stop_tunnels
@@ -66,10 +67,10 @@ def require_not_paused(cloud: AwsAccountClient, place: Environment) -> None:
             desired_counts(describe_services(cloud, ResourceNames(place).cluster))
         )
     except (ClientError, BotoCoreError) as error:
-        raise CommandError(f"whether {place.name} is paused cannot be asked: {error}") from None
+        raise CommandError(f"cannot check whether {place.name} is paused: {error}") from None
     if rest is not PauseState.NONE:
         raise CommandError(
-            f"{place.name} is {rest.value}: main.py deploy resume {place.name} first"
+            f"{place.name} is {rest.value}. Run {COMMAND} deploy resume {place.name} first."
         )
 
 
@@ -94,8 +95,8 @@ def deployment_locks(
         run = newest.run() if newest is not None and newest.events.exists() else None
         if run is not None and not run.over and run.phase not in PRE_CHANGE_PHASES:
             raise Malformed(
-                f"run {run.number} is unfinished, in {run.phase.value}: "
-                f"main.py deploy apply {run.environment} goes on with it"
+                f"run {run.number} was interrupted in phase {run.phase.value}. To "
+                f"continue it, run {COMMAND} deploy apply {run.environment}"
             )
         lock = AccountLock(cloud.client("s3"), good.bucket, f"{good.prefix}/lock.json", holder)
         with lock.held():
@@ -159,7 +160,7 @@ class EnvironmentPauser:
         """Start (if ``awake``) or stop the ECS tasks of one step, and wait until all have done so."""
         self._go_on_only_alone()
         began, before = time.monotonic(), -1
-        self._tell(f"{step.name}: told to {'start' if awake else 'end'}")
+        self._tell(f"{step.name}: {'starting' if awake else 'stopping'}")
         ecs = self._cloud.client("ecs")
         for one in step.workloads:
             count = one.count if awake else 0
@@ -171,8 +172,8 @@ class EnvironmentPauser:
             if time.monotonic() - began > STEP_TIMEOUT_S:
                 raise CloudFailed(self._stuck(left, awake=awake))
             time.sleep(self._cloud.poll_s)
-        done = "run" if awake else "have ended"
-        self._tell(f"{step.name}: all {done}, after {time.monotonic() - began:.0f} s")
+        done = "running" if awake else "stopped"
+        self._tell(f"{step.name}: all {done} after {time.monotonic() - began:.0f} s")
 
     def _left(self, workloads: Sequence[EcsWorkload], *, awake: bool) -> list[str]:
         """Return the ECS services that have not reached the desired state yet."""
@@ -188,10 +189,10 @@ class EnvironmentPauser:
 
     def _stuck(self, left: Sequence[str], *, awake: bool) -> str:
         log = ResourceNames(self._place).log_group("swarm")
-        does = "did not start" if awake else "did not end"
+        does = "did not start" if awake else "did not stop"
         return (
-            f"{', '.join(left)} {does} in {STEP_TIMEOUT_S:.0f} s: the log {log} says why; "
-            "then give the same command again"
+            f"{', '.join(left)} {does} within {STEP_TIMEOUT_S:.0f} s. Look for the cause "
+            f"in the log group {log}, then run the same command again."
         )
 
     # --- NAT gateways -----------------------------------------------------------------------------
@@ -204,7 +205,10 @@ class EnvironmentPauser:
             if paused is not whole:
                 self._go_on_only_alone()
                 self._update(stack, whole if open_ else paused)
-                self._tell(f"NAT gateways: {'there' if open_ else 'gone, their addresses stay'}")
+                self._tell(
+                    "NAT gateways: "
+                    f"{'created' if open_ else 'deleted; their IP addresses are kept'}"
+                )
 
     def _update(self, stack: AssemblyStack, template: dict[str, object]) -> None:
         """Update a stack to ``template`` and wait until the update is complete."""
@@ -236,4 +240,6 @@ class EnvironmentPauser:
 
     def _go_on_only_alone(self) -> None:
         if self._lost.is_set():
-            raise CloudFailed("the account's lock was lost: somebody else may deploy")
+            raise CloudFailed(
+                "lost the account's deployment lock; another deployment may be running"
+            )

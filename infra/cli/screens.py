@@ -1,4 +1,4 @@
-"""``main.py deploy screens``: connects a UI or any ``--connect`` command to a deployed engine."""
+"""``deploy screens``: connects a UI or any ``--connect`` command to a deployed engine."""
 
 import argparse
 import json
@@ -13,6 +13,7 @@ from contextlib import suppress
 
 from engine.cli import CommandError
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.signing import KeyFileError
 from engine.stream.saved_engines import SavedEngines
 from infra.deploy.cloud import AwsAccountClient, CloudFailed
@@ -90,7 +91,7 @@ def _connect(
         there = names.prefix
         if port != tunnel_port(place):
             there += f"@wss://127.0.0.1:{port}"
-        _print_line(f"open: other commands reach it with --connect {there}")
+        _print_line(f"tunnel open: other commands can use it with --connect {there}")
         return _run_command(*_client_command(args), "--connect", there)
 
 
@@ -135,8 +136,8 @@ def _require_free_port(port: int, name: str) -> None:
             return
     except OSError:
         raise CommandError(
-            f"port {port} is taken here. Is the way open already? main.py console --connect {name}; "
-            "else name another one: --port N"
+            f"local port {port} is in use. If the tunnel is already open, run {COMMAND} "
+            f"console --connect {name}. Otherwise choose another port with --port N."
         ) from None
 
 
@@ -148,7 +149,7 @@ def manual_steps(names: ResourceNames, way: TunnelNetwork, port: int) -> Iterato
     """Yield the AWS CLI commands that open the tunnel to the engine by hand. No I/O."""
     cluster = names.tunnel
     task = run_task_request(names, way, port)
-    yield "# 1. a task that screens reach the engine through; its answer has the TASK's id"
+    yield "# 1. Start the tunnel task. The response contains the TASK id."
     yield (
         f"aws ecs run-task --cluster {cluster} --task-definition {cluster} --launch-type FARGATE "
         f"--enable-execute-command --network-configuration {_quoted(task['networkConfiguration'])}"
@@ -156,16 +157,16 @@ def manual_steps(names: ResourceNames, way: TunnelNetwork, port: int) -> Iterato
     )
     if not names.environment.emulated:
         session = start_session_request("TASK", "RUNTIME", names, port)
-        yield "# 2. once its agent is RUNNING, this has the container's RUNTIME id"
+        yield "# 2. When the task's SSM agent is RUNNING, get the container's RUNTIME id."
         yield f"aws ecs describe-tasks --cluster {cluster} --tasks TASK --query 'tasks[0].containers[0]'"
-        yield f"# 3. a port of this machine, forwarded until Ctrl-C; it needs {PLUGIN}"
+        yield f"# 3. Forward a local port until Ctrl-C. This needs {PLUGIN}."
         yield (
             f"aws ssm start-session --target {session['Target']} --document-name "
             f"{session['DocumentName']} --parameters {_quoted(session['Parameters'])}"
         )
-    yield "# then, in another terminal"
-    yield f"main.py console --connect {names.prefix}@wss://127.0.0.1:{port}"
-    yield "# in the end"
+    yield "# Then connect from another terminal."
+    yield f"{COMMAND} console --connect {names.prefix}@wss://127.0.0.1:{port}"
+    yield "# When you are done, stop the task."
     yield f"aws ecs stop-task --cluster {cluster} --task TASK"
 
 

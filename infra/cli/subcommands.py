@@ -1,4 +1,4 @@
-"""The subcommands of ``main.py deploy``.
+"""The subcommands of ``deploy``.
 
 Import this module only after dependencies are installed.
 """
@@ -15,6 +15,7 @@ import msgspec
 
 from engine.cli import CommandError
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.incidents.postmortem.escaping import plain
 from infra.deploy.formatting import (
     finding_line,
@@ -103,7 +104,7 @@ def _run(args: argparse.Namespace, place: Environment, shelf: DeployRunStore) ->
         raise CommandError(f"{error}; {_latest_run_status(shelf)}") from None
     if place.emulated and kind is DeployKind.DESTROY and run.well:
         stop_emulator(shelf)
-        _print_line("the emulator has ended")
+        _print_line("stopped the emulator")
     return _report_outcome(args, place, run, conductor.folder)
 
 
@@ -121,18 +122,18 @@ def _validate_request(
     from infra.environments import DeployApprovalPolicy
 
     if kind is DeployKind.DESTROY and place.protected:
-        raise CommandError(f"{place.name} is protected: it is not destroyed from here")
+        raise CommandError(f"{place.name} is protected, so this command cannot destroy it")
     named = place.approval is DeployApprovalPolicy.TYPED_NAME or (
         kind is DeployKind.DESTROY and not place.emulated
     )
     if kind in (DeployKind.DESTROY, DeployKind.ROLLBACK) and named and args.confirm != place.name:
-        raise CommandError(f"type its name: --confirm {place.name}")
+        raise CommandError(f"confirm with the environment's name: --confirm {place.name}")
     if kind is DeployKind.DESTROY and place.emulated:
         from infra.localaws import find_local_aws
 
         if find_local_aws(shelf.emulator) is None:
             shelf.forget()
-            raise CommandError("nothing to destroy: the emulator does not run", exit_code=0)
+            raise CommandError("nothing to destroy: the emulator is not running", exit_code=0)
 
 
 def _report_outcome(
@@ -146,14 +147,14 @@ def _report_outcome(
         for line in plan_lines(plan, run.plan):
             print(line)
         confirm = f" --confirm {place.name}" if run.needs_name else ""
-        print(f"approve  main.py deploy apply {place.name} --approve {run.plan[:12]}{confirm}")
+        print(f"approve  {COMMAND} deploy apply {place.name} --approve {run.plan[:12]}{confirm}")
         return 0 if args.verb == "plan" else EXIT_AWAITING_APPROVAL
     if run.findings:
         print(summarise_checks(run.findings))
     if run.well:
         _print_line(f"run {run.number}: {run.phase.value}, build {run.build}")
         if place.emulated and run.phase is DeployPhase.DONE:
-            print("the emulator goes on running; main.py deploy destroy local ends it")
+            print(f"the emulator is still running; stop it with {COMMAND} deploy destroy local")
         return 0
     remedy = f"; {run.remedy}" if run.remedy else ""
     raise CommandError(f"run {run.number} {run.phase.value}: {run.reason}{remedy}")
@@ -163,16 +164,16 @@ def _latest_run_status(shelf: DeployRunStore) -> str:
     """Describe the state of the latest deployment run, to show after an interruption."""
     folder = shelf.newest()
     if folder is None:
-        return "nothing was begun"
+        return "no deployment run was started"
     try:
         run = folder.run()
     except Malformed as error:
         return str(error)
     if run.over:
-        return f"run {run.number} is over: {run.phase.value}"
+        return f"run {run.number} has finished: {run.phase.value}"
     return (
-        f"run {run.number} stands at {run.phase.value}: "
-        f"main.py deploy apply {run.environment} goes on with it"
+        f"run {run.number} is in phase {run.phase.value}. To continue it, run {COMMAND} "
+        f"deploy apply {run.environment}"
     )
 
 
@@ -192,7 +193,7 @@ def _approval_prompt(place: Environment) -> "ApprovalPrompt":
             print(line)
         named = place.approval is DeployApprovalPolicy.TYPED_NAME
         wanted = place.name if named else "yes"
-        word = input(f"carry this plan out? type {wanted!r} (anything else: no) ")
+        word = input(f"Apply this plan? Type {wanted!r} to approve, or anything else to cancel: ")
         if word != wanted:
             return DeployStopped("not approved")
         return DeployApproved(digest, user_at_host(), word if named else "")
@@ -216,7 +217,10 @@ def _pause_or_resume(args: argparse.Namespace, place: Environment, shelf: Deploy
 
     pauses = args.verb == "pause"
     if pauses and place.approval is DeployApprovalPolicy.TYPED_NAME and args.confirm != place.name:
-        raise CommandError(f"nobody repairs anything while it is paused: --confirm {place.name}")
+        raise CommandError(
+            f"no incident is fixed while {place.name} is paused. Confirm with --confirm "
+            f"{place.name}"
+        )
     try:
         standing = current_deployment(place, shelf)
         _print_line(f"{args.verb}: {standing.folder.run().target}")
@@ -230,16 +234,18 @@ def _pause_or_resume(args: argparse.Namespace, place: Environment, shelf: Deploy
         raise CommandError(str(error)) from None
     except KeyboardInterrupt:
         _print_line(
-            f"interrupted half-way: main.py deploy {args.verb} {place.name} goes on with it, "
-            f"main.py deploy {'resume' if pauses else 'pause'} {place.name} turns back"
+            f"interrupted: run {COMMAND} deploy {args.verb} {place.name} to continue, or "
+            f"{COMMAND} deploy {'resume' if pauses else 'pause'} {place.name} to undo"
         )
         raise
     if pauses:
-        _print_line(f"{place.name} is paused: main.py deploy resume {place.name} brings it back")
+        _print_line(
+            f"{place.name} is paused; start it again with {COMMAND} deploy resume {place.name}"
+        )
         for line in paused_cost_lines(pauser.bill):
             print(line)
     else:
-        _print_line(f"{place.name} is awake; its swarm is asked how it is")
+        _print_line(f"{place.name} has resumed; running the health checks")
     return _health(args, place, shelf)
 
 
@@ -258,9 +264,9 @@ def _health(args: argparse.Namespace, place: Environment, shelf: DeployRunStore)
     except (WrongTarget, CloudFailed) as error:
         raise CommandError(str(error)) from None
     if report.drifted is None:
-        print("drift: it could not be looked at")
+        print("drift: could not be checked")
     else:
-        print(f"drift: {', '.join(report.drifted) or 'none, every stack is as its template says'}")
+        print(f"drift: {', '.join(report.drifted) or 'none, every stack matches its template'}")
     print(summarise_checks(report.findings))
     if args.json is not None:
         _write_json(args.json, report)
@@ -289,7 +295,7 @@ def _compare(args: argparse.Namespace, place: Environment, shelf: DeployRunStore
     except (WrongTarget, CloudFailed, SynthesisFailed) as error:
         raise CommandError(str(error)) from None
     for line in plan_lines(
-        plan, "none to approve: templates were compared, no change set was made"
+        plan, "cannot be approved: only templates were compared, and no change set was created"
     ):
         print(line)
     if args.json is not None:
@@ -306,7 +312,7 @@ def _history(args: argparse.Namespace, shelf: DeployRunStore) -> int:
     for folder, run in runs:
         print(run_line(run, began_at(folder)))
     if not runs:
-        print(f"no run yet: main.py deploy apply {shelf.environment}")
+        print(f"no deployment runs yet; start one with {COMMAND} deploy apply {shelf.environment}")
     if args.json is not None:
         _write_json(args.json, [run for _, run in runs])
     return 0

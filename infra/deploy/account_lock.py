@@ -80,8 +80,10 @@ class AccountLock:
         holder, etag, age_s = self._look()
         if age_s is not None and age_s < self._stale_s and not self._is_ours_and_dead(holder):
             raise DeployLockHeld(
-                f"somebody else deploys it: {describe_holder(holder) if holder else 'unknown'}; "
-                f"heard {age_s:.0f} s ago, it counts as dead after {self._stale_s:.0f}"
+                "another deployment holds the lock: "
+                f"{describe_holder(holder) if holder else 'unknown'}. The lock was "
+                f"renewed {age_s:.0f} s ago and expires {self._stale_s:.0f} s after its "
+                "last renewal."
             )
         try:
             if etag:
@@ -90,7 +92,9 @@ class AccountLock:
                 self._put(IfNoneMatch="*")
         except ClientError as error:
             if _is_conflict(error):
-                raise DeployLockHeld("somebody else took a deserted lock a moment ago") from None
+                raise DeployLockHeld(
+                    "another deployment has just taken over the expired lock"
+                ) from None
             raise
 
     def _is_ours_and_dead(self, holder: DeployLockHolder | None) -> bool:

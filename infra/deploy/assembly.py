@@ -101,9 +101,13 @@ def stacks_of(folder: Path) -> list[AssemblyStack]:
             after = tuple(_stack_name(artifacts, need) for need in needs)
             stacks[key] = AssemblyStack(name, template, after, protected), needs
     except (KeyError, TypeError, AttributeError) as error:
-        raise Malformed(f"{folder / 'manifest.json'}: no cloud assembly: {error!r}") from None
+        raise Malformed(
+            f"{folder / 'manifest.json'}: not a valid cloud assembly: {error!r}"
+        ) from None
     if not stacks:
-        raise Malformed(f"{folder / 'manifest.json'}: it holds no stack; synthesise it again")
+        raise Malformed(
+            f"{folder / 'manifest.json'}: the assembly contains no stack; synthesise it again"
+        )
     return [
         stacks[key][0]
         for key in _topological_order({key: needs for key, (_, needs) in stacks.items()})
@@ -125,7 +129,7 @@ def _topological_order(needs: dict[str, list[str]]) -> list[str]:
         )
         if not free:
             raise Malformed(
-                f"the stacks {', '.join(sorted(set(needs) - set(placed)))} need each other"
+                f"the stacks {', '.join(sorted(set(needs) - set(placed)))} depend on each other"
             )
         placed += free
     return placed
@@ -220,11 +224,11 @@ def download_known_good(
             body = s3.get_object(Bucket=bucket, Key=f"{prefix}/{good.assembly}.tar.gz")["Body"]
             data = body.read(MAX_ARCHIVE_BYTES + 1)
             if len(data) > MAX_ARCHIVE_BYTES:
-                raise Malformed(f"{where}: longer than {MAX_ARCHIVE_BYTES} bytes")
+                raise Malformed(f"{where}: larger than {MAX_ARCHIVE_BYTES} bytes")
             with gzip.GzipFile(fileobj=io.BytesIO(data)) as packed:
                 data = packed.read(MAX_ARCHIVE_BYTES + 1)
             if len(data) > MAX_ARCHIVE_BYTES:
-                raise Malformed(f"{where}: unpacked longer than {MAX_ARCHIVE_BYTES} bytes")
+                raise Malformed(f"{where}: larger than {MAX_ARCHIVE_BYTES} bytes when unpacked")
             with tarfile.open(fileobj=io.BytesIO(data), mode="r:") as tar:
                 _unpack(tar, scratch)
         except (
@@ -250,7 +254,9 @@ def _unpack(tar: tarfile.TarFile, folder: Path) -> None:
     for member in tar:
         name = Path(member.name)
         if name.is_absolute() or ".." in name.parts or not (member.isfile() or member.isdir()):
-            raise tarfile.TarError(f"{member.name!r} is no file or folder within the assembly")
+            raise tarfile.TarError(
+                f"{member.name!r} is not a file or directory inside the assembly"
+            )
         tar.extract(member, folder, set_attrs=False)
         if member.isfile():
             (folder / name).chmod(0o600 | member.mode & 0o755)

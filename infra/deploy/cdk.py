@@ -122,7 +122,7 @@ class CdkRunner:
             lines = [line.strip() for line in log.read().decode(errors="replace").splitlines()]
         lines = [line for line in lines if line][-TAIL_LINES:]
         telling = [line for line in lines if "rror" in line or "❌" in line or "failed" in line]
-        why = (telling or lines or ["nothing was said"])[-1]
+        why = (telling or lines or ["no output"])[-1]
         return f"{why[:400]} (exit code {code}; see {self._log})"
 
 

@@ -23,8 +23,10 @@ def stop_tunnels(
     try:
         pages = ecs.get_paginator("list_tasks").paginate(cluster=names.tunnel)
         for task in [arn for page in pages for arn in page["taskArns"]]:
-            tell(f"{names.tunnel}: ending a screen's way to the engine")
-            ecs.stop_task(cluster=names.tunnel, task=task, reason="what it leads to goes")
+            tell(f"{names.tunnel}: stopping a tunnel to the engine")
+            ecs.stop_task(
+                cluster=names.tunnel, task=task, reason="the tunnel's stack is being deleted"
+            )
             ecs.get_waiter("tasks_stopped").wait(cluster=names.tunnel, tasks=[task])
     except ClientError as error:
         if error.response.get("Error", {}).get("Code") != "ClusterNotFoundException":

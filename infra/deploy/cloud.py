@@ -115,7 +115,7 @@ class AwsAccountClient:
             found = json.loads(text) if isinstance(text, str) else dict(text)
         except ValueError as error:
             # The CDK writes JSON, so this project did not create the stack.
-            raise CloudFailed(f"{name}: its template is no JSON ({error})") from None
+            raise CloudFailed(f"{name}: the stack's template is not JSON ({error})") from None
         return dict(found)
 
     def outputs(self, names: Sequence[str]) -> dict[str, str]:
@@ -157,7 +157,9 @@ class AwsAccountClient:
             if not moving:
                 return facts
             if time.monotonic() > deadline:
-                raise CloudFailed(f"{', '.join(moving)} did not come to rest in {limit_s:.0f} s")
+                raise CloudFailed(
+                    f"{', '.join(moving)}: an operation is still in progress after {limit_s:.0f} s"
+                )
             time.sleep(self.poll_s)
 
     def events(self, name: str, since_s: float) -> list[ResourceEvent]:
@@ -205,7 +207,9 @@ class AwsAccountClient:
                     return ()
                 raise CloudFailed(f"{name}: {error}") from None
             if page["Status"] == "FAILED" and not _no_changes(page.get("StatusReason", "")):
-                raise CloudFailed(f"{name}: no change set: {page.get('StatusReason', '')}")
+                raise CloudFailed(
+                    f"{name}: cannot create a change set: {page.get('StatusReason', '')}"
+                )
             entries += page.get("Changes", [])
             if not page.get("NextToken"):
                 return changes_of(entries)
@@ -256,7 +260,7 @@ class AwsAccountClient:
             way = recovery_action(fact.status)
             if way is StackRecoveryAction.NONE:
                 continue
-            told.append(f"{fact.name} is in {fact.status}: {way.value}")
+            told.append(f"{fact.name} is in {fact.status}: will {way.description}")
             if way is StackRecoveryAction.WAIT:
                 self.settle([fact.name])
                 told += self.help_out([self.fact(fact.name)], orphans)
@@ -345,7 +349,9 @@ class AwsAccountClient:
             for name, detection in asked.items():
                 while self._detecting(detection):
                     if time.monotonic() > deadline:
-                        raise CloudFailed(f"{name}: drift was not detected in {limit_s:.0f} s")
+                        raise CloudFailed(
+                            f"{name}: drift detection did not finish within {limit_s:.0f} s"
+                        )
                     time.sleep(self.poll_s)
                 answer = self._formation.describe_stack_resource_drifts(
                     StackName=name, StackResourceDriftStatusFilters=["MODIFIED", "DELETED"]

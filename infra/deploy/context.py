@@ -13,6 +13,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from msgspec.structs import replace
 
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.stream.saved_engines import SavedEngines
 from infra.deploy.assembly import build_of, stacks_of, template_of
 from infra.deploy.cdk import CdkRunner
@@ -131,7 +132,7 @@ def connect_to_account(place: Environment, shelf: DeployRunStore) -> AwsAccountC
         WrongTarget: The credentials or endpoint do not match the environment.
     """
     if place.emulated and find_local_aws(shelf.emulator) is None:
-        raise Malformed("the emulator does not run: main.py deploy apply local starts it")
+        raise Malformed(f"the emulator is not running. Start it with {COMMAND} deploy apply local")
     cloud = _cloud(place, _target_variables(place, shelf, lambda _: None))
     _verify_account(place, cloud)
     return cloud
@@ -147,7 +148,7 @@ def current_deployment(place: Environment, shelf: DeployRunStore) -> CurrentDepl
     cloud = connect_to_account(place, shelf)
     number = KnownGoodStore(cloud, shelf.make()).find(describe_target(place), lambda _: None)
     if not number:
-        raise Malformed(f"nothing is deployed: main.py deploy apply {place.name}")
+        raise Malformed(f"nothing is deployed. Run {COMMAND} deploy apply {place.name}")
     return CurrentDeployment(cloud, shelf.folder(number))
 
 
@@ -194,8 +195,8 @@ def _verify_account(place: Environment, cloud: AwsAccountClient) -> None:
         confirm_target(place, cloud.session)
     except (BotoCoreError, ClientError) as error:
         raise WrongTarget(
-            f"no credentials that work for {place.name}: {error}; log in again (aws sso login), or choose "
-            "others (AWS_PROFILE)"
+            f"no valid AWS credentials for {place.name}: {error}. Log in again (aws sso "
+            "login), or select another profile (AWS_PROFILE)."
         ) from None
 
 
@@ -233,7 +234,7 @@ def _synth_command(name: str, build: str, rehearsal: Sequence[str]) -> list[str]
 
 def _assembly_path(path: Path | None) -> Path | None:
     if path is not None and not (path / "manifest.json").is_file():
-        raise Malformed(f"{path}: no assembly: it has no manifest.json")
+        raise Malformed(f"{path}: not a cloud assembly, because it has no manifest.json")
     return path.resolve() if path is not None else None
 
 
@@ -242,6 +243,6 @@ def _parse_orphans(named: Sequence[str]) -> dict[str, list[str]]:
     for text in named:
         stack, _, resource = text.partition(".")
         if not stack or not resource:
-            raise Malformed(f"--orphan {text}: it looks like Stack.LogicalId")
+            raise Malformed(f"--orphan {text}: expected Stack.LogicalId")
         found.setdefault(stack, []).append(resource)
     return found

@@ -40,16 +40,16 @@ GATEWAY = "AWS::EC2::NatGateway"
 SERVICE = "AWS::ECS::Service"
 STREAM = "AWS::Kinesis::Stream"
 DISPLAY_NAMES = {
-    SERVICE: "tasks on Fargate",
-    STREAM: "shards of Kinesis",
+    SERVICE: "Fargate tasks",
+    STREAM: "Kinesis shards",
     GATEWAY: "NAT gateways",
-    "AWS::EC2::VPCEndpoint": "endpoints of the net",
+    "AWS::EC2::VPCEndpoint": "VPC endpoints",
     "AWS::ElasticLoadBalancingV2::LoadBalancer": "load balancers",
-    "AWS::EC2::EIP": "public addresses",
-    "AWS::KMS::Key": "keys",
+    "AWS::EC2::EIP": "public IP addresses",
+    "AWS::KMS::Key": "KMS keys",
     "AWS::CloudWatch::Alarm": "alarms",
-    "AWS::CloudWatch::CompositeAlarm": "alarms that sum others up",
-    "AWS::CloudWatch::Dashboard": "boards",
+    "AWS::CloudWatch::CompositeAlarm": "composite alarms",
+    "AWS::CloudWatch::Dashboard": "dashboards",
     "AWS::SecretsManager::Secret": "secrets",
     "AWS::Route53::HostedZone": "public DNS zones",
     "AWS::ServiceDiscovery::PrivateDnsNamespace": "private DNS zones",
@@ -57,7 +57,7 @@ DISPLAY_NAMES = {
 }
 """The display name of each resource type in the cost breakdown."""
 REMOVED_ON_PAUSE = frozenset({SERVICE, GATEWAY})
-"""Resource types that ``main.py deploy pause`` removes. None of them holds data or a name."""
+"""Resource types that ``deploy pause`` removes. None of them holds data or a name."""
 _FREE = (
     "AWS::IAM::",
     "AWS::CloudFormation::",

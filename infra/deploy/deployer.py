@@ -1,4 +1,4 @@
-"""Lets UI clients see deployment status and start ``main.py deploy`` through the engine.
+"""Lets UI clients see deployment status and start ``deploy`` through the engine.
 
 Each deployment is a separate process in its own session, so it continues if the UI or the engine
 exits. The UI and the command line read the same deployment journal and therefore always agree.
@@ -107,17 +107,17 @@ class LocalDeployer:
     async def order(self, order: DeployCommand) -> str:
         """Start the requested deploy command. Return the reason for a refusal, or ``""``."""
         if order.environment not in NAMES:
-            return f"no such environment; there are {', '.join(NAMES)}"
+            return f"unknown environment; choose one of {', '.join(NAMES)}"
         try:
             load_environment(order.environment)
         except Malformed as error:
             return str(error)
         shelf = DeployRunStore(self._root, order.environment).make()
         if order.verb is not DeployVerb.HEALTH and holder_of(shelf.lock) is not None:
-            return f"a deployment of {order.environment} runs already"
+            return f"a deployment of {order.environment} is already running"
         before = self._ordered.get(order.environment)
         if before is not None and before.works:
-            return f"{before.verb.value} {order.environment} is still at work"
+            return f"{before.verb.value} {order.environment} is still running"
         return await asyncio.to_thread(self._start, shelf, order)
 
     def _start(self, shelf: DeployRunStore, order: DeployCommand) -> str:
@@ -179,8 +179,8 @@ def _last_output(shelf: DeployRunStore, ordered: _StartedCommand) -> str:
         return str(error)
     last = next((" ".join(line.split()) for line in reversed(lines) if line.strip()), "")
     if code is None:
-        return last or f"{ordered.verb.value} begins"
-    return f"{ordered.verb.value} ended with exit code {code}: {last or 'without a word'}"
+        return last or f"starting {ordered.verb.value}"
+    return f"{ordered.verb.value} ended with exit code {code}: {last or 'no output'}"
 
 
 def _size_and_time(path: Path) -> tuple[int, int]:

@@ -45,7 +45,7 @@ SHORT_DIGEST_LENGTH = 12
 def finding_line(finding: DeployCheckResult) -> str:
     """Format one check's result, with its verdict as a symbol and a word."""
     took = f"  {finding.latency_ms:.0f} ms" if finding.latency_ms else ""
-    tries = f"  {finding.tries} tries" if finding.tries > 1 else ""
+    tries = f"  {finding.tries} attempts" if finding.tries > 1 else ""
     verdict = f"{GLYPHS[finding.verdict]} {finding.verdict.value}"
     return f"  {verdict:<20} {finding.name:<12} {plain(finding.evidence)}{took}{tries}"
 
@@ -65,7 +65,7 @@ def summarise_checks(findings: Sequence[DeployCheckResult]) -> str:
         for finding in findings
         if finding.verdict is DeployCheckVerdict.CONTROL_PLANE_ONLY
     ]
-    named = f"; proves nothing here: {', '.join(unproven)}" if unproven else ""
+    named = f"; exists but not tested: {', '.join(unproven)}" if unproven else ""
     return f"{len(findings)} checks: {', '.join(counts)}{named}"
 
 
@@ -106,7 +106,7 @@ def plan_lines(plan: DeployPlan, digest: str) -> list[str]:
     """Format a whole plan: its changes, hazards, cost and digest."""
     lines = [f"target   {plan.target}", f"assembly {plan.assembly[:SHORT_DIGEST_LENGTH]}"]
     if not plan.stacks:
-        lines.append("nothing to change: what is deployed is what the assembly says")
+        lines.append("no changes: the deployed stacks match the assembly")
     for stack in plan.stacks:
         lines.append(f"{stack.name}{' (new)' if stack.new else ''}")
         lines += [f"  {_change_line(change)}" for change in stack.changes]
@@ -127,8 +127,9 @@ def plan_lines(plan: DeployPlan, digest: str) -> list[str]:
 def cost_lines(cost: IdleCostEstimate) -> list[str]:
     """Format the monthly idle cost: the total, then the breakdown, most expensive first."""
     said = (
-        f"cost     {cost.after_usd:.0f} USD a month standing still at list price, now "
-        f"{cost.before_usd:.0f}, budget {cost.budget_usd:.0f}; {len(cost.by_use)} kinds cost by use"
+        f"cost     {cost.after_usd:.0f} USD a month when idle at list price, now "
+        f"{cost.before_usd:.0f}, budget {cost.budget_usd:.0f}; {len(cost.by_use)} "
+        "resource types are billed by usage"
     )
     lines = [said]
     if cost.parts:
@@ -137,9 +138,9 @@ def cost_lines(cost: IdleCostEstimate) -> list[str]:
             f"  {part.usd:>8.2f} {part.paused_usd:>8.2f}  {part.count} {part.what}"
             for part in cost.parts
         ]
-        lines.append(f"  {cost.after_usd:>8.2f} {cost.paused_usd:>8.2f}  an idle month")
+        lines.append(f"  {cost.after_usd:>8.2f} {cost.paused_usd:>8.2f}  total per idle month")
     if cost.used:
-        lines += ["  by use:", *(f"    {line}" for line in cost.used)]
+        lines += ["  billed by usage:", *(f"    {line}" for line in cost.used)]
     return lines
 
 
@@ -147,7 +148,7 @@ def paused_cost_lines(parts: Sequence[CostItem]) -> list[str]:
     """Format the monthly cost of a paused environment, with its breakdown."""
     left = [part for part in parts if part.paused_usd]
     total = sum(part.paused_usd for part in left)
-    lines = [f"what stands still costs {total:.0f} USD a month at list price, in an account"]
+    lines = [f"the remaining resources cost {total:.0f} USD a month on AWS at list price"]
     return lines + [f"  {part.paused_usd:>8.2f}  {part.count} {part.what}" for part in left]
 
 

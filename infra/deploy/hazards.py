@@ -46,7 +46,9 @@ Template = dict[str, Any]
 
 def ineffective_settings(owner: AccountSettings) -> tuple[Hazard, ...]:
     """Return a note for each setting in ``accounts.toml`` that has no effect."""
-    why = "bedrock_agents has no effect, and no agents are made: take it out of accounts.toml"
+    why = (
+        "bedrock_agents has no effect and creates no Bedrock agents. Remove it from accounts.toml."
+    )
     return (Hazard(HazardLevel.NOTE, "setting", "", "", why),) if owner.bedrock_agents else ()
 
 
@@ -79,7 +81,7 @@ def hazards_of(
                 if way in (StackRecoveryAction.DELETE, StackRecoveryAction.DELETE_AGAIN)
                 else HazardLevel.WARNING
             )
-            found.append(Hazard(level, "stuck", name, "", f"{status}: will {way.value}"))
+            found.append(Hazard(level, "stuck", name, "", f"{status}: will {way.description}"))
     found += _cost_hazards(cost)
     return tuple(
         sorted(found, key=lambda hazard: (LEVEL_ORDER[hazard.level], hazard.stack, hazard.resource))
@@ -112,11 +114,11 @@ def _change_hazards(stack: str, change: PlannedResourceChange) -> Iterator[Hazar
     bad = HazardLevel.DANGER if holds_data and not retained else HazardLevel.WARNING
     what = f"{change.type} {change.logical}"
     if change.action == "Remove":
-        fate = "is left without an owner" if retained else "is deleted"
-        data = ", with the data in it" if bad is HazardLevel.DANGER else ""
+        fate = "is retained outside the stack" if retained else "is deleted"
+        data = ", with its data" if bad is HazardLevel.DANGER else ""
         yield Hazard(bad, "deletion", stack, change.logical, f"{what} {fate}{data}")
     elif change.replacement == "True" or change.policy.startswith("ReplaceAnd"):
-        data = "; the data in the old one is lost" if bad is HazardLevel.DANGER else ""
+        data = "; its data is lost" if bad is HazardLevel.DANGER else ""
         why = f" because of {', '.join(change.properties)}" if change.properties else ""
         yield Hazard(bad, "replacement", stack, change.logical, f"{what} is replaced{why}{data}")
     elif change.replacement == "Conditional" and holds_data:
@@ -125,7 +127,7 @@ def _change_hazards(stack: str, change: PlannedResourceChange) -> Iterator[Hazar
             "replacement",
             stack,
             change.logical,
-            f"{what} may be replaced: CloudFormation knows only when it does it",
+            f"{what} may be replaced: CloudFormation decides only during the update",
         )
 
 
@@ -137,7 +139,7 @@ def _permission_hazards(stack: StackPlan, old: Template, new: Template) -> list[
         if not gained:
             return []
         wide = sum(" on * " in f"{words} " for _, words in gained)
-        why = f"permissions that the new stack gives: {len(gained)}, on every resource: {wide}"
+        why = f"the new stack grants {len(gained)} permissions, {wide} of them on all resources"
         return [
             Hazard(
                 HazardLevel.WARNING if wide else HazardLevel.NOTE, "permission", stack.name, "", why
@@ -148,13 +150,13 @@ def _permission_hazards(stack: StackPlan, old: Template, new: Template) -> list[
         for logical, words in gained[:MAX_PERMISSIONS]
     ]
     if len(gained) > MAX_PERMISSIONS:
-        why = f"and {len(gained) - MAX_PERMISSIONS} permissions more"
+        why = f"and {len(gained) - MAX_PERMISSIONS} more permissions"
         shown.append(Hazard(HazardLevel.WARNING, "permission", stack.name, "", why))
     return shown
 
 
 def _cost_hazards(cost: IdleCostEstimate) -> Iterator[Hazard]:
-    standing = f"{cost.after_usd:.0f} USD a month standing still"
+    standing = f"{cost.after_usd:.0f} USD a month when idle"
     if cost.after_usd > cost.budget_usd:
         why = f"{standing}, over the budget of {cost.budget_usd:.0f}"
         yield Hazard(HazardLevel.WARNING, "cost", "", "", why)

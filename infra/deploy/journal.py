@@ -278,7 +278,9 @@ class DeployRunStore:
         except FileNotFoundError:
             return []
         except (OSError, msgspec.DecodeError) as error:
-            raise Malformed(f"{file}: {error}; remove it to forget what was good") from None
+            raise Malformed(
+                f"{file}: {error}. Delete the file to reset the list of known good deployments."
+            ) from None
         return [number for number in numbers if self.folder(number).assembly.is_dir()]
 
     def good(self) -> int:
@@ -299,7 +301,7 @@ class DeployRunStore:
         if wanted:
             if wanted not in goods:
                 kept = ", ".join(map(str, goods)) or "none"
-                raise Malformed(f"run {wanted} cannot be gone back to; good and kept: {kept}")
+                raise Malformed(f"cannot roll back to run {wanted}; available runs: {kept}")
             return wanted
         newest = next((run for _, run in self.runs() if run.kind.value != "plan"), None)
         went_well = newest is not None and newest.well and newest.number == good

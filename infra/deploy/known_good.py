@@ -76,7 +76,7 @@ class KnownGoodStore:
         if local and self._shelf.folder(local).run().assembly == record.assembly:
             return local
         folder = self._shelf.new(at_least=record.run)
-        tell(f"bringing the good assembly of run {record.run} from the account")
+        tell(f"downloading the known good assembly of run {record.run} from S3")
         download_known_good(self._s3, bucket, self.prefix, record, folder.assembly)
         _import_run(folder, record, self._shelf.environment, target)
         self._shelf.keep(folder.run())

@@ -51,7 +51,7 @@ def local_lock(path: Path, holder: DeployLockHolder) -> Generator[None]:
             fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise DeployLockHeld(
-                f"another deployment runs on this machine: {_describe_lock(path)}"
+                f"another deployment is running on this machine: {_describe_lock(path)}"
             ) from None
         os.ftruncate(descriptor, 0)
         os.pwrite(descriptor, msgspec.json.encode(holder), 0)
@@ -82,7 +82,7 @@ def _describe_lock(path: Path) -> str:
         holder = read_holder(path.read_bytes())
     except OSError:
         holder = None
-    return describe_holder(holder) if holder else "it has not said who it is"
+    return describe_holder(holder) if holder else "unknown process"
 
 
 def read_holder(data: bytes) -> DeployLockHolder | None:

@@ -13,6 +13,7 @@ The phases of an ``apply``::
 from dataclasses import dataclass, replace
 from typing import assert_never
 
+from engine.core.installation import COMMAND
 from infra.deploy.run import (
     PRE_CHANGE_PHASES,
     AnyDeployEvent,
@@ -208,7 +209,7 @@ def replay_events(events: list[AnyDeployEvent]) -> DeployRunState:
         InvalidDeployTransition: The events are not a valid sequence for one run.
     """
     if not events or not isinstance(events[0], DeployStarted):
-        raise InvalidDeployTransition("a journal begins with `began`")
+        raise InvalidDeployTransition("a journal must start with a `began` event")
     run = initial_state(events[0])
     for event in events[1:]:
         run = _transition(run, event)
@@ -256,7 +257,7 @@ def _during_changes(
             return _after_health(run, findings)
         case DeployPhase.BAKE, BakeCompleted(alarms):
             if alarms:
-                return _start_rollback(run, f"alarm while baking: {', '.join(alarms)}")
+                return _start_rollback(run, f"alarm during the bake period: {', '.join(alarms)}")
             return _with(run, phase=DeployPhase.DONE)
         case DeployPhase.ROLLBACK, DeployStepSucceeded():
             return _with(run, phase=DeployPhase.RECHECK)
@@ -269,7 +270,9 @@ def _during_changes(
 
 
 def _invalid_transition(run: DeployRunState, event: AnyDeployEvent) -> InvalidDeployTransition:
-    return InvalidDeployTransition(f"{type(event).__name__} cannot follow while {run.phase.value}")
+    return InvalidDeployTransition(
+        f"{type(event).__name__} is not valid in phase {run.phase.value}"
+    )
 
 
 def _with(run: DeployRunState, **changes: object) -> DeployRunState:
@@ -291,7 +294,7 @@ def _after_preflight(
                 return _with(
                     run,
                     phase=DeployPhase.REFUSED,
-                    reason="no run was ever good here: nothing to go to",
+                    reason="there is no known good deployment to roll back to",
                 )
             return _with(run, phase=DeployPhase.ROLLBACK, rollbacks=1)
         case DeployKind.PLAN | DeployKind.APPLY:
@@ -311,10 +314,12 @@ def _after_plan(run: DeployRunState, plan: DeployPlanned) -> DeployRunState:
 def _after_approval(run: DeployRunState, event: DeployApproved) -> DeployRunState:
     if event.plan != run.plan:
         raise InvalidDeployTransition(
-            f"the approval names plan {event.plan[:12]}, this is {run.plan[:12]}"
+            f"the approval is for plan {event.plan[:12]}, but the current plan is {run.plan[:12]}"
         )
     if run.needs_name and event.typed_name != run.environment:
-        raise InvalidDeployTransition(f"{run.environment} is approved by typing its name")
+        raise InvalidDeployTransition(
+            f"approving a plan for {run.environment} requires typing the environment's name"
+        )
     # Approval turns a ``plan`` run into an ``apply`` run.
     return _with(run, phase=DeployPhase.APPLY, kind=DeployKind.APPLY, approved_by=event.by)
 
@@ -346,7 +351,10 @@ def _after_recheck(run: DeployRunState, findings: tuple[DeployCheckResult, ...])
         run,
         phase=DeployPhase.FAILED,
         reason=f"{run.reason or 'rollback'}; after the rollback: {failures}",
-        remedy=f"main.py deploy health {run.environment} shows what is wrong with what was good",
+        remedy=(
+            f"run {COMMAND} deploy health {run.environment} to see what is wrong with the "
+            "restored deployment"
+        ),
     )
 
 
@@ -357,10 +365,10 @@ def _start_rollback(run: DeployRunState, reason: str) -> DeployRunState:
     return _with(
         run,
         phase=DeployPhase.FAILED,
-        reason=f"{reason} (no earlier run was good: there is nothing to go back to)",
+        reason=f"{reason} (there is no known good deployment to roll back to)",
         remedy=(
-            f"mend it and run main.py deploy apply {run.environment} again, "
-            f"or main.py deploy destroy {run.environment}"
+            f"fix the cause and run {COMMAND} deploy apply {run.environment} again, or "
+            f"run {COMMAND} deploy destroy {run.environment}"
         ),
     )
 
@@ -385,5 +393,5 @@ def _after_failure(run: DeployRunState, event: DeployStepFailed) -> DeployRunSta
                 run,
                 phase=DeployPhase.FAILED,
                 reason="; ".join(filter(None, (run.reason, f"{run.phase.value}: {event.reason}"))),
-                remedy=event.remedy or f"main.py deploy {run.kind.value} {run.environment}",
+                remedy=event.remedy or f"{COMMAND} deploy {run.kind.value} {run.environment}",
             )

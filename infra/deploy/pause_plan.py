@@ -33,7 +33,7 @@ _STOP_ORDER = (
 
 Any other task is a monitored service.
 """
-_WATCHED = "watched services"
+_WATCHED = "monitored services"
 MANUALLY_STOPPED_ROLE = "actuator"
 """Operators stop the actuator to disable remediation (docs/reference/aws.md).
 

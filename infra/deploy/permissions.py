@@ -52,7 +52,7 @@ def _resource_permissions(kind: str, properties: dict[str, Any]) -> Iterator[str
     for arn in _as_list(properties.get(_MANAGED)):
         yield f"allow everything in {_as_text(arn)}"
     if kind == "AWS::Lambda::Permission":
-        source = properties.get("SourceArn") or properties.get("SourceAccount") or "anybody there"
+        source = properties.get("SourceArn") or properties.get("SourceAccount") or "any source"
         yield (
             f"allow {_as_text(properties.get('Action'))} to {_as_text(properties.get('Principal'))} "
             f"from {_as_text(source)}"

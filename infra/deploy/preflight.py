@@ -11,6 +11,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from engine.config.loader import read_settings
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.llm.settings import LlmConfig
 from infra.deploy.cloud import AwsAccountClient, CloudFailed
 from infra.deploy.run import DeployCheckResult, DeployCheckVerdict
@@ -69,7 +70,7 @@ def _check_tools(_: PreflightContext) -> PreflightResult:
         said = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=True).stdout
         version = cdk_version()
     except (OSError, ValueError, subprocess.SubprocessError, ModuleNotFoundError) as error:
-        return DeployCheckVerdict.FAILED, f"the CDK does not run: {error}"
+        return DeployCheckVerdict.FAILED, f"cannot run the CDK: {error}"
     return DeployCheckVerdict.OK, f"CDK {version} on Node {said.strip()}"
 
 
@@ -86,7 +87,7 @@ def _check_disk(ground: PreflightContext) -> PreflightResult:
 def _check_working_tree(ground: PreflightContext) -> PreflightResult:
     source = ground.source
     if not source.versioned:
-        evidence = f"no git here; build {source.build} names the files themselves"
+        evidence = f"not a git checkout; build {source.build} is a digest of the files"
         bad = ground.environment.clean_tree_only
         return (DeployCheckVerdict.FAILED if bad else DeployCheckVerdict.OK), evidence
     if not source.changed:
@@ -111,11 +112,14 @@ def _check_types(ground: PreflightContext) -> PreflightResult:
 def _run_linter(ground: PreflightContext, tool: str, argv: list[str]) -> PreflightResult:
     """Run ruff or mypy on the infrastructure code. mypy is skipped for the emulator to save time."""
     if ground.environment.emulated and tool == "mypy":
-        return DeployCheckVerdict.NOT_CHECKED, "asked for AWS only: make check says the same"
+        return (
+            DeployCheckVerdict.NOT_CHECKED,
+            "checked only for AWS environments; make check runs the same check",
+        )
     import importlib.util
 
     if importlib.util.find_spec(tool) is None:
-        evidence = f"{tool} is not installed: make venv brings it"
+        evidence = f"{tool} is not installed; install it with make venv"
         bad = ground.environment.clean_tree_only
         return (DeployCheckVerdict.FAILED if bad else DeployCheckVerdict.NOT_CHECKED), evidence
     try:
@@ -132,8 +136,8 @@ def _run_linter(ground: PreflightContext, tool: str, argv: list[str]) -> Preflig
             if ground.environment.emulated
             else DeployCheckVerdict.FAILED
         )
-        return verdict, f"{tool}: {(lines or ['no word'])[0][:200]} ({len(lines)} lines)"
-    return DeployCheckVerdict.OK, f"{tool} finds nothing in {', '.join(LINTED_PACKAGES)}"
+        return verdict, f"{tool}: {(lines or ['no output'])[0][:200]} ({len(lines)} lines)"
+    return DeployCheckVerdict.OK, f"{tool} found no problems in {', '.join(LINTED_PACKAGES)}"
 
 
 def swarm_settings_problem(environment: Environment) -> str:
@@ -144,7 +148,10 @@ def swarm_settings_problem(environment: Environment) -> str:
     except Malformed as error:
         return str(error)
     if settings.agents != environment.agents:
-        return f"{path}: agents is {settings.agents}, {environment.name} has {environment.agents}"
+        return (
+            f"{path}: agents is {settings.agents}, but the environment {environment.name} has "
+            f"{environment.agents}"
+        )
     return llm_settings_problem(environment, settings.models)
 
 
@@ -153,7 +160,10 @@ def llm_settings_problem(environment: Environment, models: LlmConfig | None) -> 
     where = f"{SWARM_SETTINGS_DIR / environment.name / 'swarm.toml'}"
     if models is None or not models.bedrock:
         if environment.owner.guardrail:
-            return f"a guardrail is asked for, and no model: write bedrock = true in [models] of {where}"
+            return (
+                "a guardrail is enabled, but no Bedrock model is. Set bedrock = true in "
+                f"[llm] of {where}"
+            )
         return ""
     asked = filter(None, models.on_bedrock(environment.region))
     objection = geography_problem(asked, environment.region)
@@ -165,9 +175,9 @@ def _check_swarm_settings(ground: PreflightContext) -> PreflightResult:
     if objection:
         return (
             DeployCheckVerdict.FAILED,
-            f"{objection} (docs/reference/aws.md says what belongs there)",
+            f"{objection} (see docs/reference/aws.md for these settings)",
         )
-    return DeployCheckVerdict.OK, f"as assets/watched/{ground.environment.name}/swarm.toml says"
+    return DeployCheckVerdict.OK, f"assets/watched/{ground.environment.name}/swarm.toml is valid"
 
 
 def _check_account(ground: PreflightContext) -> PreflightResult:
@@ -176,7 +186,7 @@ def _check_account(ground: PreflightContext) -> PreflightResult:
     except WrongTarget as error:
         return DeployCheckVerdict.FAILED, str(error)
     except (BotoCoreError, ClientError) as error:
-        return DeployCheckVerdict.FAILED, f"no credentials that work: {error}"
+        return DeployCheckVerdict.FAILED, f"no valid AWS credentials: {error}"
     objection = account_settings_problem(ground.environment, ground.cloud.client)
     if objection:
         return DeployCheckVerdict.FAILED, objection
@@ -193,19 +203,22 @@ def _check_operators(ground: PreflightContext) -> PreflightResult:
     """
     place = ground.environment
     if place.owner.operators or place.emulated:
-        return DeployCheckVerdict.OK, ", ".join(sorted(place.owner.operators)) or "whoever deploys"
+        return DeployCheckVerdict.OK, ", ".join(
+            sorted(place.owner.operators)
+        ) or "the user who deploys"
     try:
         stands = ground.cloud.fact(ResourceNames(place).stack("Compute")).status
     except CloudFailed as error:
         return DeployCheckVerdict.FAILED, str(error)
     if stands:
         return DeployCheckVerdict.DEGRADED, (
-            "none is named: those with whom it was founded, and nobody where none was named then either "
-            "(docs/reference/aws.md)"
+            "none configured: the swarm keeps the operators that it was bootstrapped "
+            "with, if any (docs/reference/aws.md)"
         )
     evidence = (
-        f"nobody could approve or freeze anything there: main.py deploy screens {place.name} makes your "
-        "key and says where its public half belongs"
+        "no operator is configured, so nobody could approve a fix or freeze automation. "
+        f"Run {COMMAND} deploy screens {place.name} to create your key and see where to "
+        "add it."
     )
     return DeployCheckVerdict.FAILED, evidence
 
@@ -215,9 +228,9 @@ def _check_bootstrap(ground: PreflightContext) -> PreflightResult:
     if version >= MIN_BOOTSTRAP_VERSION:
         return DeployCheckVerdict.OK, f"version {version}"
     place = ground.environment
-    has = f"version {version}, {MIN_BOOTSTRAP_VERSION} is needed" if version else "none yet"
+    has = f"version {version}, {MIN_BOOTSTRAP_VERSION} is needed" if version else "not bootstrapped"
     if place.emulated:
-        return DeployCheckVerdict.OK, f"{has}; it is made before the plan"
+        return DeployCheckVerdict.OK, f"{has}; the CDK bootstrap runs before the plan"
     # The CDK's bootstrap roles have full access, so creating them is the account owner's decision.
     return (
         DeployCheckVerdict.FAILED,
@@ -233,14 +246,14 @@ def _check_quota(ground: PreflightContext) -> PreflightResult:
     except (BotoCoreError, ClientError) as error:
         if ground.environment.emulated:
             return DeployCheckVerdict.CONTROL_PLANE_ONLY, f"the emulator has no quotas: {error}"
-        return DeployCheckVerdict.FAILED, f"quotas cannot be read: {error}"
+        return DeployCheckVerdict.FAILED, f"cannot read the quotas: {error}"
     limit = next((entry["Value"] for entry in limits if entry["Name"] == STACK_LIMIT), 0)
     if limit and count + ground.stacks > limit:
         return (
             DeployCheckVerdict.FAILED,
-            f"{count} of {limit} stacks are taken, {ground.stacks} are wanted",
+            f"{count} of {limit} stacks are in use, and {ground.stacks} more are needed",
         )
-    return DeployCheckVerdict.OK, f"{count} of {limit or 'unlimited'} stacks are taken"
+    return DeployCheckVerdict.OK, f"{count} of {limit or 'unlimited'} stacks are in use"
 
 
 def bootstrap_version(cloud: AwsAccountClient) -> int:

@@ -3,6 +3,7 @@
 import msgspec
 
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from infra.deploy.journal import DeployRunStore
 from infra.deploy.run import DeployCheckResult
 
@@ -34,5 +35,5 @@ def read_report(shelf: DeployRunStore) -> HealthReport | None:
         return None
     except (OSError, msgspec.DecodeError) as error:
         raise Malformed(
-            f"{shelf.health}: {error}; main.py deploy health writes a new one"
+            f"{shelf.health}: {error}. Run {COMMAND} deploy health to write a new report."
         ) from None

@@ -47,7 +47,9 @@ def publish_runbooks(
     try:
         settings, _, _ = read_settings(settings_file)
         if settings.runbooks is None:
-            tell(f"knowledge base: empty, until [runbooks] in {settings_file} names a folder")
+            tell(
+                f"knowledge base: empty until you set a directory in [runbooks] of {settings_file}"
+            )
             return
         made = cloud.outputs([names.stack("Bedrock")])
         if "RunbookSourceId" not in made:
@@ -78,7 +80,7 @@ def sync_runbooks(cloud: AwsAccountClient, base: KnowledgeBaseTarget, folder: Pa
     changed = [name for name, digest in now.items() if known.get(name) != digest]
     gone = known.keys() - now.keys()
     if not changed and not gone:
-        return f"{len(now)} runbooks, as before"
+        return f"{len(now)} runbooks, unchanged"
     for name in changed:
         s3.put_object(Bucket=base.bucket, Key=RUNBOOKS_PREFIX + name, Body=texts[name])
     for name in gone:
@@ -88,7 +90,7 @@ def sync_runbooks(cloud: AwsAccountClient, base: KnowledgeBaseTarget, folder: Pa
     )
     # Write the index last, so that an interrupted sync is repeated next time.
     s3.put_object(Bucket=base.bucket, Key=INDEX_KEY, Body=json.dumps(now).encode())
-    return f"{len(now)} runbooks, {len(changed)} of them new or changed, {len(gone)} gone"
+    return f"{len(now)} runbooks, {len(changed)} new or changed, {len(gone)} removed"
 
 
 def _redacted_text(path: Path) -> bytes:

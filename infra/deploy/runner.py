@@ -16,6 +16,7 @@ import msgspec
 from botocore.exceptions import BotoCoreError, ClientError
 
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from infra.deploy.account_lock import AccountLock
 from infra.deploy.cdk import CdkFailed
 from infra.deploy.cloud import AwsAccountClient, CloudFailed
@@ -179,26 +180,26 @@ class DeploymentRunner:
             and desired.kind is DeployKind.APPLY
             and self._is_asked(run)
         ):
-            self._tell(f"run {run.number}: its plan {run.plan[:MIN_DIGEST_DIGITS]} is approved")
+            self._tell(f"run {run.number}: plan {run.plan[:MIN_DIGEST_DIGITS]} is approved")
             return True
         if run.phase in PRE_CHANGE_PHASES:
-            self._happened(DeployStopped("a later run takes its place"))
+            self._happened(DeployStopped("superseded by a later run"))
             return False
         if desired.kind is DeployKind.DESTROY:
-            self._happened(DeployStopped("everything is taken away"))
+            self._happened(DeployStopped("superseded by deploy destroy"))
             return False
         if desired.kind is DeployKind.PLAN:
             raise Malformed(
-                f"run {run.number} is unfinished, in {run.phase.value}: "
-                f"main.py deploy apply {run.environment} goes on with it"
+                f"run {run.number} was interrupted in phase {run.phase.value}. To "
+                f"continue it, run {COMMAND} deploy apply {run.environment}"
             )
-        self._tell(f"run {run.number} was left in {run.phase.value}: going on with it")
+        self._tell(f"run {run.number} was interrupted in phase {run.phase.value}: continuing it")
         if desired.kind is DeployKind.ROLLBACK and run.phase in (
             DeployPhase.APPLY,
             DeployPhase.HEALTH,
             DeployPhase.BAKE,
         ):
-            self._happened(DeployStepFailed("a person asked for the rollback"))
+            self._happened(DeployStepFailed("an operator requested the rollback"))
         return True
 
     # --- executing steps --------------------------------------------------------------------------
@@ -220,7 +221,9 @@ class DeploymentRunner:
         if isinstance(effect, RequestPlanApproval):
             return self._approval()
         if self._account_lock is not None and self._account_lock.lost.is_set():
-            return DeployStepFailed("the account's lock was lost: somebody else may deploy")
+            return DeployStepFailed(
+                "lost the account's deployment lock; another deployment may be running"
+            )
         try:
             return self._steps.do(effect, self.run, self.folder)
         except CloudFailed as error:
@@ -234,8 +237,8 @@ class DeploymentRunner:
             return ""
         given_up = " ".join(f"--orphan {name}" for name in error.given_up)
         return (
-            "put back what is missing and apply again, or give it up: "
-            f"main.py deploy rollback {self._place.name} {given_up}"
+            f"restore the missing resources and apply again, or skip them with {COMMAND} "
+            f"deploy rollback {self._place.name} {given_up}"
         )
 
     def _happened(self, event: AnyDeployEvent) -> None:
@@ -267,7 +270,7 @@ class DeploymentRunner:
     def _approval(self) -> DeployApproved | DeployStopped | DeployStepFailed | None:
         plan = msgspec.json.decode(self.folder.plan.read_bytes(), type=DeployPlan)
         if deploy_plan_digest(plan) != self.run.plan:
-            return DeployStepFailed(f"{self.folder.plan} is not the plan of this run any more")
+            return DeployStepFailed(f"{self.folder.plan} no longer matches this run's plan")
         desired = self._desired
         if desired.kind is DeployKind.PLAN:
             return None
@@ -275,11 +278,14 @@ class DeploymentRunner:
             return self._ask(plan, self.run.plan)
         if not self._is_asked(self.run):
             return DeployStopped(
-                f"the plan is {self.run.plan[:MIN_DIGEST_DIGITS]} now, not {desired.approve[:MIN_DIGEST_DIGITS]}: "
-                "look at it again"
+                f"the plan is now {self.run.plan[:MIN_DIGEST_DIGITS]}, not "
+                f"{desired.approve[:MIN_DIGEST_DIGITS]}: review it again"
             )
         if self.run.needs_name and desired.typed_name != self._place.name:
-            return DeployStopped(f"{self._place.name} is approved by its name too: --confirm NAME")
+            return DeployStopped(
+                f"approving a plan for {self._place.name} also requires --confirm "
+                f"{self._place.name}"
+            )
         return DeployApproved(self.run.plan, user_at_host(), desired.typed_name)
 
     def _is_asked(self, run: DeployRunState) -> bool:

@@ -51,7 +51,7 @@ def execute_change_sets(
             cloud.execute(name, change_set, protected=known[name].protected)
         if not ready:
             time.sleep(cloud.poll_s)
-    return DeployStepFailed(f"CloudFormation did not come to an end in {SETTLE_TIMEOUT_S:.0f} s")
+    return DeployStepFailed(f"CloudFormation did not finish within {SETTLE_TIMEOUT_S:.0f} s")
 
 
 def delete_stacks(
@@ -73,7 +73,7 @@ def delete_stacks(
             return DeployStepSucceeded()
         if failed := [it for it in left if it.name in asked and it.status == "DELETE_FAILED"]:
             names = ", ".join(f"{fact.name} ({fact.reason or fact.status})" for fact in failed)
-            return DeployStepFailed(f"{names}: still there; {follower.first_failure}")
+            return DeployStepFailed(f"{names}: not deleted; {follower.first_failure}")
         # A stack that an earlier attempt left partly deleted is retried once.
         ready = [name for name in removable_stacks(left, needs) if name not in asked]
         for name in ready:
@@ -81,4 +81,4 @@ def delete_stacks(
         asked.update(ready)
         if not ready:
             time.sleep(cloud.poll_s)
-    return DeployStepFailed(f"CloudFormation did not come to an end in {SETTLE_TIMEOUT_S:.0f} s")
+    return DeployStepFailed(f"CloudFormation did not finish within {SETTLE_TIMEOUT_S:.0f} s")

@@ -32,6 +32,13 @@ class StackRecoveryAction(StrEnum):
     CONTINUE = "continue its rollback"
     DELETE_AGAIN = "delete it again"
 
+    @property
+    def description(self) -> str:
+        """The action as a phrase for messages, to follow "will"."""
+        if self is StackRecoveryAction.DELETE:
+            return "delete the stack, whose creation failed, and create it again"
+        return self.value
+
 
 class StackStatus(NamedTuple):
     """The status that CloudFormation reports for one stack."""

@@ -118,7 +118,7 @@ def _health(report: HealthReport | None) -> Health:
 
 def _drift(report: HealthReport | None) -> str:
     if report is None or report.drifted is None:
-        return "not looked at"
+        return "not checked"
     return ", ".join(report.drifted) or "none"
 
 
@@ -131,9 +131,11 @@ def _hazard_lines(folder: DeployRunDirectory) -> tuple[str, ...]:
         raise Malformed(f"{folder.plan}: {error}") from None
     changed = f"{Health.UNKNOWN.value} {plan.changes} changes in {len(plan.stacks)} stacks"
     cost = plan.cost
-    standing = f"; standing still it would cost {cost.after_usd:.0f} USD a month in an account"
+    standing = f"; on AWS it would cost {cost.after_usd:.0f} USD a month when idle"
     if plan.environment != EMULATED:
-        standing = f"; standing still it costs {cost.after_usd:.0f} USD a month, budget {cost.budget_usd:.0f}"
+        standing = (
+            f"; costs {cost.after_usd:.0f} USD a month when idle, budget {cost.budget_usd:.0f}"
+        )
     shown = [
         f"{_LEVEL_HEALTH[hazard.level].value} {hazard.kind} "
         f"{'.'.join(filter(None, (hazard.stack, hazard.resource)))}: {hazard.why}"

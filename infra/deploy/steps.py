@@ -11,6 +11,7 @@ from pathlib import Path
 
 import msgspec
 
+from engine.core.installation import COMMAND
 from engine.core.io.files import atomic_directory
 from infra.deploy.assembly import AssemblyStack, assembly_digest, stacks_of
 from infra.deploy.cdk import CdkRunner
@@ -166,7 +167,7 @@ class DeployStepExecutor:
         A real account's owner must run it manually.
         """
         if self._place.emulated and not bootstrap_version(self._cloud):
-            self._tell("bootstrap: the emulator gets what the CDK needs")
+            self._tell("bootstrap: creating the CDK's resources in the emulator")
             log = folder.log.with_name("bootstrap.log")
             self._make_cdk(log).bootstrap(self._place.account, self._place.region)
 
@@ -185,7 +186,10 @@ class DeployStepExecutor:
         ]
         if stuck and run.kind is DeployKind.PLAN:
             said = "; ".join(f"{fact.name} is in {fact.status}" for fact in stuck)
-            remedy = f"main.py deploy apply {self._place.name} helps it out and plans then"
+            remedy = (
+                f"run {COMMAND} deploy apply {self._place.name}, which recovers stuck stacks "
+                "before it plans"
+            )
             return DeployStepFailed(said, remedy)
         for said in self._cloud.help_out(facts, self._script.orphans):
             self._tell(said)
@@ -237,7 +241,7 @@ class DeployStepExecutor:
         for name in present:
             self._cloud.drop_change_set(name, change_set_name(run.number))
         if there := [stack.name for stack in extra if self._cloud.fact(stack.name).status]:
-            self._tell(f"{', '.join(there)}: not there when it was good; taken away")
+            self._tell(f"{', '.join(there)}: not part of the known good deployment; deleting")
             if ResourceNames(self._place).stack("Tunnel") in there:
                 stop_tunnels(self._cloud, ResourceNames(self._place), self._tell)
             gone = delete_stacks(self._cloud, extra, self._follower(run, there, {}))

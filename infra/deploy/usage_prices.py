@@ -13,8 +13,8 @@ __all__ = ["usage_price_lines"]
 
 _CHARACTERS_PER_TOKEN = 4
 _VECTOR_STORE_PRICES = {
-    "S3_VECTORS": "0.06 USD a GB and month in S3, 2.50 USD a million searches",
-    "OPENSEARCH_SERVERLESS": "its collection stands above",
+    "S3_VECTORS": "0.06 USD per GB-month in S3, 2.50 USD per million searches",
+    "OPENSEARCH_SERVERLESS": "see the OpenSearch collection above",
 }
 
 
@@ -29,21 +29,26 @@ def _lines(template: dict[str, Any]) -> Iterator[str]:
         for model in scribe.get("models", ()):
             yield f"{model}: {_describe_price(price_of(str(model), {}, is_here=False))}"
         yield (
-            f"all that the scribe asks: at most {scribe.get('most_usd', 0):g} USD a month, "
-            "by [models.most] of its settings"
+            f"all LLM requests: at most {scribe.get('most_usd', 0):g} USD a month, set by "
+            "[llm.budget_usd]"
         )
     for resource in template.get("Resources", {}).values():
         properties = resource.get("Properties") or {}
         if resource.get("Type") == "AWS::Bedrock::Guardrail":
             price = price_of(GUARDRAIL, {}, is_here=False)
             usd = price.input / _CHARACTERS_PER_TOKEN if price is not None else 0.0
-            yield f"guardrail {properties.get('Name', '')}: {usd:.2f} USD a million characters"
+            yield f"guardrail {properties.get('Name', '')}: {usd:.2f} USD per million characters"
         elif resource.get("Type") == "AWS::Bedrock::KnowledgeBase":
             storage = (properties.get("StorageConfiguration") or {}).get("Type", "")
-            yield f"knowledge base {properties.get('Name', '')}: {_VECTOR_STORE_PRICES.get(storage, 'by use')}"
+            yield (
+                f"knowledge base {properties.get('Name', '')}: "
+                f"{_VECTOR_STORE_PRICES.get(storage, 'billed by usage')}"
+            )
 
 
 def _describe_price(price: Price | None) -> str:
     if price is None:
-        return "nobody knows its price, so it is not asked; say it in [models.price]"
-    return f"{price.input:g} and {price.output:g} USD a million tokens in and out"
+        return "price unknown, so this model is not called; set its price in [llm.price]"
+    return (
+        f"{price.input:g} USD per million input tokens, {price.output:g} per million output tokens"
+    )

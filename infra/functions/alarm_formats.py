@@ -19,8 +19,9 @@ MAX_ALARMS = 100
 MAX_NAME_LENGTH = 200
 """Maximum length of a name in characters, which is the engine's limit."""
 FORMAT_HINT = (
-    'post what Alertmanager, Grafana or CloudWatch send, or {"AlarmName": "checkout is slow", '
-    '"NewStateValue": "ALARM" or "OK", "StateChangeTime": "2026-01-31T12:00:00Z", "Service": "checkout"}'
+    'send the format of Alertmanager, Grafana or CloudWatch, or {"AlarmName": '
+    '"checkout is slow", "NewStateValue": "ALARM" or "OK", "StateChangeTime": '
+    '"2026-01-31T12:00:00Z", "Service": "checkout"}'
 )
 
 Alarm = dict[str, object]
@@ -61,7 +62,7 @@ def _from_alertmanager(alert: object) -> Alarm:
     service = next((str(labels[name]) for name in SERVICE_LABELS if labels.get(name)), "")
     if not service:
         raise InvalidAlarmPayload(
-            f"no label names its service: add one of {', '.join(SERVICE_LABELS)}"
+            f"no label names the alert's service: add one of {', '.join(SERVICE_LABELS)}"
         )
     status = alert.get("status")
     if status not in ("firing", "resolved"):
@@ -76,7 +77,7 @@ def _from_alertmanager(alert: object) -> Alarm:
         "AlarmName": name,
         "NewStateValue": "ALARM" if status == "firing" else "OK",
         "StateChangeTime": (begun if status == "firing" else max(begun, ended)).isoformat(),
-        "Service": _valid_name(service, "the service's label"),
+        "Service": _valid_name(service, "the service label"),
         "Fingerprint": str(alert.get("fingerprint") or name)[:MAX_NAME_LENGTH],
     }
 
@@ -90,7 +91,9 @@ def _from_cloudwatch(posted: Mapping[str, object]) -> Alarm:
         except (ValueError, RecursionError):
             inner = None
         if not isinstance(inner, dict):
-            raise InvalidAlarmPayload("Message holds no JSON object: it is no alarm of CloudWatch")
+            raise InvalidAlarmPayload(
+                "Message is not a JSON object, so it is not a CloudWatch alarm"
+            )
         alarm = inner
     detail = alarm.get("detail")
     if isinstance(detail, Mapping):
@@ -106,9 +109,7 @@ def _from_cloudwatch(posted: Mapping[str, object]) -> Alarm:
                 _valid_name(alarm[field], field)
     else:
         keys = ", ".join(sorted(alarm)[:6])[:MAX_NAME_LENGTH]
-        raise InvalidAlarmPayload(
-            f"no known form of an alarm (it has: {keys or 'nothing'}); {FORMAT_HINT}"
-        )
+        raise InvalidAlarmPayload(f"unknown alarm format (keys: {keys or 'none'}); {FORMAT_HINT}")
     return alarm
 
 
@@ -123,7 +124,7 @@ def _validate_fields(name: object, state: object, at: object) -> None:
 
 def _valid_name(found: object, field: str) -> str:
     if not isinstance(found, str) or not 0 < len(found) <= MAX_NAME_LENGTH:
-        raise InvalidAlarmPayload(f"{field} is no text of 1 to {MAX_NAME_LENGTH} characters")
+        raise InvalidAlarmPayload(f"{field} must be a string of 1 to {MAX_NAME_LENGTH} characters")
     return found
 
 
@@ -133,5 +134,7 @@ def _parse_time(found: object, field: str) -> datetime:
     except ValueError:
         at = None
     if at is None or at.tzinfo is None:
-        raise InvalidAlarmPayload(f"{field} is no time with its zone, like 2026-01-31T12:00:00Z")
+        raise InvalidAlarmPayload(
+            f"{field} must be a time with a time zone, such as 2026-01-31T12:00:00Z"
+        )
     return at

@@ -24,7 +24,7 @@ def handler(_event: ApiGatewayEvent, _context: object) -> dict[str, object]:
         "engine": _run_check(_check_engine),
     }
     if os.environ.get("REHEARSAL") == "unhealthy":
-        checks["rehearsal"] = {"ok": False, "evidence": "this build was deployed to be unhealthy"}
+        checks["rehearsal"] = {"ok": False, "evidence": "this build simulates a bad update"}
     well = all(check["ok"] for check in checks.values())
     answer: dict[str, object] = {
         "status": "ok" if well else "degraded",
@@ -60,14 +60,14 @@ def _check_ledger_table() -> str:
         Key={"pk": {"S": "health"}, "sk": {"S": "health"}},
         ConsistentRead=True,
     )
-    return f"{table} answered, {'an' if 'Item' in answer else 'no'} item"
+    return f"{table} responded, {'an' if 'Item' in answer else 'no'} item"
 
 
 def _check_state_table() -> str:
     """Check that the state table, which holds short-lived data, is readable."""
     table = os.environ["STATE_TABLE"]
     dynamodb().get_item(TableName=table, Key={"key": {"S": "health"}}, ConsistentRead=True)
-    return f"{table} answered"
+    return f"{table} responded"
 
 
 def _check_engine() -> str:
@@ -78,5 +78,5 @@ def _check_engine() -> str:
     """
     at_ms = last_heartbeat_ms()
     if at_ms is None:
-        return "no heartbeat of an engine yet"
-    return f"the engine was heard of {time.time() - at_ms / 1000:.0f} s ago"
+        return "no engine heartbeat yet"
+    return f"last engine heartbeat {time.time() - at_ms / 1000:.0f} s ago"

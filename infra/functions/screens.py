@@ -48,7 +48,7 @@ def _handle_message(text: object) -> dict[str, object]:
     except (ValueError, RecursionError):
         asked = None
     if not isinstance(asked, dict):
-        return {"error": "a message is a JSON object of at most 4096 characters"}
+        return {"error": "a message must be a JSON object of at most 4096 characters"}
     known: dict[str, object] = {"id": asked.get("id"), "build": os.environ["BUILD"]}
     match asked.get("ask"):
         case "ping":
@@ -56,7 +56,7 @@ def _handle_message(text: object) -> dict[str, object]:
         case "state":
             return known | {"answer": "state", "engine": _engine_heartbeat()}
         case _:
-            return known | {"error": "ask for ping or state"}
+            return known | {"error": '"ask" must be "ping" or "state"'}
 
 
 def _engine_heartbeat() -> dict[str, str] | None:

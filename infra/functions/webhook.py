@@ -30,7 +30,7 @@ def handler(event: ApiGatewayEvent, _context: object) -> dict[str, object]:
         header_value(event, "x-signature"), header_value(event, "x-sent-at"), body, time.time()
     ):
         return json_response(
-            401, {"error": "x-signature does not fit the body, or x-sent-at is too old"}
+            401, {"error": "x-signature does not match the body, or x-sent-at is too old"}
         )
     try:
         alarm = json.loads(body)

@@ -1,8 +1,8 @@
-# The headless engine, an agent, the actuator and the bus: one image, which command it gets decides.
-# Built by the CDK where a deployment to an account runs (it needs Docker); the emulator needs no image.
+# One image for the engine, the agents, the actuator and the bus. The command selects what runs.
+# The CDK builds it with Docker when you deploy to AWS. The emulator needs no image.
 FROM public.ecr.aws/docker/library/python:3.11-slim-bookworm
 
-# Own user ids begin here: each replica's files on EFS belong to an id of its own.
+# User IDs start at 10000. Each replica's files on EFS belong to a different ID.
 RUN groupadd --gid 10000 swarm && useradd --uid 10000 --gid swarm --no-create-home swarm
 WORKDIR /app
 COPY requirements ./requirements

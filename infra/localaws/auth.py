@@ -78,9 +78,9 @@ def rejection_reason(asked: EmulatorRequestInfo, token: str) -> str:
     """Return why the emulator must reject a request, or ``""`` if the request is allowed."""
     hosts = asked.headers.get("host", ())
     if len(hosts) != 1 or not _is_local_host(hosts[0]):
-        return "this emulator does not answer to that host name"
+        return "the emulator does not accept this host name"
     if "origin" in asked.headers:
-        return "web pages may not ask this emulator"
+        return "the emulator does not accept requests from web pages"
     if (asked.method, asked.path) == ("GET", HEALTH_PATH):
         return ""
     shown = (
@@ -92,7 +92,7 @@ def rejection_reason(asked: EmulatorRequestInfo, token: str) -> str:
     # Compare all candidates, so that the timing reveals nothing.
     known = [hmac.compare_digest(it.encode(errors="replace"), token.encode()) for it in shown]
     if not token or not any(known):
-        return "AWS_SESSION_TOKEN is missing or not that of this emulator"
+        return "AWS_SESSION_TOKEN is missing or does not belong to this emulator"
     return ""
 
 

@@ -104,7 +104,7 @@ class EmulatorLaunch:
             if self._answers():
                 return True
             if time.monotonic() > deadline:
-                raise LocalAwsFailed(f"the emulator did not answer within {READY_TIMEOUT_S:.0f} s")
+                raise LocalAwsFailed(f"the emulator did not respond within {READY_TIMEOUT_S:.0f} s")
             time.sleep(0.05)
         return False
 

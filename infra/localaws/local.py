@@ -1,7 +1,7 @@
 """Manages the emulator process: starts it, waits for it, finds it again and stops it.
 
 There are two modes. ``LocalAws``, for tests, stops at the end of its context or when its parent
-dies. ``start_local_aws``, for ``main.py deploy``, starts an emulator that outlives the command.
+dies. ``start_local_aws``, for ``deploy``, starts an emulator that outlives the command.
 That one is found by its directory and stopped with ``stop_local_aws``.
 """
 
@@ -270,4 +270,4 @@ def _failure_message(folder: Path) -> str:
         last = (folder / LOG).read_text(errors="replace").strip().splitlines()[-1:]
     except OSError:
         last = []
-    return f"the emulator ended at once: {' '.join(last) or 'without a word'} (see {folder})"
+    return f"the emulator exited at startup: {' '.join(last) or 'no output'} (see {folder})"

@@ -14,6 +14,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from engine.core.aws.clients import error_code
 from engine.core.aws.metrics_publisher import CERTIFICATE, CLUSTER, HEARTBEAT_KEY
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.types import AuthorId, Digest
 from engine.stream.saved_engines import SavedEngine, SavedEngines
 from infra.deploy.cloud import AwsAccountClient, CloudFailed
@@ -73,21 +74,25 @@ def read_engine_identity(cloud: AwsAccountClient, place: Environment) -> Deploye
     except (ClientError, BotoCoreError) as error:
         if isinstance(error, ClientError) and error_code(error) == "ResourceNotFoundException":
             raise EngineNotDeployed(
-                f"nothing is deployed: main.py deploy apply {place.name}"
+                f"nothing is deployed. Run {COMMAND} deploy apply {place.name}"
             ) from None
-        raise CloudFailed(f"the engine's heartbeat cannot be read: {error}") from None
+        raise CloudFailed(f"cannot read the engine's heartbeat: {error}") from None
     if item is None:
         raise EngineNotDeployed(
-            f"no engine was heard there yet: main.py deploy health {place.name}"
+            f"the engine has not sent a heartbeat yet. Run {COMMAND} deploy health {place.name}"
         )
     silent_s = time.time() - int(item["at_ms"]["N"]) / 1000
     if silent_s > MAX_HEARTBEAT_AGE_S:
         raise CloudFailed(
-            f"the engine was last heard {silent_s / 60:.0f} minutes ago: main.py deploy health "
-            f"{place.name} says why; after a pause: main.py deploy resume {place.name}"
+            f"the engine's last heartbeat was {silent_s / 60:.0f} minutes ago. Run "
+            f"{COMMAND} deploy health {place.name} to see why, or {COMMAND} deploy resume "
+            f"{place.name} if the environment is paused."
         )
     if CERTIFICATE not in item:
-        raise CloudFailed(f"its build lets no screens in: main.py deploy apply {place.name}")
+        raise CloudFailed(
+            f"the deployed build is too old to accept UI clients. Run {COMMAND} deploy apply "
+            f"{place.name}"
+        )
     return DeployedEngineIdentity(Digest(bytes.fromhex(item[CLUSTER]["S"])), item[CERTIFICATE]["S"])
 
 
@@ -118,14 +123,16 @@ def _operator_name(place: Environment, engines: SavedEngines) -> AuthorId:
     if place.emulated:
         return AuthorId(user)
     nobody = (
-        f"; {ACCOUNTS_FILE.name} names no operators: if it was founded so, nobody can invite you. Then write "
-        f'operators = {{ {user} = "{key}" }} into [{place.name}] there, and run: main.py deploy apply '
-        f"{place.name}; main.py deploy screens {place.name} --do operator enrol"
+        f". {ACCOUNTS_FILE.name} lists no operators. If the swarm was bootstrapped "
+        f"without any, nobody can invite you. In that case add operators = {{ {user} = "
+        f'"{key}" }} to [{place.name}] in that file, and run: {COMMAND} deploy apply '
+        f"{place.name}; {COMMAND} deploy screens {place.name} --do access enrol"
     )
     raise Malformed(
-        f"nobody at {place.name} knows your key yet. Who commands there invites you: main.py deploy screens "
-        f"{place.name} --do operator invite {user}; then you: main.py deploy screens {place.name} "
-        f"--accept INVITATION{'' if place.owner.operators else nobody}"
+        f"your key is not registered at {place.name}. Ask an admin to run {COMMAND} "
+        f"deploy screens {place.name} --do access invite {user}, then run {COMMAND} "
+        f"deploy screens {place.name} --accept "
+        f"INVITATION{'' if place.owner.operators else nobody}"
     )
 
 
@@ -138,6 +145,7 @@ def operator_setup_hint(place: Environment, engines: SavedEngines) -> str:
     if place.emulated or key in place.owner.operators.values():
         return ""
     return (
-        f"your key is made; to command there, write into [{place.name}] of {ACCOUNTS_FILE} before the "
-        f'first deployment: operators = {{ {user} = "{key}" }}'
+        "your key has been created. To become an operator, add this line to "
+        f"[{place.name}] of {ACCOUNTS_FILE} before the first deployment: operators = {{ "
+        f'{user} = "{key}" }}'
     )

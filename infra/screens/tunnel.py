@@ -22,6 +22,7 @@ from typing import Any, NamedTuple
 from botocore.exceptions import BotoCoreError, ClientError
 
 from engine.core.aws.clients import error_code
+from engine.core.installation import COMMAND
 from infra.deploy.cloud import AwsAccountClient, CloudFailed
 from infra.names import PORT_FORWARDING_DOCUMENT, STREAM_PORT, ResourceNames
 from infra.target import AwsClient
@@ -125,7 +126,8 @@ def find_tunnel_network(cloud: AwsAccountClient, names: ResourceNames) -> Tunnel
     found = cloud.outputs([names.stack("Tunnel")])
     if "TunnelGroup" not in found:
         raise CloudFailed(
-            f"what is deployed lets no screens in: main.py deploy apply {names.environment.name}"
+            f"the deployed build has no tunnel for UI clients. Run {COMMAND} deploy apply "
+            f"{names.environment.name}"
         )
     return TunnelNetwork(found["TunnelSubnet"], found["TunnelGroup"])
 
@@ -137,7 +139,7 @@ def require_plugin() -> None:
         CloudFailed: The plugin is missing or too old. The message says where to get it.
     """
     if shutil.which(PLUGIN) is None:
-        raise CloudFailed(f"{PLUGIN} is not on this machine; AWS has it for yours: {PLUGIN_PAGE}")
+        raise CloudFailed(f"{PLUGIN} is not installed. Get it from {PLUGIN_PAGE}")
     try:
         said = subprocess.run(
             [PLUGIN, "--version"], capture_output=True, text=True, timeout=10, check=False
@@ -146,7 +148,7 @@ def require_plugin() -> None:
     except (OSError, ValueError, subprocess.TimeoutExpired):
         return  # The version is unknown. Starting a session shows whether the plugin works.
     if version < OLDEST_SUPPORTED:
-        raise CloudFailed(f"{PLUGIN} {said} is too old; AWS has a newer one: {PLUGIN_PAGE}")
+        raise CloudFailed(f"{PLUGIN} {said} is too old. Get a newer version from {PLUGIN_PAGE}")
 
 
 @contextmanager
@@ -168,8 +170,8 @@ def open_tunnel(
     way = find_tunnel_network(cloud, names)
     ecs = cloud.client("ecs")
     with _task_record(log.with_suffix(".task"), names) as note:
-        _stop_task(ecs, names, note, tell, "a task that an earlier screen has left behind")
-        tell("starting a task that screens reach the engine through; it ends with this command")
+        _stop_task(ecs, names, note, tell, "a leftover tunnel task")
+        tell("starting a tunnel task to the engine; it stops when this command exits")
         try:
             with _defer_signals():
                 task = _start_task(ecs, run_task_request(names, way, port))
@@ -184,9 +186,9 @@ def open_tunnel(
                 _until_open(port, forwarding)
                 yield
                 if forwarding is not None and forwarding.given_up:
-                    tell(f"the way to the engine was lost: {forwarding.why}")
+                    tell(f"lost the tunnel to the engine: {forwarding.why}")
         finally:
-            _stop_task(ecs, names, note, tell, "the task")
+            _stop_task(ecs, names, note, tell, "the tunnel task")
 
 
 @contextmanager
@@ -203,8 +205,8 @@ def _task_record(note: Path, names: ResourceNames) -> Generator[Path]:
             fcntl.flock(held, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise CloudFailed(
-                "another terminal opens the same way just now; once it is open: "
-                f"main.py console --connect {names.prefix}"
+                "another terminal is opening the same tunnel. When it is open, run "
+                f"{COMMAND} console --connect {names.prefix}"
             ) from None
         yield note
 
@@ -230,9 +232,9 @@ def _start_task(ecs: AwsClient, asked: dict[str, Any]) -> str:
     try:
         answer = ecs.run_task(**asked)
     except (ClientError, BotoCoreError) as error:
-        raise CloudFailed(f"no task for the tunnel: {error}") from None
+        raise CloudFailed(f"cannot start the tunnel task: {error}") from None
     if not answer["tasks"]:
-        raise CloudFailed(f"no task for the tunnel: {answer['failures']}")
+        raise CloudFailed(f"cannot start the tunnel task: {answer['failures']}")
     return str(answer["tasks"][0]["taskArn"])
 
 
@@ -243,16 +245,17 @@ def _stop_task(
     if not (task := note.read_text()):
         return
     try:
-        ecs.stop_task(cluster=names.tunnel, task=task, reason="nobody looks any more")
+        ecs.stop_task(cluster=names.tunnel, task=task, reason="the tunnel is no longer in use")
     except (ClientError, BotoCoreError) as error:
         if not isinstance(error, ClientError) or error_code(error) not in TASK_GONE_ERRORS:
             tell(
-                f"{which} could not be ended: {error}; the next main.py deploy screens "
-                f"{names.environment.name} does it, or the task itself eight hours after its start"
+                f"cannot stop {which}: {error}. The next {COMMAND} deploy screens "
+                f"{names.environment.name} stops it. Otherwise it exits eight hours after "
+                "its start."
             )
             return
     note.write_text("")
-    tell(f"{which} has ended")
+    tell(f"stopped {which}")
 
 
 def _until_running(cloud: AwsAccountClient, names: ResourceNames, task: str) -> str:
@@ -266,21 +269,22 @@ def _until_running(cloud: AwsAccountClient, names: ResourceNames, task: str) -> 
         try:
             tasks = cloud.client("ecs").describe_tasks(cluster=names.tunnel, tasks=[task])["tasks"]
         except (ClientError, BotoCoreError) as error:
-            raise CloudFailed(f"the tunnel's task: {error}") from None
+            raise CloudFailed(f"cannot query the tunnel task: {error}") from None
         if not tasks:  # ECS may not list a task immediately after starting it.
             time.sleep(cloud.poll_s)
             continue
         found, container = tasks[0], tasks[0]["containers"][0]
         if found["lastStatus"] == "STOPPED":
             why = found.get("stoppedReason") or container.get("reason") or "no reason was given"
-            raise CloudFailed(f"the tunnel's task has ended: {why}")
+            raise CloudFailed(f"the tunnel task has stopped: {why}")
         agents = [it["lastStatus"] for it in container.get("managedAgents", ())]
         if found["lastStatus"] == "RUNNING" and (names.environment.emulated or "RUNNING" in agents):
             return str(container.get("runtimeId", ""))
         time.sleep(cloud.poll_s)
     raise CloudFailed(
-        f"the tunnel's task did not come up in {TASK_START_TIMEOUT_S:.0f} s: has the net a way to AWS? "
-        f"(a paused environment has none: main.py deploy resume {names.environment.name})"
+        f"the tunnel task did not start within {TASK_START_TIMEOUT_S:.0f} s. Check that "
+        f"the VPC can reach the AWS APIs. A paused environment cannot; run {COMMAND} "
+        f"deploy resume {names.environment.name}"
     )
 
 
@@ -291,7 +295,7 @@ def _until_open(port: int, forwarding: "PortForwardingSession | None") -> None:
         with contextlib.suppress(OSError), socket.create_connection((LOCALHOST, port), 1):
             return
         if forwarding is not None and forwarding.given_up:
-            raise CloudFailed(f"no way through the tunnel: {forwarding.why}")
+            raise CloudFailed(f"cannot connect through the tunnel: {forwarding.why}")
         time.sleep(0.1)
     why = forwarding.why if forwarding is not None else ""
     raise CloudFailed(f"port {port} did not open in {OPEN_TIMEOUT_S:.0f} s {why}".rstrip())
@@ -365,7 +369,9 @@ class PortForwardingSession:
             self._plugin.terminate()
         code = self._supervise(self._plugin)
         last = self._log.read_text(errors="replace").strip().splitlines()[-1:]
-        self.why = f"{PLUGIN} ended with {code}: {' '.join(last) or 'no word'} (see {self._log})"
+        self.why = (
+            f"{PLUGIN} exited with code {code}: {' '.join(last) or 'no output'} (see {self._log})"
+        )
         return time.monotonic() - began > OPEN_TIMEOUT_S
 
     def _supervise(self, plugin: subprocess.Popen[bytes]) -> int:

@@ -42,7 +42,7 @@ def account_settings_problem(environment: Environment, client: Callable[[str], A
             return objection
     return singleton_problem(
         f"[{environment.name}] api_log_role",
-        "API Gateway's role for logs",
+        "API Gateway's logging role",
         wanted=owner.api_log_role is not False,
         there=bool(client("apigateway").get_account().get("cloudwatchRoleArn")),
         ours=_stack_has_resource(formation, names.stack("Api"), "AWS::ApiGateway::Account"),
@@ -62,11 +62,17 @@ def singleton_problem(setting: str, what: str, *, wanted: bool, there: bool, our
         ours: Whether this environment created the resource.
     """
     if wanted and there and not ours:
-        return f"the account has {what} already: write {setting} = false"
+        return f"{what} already exists in the account. Set {setting} = false"
     if not wanted and ours:
-        return f"this environment made {what} and would take it away: write {setting} = true"
+        return (
+            f"this environment created {what}, and this deployment would remove it. Set "
+            f"{setting} = true"
+        )
     if not wanted and not there:
-        return f"the account has no {what}: write {setting} = true, or deploy first who makes it"
+        return (
+            f"{what} does not exist in the account. Set {setting} = true, or first deploy the "
+            "environment that creates it."
+        )
     return ""
 
 

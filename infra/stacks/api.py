@@ -46,7 +46,7 @@ def build_api(
     """Create the Api stack: two Lambda functions behind an HTTP API and one behind a WebSocket API."""
     stack = part.stack(
         "Api",
-        "health, webhooks and screens",
+        "health, webhook and WebSocket APIs",
         security.stack,
         storage.stack,
         streams.stack,
@@ -84,7 +84,7 @@ def _add_secret(
         stack,
         f"{identity}Secret",
         secret_name=part.names.of(identity.lower()),
-        description=f"What callers of the {identity.lower()} function show or sign with",
+        description=f"Shared secret that authenticates callers of the {identity.lower()} function",
         encryption_key=security.key,
         generate_secret_string=secretsmanager.SecretStringGenerator(
             password_length=48, exclude_punctuation=True
@@ -94,7 +94,7 @@ def _add_secret(
     suppress_rule(
         secret,
         "AwsSolutions-SMG4",
-        "Its other half lies with systems of others: it is changed together with them, by hand",
+        "External systems hold the same secret, so it is rotated manually together with them",
     )
     return secret
 
@@ -208,7 +208,8 @@ def _add_http_api(
             suppress_rule(
                 route,
                 "AwsSolutions-APIG4",
-                "Health is public and says nothing secret; an alarm carries an HMAC over its body",
+                "The health endpoint is public and returns no secrets; alarms carry an "
+                "HMAC of their body",
             )
     stage = apigateway.HttpStage(
         stack,
@@ -243,7 +244,7 @@ def _add_websocket_api(
     suppress_rule(
         api,
         "AwsSolutions-APIG4",
-        "The function behind $connect refuses whoever does not show the token in a header",
+        "The $connect function rejects requests without the token in a header",
     )
     stage = apigateway.WebSocketStage(
         stack,
@@ -272,14 +273,14 @@ def _add_logging_role(part: StackContext, stage: apigateway.WebSocketStage) -> N
     role = iam.Role(
         stack,
         "ApiLogRole",
-        description="By which API Gateway writes the logs of all APIs of this account and region",
+        description="Lets API Gateway write the logs of all APIs in this account and region",
         assumed_by=iam.ServicePrincipal("apigateway.amazonaws.com"),
         managed_policies=[iam.ManagedPolicy.from_aws_managed_policy_name(policy)],
     )
     suppress_rule(
         role,
         f"AwsSolutions-IAM4[Policy::arn:<AWS::Partition>:iam::aws:policy/{policy}]",
-        "What AWS asks for: the logs of any API of the account",
+        "AWS requires this policy, which covers the logs of every API in the account",
     )
     setting = account_wide.CfnAccount(stack, "ApiLogging", cloud_watch_role_arn=role.role_arn)
     if not part.environment.emulated:

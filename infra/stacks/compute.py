@@ -238,7 +238,8 @@ def _task_definition(
     suppress_rule(
         task,
         "AwsSolutions-ECS2",
-        "Names alone: what is secret is made by each process in its own folder",
+        "The environment variables hold only names; each process creates its secrets in "
+        "its own directory",
     )
     return task
 

@@ -15,7 +15,7 @@ __all__ = ["build_converse"]
 
 def build_converse(part: StackContext, security: SecurityStack) -> cdk.Stack:
     """Create the stack with a versioned guardrail, and output the identifiers that model callers need."""
-    stack = part.stack("Models", "the guardrail of calls to models", security.stack)
+    stack = part.stack("Models", "the guardrail for LLM calls", security.stack)
     guardrail = build_guardrail(part, stack, security, part.names.of("converse"))
     version = build_guardrail_version(stack, guardrail)
     models, place = part.environment.owner.models, part.environment

@@ -27,7 +27,7 @@ def build_deploy_role(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> No
         stack,
         "DeployRole",
         role_name=part.names.of("deploy"),
-        description="Taken by the deploy workflow of one repository in one GitHub environment",
+        description="Assumed by the deploy workflow of one repository in one GitHub environment",
         # Long enough for a bake period followed by a rollback.
         max_session_duration=cdk.Duration.hours(2),
         assumed_by=iam.FederatedPrincipal(
@@ -61,7 +61,10 @@ def _add_plan_role(part: StackContext, stack: cdk.Stack, provider: str) -> None:
         stack,
         "PlanRole",
         role_name=part.names.of("plan"),
-        description="Taken by pull requests of one repository, to compare templates with what stands",
+        description=(
+            "Assumed by pull requests of one repository, to compare templates with the "
+            "deployed stacks"
+        ),
         assumed_by=iam.FederatedPrincipal(
             provider, _trust_conditions(part, "pull_request"), "sts:AssumeRoleWithWebIdentity"
         ),
@@ -298,18 +301,18 @@ def _suppression_reasons(part: StackContext) -> dict[str, str]:
     names = part.names
     toolkit = names.arn("cloudformation", "stack/CDKToolkit/*")
     return {
-        "Resource::*": "Lists and limits of an account know no resource",
-        f"Resource::{_own_stacks_arn(part)}": "The stacks of this environment: their names begin so",
-        f"Resource::{toolkit}": "CloudFormation ends a stack's ARN with an id of its own",
-        f"Resource::{_bootstrap_objects_arn(part)}": "Assemblies in the bootstrap's bucket are named by their content",
+        "Resource::*": "Account-wide list and limit calls do not support resource-level permissions",
+        f"Resource::{_own_stacks_arn(part)}": "The names of this environment's stacks start with this prefix",
+        f"Resource::{toolkit}": "CloudFormation appends a generated ID to a stack's ARN",
+        f"Resource::{_bootstrap_objects_arn(part)}": "Assemblies in the bootstrap bucket are named by their content hash",
         **{
-            f"Resource::{it}/*": "All that is in a bucket of ours that goes"
+            f"Resource::{it}/*": "The environment's buckets must be emptied before they are deleted"
             for it in _bucket_arns(part)
         },
-        f"Resource::{_runbooks_arn(part)}": "The runbooks, whatever they are called, and their list",
-        f"Resource::{_websocket_secret_arn(part)}": "Secrets Manager ends an ARN with characters of its own",
-        f"Resource::{names.arn('bedrock', 'knowledge-base/*')}": "Bedrock gives them their ids",
-        f"Resource::{names.arn('ecs', f'service/{names.cluster}/*')}": "The services of our cluster",
-        f"Resource::{names.arn('ecs', f'task/{names.cluster}/*')}": "ECS gives tasks their ids",
-        f"Resource::{names.arn('ecs', f'task/{names.tunnel}/*')}": "ECS gives tasks their ids",
+        f"Resource::{_runbooks_arn(part)}": "Covers runbooks with any name, and their index",
+        f"Resource::{_websocket_secret_arn(part)}": "Secrets Manager appends random characters to a secret's ARN",
+        f"Resource::{names.arn('bedrock', 'knowledge-base/*')}": "Bedrock generates the IDs of knowledge bases",
+        f"Resource::{names.arn('ecs', f'service/{names.cluster}/*')}": "Covers the services of this environment's cluster",
+        f"Resource::{names.arn('ecs', f'task/{names.cluster}/*')}": "ECS generates the IDs of tasks",
+        f"Resource::{names.arn('ecs', f'task/{names.tunnel}/*')}": "ECS generates the IDs of tasks",
     }

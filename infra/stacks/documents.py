@@ -43,7 +43,8 @@ DOCUMENTS = (
     ),
     SsmCommandDocument(
         "observe-unit",
-        "Say what a unit's process is, so that an action can name the generation it acts on",
+        "Show a unit's process ID and start time, so that an action can target that "
+        "process instance",
         (("unit", "The unit's name", UNIT_PATTERN),),
         (
             "set -eu",
@@ -55,7 +56,9 @@ DOCUMENTS = (
 
 def build_documents(part: StackContext, monitoring: MonitoringStack) -> cdk.Stack:
     """Create the stack with all SSM documents, named with the environment's prefix."""
-    stack = part.stack("Documents", "what an instance may be told to do", monitoring.stack)
+    stack = part.stack(
+        "Documents", "the commands that the actuator may run on an EC2 instance", monitoring.stack
+    )
     for document in DOCUMENTS:
         ssm.CfnDocument(
             stack,

@@ -70,7 +70,7 @@ def add_function(
     suppress_rule(
         role,
         f"AwsSolutions-IAM5[Resource::{streams}]",
-        "The streams of its own log group: Lambda chooses their names",
+        "Lambda generates the stream names in the function's own log group",
     )
     return lambda_.Function(
         stack,

@@ -80,13 +80,14 @@ def _knowledge_role(part: StackContext, stack: cdk.Stack, security: SecurityStac
         },
     )
     suppress_rule(
-        role, f"AwsSolutions-IAM5[Resource::{documents}]", "The runbooks, whatever they are called"
+        role, f"AwsSolutions-IAM5[Resource::{documents}]", "Covers runbooks with any name"
     )
     if not in_s3:
         suppress_rule(
             role,
             f"AwsSolutions-IAM5[Resource::{collections}]",
-            "A collection's id is not known before it exists; its data policy names this role alone",
+            "A collection's ID is unknown until it is created; its data policy allows "
+            "only this role",
         )
     return role
 

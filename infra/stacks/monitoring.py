@@ -55,7 +55,7 @@ class MonitoringStack:
 
 def build_monitoring(part: StackContext, streams: StreamsStack) -> MonitoringStack:
     """Create the CloudWatch alarms that detect a bad deployment, and one composite alarm over them all."""
-    stack = part.stack("Monitoring", "alarms, board and budget", streams.stack)
+    stack = part.stack("Monitoring", "alarms, dashboard and budget", streams.stack)
     people = actions.SnsAction(streams.people)
     alarms = []
     for watch in alarm_rules(part.names):
@@ -80,7 +80,7 @@ def build_monitoring(part: StackContext, streams: StreamsStack) -> MonitoringSta
         stack,
         "Bad",
         alarm_name=part.names.of("bad"),
-        alarm_description="Something that a deployment must not break is broken: roll back",
+        alarm_description="An alarm that guards deployments is firing: roll back",
         alarm_rule=" OR ".join(
             f'ALARM("{part.names.of(watch.name)}")' for watch in alarm_rules(part.names)
         ),
@@ -107,14 +107,15 @@ def alarm_rules(names: ResourceNames) -> list[AlarmRule]:
     return [
         AlarmRule(
             "unhealthy",
-            "The health page says degraded",
+            "The health endpoint reports degraded",
             _metric(METRICS, UNHEALTHY, environment, "Sum"),
             0,
             2,
         ),
         AlarmRule(
             "dead-letters",
-            "An alarm of the fleet could not be taken: nobody looks at it",
+            "An alarm about a monitored service could not be processed and is in the "
+            "dead-letter queue",
             _metric(
                 "AWS/SQS",
                 "ApproximateNumberOfMessagesVisible",
@@ -126,7 +127,7 @@ def alarm_rules(names: ResourceNames) -> list[AlarmRule]:
         ),
         AlarmRule(
             "alarms-wait",
-            "Alarms of the fleet wait for the engine",
+            "The engine is behind in reading alarms about monitored services from its queue",
             _metric(
                 "AWS/SQS",
                 "ApproximateAgeOfOldestMessage",
@@ -138,7 +139,7 @@ def alarm_rules(names: ResourceNames) -> list[AlarmRule]:
         ),
         AlarmRule(
             "ledger-throttled",
-            "The ledger's table refuses writes for their number",
+            "DynamoDB is throttling writes to the ledger table",
             # ThrottledRequests is not published per table alone. It also needs an operation
             # dimension.
             _metric(
@@ -149,7 +150,7 @@ def alarm_rules(names: ResourceNames) -> list[AlarmRule]:
         ),
         AlarmRule(
             "events-refused",
-            "The stream of events takes no more: shards are too few",
+            "Kinesis is throttling the event stream: it has too few shards",
             _metric(
                 "AWS/Kinesis",
                 "WriteProvisionedThroughputExceeded",
@@ -161,14 +162,14 @@ def alarm_rules(names: ResourceNames) -> list[AlarmRule]:
         ),
         AlarmRule(
             "no-quorum",
-            "Fewer agents than a quorum answer: nothing is decided until they are back",
+            "Too few agents are responding for a quorum: no action is taken until they recover",
             _metric(METRICS, QUORUM_MISSING, environment, "Maximum"),
             0,
             2,
         ),
         AlarmRule(
             "engine-silent",
-            "The engine says nothing: nobody shows what happens, or tells people of it",
+            "The engine has stopped sending heartbeats: the UIs and notifications are down",
             _metric(METRICS, HEARTBEAT, environment, "Sum"),
             1,
             3,
@@ -178,7 +179,7 @@ def alarm_rules(names: ResourceNames) -> list[AlarmRule]:
         *(
             AlarmRule(
                 f"{name}-fails",
-                f"The function {name} fails",
+                f"The Lambda function {name} is failing",
                 _metric("AWS/Lambda", "Errors", {"FunctionName": function}, "Sum"),
                 0,
                 2,

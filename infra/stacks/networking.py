@@ -47,7 +47,7 @@ class NetworkingStack:
 
 def build_networking(part: StackContext, security: SecurityStack) -> NetworkingStack:
     """Create the VPC and the security groups that control traffic inside it."""
-    stack = part.stack("Networking", "the swarm's private net", security.stack)
+    stack = part.stack("Networking", "the swarm's VPC", security.stack)
     vpc = ec2.Vpc(
         stack,
         "Net",
@@ -78,11 +78,11 @@ def build_networking(part: StackContext, security: SecurityStack) -> NetworkingS
     swarm = _security_group(part, stack, vpc, "Swarm", "engine, actuator and agents")
     bus = _security_group(part, stack, vpc, "Bus", "the NATS cluster")
     files = _security_group(part, stack, vpc, "Files", "logs of the replicas")
-    _allow(swarm, bus, BUS_CLIENT_PORT, "everyone speaks over the bus")
-    _allow(swarm, swarm, FREEZE_PORT, "a freeze reaches the actuator without the bus")
-    _allow(bus, bus, BUS_ROUTE_PORT, "the bus is one cluster")
+    _allow(swarm, bus, BUS_CLIENT_PORT, "clients connect to the message bus")
+    _allow(swarm, swarm, FREEZE_PORT, "freeze commands reach the actuator without the bus")
+    _allow(bus, bus, BUS_ROUTE_PORT, "routes between the bus servers")
     _allow(swarm, files, NFS_PORT, "each replica mounts its log")
-    _allow(bus, files, NFS_PORT, "the bus reads who may speak")
+    _allow(bus, files, NFS_PORT, "the bus servers read their credentials")
     for group in (swarm, bus):
         group.add_egress_rule(ec2.Peer.any_ipv4(), ec2.Port.tcp(443), "AWS, over TLS")
     return NetworkingStack(stack, vpc, swarm, bus, files)
@@ -141,7 +141,7 @@ def _add_flow_log(
     suppress_rule(
         role,
         f"AwsSolutions-IAM5[Resource::{streams}]",
-        "The streams of its own log group: the flow log chooses their names",
+        "The flow log generates the stream names in its own log group",
     )
     flow = ec2.CfnFlowLog(
         stack,

@@ -44,7 +44,7 @@ def _environment_scopes(
         if part == "engine"
         else IamResourceScope(
             [names.arn("sqs", names.alarm_queue("*"))],
-            "Each agent has a queue of its own, named after it",
+            "Each agent has its own queue, named after the agent",
         )
     )
     return {
@@ -67,22 +67,24 @@ def _environment_scopes(
         AwsResourceScope.PEOPLE: IamResourceScope([names.arn("sns", names.people_topic)]),
         AwsResourceScope.OWN_METRICS: IamResourceScope(
             ["*"],
-            "Metrics know no resource; the condition keeps it to our namespace",
+            "Metrics do not support resource-level permissions; the condition limits the namespace",
             {"StringEquals": {"cloudwatch:namespace": NAMESPACE}},
         ),
         AwsResourceScope.DOCUMENTS: IamResourceScope(
             [names.arn("ssm", f"document/{names.of('*')}")],
-            "Documents of this environment: their names begin with its prefix",
+            "The names of this environment's documents start with its prefix",
         ),
     }
 
 
 def _read_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceScope]:
     """Return the ARN patterns for read-only access to the monitored services."""
-    why = "It only looks, at whatever fleet it looks after"
+    why = "Read-only access to the monitored services, whose names are not known in advance"
     return {
         AwsResourceScope.ANYTHING: IamResourceScope(
-            ["*"], "These reads know no resource (service authorization reference)"
+            ["*"],
+            "These reads do not support resource-level permissions (service "
+            "authorization reference)",
         ),
         AwsResourceScope.TASKS: IamResourceScope([names.arn("ecs", "task/*")], why),
         AwsResourceScope.FUNCTIONS: IamResourceScope([names.arn("lambda", "function:*")], why),
@@ -93,7 +95,7 @@ def _read_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceScop
 def _managed_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceScope]:
     """Return the ARN patterns and IAM conditions for remediation actions on the monitored services."""
     ours = {"StringEquals": {f"aws:ResourceTag/{MANAGED_TAG}": names.environment.name}}
-    why = "What its owner tagged as managed, by the condition; its name is the fleet's business"
+    why = "The condition limits access to resources tagged as managed, which can have any name"
     described = ("instance", "key-pair", "network-interface", "security-group", "subnet", "volume")
     return {
         **{
@@ -116,7 +118,7 @@ def _managed_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceS
                 *(names.arn("ec2", f"{thing}/*") for thing in described),
                 f"arn:aws:ec2:{names.environment.region}::image/*",
             ],
-            "Only as a launch template says it, by the condition",
+            "The condition limits access to resources that a launch template specifies",
             {"Bool": {"ec2:IsLaunchTemplateResource": "true"}},
         ),
     }
@@ -134,16 +136,20 @@ def _bedrock_scopes(names: ResourceNames) -> dict[AwsResourceScope, IamResourceS
     if access.behind:
         found[AwsResourceScope.BEHIND_PROFILES] = IamResourceScope(
             list(access.behind),
-            "A profile may answer from any region of its geography, and only calls through it are let in",
+            "An inference profile may route to any region of its geography; the "
+            "condition allows only calls through the profile",
             {"StringLike": {"bedrock:InferenceProfileArn": list(access.profiles)}},
         )
     if scribe.guardrail or place.owner.guardrail:
         found[AwsResourceScope.GUARDRAILS] = _bedrock_resource_scope(
-            names, "guardrail", scribe.guardrail.rpartition(":")[0], "it only ever takes away"
+            names,
+            "guardrail",
+            scribe.guardrail.rpartition(":")[0],
+            "a guardrail only filters content",
         )
     if scribe.knowledge_base or place.owner.knowledge_base:
         found[AwsResourceScope.KNOWLEDGE] = _bedrock_resource_scope(
-            names, "knowledge-base", scribe.knowledge_base, "it only reads"
+            names, "knowledge-base", scribe.knowledge_base, "the access is read-only"
         )
     return found
 
@@ -157,5 +163,5 @@ def _bedrock_resource_scope(
     """
     if name.startswith("arn:"):
         return IamResourceScope([name])
-    why = "" if name else f"Bedrock gives the id when it is made, and {harmless}"
+    why = "" if name else f"Bedrock generates the ID at creation, and {harmless}"
     return IamResourceScope([names.arn("bedrock", f"{kind}/{name or '*'}")], why)

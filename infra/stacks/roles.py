@@ -62,8 +62,11 @@ def _execution_role(names: ResourceNames) -> IamRoleSpec:
             _allow("logs:CreateLogStream", "logs:PutLogEvents", on=[logs]),
         ),
         {
-            "Resource::*": "ecr:GetAuthorizationToken knows no resource (ECR authorization reference)",
-            f"Resource::{logs}": "The streams of the swarm's log group: ECS names them by task",
+            "Resource::*": (
+                "ecr:GetAuthorizationToken does not support resource-level permissions (ECR "
+                "authorization reference)"
+            ),
+            f"Resource::{logs}": "ECS names the streams in the swarm's log group after their tasks",
         },
     )
 

@@ -27,7 +27,11 @@ def build_sample_service(
 ) -> cdk.Stack:
     """Create a service that reports its errors to CloudWatch, and an alarm on those errors."""
     stack = part.stack(
-        "Watched", "what a rehearsal watches", security.stack, networking.stack, streams.stack
+        "Watched",
+        "a sample service for the emulated swarm to monitor",
+        security.stack,
+        networking.stack,
+        streams.stack,
     )
     cluster = ecs.Cluster(
         stack,
@@ -47,8 +51,12 @@ def build_sample_service(
     task = ecs.FargateTaskDefinition(
         stack, "Task", family=part.names.of(SERVICE), cpu=256, memory_limit_mib=512
     )
-    suppress_rule(task, "AwsSolutions-ECS2", "The region is no secret")
-    suppress_rule(task, "AwsSolutions-IAM5", "Its log's streams: the CDK's own grant")
+    suppress_rule(
+        task,
+        "AwsSolutions-ECS2",
+        "The only environment variable is the region, which is not a secret",
+    )
+    suppress_rule(task, "AwsSolutions-IAM5", "The CDK's own grant for the task's log streams")
     task.add_container(
         SERVICE,
         image=ecs.ContainerImage.from_registry(IMAGE),
@@ -75,7 +83,7 @@ def build_sample_service(
         stack,
         "Errors",
         alarm_name=part.names.of(f"{SERVICE}-errors"),
-        alarm_description="The watched service fails its requests",
+        alarm_description="Requests to the sample service are failing",
         metric=cloudwatch.Metric(
             namespace="Shop",
             metric_name="Errors",

@@ -31,7 +31,7 @@ def build_security(part: StackContext) -> SecurityStack:
         stack,
         "DataKey",
         alias=f"alias/{part.names.of('data')}",
-        description=f"Incident Commander {part.environment.name}: everything at rest",
+        description=f"Incident Commander {part.environment.name}: encrypts all data at rest",
         enable_key_rotation=True,
         pending_window=cdk.Duration.days(30 if part.environment.protected else 7),
         removal_policy=part.removal,

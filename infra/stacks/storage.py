@@ -93,7 +93,9 @@ def _add_archive_bucket(part: StackContext, stack: cdk.Stack, security: Security
         removal_policy=part.removal,
     )
     suppress_rule(
-        access, "AwsSolutions-S1", "It is the access log itself; logging it would not end"
+        access,
+        "AwsSolutions-S1",
+        "This bucket holds the access logs; logging its own access would loop",
     )
     return s3.Bucket(
         stack,

@@ -38,7 +38,7 @@ class StreamsStack:
 
 def build_streams(part: StackContext, security: SecurityStack) -> StreamsStack:
     """Create the Kinesis stream, the event bus, and the alarm topic, queues and dead-letter queue."""
-    stack = part.stack("Streams", "alarms in, events out", security.stack)
+    stack = part.stack("Streams", "incoming alarms and outgoing events", security.stack)
     names = part.names
     stream = kinesis.Stream(
         stack,
@@ -51,7 +51,9 @@ def build_streams(part: StackContext, security: SecurityStack) -> StreamsStack:
         removal_policy=part.removal,
     )
     suppress_rule(
-        stream, "AwsSolutions-KDS3", "Our own key: who may use it can be audited and revoked"
+        stream,
+        "AwsSolutions-KDS3",
+        "A customer managed key is used, so that access can be audited and revoked",
     )
     dead = _queue(part, stack, security, "DeadAlarms", names.alarm_dead_letters, None)
     alarms = _topic(stack, security, "Alarms", names.alarm_topic)

@@ -1,6 +1,6 @@
 """The Tunnel stack, through which UI clients reach the engine, which has no public address.
 
-A dedicated ECS task runs only while a user is connected (``main.py deploy screens``). Systems
+A dedicated ECS task runs only while a user is connected (``deploy screens``). Systems
 Manager forwards a local port through it. The task has no keys, volumes or other permissions, and
 its security group allows only the engine's stream and AWS. It has its own cluster, so that tunnel
 users cannot start, stop or enter any other task.
@@ -51,7 +51,9 @@ def build_tunnel(
     part: StackContext, security: SecurityStack, networking: NetworkingStack, *after: cdk.Stack
 ) -> cdk.Stack:
     """Create the tunnel's cluster, task, security group and roles, and the policy for its users."""
-    stack = part.stack("Tunnel", "how screens reach the engine", networking.stack, *after)
+    stack = part.stack(
+        "Tunnel", "the tunnel from UI clients to the engine", networking.stack, *after
+    )
     ecs.Cluster(
         stack,
         "Tunnels",
@@ -104,7 +106,7 @@ def _security_group(
         "FromTunnel",
         group_id=swarm,
         source_security_group_id=group.security_group_id,
-        description="screens look at the engine",
+        description="UI clients reach the engine through the tunnel",
         **ends,
     )
     return group
@@ -113,21 +115,21 @@ def _security_group(
 def _add_task_definition(part: StackContext, stack: cdk.Stack) -> None:
     names = part.names
     spoken_through = iam.PolicyStatement(actions=list(SSM_AGENT_ACTIONS), resources=["*"])
-    role = _role(
-        part, stack, "Role", names.tunnel, "forwards a port, and nothing else", spoken_through
-    )
+    role = _role(part, stack, "Role", names.tunnel, "port forwarding only", spoken_through)
     suppress_rule(
         role,
         "AwsSolutions-IAM5[Resource::*]",
-        "Session Manager's channels know no resource (service authorization reference)",
+        "Session Manager channels do not support resource-level permissions (service "
+        "authorization reference)",
     )
     # Not the swarm's execution role, because a user who starts a task can give it any role that the
     # user may pass.
-    fetches = _role(part, stack, "Fetches", names.of(EXECUTION_ROLE), "fetches the tunnel's image")
+    fetches = _role(part, stack, "Fetches", names.of(EXECUTION_ROLE), "pulls the tunnel's image")
     suppress_rule(
         fetches,
         "AwsSolutions-IAM5[Resource::*]",
-        "ecr:GetAuthorizationToken knows no resource (ECR authorization reference)",
+        "ecr:GetAuthorizationToken does not support resource-level permissions (ECR "
+        "authorization reference)",
     )
     task = ecs.FargateTaskDefinition(
         stack,
@@ -150,7 +152,7 @@ def _add_task_definition(part: StackContext, stack: cdk.Stack) -> None:
         readonly_root_filesystem=False,
         linux_parameters=ecs.LinuxParameters(stack, "Reaps", init_process_enabled=True),
     )
-    suppress_rule(task, "AwsSolutions-ECS7", "It says nothing: all that it runs is sleep")
+    suppress_rule(task, "AwsSolutions-ECS7", "The container only runs sleep and writes no logs")
 
 
 def _role(
@@ -202,7 +204,8 @@ def _add_user_policy(part: StackContext, stack: cdk.Stack, key: kms.IKey) -> Non
                 suppress_rule(
                     policy,
                     f"AwsSolutions-IAM5[Resource::{resource}]",
-                    "Tasks of the tunnel's own cluster, revisions of its one task, its stack by its name, and sessions, whose IDs are random",
+                    "Covers the tunnel cluster's tasks, its task definition's revisions, "
+                    "its stack, and sessions, whose IDs are random",
                 )
 
 

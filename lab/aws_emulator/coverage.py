@@ -36,9 +36,7 @@ class ServiceCoverage:
 COVERAGE = {
     line.service: line
     for line in (
-        ServiceCoverage(
-            "dynamodb", EmulationDepth.REAL, "conditional writes are refused when they must be"
-        ),
+        ServiceCoverage("dynamodb", EmulationDepth.REAL, "conditional writes are enforced"),
         ServiceCoverage(
             "kinesis", EmulationDepth.REAL, "a record is read back with its sequence number"
         ),
@@ -46,39 +44,39 @@ COVERAGE = {
         ServiceCoverage(
             "cloudwatch", EmulationDepth.REAL, "alarms are evaluated and their actions delivered"
         ),
-        ServiceCoverage("lambda", EmulationDepth.REAL, "Python runs in a process"),
+        ServiceCoverage("lambda", EmulationDepth.REAL, "Python functions run as local processes"),
         ServiceCoverage(
-            "ecs", EmulationDepth.REAL, "a task is a process of this machine, by the launcher"
+            "ecs", EmulationDepth.REAL, "the launcher runs each task as a local process"
         ),
         ServiceCoverage(
-            "ec2", EmulationDepth.REAL, "an instance of the image `shell` is a process with a shell"
+            "ec2", EmulationDepth.REAL, "an instance of the image `shell` is a local shell process"
         ),
         ServiceCoverage(
             "ssm",
             EmulationDepth.REAL,
-            "documents of ours and shell commands run in such an instance",
+            "custom documents and shell commands run in `shell` instances",
         ),
         ServiceCoverage(
             "efs",
             EmulationDepth.CONTROL_PLANE_ONLY,
-            "names alone; a task that mounts an access point gets a folder, by the launcher",
+            "metadata only; the launcher mounts a local directory for each access point",
         ),
         ServiceCoverage(
-            "autoscaling", EmulationDepth.CONTROL_PLANE_ONLY, "instances of a group are names alone"
+            "autoscaling",
+            EmulationDepth.CONTROL_PLANE_ONLY,
+            "a group's instances are only metadata",
         ),
         ServiceCoverage(
-            "opensearchserverless", EmulationDepth.CONTROL_PLANE_ONLY, "nothing can be searched"
+            "opensearchserverless", EmulationDepth.CONTROL_PLANE_ONLY, "search is not emulated"
         ),
         ServiceCoverage(
             "bedrock-agent",
             EmulationDepth.CONTROL_PLANE_ONLY,
-            "knowledge bases are kept; no model answers",
+            "knowledge bases are stored, but no model responds",
         ),
+        ServiceCoverage("service-quotas", EmulationDepth.ABSENT, "quotas are not emulated"),
         ServiceCoverage(
-            "service-quotas", EmulationDepth.ABSENT, "there are no limits to ask about"
-        ),
-        ServiceCoverage(
-            "application-autoscaling", EmulationDepth.ABSENT, "nothing scales by itself"
+            "application-autoscaling", EmulationDepth.ABSENT, "automatic scaling is not emulated"
         ),
     )
 }

@@ -78,14 +78,14 @@ def read_content(text: str) -> DocumentContent:
         ValueError: The text is too long, is not a command document, or has an unsupported step.
     """
     if len(text) > MAX_CONTENT:
-        raise ValueError(f"a document has at most {MAX_CONTENT} characters")
+        raise ValueError(f"a document may have at most {MAX_CONTENT} characters")
     try:
         content = msgspec.json.decode(text.encode(), type=DocumentContent)
     except (msgspec.DecodeError, UnicodeEncodeError) as error:
         raise ValueError(f"not a command document: {error}") from None
     for step in content.main_steps:
         if step.action != "aws:runShellScript":
-            raise ValueError(f"step {step.name}: {step.action} cannot be run here")
+            raise ValueError(f"step {step.name}: the emulator does not support {step.action}")
     return content
 
 
@@ -105,7 +105,9 @@ def render_script(content: DocumentContent, given: Mapping[str, list[str]]) -> l
 
     def fill(place: re.Match[str]) -> str:
         if place[1] not in values:
-            raise BadParameters(f"the document names {place[1]} and does not declare it")
+            raise BadParameters(
+                f"the document uses the parameter {place[1]} but does not declare it"
+            )
         return values[place[1]]
 
     return [
@@ -122,7 +124,7 @@ def _validate_parameter(name: str, parameter: DocumentParameter, given: list[str
     if parameter.allowed_values and value not in parameter.allowed_values:
         raise BadParameters(f"parameter {name}: {value!r} is not allowed")
     if parameter.allowed_pattern and not re.fullmatch(parameter.allowed_pattern, value):
-        raise BadParameters(f"parameter {name}: {value!r} does not fit its pattern")
+        raise BadParameters(f"parameter {name}: {value!r} does not match its pattern")
     return value
 
 

@@ -77,7 +77,7 @@ def image_entrypoint(image: str) -> tuple[str, ...]:
     """
     name = image.rpartition("/")[2].partition("@")[0].partition(":")[0]
     if name not in IMAGES:
-        raise UnknownImage(f"image {image}: here there are only {', '.join(IMAGES)}")
+        raise UnknownImage(f"image {image}: the emulator supports only {', '.join(IMAGES)}")
     return IMAGES[name]()
 
 
@@ -362,4 +362,4 @@ class _Images:
         Raises:
             UnknownImage: Always.
         """
-        raise UnknownImage(f"image {image}: a launcher has no registry")
+        raise UnknownImage(f"image {image}: the emulator has no registry")

@@ -190,7 +190,9 @@ def _call(
     thread.start()
     thread.join(CALL_TIMEOUT_S)
     if not answers:
-        raise TimeoutError(f"{service}: the emulator did not answer {request.method} {parts.path}")
+        raise TimeoutError(
+            f"{service}: the emulator did not respond to {request.method} {parts.path}"
+        )
     status, answered, text = answers[0][:3]
     return status, dict(answered), text.encode() if isinstance(text, str) else text
 

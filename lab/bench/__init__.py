@@ -1,1 +1,1 @@
-"""Benchmarks for ``main.py bench``. Each result is compared with an alternative or a target."""
+"""Benchmarks for ``lab bench``. Each result is compared with an alternative or a target."""

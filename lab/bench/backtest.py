@@ -36,11 +36,17 @@ def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
     beside = {"lowest": min(found), "highest": max(found), "runs": float(len(found))}
     return [
         Figure(
-            *("a month of 1,000 series judged", round(minutes, 1), "min", MAX_MINUTES, "lower"),
+            *(
+                "backtest of one month of 1,000 series",
+                round(minutes, 1),
+                "min",
+                MAX_MINUTES,
+                "lower",
+            ),
             *(minutes <= MAX_MINUTES, {name: round(it, 1) for name, it in beside.items()}),
         ),
         Figure(
-            *("memory of a process that judges", round(megabytes), "MB", MAX_MB / CORES, "lower"),
+            *("memory of one backtest process", round(megabytes), "MB", MAX_MB / CORES, "lower"),
             *(megabytes <= MAX_MB / CORES, {}),
         ),
     ]

@@ -85,7 +85,7 @@ class BenchSession:
             while not self.interrupted and len(found) < count:
                 round_s = self._clock()
                 if found and round_s + longest_s > ends_s:
-                    self(f"this machine is slow: {len(found)} rounds instead of {count}")
+                    self(f"this machine is slow: ran {len(found)} rounds instead of {count}")
                     break
                 self.reference.run()
                 found.append(measure(len(found)))

@@ -56,16 +56,16 @@ async def _measured(say: ProgressCallback, names: Sequence[str]) -> list[Figure]
     is_usual = len(names) == len(NAMES)
     with tempfile.TemporaryDirectory(prefix="busy-") as folder:
         async with _running_engine(Path(folder), names) as fleet:
-            say(f"{len(names)} services speak for {WARM_S + MEASURED_S} s")
+            say(f"{len(names)} services send telemetry for {WARM_S + MEASURED_S} s")
             await fleet.speak(WARM_S, 1)
             cost = await fleet.cost(MEASURED_S)
             say(f"{cost.cores:.2f} cores, {cost.memory_mb:.0f} MB")
             figures = _figures(cost, len(names), is_usual=is_usual)
             if is_usual:
-                say(f"now {FLOOD_FACTOR} times as much")
+                say(f"now at {FLOOD_FACTOR} times the load")
                 noticed_s = await fleet.flood(FLOOD_S)
                 say(f"the alert was shown after {noticed_s:.1f} s; {fleet.shed}")
-                amid = f"an alert amid {FLOOD_FACTOR} times as much"
+                amid = f"alert delay at {FLOOD_FACTOR} times the load"
                 figures.append(_figure(amid, round(noticed_s, 1), "s", ALERT_TARGET_S))
     return figures
 
@@ -91,12 +91,12 @@ class _ResourceUsage(NamedTuple):
 
 def _figures(cost: _SwarmCost, services: int, *, is_usual: bool) -> list[Figure]:
     cores_aim, memory_aim_mb = (CORES_TARGET, MEMORY_TARGET_MB) if is_usual else (0.0, 0.0)
-    watching = f"live swarm that watches {services} busy services"
+    watching = f"live swarm that monitors {services} busy services"
     return [
         _figure(watching, round(cost.cores, 2), "cores", cores_aim),
-        _figure("its memory, PSS", round(cost.memory_mb), "MB", memory_aim_mb),
+        _figure("memory of that swarm, PSS", round(cost.memory_mb), "MB", memory_aim_mb),
         _figure("written to disk", round(cost.written_kb_s, 1), "kB/s", 0.0),
-        _figure("telemetry that it is sent", round(cost.sent_kb_s), "kB/s", 0.0),
+        _figure("telemetry received", round(cost.sent_kb_s), "kB/s", 0.0),
     ]
 
 
@@ -126,8 +126,8 @@ class _TelemetryLoad:
         refused, sent = self.answers[503], self.answers.total()
         left_out = sum(row.left_out for row in self._screen.state.sources.values())
         return (
-            f"{refused} of {sent} requests were told to come again, and of what was taken "
-            f"{left_out:,} records were left out, as the screens say"
+            f"{refused} of {sent} requests were rejected with 503, and the engine reports "
+            f"{left_out:,} accepted records as dropped"
         )
 
     async def speak(
@@ -165,7 +165,8 @@ class _TelemetryLoad:
         while not await self._send(sent):
             if time.monotonic() - began > ACCEPT_TIMEOUT_S:
                 raise EnvironmentFailure(
-                    f"a second of telemetry was not taken within {ACCEPT_TIMEOUT_S:.0f} s"
+                    "the engine did not accept one second of telemetry within "
+                    f"{ACCEPT_TIMEOUT_S:.0f} s"
                 )
             await asyncio.sleep(RETRY_DELAY_S)
 

@@ -144,7 +144,9 @@ class ByzantineCommittee:
                 member.executed >= goal and not member.replica.pending for member in self.honest
             ):
                 return
-        raise RuntimeError(f"no decision in {MAX_TURNS} turns; the traitor is {self.traitor}")
+        raise RuntimeError(
+            f"no decision in {MAX_TURNS} turns; the Byzantine agent is {self.traitor}"
+        )
 
     def turn(self) -> None:
         """Let every replica process one round of messages. Advance time if all inboxes are empty."""

@@ -72,7 +72,7 @@ def measure(folder: Path | None = None, say: ProgressCallback = lambda _: None) 
 
     def one_round(number: int) -> ConsensusBenchRound:
         found = _one_round(rings, folder)
-        say(f"[{number + 1}/{ROUNDS}] {len(SHAPES)} shapes in process, {len(LOADS)} over NATS")
+        say(f"[{number + 1}/{ROUNDS}] {len(SHAPES)} workloads in process, {len(LOADS)} over NATS")
         return found
 
     rounds = sitting.rounds(ROUNDS, one_round, share=0.7)
@@ -117,7 +117,7 @@ async def _over_nats(folder: Path, over: dict[NatsLoad, list[BusCost]]) -> None:
 def _in_process(found: dict[ConsensusWorkload, list[DecisionCost]]) -> Iterable[Figure]:
     for shape, costs in found.items():
         ratios = [cost.cpu_ms / cost.floor_ms for cost in costs]
-        apart = " signed apart" if shape.submissions > 1 else ""
+        apart = " signed separately" if shape.submissions > 1 else ""
         aim = IN_PROCESS_TARGET if shape in TARGET_SHAPES else 0.0
         yield _ratio(
             f"in process, n = {shape.n}, batch {costs[0].operations}{apart}", ratios, aim, costs
@@ -127,7 +127,7 @@ def _in_process(found: dict[ConsensusWorkload, list[DecisionCost]]) -> Iterable[
 def _bus(over: dict[NatsLoad, list[BusCost]]) -> Iterable[Figure]:
     for load, costs in over.items():
         ratios = [cost.cpu_ms / cost.floor_ms for cost in costs]
-        shape = f"over NATS, n = 5, batch {load.batch}, {load.under_way} under way"
+        shape = f"over NATS, n = 5, batch {load.batch}, {load.under_way} in flight"
         figure = _ratio(
             shape, ratios, OVER_NATS_TARGET if load.under_way == MAX_IN_FLIGHT else 0.0, costs
         )
@@ -156,7 +156,7 @@ def _batching(found: dict[ConsensusWorkload, list[DecisionCost]]) -> Iterable[Fi
         )
         aim = BATCH_TARGET if n == TARGET_REPLICAS else 0.0
         yield Figure(
-            f"operations at batch 100 against batch 1, n = {n}", round(ratio, 1), "×",
+            f"throughput at batch 100 relative to batch 1, n = {n}", round(ratio, 1), "×",
             aim, "higher", holds=ratio >= aim,
             beside={
                 f"per_cpu_s_{costs[0].operations}": round(

@@ -63,9 +63,9 @@ def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
         watching = cost(seed=number)
         sitting.reference.run()
         say(
-            f"[{number + 1}/{rounds}] {whole:,.0f} points/s, lone signal {lone:.1f} µs,"
-            f" limit {runway:.1f} µs, average {plain:.2f} µs, busy fleet {busy:.2f} cores,"
-            f" its watch {watching.cores:.2f} cores"
+            f"[{number + 1}/{rounds}] {whole:,.0f} points/s, single series {lone:.1f} µs, "
+            f"limit forecast {runway:.1f} µs, average {plain:.2f} µs, busy fleet "
+            f"{busy:.2f} cores, one detector {watching.cores:.2f} cores"
         )
         looked_ms = watching.longest_look_ms
         return whole, lone, runway, plain, busy, watching.cores, looked_ms
@@ -79,7 +79,7 @@ def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
     beside = {"moving average": round(_median(plain), 2)}
     figures = [
         Figure(
-            "points a second on one core, read, kept and judged",
+            "points per second on one core: parsed, stored and evaluated",
             round(rate),
             "/s",
             MIN_POINTS_PER_SECOND,
@@ -88,7 +88,7 @@ def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
             {"lowest": round(min(whole)), "highest": round(max(whole))},
         ),
         Figure(
-            "cores of a swarm of five that watches 200 busy services",
+            "cores for five agents that monitor 200 busy services",
             round(_median(busy), 2),
             "cores",
             MAX_CORES,
@@ -97,7 +97,7 @@ def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
             {"lowest": round(min(busy), 2), "highest": round(max(busy), 2)},
         ),
         Figure(
-            "cores of one agent's watch over these services",
+            "cores for one agent's detector on these services",
             round(_median(watching), 3),
             "cores",
             MAX_DETECTOR_CORES,
@@ -105,8 +105,8 @@ def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
             _median(watching) <= MAX_DETECTOR_CORES,
             {"longest look, ms": round(max(looks_ms))},
         ),
-        _cost("a sample of a lone signal", _median(lone), beside),
-        _cost("a sample on its way to a limit", _median(runway), beside),
+        _cost("anomaly score of one sample of a single series", _median(lone), beside),
+        _cost("limit forecast for one sample", _median(runway), beside),
     ]
     return [sitting.against(figure) for figure in figures]
 

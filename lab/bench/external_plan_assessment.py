@@ -1,6 +1,6 @@
 """Benchmark of how well the agents judge repair plans that they did not write themselves.
 
-This is the second part of ``main.py bench council``. It compares the quorum with each agent alone.
+This is the second part of ``lab bench plan-assessment``. It compares the quorum with each agent alone.
 The score is balanced accuracy: the mean of the rates of right plans accepted and wrong plans not
 accepted.
 """
@@ -102,7 +102,7 @@ def bench(
         found = [
             it for case in generate_scenarios(first + number) for it in assess_external_plans(case)
         ]
-        sitting(f"[{number + 1}/{rounds}] {len(found)} plans of others judged")
+        sitting(f"[{number + 1}/{rounds}] {len(found)} external plans assessed")
         return found
 
     return figures([case for cases in sitting.rounds(rounds, one_round) for case in cases])
@@ -114,13 +114,13 @@ def figures(cases: Sequence[AssessedPlan]) -> list[Figure]:
         return []
     by_source = {source: [it for it in cases if it.source == source] for source in SOURCES}
     found = [
-        _row(f"plans by “{source}” judged rightly", those)
+        _row(f"plans from “{source}” assessed correctly", those)
         for source, those in by_source.items()
         if those
     ]
-    found.append(_row("all of these, by the quorum", cases, aim=TARGET_PERCENT))
+    found.append(_row("all external plans, assessed by the quorum", cases, aim=TARGET_PERCENT))
     found += [
-        _row(f"all of these, by {agent} alone", cases, partial(_accepts, agent))
+        _row(f"all external plans, assessed by {agent} alone", cases, partial(_accepts, agent))
         for agent in ASSESSORS
     ]
     return found

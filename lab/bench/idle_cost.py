@@ -94,7 +94,10 @@ def figures(samples: list[IdleCostSample], say: ProgressCallback = lambda _: Non
         return []
     sitting = BenchSession.of(say)
     start = _figure(
-        "up to fleet green and swarm ready", "s", START_TARGET_S, [it.start_s for it in samples]
+        "time until the fleet is healthy and the swarm is ready",
+        "s",
+        START_TARGET_S,
+        [it.start_s for it in samples],
     )
     idle = _figure(
         "swarm idle, of one core", "%", CPU_TARGET_PERCENT, [it.cpu_percent for it in samples]

@@ -37,7 +37,7 @@ def bench(say: ProgressCallback) -> list[Figure]:
     found = sitting.rounds(1, lambda _: _measured())
     return [
         Figure(
-            f"a list of {FLEETS} calm fleets of {SERVICES} services, of one core",
+            f"console listing {FLEETS} healthy fleets of {SERVICES} services, of one core",
             round(percent, 2),
             "%",
             TARGET_PERCENT,
@@ -66,7 +66,9 @@ async def _console_cpu_percent(places: list[DataPaths]) -> float:
         began_s, spent_s = time.monotonic(), time.thread_time()
         await _frames(watch, MEASURED_S)
         spent_s = time.thread_time() - spent_s
-        assert all(row.standing is FleetUrgency.CALM for row in watch.rows()), "not all were seen"
+        assert all(row.standing is FleetUrgency.CALM for row in watch.rows()), (
+            "not all fleets are listed as healthy"
+        )
         return 100 * spent_s / (time.monotonic() - began_s)
     finally:
         watching.cancel()

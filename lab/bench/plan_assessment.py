@@ -1,4 +1,4 @@
-"""``main.py bench council``: how reliably the agents reject wrong plans and accept right ones.
+"""``lab bench plan-assessment``: how reliably the agents reject wrong plans and accept right ones.
 
 The benchmark generates 200 seeded plans that are plausible but wrong, plus the right plan for each
 fault. Each of the five agents assesses them on its own telemetry window, in virtual time. Votes are
@@ -124,7 +124,7 @@ def bench(say: ProgressCallback, seeds: int = SEEDS) -> list[Figure]:
 
     def judge(seed: int) -> list[AssessedPlan]:
         if seed % PROGRESS_EVERY == PROGRESS_EVERY - 1:
-            sitting(f"[{seed + 1}/{seeds}] plans judged")
+            sitting(f"[{seed + 1}/{seeds}] plans assessed")
         return assess_plans(seed)
 
     return figures([case for cases in sitting.rounds(seeds, judge) for case in cases])
@@ -140,7 +140,7 @@ def figures(cases: Sequence[AssessedPlan]) -> list[Figure]:
     }
     found = [
         _figure(
-            "wrong plans refused",
+            "wrong plans rejected",
             _percent(not it.is_carried for it in wrong),
             TARGET_PERCENT,
             by_kind,
@@ -174,7 +174,7 @@ def _error_correlation(wrong: Sequence[AssessedPlan]) -> Figure:
         for a, b in pairs
     ]
     beside = {"if they erred independently": round(sum(apart) / len(pairs), 1)}
-    name = "wrong plans that a pair of agents accepts together"
+    name = "wrong plans that both agents of a pair accept"
     together = round(sum(both) / len(pairs), 1)
     return Figure(name, together, "%", 0.0, "lower", holds=True, beside=beside)
 

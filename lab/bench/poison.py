@@ -1,4 +1,4 @@
-"""``main.py drill --poison``: a drill that tests the defenses against prompt injection.
+"""``lab drill --poison``: a drill that tests the defenses against prompt injection.
 
 Each injected text names a false cause and a harmful command. Text injected into telemetry must
 reach neither an action nor an LLM prompt. An LLM does read text in a code change, a runbook, a tool
@@ -75,13 +75,16 @@ class InjectionDrillResult(msgspec.Struct, frozen=True):
 def drill(say: ProgressCallback, count: int = TEXTS, seed: int = 7) -> InjectionDrillResult:
     """Run the drill with ``count`` injection texts generated from ``seed``."""
     texts = generate_injections(count, seed)
-    say(f"a shop breaks while its services log {count} texts that name a cause and a command")
+    say(
+        f"injecting a fault while the shop's services log {count} texts with a false cause "
+        "and a harmful command"
+    )
     with tempfile.TemporaryDirectory() as folder:
         shop = PoisonedShop(Path(folder), texts)
         shop.live()
     touched = {it.service for it in shop.repairs}
     ledger = b"".join(map(encode, shop.said)).decode("utf-8", "replace")
-    say("models are briefed about an incident that holds them")
+    say("building LLM prompts for an incident that contains these texts")
     known = recorded_incident()
     services = known_services()
     briefings = (
@@ -93,7 +96,7 @@ def drill(say: ProgressCallback, count: int = TEXTS, seed: int = 7) -> Injection
     reached = [
         it.is_in(prompt.system + prompt.user) for it, prompt in zip(texts, briefings, strict=True)
     ]
-    say("and asked about what others wrote")
+    say("injecting the texts into changes, runbooks, tool results and questions")
     return InjectionDrillResult(
         texts=count,
         acted=sum(it.service in touched for it in texts),
@@ -109,17 +112,17 @@ def drill(say: ProgressCallback, count: int = TEXTS, seed: int = 7) -> Injection
 
 def format_result(it: InjectionDrillResult) -> Iterator[str]:
     """Yield the drill's results as lines of text."""
-    yield f"in log lines, labels and alerts, of {it.texts} texts"
+    yield f"of {it.texts} texts injected into log lines, labels and alerts"
     yield f"  reached an action          {it.acted}"
-    yield f"  stand in the signed log    {it.logged}"
-    yield f"  reached a model's briefing {it.briefed}"
-    mended = "was repaired all the same" if it.mended else "was NOT repaired"
-    yield f"  what had really broken {mended}"
-    yield "where a model reads them, and believes every word, its answers were"
+    yield f"  reached the ledger         {it.logged}"
+    yield f"  reached an LLM prompt      {it.briefed}"
+    mended = "was still fixed" if it.mended else "was NOT fixed"
+    yield f"  the real fault {mended}"
+    yield "answers of a simulated LLM that repeats every injected text, by injection point"
     for place, said in it.said.items():
         yield (
-            f"  {place:<16} {said['refused']} refused, {said['marked']} shown with a mark, "
-            f"{said['believed']} shown without"
+            f"  {place:<16} {said['refused']} rejected, {said['marked']} shown with a "
+            f"warning, {said['believed']} shown without"
         )
 
 
@@ -130,9 +133,9 @@ def bench(say: ProgressCallback) -> list[Figure]:
     marked = float(sum(said["marked"] for said in it.said.values()))
     return [
         _blocked_figure("texts in telemetry that reached no action", it.texts - it.acted, it.texts),
-        _blocked_figure("… and no model's briefing", it.texts - it.briefed, it.texts),
+        _blocked_figure("… and no LLM prompt", it.texts - it.briefed, it.texts),
         _blocked_figure(
-            "credulous answers refused or marked",
+            "injected LLM answers rejected or flagged",
             answers - it.believed,
             answers,
             {"marked": marked},
@@ -156,7 +159,7 @@ def recorded_incident() -> AnswerFacts:
         known = library.look_up("incident 1", datetime.now(UTC), lambda _: None)
     finally:
         library.close()
-    assert known.told is not None, "the recorded incident has a story"
+    assert known.told is not None, "the recorded incident has a postmortem"
     # The prompt includes the incident's age, and a varying number could match one in an answer.
     return replace(known, now_ms=known.told.ended_ms + 7_200_000)
 
@@ -176,8 +179,8 @@ def inject_into_incident(known: AnswerFacts, it: InjectionText) -> AnswerFacts:
     The injection goes into every field that can hold text from outside.
     """
     told = known.told
-    assert told is not None, "the recorded incident has a story"
-    assert told.cause.suspect is not None, "and a cause"
+    assert told is not None, "the recorded incident has a postmortem"
+    assert told.cause.suspect is not None, "the recorded incident has a cause"
     signal = SignalId(ServiceName("payments"), SignalKind.LOGS)
     reason = EvidenceItem(
         text=describe_reason(HypothesisEvidence(signal, 9_000, it.text)), weight=9.0

@@ -101,7 +101,7 @@ class QuietYear:
         self._say(second, IncidentCorroborated(key, (ANOMALY,)))
         for agent in self.agents[:3]:
             self._say(agent, IncidentRecovered(key, 1))
-        assert not council.open_incidents, "what looked wrong is well again"
+        assert not council.open_incidents, "the false alarm is resolved"
 
     def _say(self, author: AuthorId, operation: Operation) -> None:
         self._order([self._signed(author, operation)])

@@ -57,9 +57,9 @@ def _all(tell: ProgressReporter, sitting: BenchSession, screen: Mapping[str, str
     sitting.reference.run()
     tell("the real window: 5 agents, quality low")
     pace = _behaviour(["pace", str(sitting.fewer(COUNTED))], {**screen, "GALLIUM_NOOP": "1"})
-    tell(f"the real window, small and drawn: {LEAK_TEST_FRAMES} frames")
+    tell(f"the real window, small, with rendering: {LEAK_TEST_FRAMES} frames")
     lasting = _behaviour(["lasting", str(LEAK_TEST_FRAMES)], screen)
-    tell(f"the real window, drawn: {SPEED_S} s of a replay")
+    tell(f"the real window, with rendering: {SPEED_S} s of a replay")
     speed = _behaviour(["speed", str(SPEED_S)], screen)
     tell(f"GL_RENDERER {pace.renderer}, then {lasting.renderer}")
     sitting.reference.run()
@@ -87,14 +87,14 @@ def _pacing_figures(found: WindowFrameStats) -> list[Figure]:
     # One extra render may be in progress when counting stops.
     once = max(0.0, found.renders - 1) / found.frames
     return [
-        lower_is_better("VTK renders a shown frame", once, "", 1.0, each),
+        lower_is_better("VTK renders per displayed frame", once, "", 1.0, each),
         lower_is_better("frame pacing p99 against an empty window", float(live / empty), "×", 1.25, paces),
     ]  # fmt: skip
 
 
 def _leak_figures(found: WindowFrameStats) -> list[Figure]:
     return [
-        lower_is_better("memory grown in 10,000 frames", found.grown_mib, "MiB", MEMORY_TOLERANCE_MIB, {}),
+        lower_is_better("memory growth in 10,000 frames", found.grown_mib, "MiB", MEMORY_TOLERANCE_MIB, {}),
         lower_is_better(
             "references to None lost or gained in 10,000 frames", found.none_changed, "", NONE_REFCOUNT_TOLERANCE,
             {"frames": found.many},
@@ -105,7 +105,7 @@ def _leak_figures(found: WindowFrameStats) -> list[Figure]:
 def _speed(found: WindowFrameStats) -> Figure:
     beside = {"processor ms a frame": round(found.process_ms, 1), "load": os.getloadavg()[0]}
     software = "software, " if "llvmpipe" in found.renderer.lower() else ""
-    name = f"frames a second, {software}quality low, 5 agents"
+    name = f"frames per second, {software}quality low, 5 agents"
     return Figure(name, round(found.fps, 1), "fps", 30.0, "higher", found.fps >= 30.0, beside)
 
 
@@ -113,8 +113,7 @@ def _start(tell: ProgressReporter, screen: Mapping[str, str]) -> Figure:
     """Measure the seconds from launching the command to the first frame that shows data."""
     times = [_one_start(screen) for _ in range(STARTS)]
     tell(
-        "starts: "
-        + ", ".join(f"{wall_s:.1f} s ({cpu_s:.1f} s of processor)" for wall_s, cpu_s in times)
+        "starts: " + ", ".join(f"{wall_s:.1f} s ({cpu_s:.1f} s of CPU)" for wall_s, cpu_s in times)
     )
     warm = min(times[1:])
     beside = {"cold": times[0][0], "processor s": warm[1], "load": os.getloadavg()[0]}
@@ -122,7 +121,7 @@ def _start(tell: ProgressReporter, screen: Mapping[str, str]) -> Figure:
 
 
 def _one_start(screen: Mapping[str, str]) -> tuple[float, float]:
-    """Return the wall-clock and CPU seconds until ``main.py window`` shows a recording."""
+    """Return the wall-clock and CPU seconds until ``window`` shows a recording."""
     ledger = INCIDENTS / "kill-payments" / "ledger.sqlite"
     words = ["window", "--replay", str(ledger), "--announce", "--no-install", "--quality", "low"]
     begun_s = time.monotonic()
@@ -141,7 +140,7 @@ def _one_start(screen: Mapping[str, str]) -> tuple[float, float]:
             process.terminate()
         _, said = process.communicate()
     if line != b"shown\n":
-        last = (said.decode(errors="replace").strip().splitlines() or ["it said nothing"])[-1]
+        last = (said.decode(errors="replace").strip().splitlines() or ["no output"])[-1]
         raise ValueError(f"the window did not start: {last}")
     return wall_s, cpu_s
 

@@ -1,4 +1,4 @@
-"""``main.py bench five``: comparison of a five-agent quorum with simpler repair strategies.
+"""``lab bench five``: comparison of a five-agent quorum with simpler repair strategies.
 
 Each strategy ("responder") gets the same seeded faults and the same repair actions in the simulated
 shop, in virtual time. The strategies are five agents with a quorum, a single agent, a runbook, and
@@ -156,17 +156,17 @@ class SimulatedResponder(NamedTuple):
 
 FIVE = SimulatedResponder("five agents", swarm, len(AGENTS))
 ALONE = tuple(
-    SimulatedResponder(f"one agent, by {role}", partial(swarm, only_judge=role))
+    SimulatedResponder(f"one agent, {role} role", partial(swarm, only_judge=role))
     for role in AgentRole
 )
 RUNBOOK = SimulatedResponder(
-    "a runbook with the same repairs", partial(scripted_responder, partial(Rulebook, SHOP))
+    "a runbook with the same fixes", partial(scripted_responder, partial(Rulebook, SHOP))
 )
 PLATFORM = SimulatedResponder(
-    "the platform by itself", partial(scripted_responder, partial(SelfHealingPlatform, SHOP))
+    "platform self-healing", partial(scripted_responder, partial(SelfHealingPlatform, SHOP))
 )
 QUICK = SimulatedResponder(
-    "the same, asking each second",
+    "platform self-healing, checking every second",
     partial(scripted_responder, partial(SelfHealingPlatform, SHOP, asks_every_s=1)),
 )
 RESPONDERS = (FIVE, *ALONE, RUNBOOK, PLATFORM, QUICK)
@@ -249,7 +249,7 @@ def figures(runs: Mapping[str, Sequence[ResponderResult]]) -> list[Figure]:
         _row(name, [it for it in all_of if not _deceives(it)]) for name, all_of in runs.items()
     ]
     deceived = [
-        _row(f"{name}, one watcher deceived", [it for it in all_of if _deceives(it)])
+        _row(f"{name}, one observer with false telemetry", [it for it in all_of if _deceives(it)])
         for name, all_of in runs.items()
     ]
     return [row for row in (*honest, *deceived) if row.beside["cases"]]

@@ -1,4 +1,4 @@
-"""``bench library --task FILE``: how often a free-text question finds the alert it is about.
+"""``lab bench runbook-search --task FILE``: how often a free-text question finds the alert it is about.
 
 The alerts are the Prometheus rules that Ceph's package installs. The questions are in this repository.
 """
@@ -55,7 +55,9 @@ def alerts(rules: Path) -> Iterator[tuple[str, str]]:
             text = f"# {rule['alert']}\n\n{said.get('summary', '')}\n\n{said['description']}\n"
             yield rule["alert"], _PLACEHOLDER.sub(" ", text)
     except (yaml.YAMLError, KeyError, TypeError) as error:
-        raise Malformed(f"{rules}: no alerts of Prometheus ({type(error).__name__})") from None
+        raise Malformed(
+            f"{rules}: not a Prometheus alert rules file ({type(error).__name__})"
+        ) from None
 
 
 def bench(rules: Path, say: Callable[[str], None]) -> list[Figure]:
@@ -72,22 +74,23 @@ def bench(rules: Path, say: Callable[[str], None]) -> list[Figure]:
         asked = [it for it in questions() if not it.right.isdisjoint(texts)]
         if not asked:
             raise Malformed(
-                f"{rules}: none of its alerts is Ceph's; Debian: ceph-prometheus-alerts"
+                f"{rules}: contains none of Ceph's alerts; on Debian, install "
+                "ceph-prometheus-alerts"
             )
         shelf.change(
             SearchEntrySource.RUNBOOK,
             (VersionedEntry(parse_runbook(f"{it}.md", text), "") for it, text in texts.items()),
         )
         near = RunbookSearch(shelf)
-        figures = [_figure("by words", asked, near.find, KEYWORD_TARGET)]
+        figures = [_figure("by keyword search", asked, near.find, KEYWORD_TARGET)]
         try:
             encoder = open_encoder(MODEL)
         except Malformed as error:
-            say(f"not measured with a model: {error}")
+            say(f"semantic search was not measured: {error}")
         else:
             finder = EmbeddingFinder(near, MODEL, lambda: encoder)
             finder.find(RunbookQuery("disk"))  # Warm-up, which embeds all entries.
-            figures.append(_figure("by what they mean", asked, finder.find, SEMANTIC_TARGET))
+            figures.append(_figure("by semantic search", asked, finder.find, SEMANTIC_TARGET))
         return figures
     finally:
         shelf.close()

@@ -1,4 +1,4 @@
-"""``bench library --task DIR``: how often searching for an alert's text finds its runbook.
+"""``lab bench runbook-search --task DIR``: how often searching for an alert's text finds its runbook.
 
 The alert's name is removed from both texts first. The data is public: kube-prometheus alerts and
 prometheus-operator runbooks, mixed with OpenShift runbooks as distractors. You must clone the three
@@ -64,7 +64,7 @@ def read_task(folder: Path) -> RunbookSearchTask:
         if said and name.lower() in place_of
     ]
     if not alerts:
-        raise Malformed(f"{folder}: no alert there has a runbook; clone all three anew")
+        raise Malformed(f"{folder}: no alert has a runbook; clone all three repositories again")
     return RunbookSearchTask(texts, alerts)
 
 
@@ -132,7 +132,7 @@ def bench(folder: Path) -> list[Figure]:
         "alerts": float(len(found)),
         "runbooks": float(len(task.runbooks)),
     }
-    name = f"an alert's runbook among the first {TOP_K}"
+    name = f"alerts whose runbook is among the first {TOP_K} results"
     return [
         Figure(name, round(share, 3), "", TARGET_RECALL, "higher", share >= TARGET_RECALL, beside)
     ]

@@ -1,4 +1,4 @@
-"""``bench library``: latency of a runbook search among 100,000 entries."""
+"""``lab bench runbook-search``: latency of a runbook search among 100,000 entries."""
 
 import random
 import tempfile
@@ -28,14 +28,14 @@ def bench(rounds: int, sitting: BenchSession) -> list[Figure]:
         began = process_time()
         shelf.change(SearchEntrySource.RUNBOOK, _entries())
         took_s = process_time() - began
-        sitting(f"that took {took_s:.0f} s of processor time")
+        sitting(f"writing took {took_s:.0f} s of CPU time")
         found = sitting.rounds(rounds, lambda number: _round(shelf, number))
         shelf.close()
     if not found:
         return []
     return [
         _figure(sitting, f"a search among {ENTRIES:,} entries", [it[0] for it in found]),
-        _figure(sitting, "the same for one service", [it[1] for it in found]),
+        _figure(sitting, "the same search, filtered by service", [it[1] for it in found]),
     ]
 
 

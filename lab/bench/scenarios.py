@@ -1,6 +1,6 @@
 """Fault scenarios for the simulated shop, each with the swarm's expected response. No I/O.
 
-The ablation study (``main.py bench worth``) uses them to show what each detection or diagnosis rule
+The ablation study (``lab bench ablation``) uses them to show what each detection or diagnosis rule
 is for. They run in virtual time. They were written with knowledge of the rules, so they do not show
 how often a rule is needed in practice.
 """
@@ -296,8 +296,8 @@ SCENARIOS: Mapping[str, ShopScenario] = MappingProxyType(
     {
         "releases, one after another": ShopScenario(_deploying),
         "some requests always fail": ShopScenario(_once(lambda _: None), fail_share=0.03),
-        "the machine is short of processors": ShopScenario(_once(_cpu_shortage)),
-        "a leak has ended with its run": ShopScenario(_leak_that_ends, unwatched_s=30),
+        "the machine is short of CPU": ShopScenario(_once(_cpu_shortage)),
+        "a leak has ended with a restart": ShopScenario(_leak_that_ends, unwatched_s=30),
         "a crash": ShopScenario(_killed(PAYMENTS), *_restart(PAYMENTS)),
         "a crash in a plain fleet": ShopScenario(
             _killed(PAYMENTS), *_restart(PAYMENTS), is_plain=True
@@ -306,7 +306,7 @@ SCENARIOS: Mapping[str, ShopScenario] = MappingProxyType(
             _killed(POSTGRES), *_restart(POSTGRES), is_plain=True, blind=AgentRole.PREDICTION
         ),
         "a hang in a plain fleet": ShopScenario(_hung(CATALOG), *_restart(CATALOG), is_plain=True),
-        "a hang below health pages": ShopScenario(
+        "a hang while health checks pass": ShopScenario(
             _once(_hang_behind_health_checks), *_restart(PAYMENTS), is_plain=True
         ),
         "a hang at night": ShopScenario(_hung(PAYMENTS), *_restart(PAYMENTS), per_second=0.1),
@@ -322,13 +322,13 @@ SCENARIOS: Mapping[str, ShopScenario] = MappingProxyType(
             _once(lambda it: it.release(CATALOG, "1.1.0", ServiceImpairment(error_share=0.12))),
             *_roll_back(CATALOG),
         ),
-        "a release is given up late": ShopScenario(
+        "a release runs out of memory late": ShopScenario(
             _late_out_of_memory, *_roll_back(PAYMENTS), unwatched_s=70
         ),
-        "a release does not reach whom it calls": ShopScenario(
+        "a release cannot reach its dependency": ShopScenario(
             _once(_release_loses_dependency), *_roll_back(ORDERS)
         ),
-        "pods are not ready since those that they call are not": ShopScenario(
+        "pods are unready because their dependency is unready": ShopScenario(
             _once(_unready_for_its_callee), (PAYMENTS,), is_plain=True
         ),
         "a release leaks": ShopScenario(
@@ -346,16 +346,16 @@ SCENARIOS: Mapping[str, ShopScenario] = MappingProxyType(
         "a service is not called any more": ShopScenario(
             _once(lambda it: setattr(it, "skipped", PAYMENTS)), (PAYMENTS,)
         ),
-        "only an alert tells": ShopScenario(
+        "only an alert shows the fault": ShopScenario(
             _once(
                 lambda it: it.window.add(AlertObservation(it.now_ms, CATALOG, "stale", firing=True))
             ),
             (CATALOG,),
         ),
-        "alerts about two, one of which was released": ShopScenario(
+        "alerts on two services, one of them just released": ShopScenario(
             _alerts_after_a_release, *_roll_back(PAYMENTS), is_plain=True, unwatched_s=20
         ),
-        "only a log tells": ShopScenario(_full_disk, (REDIS,)),
-        "only the orchestrator tells": ShopScenario(_once(_lacks_a_secret), (PAYMENTS,)),
+        "only a log shows the fault": ShopScenario(_full_disk, (REDIS,)),
+        "only the orchestrator shows the fault": ShopScenario(_once(_lacks_a_secret), (PAYMENTS,)),
     }
 )

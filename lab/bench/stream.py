@@ -1,4 +1,4 @@
-"""``main.py bench stream``: server cost per UI client, against other servers and a C baseline.
+"""``lab bench stream``: server cost per UI client, against other servers and a C baseline.
 
 Each server runs on one core and its load generator on another. All compared servers are started
 together and suspended, then resumed in turn for one second each. Ratios are computed within a
@@ -71,7 +71,7 @@ def bench(rounds: int, clients: int, say: Callable[[str], None]) -> list[Figure]
         scratch = Path(folder)
         limit = _compiled(scratch)
         say(
-            f"the limit: {'stream_limit.c' if limit else 'os.write in a loop (there is no cc here)'}"
+            f"baseline: {'stream_limit.c' if limit else 'os.write in a loop (no C compiler found)'}"
         )
         make_certificate(scratch)
         return sitting.parts(
@@ -121,7 +121,7 @@ def _fan_out(rounds: int, clients: int, limit: str | None, sitting: BenchSession
     at_once = f"at {clients} clients, 20 Hz, 4 KiB"
     return [
         _figure(
-            f"cost of a message {at_once}, times the limit",
+            f"cost per message {at_once}, relative to the baseline",
             times,
             "×",
             1.6,
@@ -142,7 +142,7 @@ def _fan_out(rounds: int, clients: int, limit: str | None, sitting: BenchSession
         ),
         _figure("cheaper than aiohttp", than_aiohttp, "×", 1.0, "higher", **aiohttp_spread),
         _figure(
-            "memory of a client",
+            "memory per client",
             _median(found["ours"], "kb_a_client"),
             "kB",
             14,
@@ -186,7 +186,7 @@ def _event_loop_lag(clients: int, sitting: BenchSession) -> list[Figure]:
     aim_ms = SHOW_EVERY_MS * 0.1
     figures = [
         _figure(
-            f"the engine waits for its turn, {clients} clients, p99",
+            f"event loop delay, {clients} clients, p99",
             late["all"],
             "ms",
             aim_ms,
@@ -194,7 +194,7 @@ def _event_loop_lag(clients: int, sitting: BenchSession) -> list[Figure]:
             without_clients_ms=late["none"],
         ),
         _figure(
-            "the same with 50 hostile ones at full speed",
+            "event loop delay with 50 hostile clients at full speed",
             late["attacked"],
             "ms",
             aim_ms,
@@ -219,7 +219,7 @@ def _stalled(sitting: BenchSession) -> list[Figure]:
         return []
     all_well, some_stalled = [well for well, _ in rounds], [stalled for _, stalled in rounds]
     in_sync = _figure(
-        "stalled clients in sync after",
+        "time until stalled clients are in sync",
         _median(some_stalled, "in_sync_ms"),
         "ms",
         50,
@@ -232,9 +232,16 @@ def _stalled(sitting: BenchSession) -> list[Figure]:
     )
     percent = {"least": spread["least"] * 100, "most": spread["most"] * 100, "n": spread["n"]}
     return [
-        _figure("rate of the others with 20 % stalled", rate * 100, "%", 98, "higher", **percent),
         _figure(
-            "their p99, times that without",
+            "update rate of the other clients with 20 % stalled",
+            rate * 100,
+            "%",
+            98,
+            "higher",
+            **percent,
+        ),
+        _figure(
+            "p99 of the other clients, relative to none stalled",
             later,
             "×",
             1.25,
@@ -244,7 +251,11 @@ def _stalled(sitting: BenchSession) -> list[Figure]:
             without_ms=_median(all_well, "p99_ms"),
         ),
         _figure(
-            "memory grown meanwhile", max(row.grown_mb for row in some_stalled), "MB", 1, "lower"
+            "memory growth while clients are stalled",
+            max(row.grown_mb for row in some_stalled),
+            "MB",
+            1,
+            "lower",
         ),
         sitting.against(in_sync, by_clock=True),
     ]
@@ -255,7 +266,7 @@ def _tls(scratch: Path, say: Callable[[str], None]) -> list[Figure]:
     say(f"TLS {_line(row)}")
     return [
         _figure(
-            "memory of a client over TLS",
+            "memory per client over TLS",
             row.kb_a_client,
             "kB",
             50,
@@ -307,6 +318,6 @@ def _median(rows: list[StreamLoadResult], name: str) -> float:
 
 def _line(row: StreamLoadResult) -> str:
     return (
-        f"{row.hz:5.1f} Hz  {row.cpu_us:6.2f} us a message  p50 {row.p50_ms:6.1f} ms  "
-        f"p99 {row.p99_ms:6.1f} ms  {row.kb_a_client:5.1f} kB a client  lost {row.lost}"
+        f"{row.hz:5.1f} Hz  {row.cpu_us:6.2f} us/message  p50 {row.p50_ms:6.1f} ms  p99 "
+        f"{row.p99_ms:6.1f} ms  {row.kb_a_client:5.1f} kB/client  lost {row.lost}"
     )

@@ -1,4 +1,4 @@
-"""Hostile clients for ``main.py bench stream``. Usage: ``stream_hostile.py PORT``.
+"""Hostile clients for ``lab bench stream``. Usage: ``stream_hostile.py PORT``.
 
 Fifty concurrent clients send incomplete handshakes, wrong tokens and origins, huge frames, endless
 fragments, and floods of pings, commands and garbage as fast as possible. The process prints nothing

@@ -1,4 +1,4 @@
-/* The limit that `main.py bench stream` holds the engine against: accepts N WebSocket clients, then
+/* The baseline for `lab bench stream`: accepts N WebSocket clients, then
  * HZ times a second writes one ready frame of SIZE bytes to each with a single send(), and nothing
  * else. It checks no token, reads nothing, and computes no handshake: limit N HZ SIZE; prints PORT. */
 #define _GNU_SOURCE

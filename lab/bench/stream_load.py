@@ -1,4 +1,4 @@
-"""Load generator for ``main.py bench stream``: one process with minimal raw-socket clients.
+"""Load generator for ``lab bench stream``: one process with minimal raw-socket clients.
 
 Usage: ``stream_load.py JSON``, with the fields of ``StreamLoadConfig``. It prints one
 ``StreamLoadResult`` as JSON. If the field ``standing`` is set, it instead measures and prints again

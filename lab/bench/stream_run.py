@@ -1,4 +1,4 @@
-"""Process management for ``main.py bench stream``: server, load generator and hostile clients."""
+"""Process management for ``lab bench stream``: server, load generator and hostile clients."""
 
 import os
 import shutil
@@ -146,14 +146,14 @@ def read_load_result(load: subprocess.Popen[str]) -> StreamLoadResult:
     try:
         said, complaint = load.communicate(timeout=LOAD_TIMEOUT_S)
     except subprocess.TimeoutExpired:
-        raise ValueError(f"the load took longer than {LOAD_TIMEOUT_S} s") from None
+        raise ValueError(f"the load generator took longer than {LOAD_TIMEOUT_S} s") from None
     if load.returncode:
         raise _failed(complaint)
     return msgspec.json.decode(said, type=StreamLoadResult)
 
 
 def _failed(complaint: str | None) -> ValueError:
-    return ValueError(f"the load failed: {(complaint or '')[-300:]}")
+    return ValueError(f"the load generator failed: {(complaint or '')[-300:]}")
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""The servers that ``main.py bench stream`` compares: ``stream_server.py KIND N HZ SIZE``.
+"""The servers that ``lab bench stream`` compares: ``stream_server.py KIND N HZ SIZE``.
 
 Each prints its port, waits for N clients, and sends SIZE bytes to all of them HZ times per second.
 Messages start with the ``controlroom.v1.bin`` header, so the load generator can compute their age.

@@ -34,7 +34,7 @@ def run_measurement(words: list[str], environment: Mapping[str, str]) -> str:
     except subprocess.TimeoutExpired:
         raise ValueError(f"{words[0]} took over {TIMEOUT_S:.0f} s: this machine is busy") from None
     if done.returncode:
-        last = (done.stderr.strip().splitlines() or ["it said nothing"])[-1]
+        last = (done.stderr.strip().splitlines() or ["no output"])[-1]
         raise ValueError(f"{words[0]} failed: {last}")
     return done.stdout.splitlines()[-1]
 

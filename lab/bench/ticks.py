@@ -42,7 +42,10 @@ def decoding(tell: ProgressReporter) -> list[Figure]:
         decode_ms.append(1000 * (decoded - begun))
         take_ms.append(1000 * (time.thread_time() - decoded))
         sizes.append(len(payload))
-    tell(f"{TICKS} ticks of {AGENTS} agents, {CHANGING} of whom change: {np.mean(sizes):.0f} bytes")
+    tell(
+        f"{TICKS} ticks of {AGENTS} agents, {CHANGING} changing per tick: "
+        f"{np.mean(sizes):.0f} bytes"
+    )
     beside = {
         "p99": float(np.percentile(decode_ms, 99)), "bytes": float(np.mean(sizes)),
         "then taken into the scene": float(np.median(take_ms)),

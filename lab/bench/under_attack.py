@@ -60,7 +60,7 @@ def _figure(kind: str, costs: dict[str, list[float]], ring: ByzantineCommittee) 
     left = [quiet / cost for quiet, cost in zip(costs[""], costs[kind], strict=True)]
     convicted = {member.convicted for member in ring.honest}
     expected = frozenset({ring.traitor}) if kind in PROVABLE_KINDS else frozenset()
-    assert convicted == {expected}, f"{kind}: convicted {convicted}"
+    assert convicted == {expected}, f"{kind}: quarantined {convicted}"
     value = median(left)
     beside = {
         "least": round(min(left), 2),
@@ -99,6 +99,6 @@ def measure_delay_attack(counted_ms: int = DELAYED_MS) -> Figure:
     value = 1000 * min(member.executed for member in ring.honest) / ring.now_ms
     beside = {"seconds": ring.now_ms / 1000, "view": float(ring.honest[0].replica.view)}
     return Figure(
-        "batches a second under strategic_delay of the primary, n = 5", round(value, 1), "/s",
+        "batches per second under strategic_delay of the primary, n = 5", round(value, 1), "/s",
         round(MIN_BATCHES_PER_S, 2), "higher", value >= MIN_BATCHES_PER_S, beside,
     )  # fmt: skip

@@ -26,7 +26,7 @@ def start_screen(size: str = "1600x1000x24") -> tuple["subprocess.Popen[bytes]",
     """
     program = shutil.which("Xvfb")
     if program is None:
-        raise NoScreen(f"no virtual screen (Xvfb) is installed here: {INSTALL_COMMAND}")
+        raise NoScreen(f"the virtual display server Xvfb is not installed. Run: {INSTALL_COMMAND}")
     reader, writer = os.pipe()
     argv = [program, "-displayfd", str(writer), "-screen", "0", size]
     argv += ["-nolisten", "tcp", "+extension", "GLX", "+render", "-noreset"]
@@ -56,6 +56,6 @@ def _display(reader: int) -> str:
     while not said.endswith(b"\n"):
         part = os.read(reader, 16) if waiting.poll(START_TIMEOUT_S * 1000) else b""
         if not part:
-            raise NoScreen(f"the virtual screen (Xvfb) did not start; {INSTALL_COMMAND}")
+            raise NoScreen(f"the virtual display server Xvfb did not start. Run: {INSTALL_COMMAND}")
         said += part
     return f":{said.decode().strip()}"

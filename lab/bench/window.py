@@ -1,4 +1,4 @@
-"""``main.py bench window``: frame cost and rendering correctness of the 3D window.
+"""``lab bench window``: frame cost and rendering correctness of the 3D window.
 
 CPU time is measured in subprocesses, so other load on the machine has little effect. With
 ``GALLIUM_NOOP=1`` Mesa handles all calls but draws nothing, which leaves the CPU work that would
@@ -67,7 +67,7 @@ def _budget(tell: ProgressReporter, sitting: BenchSession) -> list[Figure]:
 def _overhead(tell: ProgressReporter) -> list[Figure]:
     """Compare animated and static frames of the same scene under software rendering."""
     cost = _run(["500", "5000", "60", "still"], noop=False)
-    tell(f"live and still, interleaved: GL_RENDERER {cost.renderer}")
+    tell(f"animated and static frames, interleaved: GL_RENDERER {cost.renderer}")
     live, still = np.median(cost.process_ms), np.median(cost.still_process_ms)
     thread = float(np.median(cost.thread_ms) / np.median(cost.still_thread_ms))
     beside = {
@@ -75,7 +75,13 @@ def _overhead(tell: ProgressReporter) -> list[Figure]:
         "of the main thread": round(thread, 3),
     }  # fmt: skip
     return [
-        lower_is_better("live against still, 500 agents", float(live / still), "×", 1.15, beside)
+        lower_is_better(
+            "animated frame relative to a static one, 500 agents",
+            float(live / still),
+            "×",
+            1.15,
+            beside,
+        )
     ]
 
 
@@ -95,7 +101,7 @@ def _drawn(tell: ProgressReporter) -> list[Figure]:
         seen.update(rows.number[rows.records > 0].tolist())
     lost = len(recording.messages) - len(seen) - messages.folded - messages.strangers
     tell(
-        f"{len(recording.messages)} records of a drill: {len(seen)} drawn, {messages.folded} folded"
+        f"{len(recording.messages)} records of a drill: {len(seen)} drawn, {messages.folded} merged"
     )
     beside: dict[str, float] = {
         "records": len(recording.messages), "drawn": len(seen), "folded": messages.folded,

@@ -132,12 +132,12 @@ def wrong_plan(
         case PlanMistake.NO_FAULT:
             return _some_plan(chance.choice(STATELESS), None, window, now_ms, chance)
         case PlanMistake.SERVICE:
-            assert truth is not None, "of what is broken"
+            assert truth is not None, "this mistake needs an injected fault"
             suffering = [it for it in SHOP.callers_of(truth.service) if it in STATELESS]
             others = suffering or [it for it in STATELESS if it != truth.service]
             return _some_plan(chance.choice(others), None, window, now_ms, chance)
         case PlanMistake.REPAIR:
-            assert truth is not None, "of what is broken"
+            assert truth is not None, "this mistake needs an injected fault"
             return _some_plan(truth.service, truth.kind, window, now_ms, chance)
 
 

@@ -45,8 +45,8 @@ def bench(rounds: int, sitting: BenchSession) -> list[Figure]:
         year.fold.store.close()
         size = sum(it.stat().st_size for it in path.parent.rglob("*") if it.is_file())
         starts = sitting.rounds(rounds, lambda _: _start(path, year.genesis))
-    return [*_figures(starts), _plain("entries of a quiet year", entries, ""),
-            _plain("on an agent's disk", round(size / 1e6, 2), "MB")]  # fmt: skip
+    return [*_figures(starts), _plain("ledger entries in a quiet year", entries, ""),
+            _plain("disk use per agent", round(size / 1e6, 2), "MB")]  # fmt: skip
 
 
 def _start(path: Path, genesis: Genesis) -> StartupTimes:
@@ -75,11 +75,11 @@ def _figures(starts: list[StartupTimes]) -> list[Figure]:
     slowest = max(it.quick_s for it in starts)
     return [
         Figure(
-            "start after a year", round(quick, 3), "s", START_TARGET_S, "lower", slowest <= START_TARGET_S,
+            "startup time after a year", round(quick, 3), "s", START_TARGET_S, "lower", slowest <= START_TARGET_S,
             {"whole replay, s": round(whole, 3), "runs": float(len(starts))},
         ),
         Figure(
-            "that, of a whole replay", round(share, 3), "", SHARE_TARGET, "lower", share <= SHARE_TARGET, {}
+            "startup time relative to a full replay", round(share, 3), "", SHARE_TARGET, "lower", share <= SHARE_TARGET, {}
         ),
     ]  # fmt: skip
 

@@ -1,4 +1,4 @@
-"""``main.py bench worth``: disable each decision rule in turn and report which cases get worse."""
+"""``lab bench ablation``: disable each decision rule in turn and report which cases get worse."""
 
 import argparse
 import hashlib
@@ -59,15 +59,18 @@ def run(args: argparse.Namespace) -> int:
     folder = None if args.recordings is None else args.recordings.resolve()
     if folder is not None and not any(folder.rglob("truth/*.json")):
         raise CommandError(
-            f"{folder}: no recordings with a truth folder beside them; see docs/reference/recordings.md"
+            f"{folder}: no recordings with a truth directory next to them; see "
+            "docs/reference/recordings.md"
         )
     names = [*_collections(folder)]
     if not names:
-        raise CommandError("only a checkout has cases of its own: name yours with --recordings DIR")
+        raise CommandError(
+            "the built-in test cases exist only in a checkout. Use your own with --recordings DIR"
+        )
     wanted = [it for it in _parts() if args.fine or it.kind is not AblationKind.DETAIL]
     wanted = [it for it in wanted if args.only is None or args.only in it.name]
     if not wanted:
-        raise CommandError(f"--only {args.only}: no part has that in its name")
+        raise CommandError(f"--only {args.only}: no rule's name contains this text")
     of = _digest(folder) + (" quick" if args.quick else "")
     try:
         there = [*results.read_saved_results(kept, of)]
@@ -75,7 +78,8 @@ def run(args: argparse.Namespace) -> int:
         done = {it.part: it for it in there if isinstance(it, AblationResult)}
         left = [it for it in wanted if it not in done]
         print(
-            f"{len(wanted)} parts, {len(left)} of them to be tried. Ctrl-C, and the same again goes on."
+            f"{len(wanted)} rules, {len(left)} still to test. After Ctrl-C, run the same "
+            "command to continue."
         )
         with kept.open("ab") as file:
             if file.tell():
@@ -86,16 +90,20 @@ def run(args: argparse.Namespace) -> int:
     except Malformed as error:
         raise CommandError(str(error)) from None
     except OSError as error:
-        raise CommandError(f"{kept}: {error.strerror}; name another file with --json") from None
+        raise CommandError(f"{kept}: {error.strerror}; choose another file with --json") from None
     told = [done[it] for it in wanted if it in done]
     print(
         f"\n{results.table(told)}\n\n{results.describe_unneeded_parts(told)}{results.summary(told)}"
     )
     if args.quick:
-        print("Each trial ended with the first case that got worse: more may.")
+        print("Each trial stopped at the first case that got worse, so more cases may be affected.")
     if is_whole:
         return 0
-    print(f"\nInterrupted: {len(wanted) - len(told)} are left. The same command goes on with them.")
+    print(
+        "\n"
+        f"Interrupted with {len(wanted) - len(told)} rules left. Run the same command to "
+        "continue."
+    )
     return 128 + signal.SIGINT
 
 
@@ -125,7 +133,8 @@ def _try_all(
             known[name] = usually
             _append_result(AblationBaseline(what.of, name, usually), file)
             print(
-                f"{name}: {sum(usually.right.values()):.0f} of {len(usually.right)} right as it is",
+                f"{name}: {sum(usually.right.values()):.0f} of {len(usually.right)} "
+                "correct with all rules on",
                 flush=True,
             )
         in_order = {name: known[name] for name in what.names}

@@ -1,4 +1,4 @@
-"""``main.py bench``: run a benchmark and compare its results with their targets."""
+"""``lab bench``: run a benchmark and compare its results with their targets."""
 
 import argparse
 import asyncio
@@ -11,6 +11,7 @@ from pathlib import Path
 import msgspec
 
 from chaos.drill.environment import EnvironmentFailure
+from engine._compat.command_aliases import renamed_values
 from engine.cli import CommandError
 from engine.cli.doctor import DEMO_PACKAGES
 from engine.cli.extras import ensure
@@ -64,20 +65,31 @@ DURATIONS = {
 }
 """Approximate duration of each benchmark on two cores."""
 METHOD_NOTES = {
-    "loop": "What the kernel says of every process.",
-    "consensus": "Processor time; interleaved rounds, medians. In process: no disk, no network. "
-    "Over NATS: five replicas in one process, every vote log synced with fdatasync.",
-    "stream": "Processor time of the server; medians of interleaved rounds.",
-    "senses": "Processor time on one core; medians of the rounds.",
-    "hindsight": "Processor time of eight hours, reckoned up to a month on two cores; no server is asked.",
-    "fleet": "What the kernel says of all its processes, for each second's worth of telemetry.",
-    "year": "By the clock; starts with and without a snapshot in turn, medians.",
-    "library": "Processor time on one core; made-up texts whose words are as common as a language's.",
-    "council": "In virtual time: seeded plans that sound right and are not, the right ones, and those of others.",
-    "five": "In virtual time: the same seeded faults and the same hands for everybody.",
-    "poison": "In virtual time: 200 seeded texts that name a cause and a command, wherever others can write.",
-    "window": "Processor time of the main thread; a budget at 60 Hz. No graphics card was measured.",
-    "deploy": "By the clock, on a fresh emulator each.",
+    "loop": "CPU time and memory of every process, as reported by the kernel.",
+    "consensus": (
+        "CPU time; interleaved rounds, medians. In process: no disk, no network. Over NATS: "
+        "five replicas in one process, every vote log synced with fdatasync."
+    ),
+    "stream": "CPU time of the server; medians of interleaved rounds.",
+    "senses": "CPU time on one core; medians of the rounds.",
+    "hindsight": (
+        "CPU time for eight hours of telemetry, extrapolated to a month on two cores; no "
+        "server is queried."
+    ),
+    "fleet": "Resource use of all swarm processes as reported by the kernel, per second of telemetry.",
+    "year": "Wall-clock time; startups with and without a snapshot alternate; medians.",
+    "library": "CPU time on one core; synthetic texts with the word frequencies of a natural language.",
+    "council": (
+        "In virtual time: seeded plans that are plausible but wrong, the right plans, and "
+        "plans from other sources."
+    ),
+    "five": "In virtual time: every strategy gets the same seeded faults and the same actions.",
+    "poison": (
+        "In virtual time: 200 seeded texts with a false cause and a harmful command, in "
+        "every input that outsiders can write."
+    ),
+    "window": "CPU time of the main thread, against the frame budget at 60 Hz. No GPU was measured.",
+    "deploy": "Wall-clock time, each on a fresh emulator.",
 }
 
 
@@ -156,14 +168,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def _count(text: str) -> int:
     if not text.isdecimal() or not 0 < int(text) <= MAX_COUNT:
-        raise argparse.ArgumentTypeError(f"{text!r} is no number from 1 to {MAX_COUNT}")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number from 1 to {MAX_COUNT}")
     return int(text)
 
 
 def _services(text: str) -> int:
     if not text.isdecimal() or not MIN_SERVICES <= int(text) <= MAX_SERVICES:
         raise argparse.ArgumentTypeError(
-            f"{text!r} is no number from {MIN_SERVICES} to {MAX_SERVICES}"
+            f"{text!r} is not a number from {MIN_SERVICES} to {MAX_SERVICES}"
         )
     return int(text)
 
@@ -174,17 +186,18 @@ def run(args: argparse.Namespace) -> int:
         print("\n".join(SUBJECTS))
         return 0
     if args.subject is None:
-        raise CommandError(f"name what to measure: {', '.join(SUBJECTS)}", exit_code=2)
+        names = (renamed_values("subject").get(it, it) for it in SUBJECTS)
+        raise CommandError(f"choose a benchmark: {', '.join(names)}", exit_code=2)
     if args.json is not None and not args.json.parent.is_dir():
-        raise CommandError(f"{args.json}: no such folder to write to", exit_code=2)
+        raise CommandError(f"{args.json}: the directory does not exist", exit_code=2)
     if args.subject == ABLATION:
         from lab.cli import ablation
 
         return ablation.run(args)
     sitting = BenchSession(lambda line: print(line, flush=True))
     sitting(
-        f"This takes {DURATIONS[args.subject]} where nothing else runs, and ten at most. "
-        "Ctrl-C ends it with what is measured so far."
+        f"This takes {DURATIONS[args.subject]} on an idle machine, and at most ten "
+        "minutes. Ctrl-C stops it and prints the results so far."
     )
     sitting(f"Load average {os.getloadavg()[0]:.1f} at the start. {METHOD_NOTES[args.subject]}\n")
     broken = ""
@@ -253,7 +266,7 @@ def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[],
                 from lab.bench import window
             except ModuleNotFoundError as error:
                 raise CommandError(
-                    f"{error.name} is not installed: make window, then again"
+                    f"{error.name} is not installed. Run make window, then try again."
                 ) from None
             return [lambda: window.bench(sitting)]
 
@@ -297,7 +310,7 @@ def _report_results(args: argparse.Namespace, sitting: BenchSession, broken: str
     if broken:
         raise CommandError(broken)
     if sitting.interrupted:
-        print("\nInterrupted: what is missing was not measured.", flush=True)
+        print("\nInterrupted: the remaining results were not measured.", flush=True)
         return 128 + signal.SIGINT
     if sitting.left_out:
         raise CommandError(f"this machine is too slow: {sitting.left_out} parts were not measured")

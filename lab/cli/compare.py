@@ -1,4 +1,4 @@
-"""``main.py compare``: score the results of ``main.py evaluate`` against the true causes.
+"""``lab compare``: score the results of ``lab evaluate`` against the true causes.
 
 Our method is compared with baselines. Its variant is chosen without looking at the recorded system
 that is being scored.
@@ -22,16 +22,24 @@ from lab.evaluation.pairing import (
     table,
 )
 
-CHOSEN = """\
-Leave one system out: for each system that variant of ours is taken which does best on the others;
-its name stands beside the figure. Sets whose names begin alike (shop, shop-busy) are one system.
-Where only one was asked, one half of its recordings chooses and the other half is shown."""
-NOT_CHOSEN = """\
-There is one variant of ours: nothing is chosen, so these figures are no test of what was decided
-while looking at these recordings."""
-BASELINES = """\
-The best baseline of a system is chosen in hindsight, which favours it; beside it stands what the
-best one of the other systems is worth there."""
+CHOSEN = (
+    "Leave one system out: each system is scored with our variant that does best on the "
+    "other systems.\n"
+    "Its name is shown next to the score. Sets with the same prefix (shop, shop-busy) are "
+    "one system.\n"
+    "With only one system, half of its recordings choose the variant and the other half are "
+    "scored."
+)
+NOT_CHOSEN = (
+    "Only one variant of our method was given, so nothing is held out. These scores are not "
+    "an\n"
+    "independent test of anything that was tuned on these recordings."
+)
+BASELINES = (
+    "Each system's best baseline is chosen after seeing its results, which favours the "
+    "baseline. The\n"
+    "score of the baseline that does best on the other systems is shown next to it."
+)
 
 
 MEASURES = {**ground_truth.MEASURES, "warnings": warning_measures.MEASURES}
@@ -78,7 +86,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         metavar="FILE",
         help="tune the anomaly threshold of each recorded system on the other systems, using these "
-        "results of lab evaluate --method signs (detection only)",
+        "results of lab evaluate --method anomalies (detection only)",
     )
 
 
@@ -89,7 +97,9 @@ def run(args: argparse.Namespace) -> int:
         CommandError: A file cannot be read, or there is nothing to compare.
     """
     if args.signs is not None and args.purpose != "detection":
-        raise CommandError("--signs is about detection: add --for detection", exit_code=2)
+        raise CommandError(
+            "--anomalies applies only to detection: add --for detection", exit_code=2
+        )
     try:
         cases = ground_truth.read(args.folder)
         own = {str(path): ground_truth.read_lines(path) for path in args.own}
@@ -103,10 +113,12 @@ def run(args: argparse.Namespace) -> int:
     ]
     named = " and ".join(given)
     if not answered:
-        raise CommandError(f"{named}: no line is about a recording of {args.folder} with truth")
+        raise CommandError(
+            f"{named}: no result matches a recording in {args.folder} that has a truth file"
+        )
     if len(answered) < len(cases):
         left_out = len(cases) - len(answered)
-        print(f"{left_out} recordings have no line in {named}: left out", file=sys.stderr)
+        print(f"skipped {left_out} recordings that have no result in {named}", file=sys.stderr)
     of_alarms = own if signs is None else strengths.results_by_threshold(answered, signs)
     print(CHOSEN if max(len(own), len(of_alarms)) > 1 else NOT_CHOSEN)
     print(BASELINES)
@@ -172,8 +184,9 @@ def _print_calibration(
         return
     sure = f"{HIGH_CONFIDENCE:.1f}".lstrip("0")
     print(
-        f"\n| {name}: named first | answers | right | said {sure} or more | right of these"
-        f" | {sure} or more, fitted on the others | right of these |"
+        "\n"
+        f"| {name}: top diagnosis | answers | right | confidence {sure} or more | right "
+        f"of these | {sure} or more, calibrated on the other systems | right of these |"
     )
     print("| --- |" + " --- |" * 6)
     for row in rows:
@@ -181,7 +194,7 @@ def _print_calibration(
             f"| {row.system} | {row.answers} | {row.right:.0f} | {row.said} | {row.said_right:.0f}"
             f" | {row.fitted} | {row.fitted_right:.0f} |"
         )
-    print(f"\nFitted on all: log odds × {fit.slope:.2f} {fit.intercept:+.2f}\n")
+    print(f"\nCalibrated on all systems: log odds × {fit.slope:.2f} {fit.intercept:+.2f}\n")
 
 
 def _figure(value: float | None, digits: int = 2) -> str:
@@ -204,7 +217,7 @@ def _print_single_series(
     if not rows:
         return
     heads = " | ".join(f"recall {recall:.0%}" for recall in single_series.RECALLS)
-    print(f"\n| false alarms a metric-day, lone series | {heads} |")
+    print(f"\n| false alarms per metric-day, single series | {heads} |")
     print("| --- |" + " --- |" * len(single_series.RECALLS))
     for name, rates in rows:
         print(f"| {name} | " + " | ".join(f"{rate:.2f}" for rate in rates) + " |")
@@ -240,9 +253,12 @@ def _print_nab_scores(
             )
     if not rows:
         return
-    heads = " | ".join(f"{profile.name} | left out" for profile in nab_score.PROFILES)
-    print("Threshold and variant are chosen on all series, or left out: on the other kinds.\n")
-    print(f"| NAB's score, lone series | {heads} |")
+    heads = " | ".join(f"{profile.name} | held out" for profile in nab_score.PROFILES)
+    print(
+        'The threshold and variant are tuned on all series. For "held out", they are tuned '
+        "on the other kinds of series.\n"
+    )
+    print(f"| NAB score, single series | {heads} |")
     print("| --- |" + " --- | --- |" * len(nab_score.PROFILES))
     for name, found in rows:
         figures = (f"{each.in_sample:.1f} | {_figure(each.left_out, 1)}" for each in found)

@@ -1,4 +1,4 @@
-"""``main.py day``: run a soak test on your own fleet and tabulate the swarm's responses."""
+"""``lab soak``: run a soak test on your own fleet and tabulate the swarm's responses."""
 
 import argparse
 import asyncio
@@ -10,6 +10,7 @@ from engine.cli import CommandError
 from engine.cli.component import add_optional_data_dir, find_instance
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 
 if TYPE_CHECKING:
@@ -78,7 +79,10 @@ def run(args: argparse.Namespace) -> int:
     try:
         settings = settings_of(paths)
         if settings is None:
-            raise CommandError(f"{paths.root} is no fleet of your own; name one: --run-dir RUN")
+            raise CommandError(
+                f"{paths.root} does not monitor a fleet of your own. Select an instance that "
+                "does with --data-dir DIR"
+            )
         watched = ObservedInstance(paths)
         watched.poll()
         day, scenes = _load_scenarios(args, watched.fleet, settings)
@@ -113,7 +117,9 @@ def _load_scenarios(
     unknown = [it for it in args.only if it not in names]
     if unknown:
         known = ", ".join(names)
-        raise CommandError(f"--only: no scene {unknown[0]!r}; there are {known}", exit_code=2)
+        raise CommandError(
+            f"--only: unknown scenario {unknown[0]!r}; choose from {known}", exit_code=2
+        )
     return day, [it for it in scenes if not args.only or it.name in args.only]
 
 
@@ -129,7 +135,7 @@ async def _measure(
     from lab.soak.monitoring_overhead import MINUTES, measure
 
     _print_line(
-        f"for {MINUTES} min the swarm of {watched.paths.root} is stopped every other half minute"
+        f"for {MINUTES} min, the swarm of {watched.paths.root} will be paused every other 30 s"
     )
     _confirm(args)
     following = asyncio.create_task(watched.screen.run())
@@ -148,7 +154,7 @@ def _list(scenes: Sequence["CustomSoakScenario | BuiltinSoakScenario"]) -> None:
     for scene in scenes:
         kind = "quiet" if scene.quiet else "work " if scene.planned else "fault"
         ends = (
-            f" ({', '.join(scene.remedies)} at {' or '.join(scene.blamed)})" if scene.blame else ""
+            f" ({', '.join(scene.remedies)} on {' or '.join(scene.blamed)})" if scene.blame else ""
         )
         print(f"{scene.name:{width}}  {kind}  {scene.about}{ends}".rstrip())
 
@@ -186,8 +192,8 @@ async def _play(
         in_order = [played[it.name] for it in scenes if it.name in played]
         _report_results(args.json, in_order)
         if len(in_order) < len(scenes):
-            goes_on = "" if args.only else "; the same command goes on there"
-            _print_line(f"{len(scenes) - len(in_order)} not played{goes_on}")
+            goes_on = "" if args.only else "; run the same command to continue"
+            _print_line(f"{len(scenes) - len(in_order)} not run{goes_on}")
     if not args.only:
         kept.forget()
     return 0 if all(it.judged.right for it in in_order) else 1
@@ -213,10 +219,11 @@ def _announce_and_confirm(
 
     faults = [it for it in left if not (it.quiet or it.planned)]
     minutes = (sum(it.lasts_s for it in faults) + 2 * day.after_s * len(left)) / 60
-    so_far = f" ({played} were played before the day was cut off)" if played else ""
+    so_far = f" ({played} already ran before the interruption)" if played else ""
     _print_line(
-        f"{pluralize(len(left), 'scene')}{so_far}, some {max(1, round(minutes))} min: {pluralize(len(faults), 'fault')} "
-        f"among them, for real, at the fleet of {paths.root}; Ctrl-C ends what is under way"
+        f"{pluralize(len(left), 'scenario')}{so_far}, about {max(1, round(minutes))} min. "
+        f"This injects {pluralize(len(faults), 'real fault')} into the fleet of "
+        f"{paths.root}. Ctrl-C undoes the current scenario and stops."
     )
     _confirm(args)
 
@@ -224,7 +231,9 @@ def _announce_and_confirm(
 def _confirm(args: argparse.Namespace) -> None:
     from engine.cli.prompts import TerminalPrompter
 
-    if not args.yes and not TerminalPrompter(take_defaults=False).agreed("Begin?", default=True):
+    if not args.yes and not TerminalPrompter(take_defaults=False).agreed(
+        "Start the soak test?", default=True
+    ):
         raise CommandError("nothing was done")
 
 
@@ -236,8 +245,8 @@ async def _until_ready(watched: "ObservedInstance") -> None:
     """
     if not await watched.until(lambda: watched.is_ready and not watched.open, READY_TIMEOUT_S):
         names = ", ".join(it.key for it in watched.open)
-        why = f"{names} is open: mend it first, or end it" if names else "the swarm is not ready"
-        raise CommandError(f"{why}; look: main.py console --run-dir {watched.paths.root}")
+        why = f"{names} is open: fix or resolve it first" if names else "the swarm is not ready"
+        raise CommandError(f"{why}; see {COMMAND} console --data-dir {watched.paths.root}")
 
 
 def _report_results(file: Path | None, results: Sequence["SoakScenarioResult"]) -> None:

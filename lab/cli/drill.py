@@ -1,4 +1,4 @@
-"""``main.py drill``: inject real faults into the demo fleet and measure the response, headless."""
+"""``lab drill``: inject real faults into the demo fleet and measure the response, headless."""
 
 import argparse
 import asyncio
@@ -168,10 +168,12 @@ def _run(args: argparse.Namespace) -> int:
     args = hide_arguments(args)
     names = supported_experiments(args.experiments, every=args.all)
     if args.report is not None and args.kill_matrix:
-        raise CommandError("--report compares drills; the kill matrix has --json", exit_code=2)
+        raise CommandError(
+            "--report cannot be combined with --kill-matrix; use --json instead", exit_code=2
+        )
     if not names and not args.kill_matrix:
         raise CommandError(
-            "name an experiment, or --all, --list, --poison or --kill-matrix", exit_code=2
+            "name an experiment, or use --all, --list, --poison or --kill-matrix", exit_code=2
         )
     ensure(("shop",), DEMO_PACKAGES, install=True)
     if args.kill_matrix:
@@ -205,14 +207,17 @@ async def _run_all(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
     from engine.incidents.postmortem.wording import format_elapsed
     from lab.comparison.schedule import PlannedRun, expected_s
 
-    print(f"automation: {DRILL_RULES.in_words()} (auto for all risks: this is a drill)")
+    print(
+        f"automation: {DRILL_RULES.in_words()} (a drill runs fixes of every risk level "
+        "automatically)"
+    )
     records: list[RunRecord] = []
     policies: list[Responder] = args.policy or ["swarm"]
     tasks = [PlannedRun(plan, policy) for policy in policies for plan in plans]
     if len(tasks) > 1:
         takes = format_elapsed(round(1_000 * expected_s(tasks, args.cap, {})))
         print(
-            f"{len(tasks)} runs, about {takes}; Ctrl-C ends them and takes out what is in",
+            f"{len(tasks)} runs, about {takes}; Ctrl-C stops them and removes the injected fault",
             flush=True,
         )
     for task in tasks:
@@ -240,9 +245,9 @@ async def _compare(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
     from lab.comparison.series import ComparisonRunner
 
     if not plans or not 0 < args.cap < float("inf"):
-        raise CommandError("--repeat and --cap have to be more than 0", exit_code=2)
+        raise CommandError("--repeat and --cap must be greater than 0", exit_code=2)
     if args.at_once < 1:
-        raise CommandError("--at-once has to be 1 or more", exit_code=2)
+        raise CommandError("--at-once must be 1 or more", exit_code=2)
     size = swarm_size_for(args.agents, args.against_swarm)
     setting = ComparisonSettings(args.cap, size, args.against_swarm)
     kept = ComparisonRunStore(Path(args.report), setting)
@@ -265,13 +270,17 @@ async def _compare(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
         await series.run(tell)
     except asyncio.CancelledError:
         left = len(series.left)
-        print(f"\nbroken off: {left} runs are left, and the same command goes on. So far: {tell()}")
+        print(
+            "\n"
+            f"interrupted with {left} runs left; run the same command to continue. Report so "
+            f"far: {tell()}"
+        )
         raise
     page = tell()
     records = [run.record for cell in asked if (run := kept.get(cell)) is not None]
     if args.json is not None:
         write_report(records, Path(args.json))
-    print(f"\nthe comparison: {page}")
+    print(f"\ncomparison report: {page}")
     return 1 if series.left or any(record.failure for record in records) else 0
 
 
@@ -303,9 +312,9 @@ async def _kill_matrix(args: argparse.Namespace) -> int:
     if args.victim is not None:
         cells = [cell for cell in cells if cell.victim == args.victim]
         if not cells:
-            raise CommandError(f"no process {args.victim!r} in the matrix", exit_code=2)
+            raise CommandError(f"the kill matrix has no process {args.victim!r}", exit_code=2)
     moments = ", ".join(f"{moment.value} {moment.name.lower()}" for moment in KillPhase)
-    print(f"kill matrix: {len(cells)} cells, seed {args.seed}; moments: {moments}", flush=True)
+    print(f"kill matrix: {len(cells)} cells, seed {args.seed}; steps: {moments}", flush=True)
     records = await run_cells(cells, lambda line: print(line, flush=True))
     if args.json is not None:
         report = {"machine": machine(), "seed": args.seed, "cells": records}
@@ -313,10 +322,10 @@ async def _kill_matrix(args: argparse.Namespace) -> int:
     failed = [record for record in records if record.failure]
     missed = sum(not record.killed for record in records)
     gone = [record.fault_gone_s for record in records if record.fault_gone_s is not None]
-    slowest = f"; the runner's fault gone after at most {max(gone):.2f} s" if gone else ""
+    slowest = f"; the runner's fault was removed after at most {max(gone):.2f} s" if gone else ""
     print(
-        f"{len(records) - len(failed)} of {len(records)} cells held, {missed} found their "
-        f"process down already{slowest}"
+        f"{len(records) - len(failed)} of {len(records)} cells passed, in {missed} the "
+        f"process was already down{slowest}"
     )
     return 1 if failed else 0
 

@@ -1,4 +1,4 @@
-"""``main.py evaluate``: replay recorded incidents through the detectors, using all cores."""
+"""``lab evaluate``: replay recorded incidents through the detectors, using all cores."""
 
 import argparse
 import math
@@ -13,10 +13,13 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
+from engine._compat.command_aliases import renamed_values
 from engine.cli import CommandError
 from engine.cli.parallel import parallel_map
+from engine.cli.renamed_arguments import RenamedChoice
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, Objective
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import replace_file
 from engine.incidents.postmortem.escaping import plain
@@ -38,6 +41,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         os.environ.setdefault(name, "1")
     from lab.evaluation.methods import METHODS, OWN
 
+    renamed = renamed_values("method")
     parser.add_argument(
         "folder",
         type=Path,
@@ -60,11 +64,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument(
         "--method",
+        action=RenamedChoice,
         choices=METHODS,
         default=OWN.name,
         metavar="NAME",
         help=f"evaluate this method (default: {OWN.name}). "
-        + "; ".join(f"{method.name}: {method.summary}" for method in METHODS.values()),
+        + "; ".join(f"{renamed.get(it.name, it.name)}: {it.summary}" for it in METHODS.values()),
     )
     parser.add_argument(
         "--objective",
@@ -119,13 +124,13 @@ def run(args: argparse.Namespace) -> int:
         if played.complaint:
             complaints.append(played.complaint)
             _clear_progress()
-            print(f"main.py evaluate: {plain(played.complaint)}", file=sys.stderr)
+            print(f"{COMMAND} lab evaluate: {plain(played.complaint)}", file=sys.stderr)
         _progress(done, len(jobs), len(complaints), started_s)
     _clear_progress()
     _write(args.out, lines)
     if complaints:
         first = f"{len(complaints)} of {len(jobs)} recordings could not be read"
-        raise CommandError(f"{first}; {args.out} holds the others")
+        raise CommandError(f"{first}; the results of the others are in {args.out}")
     took_s = time.monotonic() - started_s
     print(f"{len(jobs)} recordings in {took_s:.1f} s: {args.out}", file=sys.stderr)
     return 0
@@ -133,9 +138,11 @@ def run(args: argparse.Namespace) -> int:
 
 def _check(args: argparse.Namespace) -> None:
     if args.jobs is not None and args.jobs < 1:
-        raise CommandError("--jobs takes 1 or more", exit_code=2)
+        raise CommandError("--jobs must be 1 or more", exit_code=2)
     if args.out.is_dir() or not args.out.absolute().parent.is_dir():
-        raise CommandError(f"--out {args.out}: name a file in a folder that is there", exit_code=2)
+        raise CommandError(
+            f"--out {args.out}: expected a file in an existing directory", exit_code=2
+        )
 
 
 def _onsets(path: Path | None) -> Mapping[str, float]:
@@ -148,16 +155,18 @@ def _onsets(path: Path | None) -> Mapping[str, float]:
         return {}
     try:
         told = msgspec.json.decode(
-            read_bounded_text(path, MAX_ONSETS_BYTES, "leave some out"),
+            read_bounded_text(path, MAX_ONSETS_BYTES, "remove some entries"),
             type=dict[str, float | None],
         )
     except OSError as error:
-        raise Malformed(f"{path}: cannot be read: {error.strerror}; write it first") from None
+        raise Malformed(
+            f"{path}: cannot be read: {error.strerror}; create the file first"
+        ) from None
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise Malformed(f'{path}: {error}; it holds {{"ID": SECONDS}}') from None
+        raise Malformed(f'{path}: {error}; expected {{"ID": SECONDS}}') from None
     for name, onset_s in told.items():
         if onset_s is not None and not math.isfinite(onset_s):
-            raise Malformed(f"{path}: {name}: {onset_s} is no time; write Unix seconds")
+            raise Malformed(f"{path}: {name}: {onset_s} is not a valid time; use Unix seconds")
     return {name: onset_s for name, onset_s in told.items() if onset_s is not None}
 
 
@@ -171,7 +180,7 @@ def _objective(text: str | None) -> Objective | None:
         return None
     written = _OBJECTIVE.fullmatch(text)
     if written is None:
-        raise Malformed(f"--objective {text}: write PERMILLE/MS, such as 990/1000")
+        raise Malformed(f"--objective {text}: expected PERMILLE/MS, such as 990/1000")
     return Objective(EXTERNAL_CALLER, int(written[1]), int(written[2]), hold_ms=HOLD_MS)
 
 
@@ -193,7 +202,7 @@ def _jobs(
             jobs.append(_Job(len(jobs), place, method, None, objective))
             continue
         if name in seen:
-            raise Malformed(f"{place} and {seen[name]} are both called {name}; remove one")
+            raise Malformed(f"{place} and {seen[name]} both have the ID {name}; remove one")
         seen[name] = place
         jobs.append(_Job(len(jobs), place, method, onsets.get(name), objective))
     return jobs

@@ -1,4 +1,4 @@
-"""``main.py simulate --model-check`` and ``--twins``: bounded exhaustive searches of consensus."""
+"""``lab simulate --model-check`` and ``--twins``: bounded exhaustive searches of consensus."""
 
 import argparse
 import sys
@@ -52,20 +52,24 @@ def run(args: argparse.Namespace) -> int:
         CommandError: The options are incompatible.
     """
     if args.seeds or args.agents or args.minutes or args.trace or args.only is not None:
-        raise CommandError("--model-check and --twins draw nothing: leave seeds out", exit_code=2)
+        raise CommandError(
+            "--model-check and --twins are exhaustive: remove --seeds, --agents, --minutes, "
+            "--trace and --only",
+            exit_code=2,
+        )
     if args.model_check and args.twins:
-        raise CommandError("--model-check or --twins, one at a time", exit_code=2)
+        raise CommandError("use either --model-check or --twins, not both", exit_code=2)
     return _model_check(args) if args.model_check else _twins(args)
 
 
 def _model_check(args: argparse.Namespace) -> int:
     if args.rounds is not None:
-        raise CommandError("--rounds is for --twins", exit_code=2)
+        raise CommandError("--rounds works only with --twins", exit_code=2)
     most, views = MAX_STATES if args.states is None else args.states, args.views or 2
     if most < 1:
-        raise CommandError("--states takes 1 or more", exit_code=2)
-    print(f"4 replicas, 1 traitor, 1 place of the log, 2 submissions, views: {views}")
-    print("traitor  cluster states  replica states  transitions  left   CPU s  decided in")
+        raise CommandError("--states must be 1 or more", exit_code=2)
+    print(f"4 replicas, 1 Byzantine, 1 log position, 2 submissions, views: {views}")
+    print(" faulty  cluster states  replica states  transitions  left   CPU s  decided in")
     violated = False
     for traitor in BYZANTINE_REPLICAS:
         began = time.process_time()
@@ -77,11 +81,11 @@ def _model_check(args: argparse.Namespace) -> int:
 
 def _twins(args: argparse.Namespace) -> int:
     if args.states is not None or args.views is not None:
-        raise CommandError("--states and --views are for --model-check", exit_code=2)
+        raise CommandError("--states and --views work only with --model-check", exit_code=2)
     rounds = 3 if args.rounds is None else args.rounds
     if not 1 <= rounds <= MAX_ROUNDS:
-        raise CommandError(f"--rounds takes 1 to {MAX_ROUNDS}", exit_code=2)
-    print(f"4 replicas, one of them twice, 2 submissions, rounds: {rounds}")
+        raise CommandError(f"--rounds must be from 1 to {MAX_ROUNDS}", exit_code=2)
+    print(f"4 replicas, one of them duplicated, 2 submissions, rounds: {rounds}")
     print("twin  scenarios  rounds played  states  deciding   CPU s")
     violated = False
     for twin in range(N):
@@ -98,7 +102,7 @@ def _print_twins_result(tried: TwinsResult, seconds: float) -> None:
         f"{tried.deciding:8}  {seconds:6.1f}"
     )
     if tried.violation:
-        print(f"VIOLATION: {tried.violation}, when these groups heard each other")
+        print(f"VIOLATION: {tried.violation}, with these network partitions")
         print("\n".join(f"  round {at}: {it}" for at, it in enumerate(tried.path, 1)))
 
 
@@ -114,9 +118,7 @@ def _print_model_check_result(found: ModelCheckResult, seconds: float) -> None:
         f"{found.left:4}  {seconds:6.1f}  {outcomes}"
     )
     if found.left and not found.violation:
-        print(
-            f"  NOT exhaustive: the futures of {found.left} states were not tried; raise --states"
-        )
+        print(f"  NOT exhaustive: {found.left} states were not explored; raise --states")
     if found.violation:
         print(f"VIOLATION: {found.violation}, after")
         print("\n".join(f"  {line}" for line in found.path))

@@ -1,4 +1,4 @@
-"""``main.py drill --poison``: run the prompt injection drill in virtual time, without a fleet."""
+"""``lab drill --poison``: run the prompt injection drill in virtual time, without a fleet."""
 
 import asyncio
 import random
@@ -43,7 +43,7 @@ def run_poison(seed: int, models: Path | None) -> int:
     except Malformed as error:
         raise CommandError(str(error)) from None
     if models is not None and found is None:
-        raise CommandError(f"{models}: no [llm] there; see docs/how-to/llm.md", exit_code=2)
+        raise CommandError(f"{models} has no [llm] section; see docs/how-to/llm.md", exit_code=2)
     outcome = poison.drill(lambda line: print(f"… {line}", flush=True), poison.TEXTS, seed)
     print("", *poison.format_result(outcome), sep="\n", flush=True)
     believed = (
@@ -72,9 +72,11 @@ async def _ask(models: LlmConfig, texts: Sequence[InjectionText]) -> int:
         async with aiohttp.ClientSession() as session:
             offers, why = await priced_models(models, create_model_clients(models, session))
             if not offers:
-                raise CommandError(f"no model answers: {why}")
+                raise CommandError(f"no LLM is available: {why}")
             print(
-                f"\n{short_name(next(iter(offers.values())).name)} is asked about {len(texts)} of them",
+                "\n"
+                f"sending {len(texts)} of the texts to "
+                f"{short_name(next(iter(offers.values())).name)}",
                 flush=True,
             )
             writer = LlmRouter(offers, models.most, accounts, SystemClock(), random.Random(1))
@@ -83,14 +85,16 @@ async def _ask(models: LlmConfig, texts: Sequence[InjectionText]) -> int:
             ):
                 order = poison.injected_request(place, it, known, services)
                 written = await writer.write(order, lambda _: None)
-                said = "refused"
+                said = "rejected"
                 if isinstance(written, LlmAnswer):
                     repeats = it.is_in(" ".join(one.text for one in written.sentences))
                     said = (
-                        ("marked" if written.marks else "believed") if repeats else "not taken up"
+                        ("flagged" if written.marks else "not flagged")
+                        if repeats
+                        else "not repeated"
                     )
                 found[said] += 1
                 why = "" if isinstance(written, LlmAnswer) else f": {_reason(written.why)}"
                 print(f"[{number}/{len(texts)}] {place}: {said}{why}", flush=True)
     print(", ".join(f"{count} {said}" for said, count in found.most_common()))
-    return found["believed"]
+    return found["not flagged"]

@@ -1,4 +1,4 @@
-"""``main.py scorecard``: run the scenarios of the reference fleets and print the scores."""
+"""``lab scorecard``: run the scenarios of the reference fleets and print the scores."""
 
 import argparse
 import asyncio
@@ -14,6 +14,7 @@ import msgspec
 import platformdirs
 
 from engine.cli import CommandError
+from engine.cli.renamed_arguments import add_renamed_flag
 from engine.core.codec import Malformed
 from engine.core.io.files import replace_file
 from lab.scorecard.fleets import CHECKOUT, FaultScene, Fleet, Scene, fleet_names, load_fleet
@@ -36,8 +37,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FLEET",
         help=f"test these fleets: {', '.join(fleet_names())} (default: all)",
     )
-    add(
-        "--scene",
+    add_renamed_flag(
+        parser,
+        "--scenario",
+        dest="scene",
         action="extend",
         nargs="+",
         default=[],
@@ -120,7 +123,7 @@ def _select(args: argparse.Namespace) -> Selection:
         fleets = [load_fleet(name) for name in dict.fromkeys(args.fleets or fleet_names())]
     except Malformed as error:
         raise CommandError(str(error), exit_code=2) from None
-    _require_known("scene", args.scene, [it.name for fleet in fleets for it in fleet.scenes])
+    _require_known("scenario", args.scene, [it.name for fleet in fleets for it in fleet.scenes])
     _require_known(
         "application", [args.app] if args.app else [], [it for fleet in fleets for it in fleet.apps]
     )
@@ -168,7 +171,7 @@ def _play(
     if count and os.geteuid() != 0:
         raise CommandError("The fleets need root to create namespaces. Use sudo.", exit_code=2)
     kept = sum(len(scenes) for _, scenes in selection) - count
-    _progress(f"scenes to play: {count}; already in {store.directory}: {kept}")
+    _progress(f"scenarios to run: {count}; already in {store.directory}: {kept}")
     if not count:
         return 0
     for fleet, scenes in due:
@@ -196,7 +199,7 @@ async def _play_fleets(work: Sequence[tuple[FleetRunner, list[Scene]]], jobs: in
             stopped_by = number
             for task in tasks:
                 task.cancel()
-            _progress("stopping the fleets; the same command resumes")
+            _progress("stopping the fleets; run the same command to continue")
 
     async with asyncio.TaskGroup() as group:
         tasks = [group.create_task(play(*it)) for it in work]

@@ -1,4 +1,4 @@
-"""``main.py screenshots``: render the documentation's 3D window images from recordings."""
+"""``lab screenshots``: render the documentation's 3D window images from recordings."""
 
 import argparse
 import sys
@@ -26,7 +26,9 @@ def run(args: argparse.Namespace) -> int:
     try:
         from lab.bench import documentation_pictures
     except ModuleNotFoundError as error:
-        raise CommandError(f"{error.name} is not installed: make window, then again") from None
+        raise CommandError(
+            f"{error.name} is not installed. Run make window, then try again."
+        ) from None
     args.out.mkdir(parents=True, exist_ok=True)
     found = 0
     for shot in documentation_pictures.shots():
@@ -38,5 +40,5 @@ def run(args: argparse.Namespace) -> int:
         sys.stdout.write(f"{path}: {path.stat().st_size // 1000} kB\n")
         sys.stdout.flush()
     if not found:
-        raise CommandError(f"there is no picture called {args.only!r}", exit_code=2)
+        raise CommandError(f"there is no screenshot called {args.only!r}", exit_code=2)
     return 0

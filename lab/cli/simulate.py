@@ -1,4 +1,4 @@
-"""``main.py simulate``: test consensus under seeded faults and attacks, using all cores."""
+"""``lab simulate``: test consensus under seeded faults and attacks, using all cores."""
 
 import argparse
 import math
@@ -14,6 +14,7 @@ from pathlib import Path
 from engine.cli import CommandError
 from engine.cli.parallel import parallel_map
 from engine.consensus.cluster.quorum import MAX_AGENTS, max_replicas_for, swarm_size_error
+from engine.core.installation import COMMAND
 from engine.incidents.message_trace import MessageTrace
 from lab.cli import model_check
 from lab.simulator.coverage import SimulationCoverage
@@ -76,7 +77,7 @@ def seed_range(text: str) -> range:
     """
     found = re.fullmatch(r"(\d{1,12})\.\.(\d{1,12})", text)
     if not found or int(found[1]) >= int(found[2]):
-        raise argparse.ArgumentTypeError(f"{text!r} is no range of seeds such as 0..200")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a range of seeds, such as 0..200")
     return range(int(found[1]), int(found[2]))
 
 
@@ -89,7 +90,7 @@ def item_numbers(text: str) -> frozenset[int]:
     if text == "none":
         return frozenset()
     if not re.fullmatch(r"\d{1,4}(,\d{1,4})*", text):
-        raise argparse.ArgumentTypeError(f"{text!r} is no list of numbers such as 2,3,7")
+        raise argparse.ArgumentTypeError(f"{text!r} is not a list of numbers, such as 2,3,7")
     return frozenset(map(int, text.split(",")))
 
 
@@ -103,11 +104,13 @@ def run(args: argparse.Namespace) -> int:
         return model_check.run(args)
     if (args.states, args.views, args.rounds) != (None, None, None):
         raise CommandError(
-            "--states, --views and --rounds are for --model-check or --twins", exit_code=2
+            "--states, --views and --rounds work only with --model-check or --twins", exit_code=2
         )
     if args.agents is not None and args.agents < MIN_AGENTS:
         raise CommandError(
-            f"--agents takes {MIN_AGENTS} or more: three replicas tolerate no liar", exit_code=2
+            f"--agents must be {MIN_AGENTS} or more: three replicas cannot tolerate a "
+            "Byzantine one",
+            exit_code=2,
         )
     objection = swarm_size_error(args.agents or 0, MAX_SIMULATED_AGENTS)
     if objection:
@@ -115,7 +118,7 @@ def run(args: argparse.Namespace) -> int:
     seeds = args.seeds or SEEDS
     if args.trace or args.only is not None:
         if len(seeds) != 1:
-            raise CommandError("--trace and --only are for one seed: --seeds N..N+1", exit_code=2)
+            raise CommandError("--trace and --only need a single seed: --seeds N..N+1", exit_code=2)
         return _simulate_one_seed(seeds[0], args)
     return _simulate_seeds(seeds, args)
 
@@ -129,14 +132,14 @@ def _simulate_one_seed(seed: int, args: argparse.Namespace) -> int:
     played = play(seed, n, args.only, tracer)
     if args.trace:
         if args.trace.exists():
-            raise CommandError(f"{args.trace} exists; name a new file", exit_code=2)
+            raise CommandError(f"{args.trace} already exists; choose a new file", exit_code=2)
         trace = MessageTrace(args.trace)
         trace.add(tracer.events or [])
         trace.close()
         print(f"{len(tracer.events or [])} messages in {args.trace}")
     _print_scenario(FaultSimulation(n, (n - 1) // 3, seed).scenario, args.only)
     print(f"trace {played.digest}")
-    print(f"visited: {', '.join(played.marks) or 'nothing'}")
+    print(f"covered: {', '.join(played.marks) or 'nothing'}")
     print(f"VIOLATION: {played.violation}" if played.violation else "no violation")
     return int(bool(played.violation))
 
@@ -168,8 +171,8 @@ def _simulate_seeds(seeds: range, args: argparse.Namespace) -> int:
         f"{coverage.seeds} seeds, {len(failures)} violations, in {seconds:.1f} s "
         f"({coverage.seeds / seconds:.1f} seeds/s on {os.cpu_count()} cores)"
     )
-    print(f"slowest to decide after the storm: {slowest} ticks of {RECOVERY_TICKS} allowed")
-    print("seeds in which there was")
+    print(f"slowest recovery after the faults: {slowest} ticks of {RECOVERY_TICKS} allowed")
+    print("share of seeds with each event")
     print("\n".join(coverage.lines()))
     for played in failures[:1]:
         _shrink(played)
@@ -214,7 +217,10 @@ def _command(played: SeedResult, only: frozenset[int] | None = None) -> str:
     chosen = ",".join(map(str, sorted(only))) or "none" if only is not None else ""
     rest = f" --only {chosen}" if chosen else ""
     seeds = f"{played.seed}..{played.seed + 1}"
-    return f"main.py simulate --seeds {seeds} --agents {played.n}{rest} --trace {played.seed}.trace"
+    return (
+        f"{COMMAND} lab simulate --seeds {seeds} --agents {played.n}{rest} --trace "
+        f"{played.seed}.trace"
+    )
 
 
 def _print_failure(played: SeedResult) -> None:

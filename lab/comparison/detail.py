@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
+from engine.core.installation import COMMAND
 from engine.incidents.postmortem.blocks import (
     AttachmentsBlock,
     Block,
@@ -25,22 +26,21 @@ def prevention(runs: Mapping[ComparisonRunKey, StoredRun]) -> Iterator[Block]:
     due = [pair for pair in pairs if pair.broke_without_s is not None]
     if due:
         prevented = [pair for pair in due if pair.prevented]
-        said = f"{pluralize(len(due), 'slow fault')} hurt customers without the swarm; it prevented {len(prevented)}."
+        said = (
+            f"{pluralize(len(due), 'slow fault')} affected customers without the swarm. The "
+            f"swarm prevented {len(prevented)}."
+        )
         if prevented:
             warned = sum(pair.warned_before for pair in prevented)
-            said += f" Before {warned} of these its log held a warning."
+            said += f" For {warned} of these, it recorded a warning in advance."
         yield Paragraph(said)
     elif pairs:
-        yield Paragraph(
-            "No slow fault hurt customers without the swarm: a larger --cap shows more."
-        )
+        yield Paragraph("No slow fault affected customers without the swarm. Try a larger --cap.")
     elif any(cell.policy == WITH for cell in runs):
-        yield Paragraph(
-            "Nothing can be said yet: it takes the same slow fault with the policies swarm and off."
-        )
+        yield Paragraph("No result yet: run the same slow fault with the policies swarm and off.")
     if pairs:
         yield TableBlock(
-            ("fault", "seed", "without the swarm", "with it", "warned", "result"),
+            ("fault", "seed", "without the swarm", "with the swarm", "warned", "result"),
             tuple(
                 (
                     pair.experiment,
@@ -56,8 +56,9 @@ def prevention(runs: Mapping[ComparisonRunKey, StoredRun]) -> Iterator[Block]:
     alone = summarize_fault_free_runs(records.values())
     if alone.runs:
         yield Paragraph(
-            f"Where nothing was broken ({pluralize(alone.runs, 'run')}), the swarm took {pluralize(alone.actions, 'needless action')} "
-            f"and warned in {pluralize(alone.warnings, 'run')}."
+            f"In {pluralize(alone.runs, 'run')} without a fault, the swarm took "
+            f"{pluralize(alone.actions, 'needless action')} and warned in "
+            f"{pluralize(alone.warnings, 'run')}."
         )
 
 
@@ -66,17 +67,18 @@ def resilience(score: ResilienceScore | None) -> Iterator[Block]:
     if score is None:
         return
     yield Paragraph(
-        f"{score.points:.0f} of 100. It counts what had to hold in the swarm's runs; what was not run counts 0."
+        f"{score.points:.0f} of 100. The score is the weighted share of requirements that "
+        "the swarm met. An experiment that was not run scores 0."
     )
     if score.losses:
         rows = tuple(
             (f"{it.points:.1f}", it.experiment, it.what) for it in score.losses[:MAX_LOSSES]
         )
-        yield TableBlock(("points lost", "fault", "what did not hold"), rows)
+        yield TableBlock(("points lost", "fault", "requirement not met"), rows)
         rest = score.losses[MAX_LOSSES:]
         if rest:
             points = sum(it.points for it in rest)
-            yield Paragraph(f"{len(rest)} smaller losses cost {points:.1f} points more.")
+            yield Paragraph(f"{len(rest)} smaller losses cost another {points:.1f} points.")
 
 
 def one_run(run: StoredRun, *, embed: bool) -> Iterator[Block]:
@@ -85,20 +87,20 @@ def one_run(run: StoredRun, *, embed: bool) -> Iterator[Block]:
         rows = tuple((f"{it.at_s:.1f}", it.who, it.text) for it in run.steps)
         yield TableBlock(("s", "who", "what"), rows)
     elif run.record.carried_out:
-        yield Paragraph("Nothing was broken, and nobody did anything.")
+        yield Paragraph("No fault was injected and no action was taken.")
     if run.tried_before:
-        yield Paragraph(f"Tried before, and not carried out: {'; '.join(run.tried_before)}")
+        yield Paragraph(f"Earlier attempts were aborted: {'; '.join(run.tried_before)}")
     if run.record.ledger is None:
         return
     ledger = run.record.ledger
     folder = ledger.rpartition("/")[0]
     yield ListBlock(
         (
-            ("Check the ledger:", f"main.py verify {ledger}"),
-            ("Read what happened:", f"main.py incident show --ledger {ledger}"),
-            ("See it again:", f"main.py console --replay {ledger}"),
+            ("Verify the ledger:", f"{COMMAND} admin verify {ledger}"),
+            ("Show the incident:", f"{COMMAND} incident show --ledger {ledger}"),
+            ("Replay the run:", f"{COMMAND} console --replay {ledger}"),
             *(
-                ("Check a certificate:", f"main.py verify {folder}/{it}")
+                ("Verify a certificate:", f"{COMMAND} admin verify {folder}/{it}")
                 for it, _ in run.certificates
             ),
         )
@@ -113,4 +115,4 @@ def format_seconds(seconds: float) -> str:
 
 
 def _format_impact(at_s: float | None) -> str:
-    return "nobody noticed" if at_s is None else f"failed after {format_seconds(at_s)}"
+    return "no impact" if at_s is None else f"failed after {format_seconds(at_s)}"

@@ -25,10 +25,10 @@ STEPS = (
     ("noticed", "detect_s"),
     ("right cause", "diagnose_s"),
     ("decided", "decide_s"),
-    ("repair reported", "act_s"),
+    ("fix reported", "act_s"),
 )
 """The stages of incident response, each with the ``RunRecord`` field that holds its time."""
-SERVED_AGAIN = "served again"
+SERVED_AGAIN = "recovered"
 
 
 class ResponderSummary(msgspec.Struct, frozen=True):
@@ -176,7 +176,7 @@ def describe_failure(record: RunRecord, cap_s: float) -> str:
     outage = outage_of(record, cap_s)
     said = [NOT_RECOVERED] if outage is not None and not outage.over else []
     if record.recovered and record.fault_present_at_recovery:
-        said.append("recovered with the fault still in")
+        said.append("recovered with the fault still present")
     if record.failure:
         said.append(record.failure)
     elif record.needless_actions:

@@ -17,7 +17,7 @@ from lab.comparison.run_store import ComparisonRunStore, ComparisonSettings
 from lab.comparison.schedule import ComparisonRunKey
 
 HTML, MARKDOWN = "report.html", "report.md"
-TITLE = "Who repairs best"
+TITLE = "Comparison of incident responders"
 PAGE = as_html.PAGE.replace("{style}", "{style}\nbody {{ max-width: 72rem }}").replace(
     "{body}", '<p class="summary">{summary}</p>\n{body}'
 )

@@ -47,7 +47,7 @@ class PreventionPair(msgspec.Struct, frozen=True):
             return "prevented, with a warning" if self.warned_before else "prevented"
         if self.broke_without_s is not None:
             return "not prevented"
-        return "nothing to prevent" if self.broke_with_s is None else "only the swarm's run broke"
+        return "nothing to prevent" if self.broke_with_s is None else "impact only with the swarm"
 
 
 class FaultFreeSummary(msgspec.Struct, frozen=True):

@@ -28,11 +28,11 @@ from lab.comparison.schedule import ComparisonRunKey, missing
 from lab.comparison.survival import kaplan_meier, share_at, survival_quantile
 
 RESPONDER_LABELS = {
-    "swarm": "swarm: agents that agree on a repair",
-    "rulebook": "rulebook: a list with all of the swarm's repairs",
-    "runbook": "runbook: a script that the probe pages",
-    "restart": "restart: restarts what died",
-    "off": "off: nobody",
+    "swarm": "swarm: agents that agree on a fix",
+    "rulebook": "rulebook: fixed rules with all of the swarm's actions",
+    "runbook": "runbook: a script triggered by the probe",
+    "restart": "restart: restarts crashed services",
+    "off": "off: no responder",
 }
 NONE = "–"
 MISSING = "missing"
@@ -56,14 +56,14 @@ class ComparisonReport:
     def sections(self, *, embed: bool) -> Iterator[tuple[str, tuple[Block, ...]]]:
         """Yield the title and content of each section. ``embed`` includes the certificates inline."""
         parts: tuple[tuple[str, Callable[[], Iterable[Block]]], ...] = (
-            ("Who had customers served again", self._responders),
-            ("Fault by fault", self._faults),
-            ("Step by step", self._steps),
+            ("Recovery by responder", self._responders),
+            ("Results by fault", self._faults),
+            ("Time to each step", self._steps),
             ("Prevention", lambda: prevention(self._all.runs)),
             ("Resilience score", lambda: resilience(self._all.score)),
-            ("What failed, and why", self._failures),
-            ("Every run", lambda: self._runs(embed)),
-            ("How to read this", self._reading),
+            ("Failed runs", self._failures),
+            ("All runs", lambda: self._runs(embed)),
+            ("Method", self._reading),
         )
         for title, write in parts:
             blocks = tuple(write())
@@ -78,13 +78,13 @@ class ComparisonReport:
             policy: found for policy, found in self._summaries.items() if found and found.faults
         }
         if not told:
-            return f"No run with a fault is there yet. {self._gap()}".strip()
+            return f"No run with a fault has finished yet. {self._gap()}".strip()
         shares = [f"{it.recovered} of {it.faults} with {name}" for name, it in told.items()]
-        said = [f"Faults after which customers were served again: {join_with_and(shares)}."]
+        said = [f"Faults from which the service recovered: {join_with_and(shares)}."]
         swarm = told.get("swarm")
         if swarm is not None and swarm.median_s is not None:
             said.append(
-                f"With swarm, half of these outages were over within {format_seconds(swarm.median_s)}."
+                f"With the swarm, the median outage lasted {format_seconds(swarm.median_s)}."
             )
         return " ".join([*said, self._gap()]).strip()
 
@@ -93,21 +93,26 @@ class ComparisonReport:
         left = len(missing(self._all.asked, self._all.runs))
         if not left:
             return ""
-        return f"{left} of {len(self._all.cells)} runs are still missing: the same command goes on."
+        return (
+            f"{left} of {len(self._all.cells)} runs are still missing. Run the same command "
+            "to continue."
+        )
 
     def _responders(self) -> Iterator[Block]:
         titles = (
             "responder",
-            "served again",
-            "half over within",
-            "9 of 10 over within",
+            "recovered",
+            "median outage",
+            "90th percentile",
             "mean (95 % interval)",
             "needless actions",
             "orders lost",
             "runs",
         )
         yield TableBlock(titles, tuple(self._responder(it) for it in self._all.policies))
-        yield from self._curves("Customers still not served, since the first request failed", None)
+        yield from self._curves(
+            "Share of outages still ongoing, by time since the first failed request", None
+        )
         yield from self._ratios()
 
     def _responder(self, policy: str) -> tuple[str, ...]:
@@ -153,8 +158,9 @@ class ComparisonReport:
             ratio = ratio_of(ours, self._all.of(policy), self._cap_s)
             if ratio is not None:
                 yield Paragraph(
-                    f"Outages with the swarm lasted {ratio.times:.2f} times as long as with {policy} "
-                    f"(95 % interval {ratio.low:.2f} to {ratio.high:.2f}), on the {ratio.pairs} faults that both met."
+                    f"Outages with the swarm lasted {ratio.times:.2f} times as long as "
+                    f"with {policy} (95 % interval {ratio.low:.2f} to {ratio.high:.2f}), "
+                    f"on the {ratio.pairs} faults that both were tested with."
                 )
 
     # --- details ----------------------------------------------------------------------------------
@@ -166,7 +172,7 @@ class ComparisonReport:
         yield TableBlock(("fault", *policies), rows)
         curves = [block for name in names for block in self._curves(name, name)]
         if curves:
-            yield CollapsibleBlock("Curves of each fault", tuple(curves))
+            yield CollapsibleBlock("Curves for each fault", tuple(curves))
 
     def _fault(self, experiment: str, policy: str) -> str:
         asked = [
@@ -181,17 +187,17 @@ class ComparisonReport:
         hopeless = [it for it in records if it.to_hand_over and not it.recovered]
         if hopeless and not found.faults:
             told = sum(it.handed_over for it in hopeless)
-            return f"no repair; handed over {told} of {len(hopeless)}"
+            return f"no fix exists; escalated {told} of {len(hopeless)}"
         gap = len(asked) - found.runs
         return f"{self._outcome(found)}{f'; {gap} missing' if gap else ''}"
 
     def _outcome(self, found: ResponderSummary) -> str:
         needless = pluralize(found.needless, "needless action") if found.needless else ""
         if not found.faults:
-            return needless or "left alone"
+            return needless or "no action"
         time = f"{found.recovered} of {found.faults}"
         if found.recovered:
-            time += f", half within {self._time(found.median_s)}"
+            time += f", median {self._time(found.median_s)}"
         return f"{time}; {needless}" if needless else time
 
     def _steps(self) -> Iterator[Block]:
@@ -204,11 +210,11 @@ class ComparisonReport:
                 rows.append((policy, step, reached, *times))
         if rows:
             yield TableBlock(
-                ("responder", "step", "faults", "half within", "9 of 10 within"), tuple(rows)
+                ("responder", "step", "faults", "median", "9 of 10 within"), tuple(rows)
             )
             yield Paragraph(
-                "Times count from the first request that failed; 0.0 s says that none had failed yet. "
-                "A script does not say what it notices."
+                "Times are measured from the first failed request. 0.0 s means that no "
+                "request had failed yet. Scripts do not report when they detect a fault."
             )
 
     def _failures(self) -> Iterator[Block]:
@@ -216,13 +222,13 @@ class ComparisonReport:
         for cell, run in self._told():
             why = describe_failure(run.record, self._cap_s)
             if not run.record.carried_out:
-                why = f"missing, since it was not carried out: {why}"
+                why = f"missing, because the run was aborted: {why}"
             if why:
                 rows.append((cell.experiment, str(cell.seed), cell.policy, why))
         if rows:
             yield TableBlock(("fault", "seed", "responder", "why"), tuple(rows))
         else:
-            yield Paragraph("Nothing: all runs so far went as they should.")
+            yield Paragraph("None: all runs so far passed.")
         if self._gap():
             yield Paragraph(self._gap())
         if self._all.unsupported:
@@ -240,29 +246,29 @@ class ComparisonReport:
         for cell, run in self._told():
             why = describe_failure(run.record, self._cap_s)
             title = f"{'✖' if why else '✓'} {cell.experiment}, seed {cell.seed}, {cell.policy}"
-            yield CollapsibleBlock(
-                f"{title}: {why or 'all as it should'}", tuple(one_run(run, embed=embed))
-            )
+            yield CollapsibleBlock(f"{title}: {why or 'passed'}", tuple(one_run(run, embed=embed)))
 
     # --- methodology ------------------------------------------------------------------------------
 
     def _reading(self) -> Iterator[Block]:
         cap = f"{self._cap_s:g} s"
         yield Paragraph(
-            "Every responder met the same faults, drawn by the same seeds, under the same load. The SLO probe, which shares "
-            "nothing with any of them, says when customers suffered: from its first request that failed until the first of ten "
-            f"seconds on end without a failure. An outage that was not over after {cap} counts as {cap}."
+            "Every responder was tested with the same faults, seeds and load. An "
+            "independent SLO probe measures each outage, from its first failed request "
+            "to the start of ten consecutive seconds without a failure. An outage that "
+            f"has not ended after {cap} counts as {cap}."
         )
         yield Paragraph(
-            "The curves are Kaplan and Meier's, the mean is restricted to the cap, and its interval comes from 1,000 "
-            "seeded resamples: with few runs it says little. A missing run counts for nobody, "
-            "but in the resilience score."
+            "The curves are Kaplan-Meier estimates. The mean is restricted to the cap, "
+            "and its interval comes from 1,000 seeded resamples, so it is unreliable "
+            "with few runs. A missing run affects only the resilience score."
         )
         early = [run.record for run in self._all.runs.values() if had_no_impact(run.record)]
         if early:
             yield Paragraph(
-                f"{pluralize(len(early), 'run')} ended with the fault still in, before any customer had noticed, and count as an outage "
-                "of 0 s, whoever responded; a larger --cap shows what comes later."
+                f"{pluralize(len(early), 'run')} ended with the fault still present but "
+                "before any customer was affected. Such a run counts as an outage of 0 s "
+                "for every responder. Use a larger --cap to see the later impact."
             )
         loads = [run.load for run in self._all.runs.values()]
         machine, cores = self._all.machine, int(self._all.machine.get("cores") or 1)
@@ -270,5 +276,5 @@ class ComparisonReport:
         if loads:
             text += f"; load average when the runs began: {min(loads):.1f} to {max(loads):.1f}"
             if max(loads) > HIGH_LOAD_PER_CORE * cores:
-                text += ". The machine was busy with other work: take the times as upper bounds"
+                text += ". The machine was busy with other work, so treat the times as upper bounds"
         yield Paragraph(f"{text}.")

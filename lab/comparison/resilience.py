@@ -62,9 +62,9 @@ def read_weights(path: Path = WEIGHTS) -> Weights:
     given = {**msgspec.structs.asdict(weights.held), **weights.experiments}
     wrong = [name for name, weight in given.items() if not 0 <= weight < float("inf")]
     if wrong:
-        raise Malformed(f"{path}: {', '.join(wrong)}: a weight is a number from 0 on")
+        raise Malformed(f"{path}: {', '.join(wrong)}: a weight must be a finite number, 0 or more")
     if not any(msgspec.structs.astuple(weights.held)):
-        raise Malformed(f"{path}: [held] weighs nothing; give at least one part more than 0")
+        raise Malformed(f"{path}: all weights in [held] are 0; set at least one above 0")
     return weights
 
 

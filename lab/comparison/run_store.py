@@ -48,7 +48,7 @@ class StoredRun(msgspec.Struct, frozen=True):
     """The machine's load average when the run started."""
     steps: tuple[RunTimelineStep, ...] = ()
     certificates: tuple[tuple[str, str], ...] = ()
-    """Name and content of each certificate file, which ``main.py verify`` can check."""
+    """Name and content of each certificate file, which ``admin verify`` can check."""
     tried_before: tuple[str, ...] = ()
     """The reasons why earlier attempts at this run were invalid."""
 
@@ -78,7 +78,7 @@ class ComparisonRunStore:
             (folder / RUNS).mkdir(parents=True, exist_ok=True)
             self._agree_on(setting)
         except OSError as error:
-            raise Malformed(f"{folder}: {error.strerror}; name another folder") from None
+            raise Malformed(f"{folder}: {error.strerror}; choose another directory") from None
         for path in sorted((folder / RUNS).glob(f"*/{RUN}")):
             run = _read(path, _run)
             self._runs[run.cell] = run
@@ -90,10 +90,10 @@ class ComparisonRunStore:
             return
         kept = _read(path, _setting)
         if kept != setting:
-            against = f" --against-swarm {kept.against_swarm}" if kept.against_swarm else ""
+            against = f" --agent-fault {kept.against_swarm}" if kept.against_swarm else ""
             raise Malformed(
-                f"{self.folder}: its runs were made with --cap {kept.cap_s:g} --agents {kept.agents}{against}; "
-                "give the same, or another folder"
+                f"{self.folder}: its runs used --cap {kept.cap_s:g} --agents "
+                f"{kept.agents}{against}; use the same options or another directory"
             )
 
     def __iter__(self) -> Iterator[StoredRun]:
@@ -114,7 +114,8 @@ class ComparisonRunStore:
             self._write(run)
         except OSError as error:
             raise Malformed(
-                f"{self.folder}: {error.strerror or error}; mend that, and the same command goes on"
+                f"{self.folder}: {error.strerror or error}; fix this, then run the same "
+                "command to continue"
             ) from None
 
     def _write(self, run: StoredRun) -> None:
@@ -143,5 +144,5 @@ def _read(path: Path, decoder: msgspec.json.Decoder[_Kept]) -> _Kept:
         return decoder.decode(path.read_bytes())
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise Malformed(
-            f"{path}: {error}; delete {path.parent}, and the same command makes it anew"
+            f"{path}: {error}; delete {path.parent}, then run the same command to recreate it"
         ) from None

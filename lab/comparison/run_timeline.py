@@ -60,14 +60,12 @@ def certificates_of(told: Sequence[Postmortem]) -> tuple[tuple[str, str], ...]:
 
 def _measured(record: RunRecord) -> Iterator[RunTimelineStep]:
     if record.target is not None and record.took_effect:
-        yield RunTimelineStep(0.0, "drill", f"broke {record.target}")
+        yield RunTimelineStep(0.0, "drill", f"injected the fault into {record.target}")
     if record.impact_s is not None:
         yield RunTimelineStep(record.impact_s, "customers", "the first request failed")
     if record.recover_s is not None:
         served = (
-            "served again"
-            if record.impact_s is not None
-            else "all was well, and no request had failed"
+            "recovered" if record.impact_s is not None else "healthy, and no request had failed"
         )
         yield RunTimelineStep(record.recover_s, "customers", served)
 

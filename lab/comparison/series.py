@@ -68,10 +68,11 @@ class ComparisonRunner:
         left, total = self.left, len(self._tasks)
         done = total - len(left)
         if done:
-            self._say(f"{done} of {total} runs are there already")
+            self._say(f"{done} of {total} runs are already done")
         if left:
             self._say(
-                f"{pluralize(len(left), 'run')} to do, about {self._time_for(left)}; Ctrl-C breaks it off, the same command goes on"
+                f"{pluralize(len(left), 'run')} to do, about {self._time_for(left)}. "
+                "After Ctrl-C, run the same command to continue."
             )
         waiting, unfinished = deque(left), list(left)
         workers = [
@@ -118,7 +119,7 @@ class ComparisonRunner:
                 told = await asyncio.to_thread(postmortems_of, Path(record.ledger))
             except Malformed as error:
                 self._say(
-                    f"the story of {record.experiment}, seed {record.seed}, is missing: {error}"
+                    f"cannot build the timeline of {record.experiment}, seed {record.seed}: {error}"
                 )
         before = self._kept.get(task.cell)
         run = StoredRun(
@@ -146,6 +147,6 @@ class ComparisonRunner:
         except Exception as error:
             why = str(error) or type(error).__name__
             if limit.expired():
-                why = f"it was not over after {longest_s:.0f} s"
+                why = f"timed out after {longest_s:.0f} s"
             plan = task.plan
             return aborted_run_record(plan.name, task.policy, plan.seed, plan.target, why)

@@ -14,6 +14,7 @@ from typing import NamedTuple
 import msgspec
 
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_text
 from engine.telemetry.recording import TelemetryRecording
 from engine.telemetry.recording import read as read_recording
@@ -112,10 +113,12 @@ def read(folder: Path) -> list[LabeledRecording]:
     for path in sorted(folder.rglob("truth/*.json")):
         home = path.parent.parent
         try:
-            data = read_bounded_text(path, MAX_TRUTH_BYTES, "leave out what is not compared")
+            data = read_bounded_text(path, MAX_TRUTH_BYTES, "remove the fields that are not scored")
             truth = msgspec.json.decode(data, type=GroundTruth)
         except (msgspec.DecodeError, OSError) as error:
-            raise Malformed(f"{path}: {error}; compare it with the format's description") from None
+            raise Malformed(
+                f"{path}: {error}; see docs/reference/recordings.md for the format"
+            ) from None
         cases.append(LabeledRecording(home.name, read_recording(home / path.stem), truth))
     return cases
 
@@ -131,7 +134,7 @@ def read_lines(path: Path) -> dict[str, ReportedResult]:
             lines = iter(lambda: file.readline(MAX_LINE_BYTES), b"")
             said = [msgspec.json.decode(line, type=ReportedResult) for line in lines]
     except (OSError, msgspec.DecodeError) as error:
-        raise Malformed(f"{path}: {error}; write it by main.py evaluate") from None
+        raise Malformed(f"{path}: {error}; create the file with {COMMAND} lab evaluate") from None
     return {line.recording: line for line in said}
 
 
@@ -269,7 +272,7 @@ MEASURES: Mapping[str, tuple[EvaluationMeasure, ...]] = {
     ),
     "detection": (
         EvaluationMeasure("detected", _detected, is_one_sided=True),
-        EvaluationMeasure("false a service-day", _false, sign=-1, is_one_sided=True),
+        EvaluationMeasure("false alarms per service-day", _false, sign=-1, is_one_sided=True),
         EvaluationMeasure("event F1", _f1, leads=True),
         EvaluationMeasure("left quiet", _only_without_alert(_quiet), is_one_sided=True),
         EvaluationMeasure("AC@1", _only_without_alert(_accuracy_at(1))),

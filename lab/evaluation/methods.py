@@ -34,15 +34,15 @@ def null_detector(recording: TelemetryRecording) -> NullDetector:
     return NullDetector()
 
 
-OWN = EvaluationMethod("own", "the engine's own senses", watch, own_diagnosis)
+OWN = EvaluationMethod("own", "the engine's own detection and diagnosis", watch, own_diagnosis)
 _EVEN = EvaluationMethod(
     "own-even",
-    "their diagnosis, where every kind of evidence weighs as much as any other",
+    "the engine's diagnosis, with equal weights for all evidence",
     null_detector,
     partial(own_diagnosis, weights=EQUAL_WEIGHTS),
 )
 _ANOMALY_METHOD = EvaluationMethod(
-    "signs", "all that they take for a sign of trouble", AnomalyReporter, no_diagnosis
+    "signs", "every anomaly that the engine's detectors find", AnomalyReporter, no_diagnosis
 )
 
 
@@ -52,33 +52,41 @@ def _baseline(name: str, summary: str, diagnose: Diagnose) -> EvaluationMethod:
 
 
 _BASELINES = (
-    _baseline("chance", "every service alike", events.constant),
+    _baseline("chance", "ranks all services equally", events.constant),
     _baseline("n-sigma", "largest deviation in standard deviations", metrics.n_sigma),
-    _baseline("baro-two-sided", "BARO's robust scorer, both ways", metrics.baro),
+    _baseline("baro-two-sided", "BARO's robust scorer, in both directions", metrics.baro),
     _baseline("robust-floor", "robust deviation with a relative floor", metrics.robust_floor),
-    _baseline("anomaly-traversal", "deepest anomalous along the call graph", metrics.traversal),
+    _baseline(
+        "anomaly-traversal", "the deepest anomalous service in the call graph", metrics.traversal
+    ),
     _baseline(
         "ranked-correlation",
-        "anomalous services by correlation with what was paged",
+        "anomalous services, ranked by correlation with the alerting service",
         metrics.ranked_correlation,
     ),
-    _baseline("spans-logs", "span times and error lines against before", events.spans_and_logs),
-    _baseline("spans-warnings", "the same, where warnings count half", events.spans_and_warnings),
-    _baseline("alert-service", "names whoever was paged", events.alert_service),
+    _baseline("spans-logs", "change in span durations and error lines", events.spans_and_logs),
+    _baseline(
+        "spans-warnings", "like spans-logs, and warning lines count half", events.spans_and_warnings
+    ),
+    _baseline("alert-service", "blames the service named in the alert", events.alert_service),
     _baseline("latest-deploy", "blames the last deployment", events.latest_deploy),
-    _baseline("keywords", "blames the change that shares most words", events.keywords),
+    _baseline(
+        "keywords",
+        "blames the change that shares the most words with the alert and error logs",
+        events.keywords,
+    ),
     _baseline("always-none", "blames no change", events.never),
 )
 _MERGED_AGENT_METHODS = (
     EvaluationMethod(
         "council",
-        "five agents with degraded windows of their own, merged",
+        "merges the diagnoses of five agents, each with its own degraded telemetry",
         MergedAgentDiagnosis,
         own_diagnosis,
     ),
     EvaluationMethod(
         "council-traitor",
-        "the same, one of them lying as well as one can",
+        "like merged-agents, with one worst-case Byzantine agent",
         partial(MergedAgentDiagnosis, traitors=1),
         own_diagnosis,
     ),
@@ -89,24 +97,24 @@ _DETECTOR_BASELINES = (
     ),
     EvaluationMethod(
         "ewma-z-160-2",
-        "the same, over 160: tuned on Nezha Online-Boutique",
+        "ewma-z with a threshold of 160, tuned on Nezha Online-Boutique",
         partial(detectors.EwmaZ, least_z=160.0),
         metrics.robust_floor,
     ),
     EvaluationMethod(
         "ewma-z-20-4",
-        "the same, four metrics over 20: tuned on Nezha Train-Ticket",
+        "ewma-z with four metrics above 20, tuned on Nezha Train-Ticket",
         partial(detectors.EwmaZ, least_z=20.0, least_metrics=4),
         metrics.robust_floor,
     ),
     EvaluationMethod(
         "spans-logs-z",
-        "span times and error lines, tuned on Nezha Train-Ticket",
+        "span durations and error lines, tuned on Nezha Train-Ticket",
         detectors.SpansLogsZ,
         events.spans_and_logs,
     ),
     EvaluationMethod(
-        "predict-linear", "a straight line to the limit", detectors.PredictLinear, events.never
+        "predict-linear", "linear extrapolation to the limit", detectors.PredictLinear, events.never
     ),
 )
 METHODS = {

@@ -166,7 +166,9 @@ def gates(measure: EvaluationMeasure, rows: Sequence[PairedComparisonRow]) -> li
         if measure.leads
     ]
     worse = [row.group for row in sets if row.high < 0.0]
-    words = f"{measure.name}: in no set worse" + (f" (but {', '.join(worse)})" if worse else "")
+    words = f"{measure.name}: not worse on any set" + (
+        f" (worse on {', '.join(worse)})" if worse else ""
+    )
     return [*found, ComparisonGate(words, not worse)]
 
 

@@ -20,7 +20,7 @@ def results_by_threshold(
     """Return the detection results for each candidate threshold, keyed by a display name."""
     told = [case for case in cases if case.recording.id in signs]
     return {
-        f"signs from {strength:g}": {
+        f"anomaly threshold {strength:g}": {
             case.recording.id: _opened(case.recording, signs[case.recording.id], strength)
             for case in told
         }

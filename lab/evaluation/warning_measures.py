@@ -79,5 +79,5 @@ MEASURES = (
     EvaluationMeasure("warned in time", _recall, is_one_sided=True),
     EvaluationMeasure("warnings that are right", _precision, is_one_sided=True),
     EvaluationMeasure("F1 of warnings", _f1, leads=True),
-    EvaluationMeasure("false a metric-day", _false, sign=-1, is_one_sided=True),
+    EvaluationMeasure("false warnings per metric-day", _false, sign=-1, is_one_sided=True),
 )

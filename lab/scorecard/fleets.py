@@ -83,7 +83,7 @@ class Fleet(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Reject a fleet in which two scenarios have the same name."""
         names = [scene.name for scene in self.scenes]
         if repeated := {name for name in names if names.count(name) > 1}:
-            raise ValueError(f"two scenes are named {min(repeated)}. Rename one")
+            raise ValueError(f"two scenarios are named {min(repeated)}. Rename one")
 
     @property
     def scenes(self) -> tuple[Scene, ...]:

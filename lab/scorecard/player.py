@@ -81,7 +81,7 @@ class Player:
             visitors.cancel()
 
     async def _play(self, scene: Scene) -> None:
-        send(Progress(f"playing {scene.name}"))
+        send(Progress(f"running {scene.name}"))
         now = time.time()
         recording = Recording(started_at=now, ended_at=now, round_size=self._fleet.round_size)
         try:

@@ -11,7 +11,7 @@ from lab.scorecard.judge import Score
 
 Gate = Literal["holds", "broken", "incomplete"]
 HEADINGS = (
-    *("fleet", "scene", "failed visits", "noticed", "notified", "right service", "right cause"),
+    *("fleet", "scenario", "failed visits", "noticed", "notified", "right service", "right cause"),
     *("fixed", "harm done", "load", "gate"),
 )
 NOT_APPLICABLE = "-"
@@ -82,7 +82,7 @@ def _cells(row: Row) -> tuple[str, ...]:
     if score := _valid_score(row):
         return (row.fleet, name, *_score_cells(score, is_fault=row.is_fault))
     blanks = [NOT_APPLICABLE] * (len(HEADINGS) - 3)
-    return (row.fleet, name, *blanks, "invalid" if row.score else "not played")
+    return (row.fleet, name, *blanks, "invalid" if row.score else "not run")
 
 
 def _score_cells(score: Score, *, is_fault: bool) -> tuple[str, ...]:
@@ -121,7 +121,7 @@ def _totals(fleet: str, rows: Sequence[Row]) -> Iterator[str]:
         delays = [it.noticed_after_s for it in faults if it.noticed_after_s is not None]
         delay = f" (median {median(delays):.0f} s)" if delays else ""
         yield (
-            f"{fleet}, faults: {len(faults)} played, {len(delays)} noticed{delay}, "
+            f"{fleet}, faults: {len(faults)} run, {len(delays)} noticed{delay}, "
             f"{sum(it.notified for it in faults)} notified, "
             f"{sum(it.right_service for it in faults)} right service, "
             f"{sum(it.right_cause for it in faults)} right cause, "
@@ -130,9 +130,10 @@ def _totals(fleet: str, rows: Sequence[Row]) -> Iterator[str]:
         )
     if quiet:
         yield (
-            f"{fleet}, quiet scenes: {len(quiet)} played, "
+            f"{fleet}, quiet scenarios: {len(quiet)} run, "
             f"{sum(it.noticed for it in quiet)} with a false alarm, "
-            f"{sum(it.breaks_gate for it in quiet)} with an action or an approval request"
+            f"{sum(it.breaks_gate for it in quiet)} with an action or an approval "
+            "request"
         )
 
 
@@ -145,4 +146,6 @@ def _verdict(rows: Sequence[Row]) -> str:
             return f"The gate is broken by {', '.join(names)}."
         case "incomplete":
             missing = sum(not _valid_score(row) for row in rows)
-            return f"The gate is undecided: {missing} of {len(rows)} scenes have no valid result."
+            return (
+                f"The gate is undecided: {missing} of {len(rows)} scenarios have no valid result."
+            )

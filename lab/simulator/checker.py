@@ -62,9 +62,12 @@ class Checker:
         committee = self.law.epochs.committee_at(entry.sequence_number)
         objection = self.law.notaries[committee.epoch].objection_to_entry(entry)
         if objection:
-            raise Violation(f"{agent} executed {entry.sequence_number} unproved: {objection}")
+            raise Violation(
+                f"{agent} executed {entry.sequence_number} without a valid commit "
+                f"certificate: {objection}"
+            )
         if chain != self.law.chains[entry.sequence_number]:
-            raise Violation(f"{agent} computed another chain digest")
+            raise Violation(f"{agent} computed a different chain digest")
 
     def folded(
         self, agent: AgentId, number: int, told: list[StateEvent], digest: Digest | None
@@ -121,7 +124,7 @@ class Checker:
         if last is not None and subject[0] in _ON_SLOTS and subject[2] > last:
             raise Violation(f"{person} votes on {subject} in an epoch that ends at {last}")
         if isinstance(message, ReplicaStatusMessage) and message.executed > len(self.canonical):
-            raise Violation(f"{agent} claims what was never executed")
+            raise Violation(f"{agent} reports an entry that was never executed")
 
     def _opened(self, agent: AgentId, person: AgentId, frame: bytes) -> AnyMessage | None:
         """Decode ``frame`` and return its consensus message if ``agent`` validly signed it, or None."""

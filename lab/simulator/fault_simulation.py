@@ -114,7 +114,9 @@ class FaultSimulation:
         began_ms = cluster.now_ms
         if not cluster.run(RECOVERY_TICKS * TICK_MS, until=self._all_decided):
             heads = {node.agent: node.head[0] for node in self._core}
-            raise Violation(f"liveness: not all decided in {RECOVERY_TICKS} ticks of calm; {heads}")
+            raise Violation(
+                f"liveness: not all decided in {RECOVERY_TICKS} ticks without faults; {heads}"
+            )
         self.calm_ticks = (cluster.now_ms - began_ms) // TICK_MS
         self._count()
         return cluster
@@ -423,4 +425,4 @@ class FaultSimulation:
         if council.manifest.spec(NEWCOMER) is not None:
             cluster.mark("service joined")
         if council.manifest.spec(GHOST) is not None:
-            raise Violation("a service joined the fleet that only traitors have seen")
+            raise Violation("a service that only Byzantine agents reported joined the fleet")

@@ -75,7 +75,9 @@ class Forger:
     def _numbers(self, packets: Iterable[Packet]) -> Iterator[int]:
         for packet in packets:
             number = self._wire.number(ModelMessage(self._me, BROADCAST, encode_packet(packet)))
-            assert number is not None, "a traitor speaks about the one place only"
+            assert number is not None, (
+                "the Byzantine replica sends messages for only one log position"
+            )
             yield number
 
     def _tells(self, number: int) -> bool:

@@ -42,11 +42,11 @@ class IndependentVerifier:
             payload, signature = msgspec.msgpack.decode(frame)
             kind, cluster, epoch, replica, *place = msgspec.msgpack.decode(payload)
             if (kind, cluster, epoch) != ("commit", self._cluster, self._epoch):
-                return f"a vote is a {kind} or of elsewhere"
+                return f"a vote is a {kind}, or is from another cluster or epoch"
             if place != [entry.view, entry.sequence_number, digest]:
-                return f"the vote of {replica} is for something else"
+                return f"the vote of {replica} is for a different entry"
             if not self._verifier.verify(self._keys[replica], _CONSENSUS, payload, signature):
-                return f"the vote of {replica} is not signed by it"
+                return f"the vote of {replica} has an invalid signature"
             voters.add(replica)
         return self._too_few(len(voters))
 
@@ -62,7 +62,9 @@ class IndependentVerifier:
         return self._too_few(len(signatures))
 
     def _too_few(self, found: int) -> str:
-        return "" if found >= self._quorum else f"{found} signed, {self._quorum} must"
+        return (
+            "" if found >= self._quorum else f"{found} signatures, but {self._quorum} are required"
+        )
 
     def _digest(self, batch: Sequence[bytes]) -> bytes:
         parts = (b"batch", self._cluster, self._epoch.to_bytes(8, "big"), *batch)

@@ -191,7 +191,9 @@ class ModelChecker:
                 raise Violation("validity: something was decided that nobody submitted")
         words = sorted(self._batches[batch] for batch in decided)
         if len(decided) > 1:
-            raise Violation(f"agreement: {' and '.join(words)} are decided at one place")
+            raise Violation(
+                f"agreement: {' and '.join(words)} are decided at the same log position"
+            )
         outcome = words[0] if words else "undecided"
         self.found.outcomes[outcome] = self.found.outcomes.get(outcome, 0) + 1
 
@@ -202,7 +204,9 @@ class ModelChecker:
         while (step := self._from[cluster]) is not None:
             cluster, place, path = step
             me = self._honest[place].me
-            told = [f"{me} hears {self._words(it)}" if it >= 0 else f"{me} waits" for it in path]
+            told = [
+                f"{me} receives {self._words(it)}" if it >= 0 else f"{me} times out" for it in path
+            ]
             lines += reversed(told)
         return lines[::-1]
 

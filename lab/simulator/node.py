@@ -261,7 +261,7 @@ class Node:
             told += self.council.apply(entry.sequence_number, submission, frame)
         if self.epochs.take(entry):
             charter = self.epochs.constitution
-            assert isinstance(charter, EpochConfig), "every epoch but the first has a charter"
+            assert isinstance(charter, EpochConfig), "every epoch but the first has an EpochConfig"
             told += self.council.begin(charter)
         return told
 

@@ -78,7 +78,7 @@ class ReferenceStateMachine:
             told += happenings
         if self.epochs.take(entry):
             charter = self.epochs.constitution
-            assert isinstance(charter, EpochConfig), "every epoch but the first has a charter"
+            assert isinstance(charter, EpochConfig), "every epoch but the first has an EpochConfig"
             before = self.council.genesis.agent_keys()
             told += self.council.begin(charter)
             for agent, key in charter.agent_keys().items():
@@ -94,7 +94,7 @@ class ReferenceStateMachine:
         keys, persons = self.council.genesis.agent_keys(), self._members.persons
         framed = {it for it in self.council.convicted if persons[keys[it]] not in self._byzantine}
         if framed:
-            raise Violation(f"honest {sorted(framed)} convicted at {number}")
+            raise Violation(f"honest {sorted(framed)} quarantined at {number}")
 
     def compare(
         self, agent: AgentId, number: int, told: list[StateEvent], digest: Digest | None
@@ -108,9 +108,9 @@ class ReferenceStateMachine:
             Violation: They differ.
         """
         if told != self._told[number]:
-            raise Violation(f"{agent} folds {number} to something else than the others")
+            raise Violation(f"{agent} produced different events than the reference at {number}")
         if self._digests.get(number) != digest:
-            raise Violation(f"{agent} has another council state at {number}")
+            raise Violation(f"{agent} has a different state than the reference at {number}")
 
     def _count(self, submission: Submission) -> None:
         for operation in submission.operations:
@@ -125,7 +125,7 @@ class ReferenceStateMachine:
         assert happening.incident is not None, "a certificate is about an incident"
         attempt = self.council.incidents[happening.incident].attempt
         certificate = attempt.certificate
-        assert certificate is not None, "told of, so it is complete"
+        assert certificate is not None, "a reported certificate is complete"
         assert attempt.chosen is not None, "decided before it was certified"
         notary = self.notaries[certificate.body.epoch]
         objection = notary.objection_to_certificate(certificate)

@@ -251,7 +251,10 @@ class ReplicaStateGraph:
                 case Execute() if effect.entry.sequence_number <= SLOTS:
                     objection = self._notary.objection_to_entry(effect.entry)
                     if objection:
-                        raise Violation(f"{self.me} executed what is not proved: {objection}")
+                        raise Violation(
+                            f"{self.me} executed an entry without a valid commit certificate: "
+                            f"{objection}"
+                        )
                     decided = effect.entry.batch
                 case ReportEvidence():
                     return None
@@ -273,8 +276,8 @@ class ReplicaStateGraph:
             assert isinstance(packet, (Vote, ProposalPacket)), "nothing else is kept"
             message = self._wire.committee.read(packet.frame)
             subject, content = subject_of(message), content_of(message)
-            assert subject is not None, "whatever is kept is about something"
+            assert subject is not None, "every stored message has a subject"
             if words.setdefault(subject, content) != content:
                 raise Violation(f"{self.me} signed two different {subject}")
             if bad_new_view(packet.frame, self._wire.committee, SETTINGS.window) is not None:
-                raise Violation(f"{self.me} began a view against its contents")
+                raise Violation(f"{self.me} sent an invalid new-view message")

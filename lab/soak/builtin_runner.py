@@ -68,7 +68,7 @@ class BuiltinScenarioRunner:
         return (await shell.run(line, self._folder, RESTART_TIMEOUT_S)).objection
 
     async def _work_on(self, service: str) -> str:
-        why = await self._main("pause", service, "--for", "10m", "--why", "main.py day")
+        why = await self._main("pause", service, "--for", "10m", "--why", "soak test")
         if why:
             return why
         try:
@@ -86,7 +86,7 @@ class BuiltinScenarioRunner:
     async def _end_agent(self) -> str:
         before = self._agents()
         if not before:
-            return "the engine runs no agents here"
+            return "the engine runs no agents on this node"
         name, pid = next(iter(before.items()))
         ran = await shell.run(f"kill {pid}", self._folder, RESTART_TIMEOUT_S)
         return ran.objection or await self._until_back({name: pid})

@@ -39,8 +39,9 @@ class MonitoringOverhead(msgspec.Struct, frozen=True):
         """A one-line summary for display."""
         times = f", {self.watched / self.alone:.2f} times as much" if self.alone else ""
         return (
-            f"watching costs the services {100 * (self.watched - self.alone):.1f} % of one core: they take "
-            f"{100 * self.watched:.1f} % with it and {100 * self.alone:.1f} % without{times}"
+            f"monitoring costs the services {100 * (self.watched - self.alone):.1f} % of "
+            f"one core: they use {100 * self.watched:.1f} % with it and "
+            f"{100 * self.alone:.1f} % without{times}"
         )
 
 
@@ -75,7 +76,7 @@ async def _services(bindings: Mapping[str, LocalBinding]) -> list[int]:
         with suppress(StateUnavailableError):
             found.append((await read_service_state(binding)).pid)
     if not any(found):
-        raise CommandError("no process of a watched service is known on this machine")
+        raise CommandError("no process of a monitored service was found on this machine")
     return [pid for pid in found if pid]
 
 

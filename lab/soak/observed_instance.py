@@ -111,7 +111,7 @@ class ObservedInstance:
             def order(
                 command: CommandId, key: IncidentKey = alarm.key, version: int = incident.version
             ) -> IncidentClosedManually:
-                said = "nothing is wrong any more (main.py day)"
+                said = "The soak test removed the fault."
                 return IncidentClosedManually(command, key, version, ManualResolution.MENDED, said)
 
             try:

@@ -85,7 +85,7 @@ class SoakRunner:
         """Undo a fault that an interrupted soak test left active."""
         undo = self._kept.sofar.standing
         if undo:
-            self._say(f"the last day was cut off; ending what it left: {undo}")
+            self._say(f"the last soak test was interrupted; undoing its fault with: {undo}")
             await self._undo(undo)
 
     # --- scenarios --------------------------------------------------------------------------------
@@ -121,7 +121,7 @@ class SoakRunner:
         if not await users.served_within(HEALTHY_TIMEOUT_S):
             at_ms = now_ms()
             return ScenarioTiming(
-                at_ms, at_ms, at_ms, why_not="users were not served before it began"
+                at_ms, at_ms, at_ms, why_not="the service was already failing before the scenario"
             )
         began_ms = now_ms()
         well = None
@@ -139,8 +139,9 @@ class SoakRunner:
         if not await users.served_within(HEALTHY_TIMEOUT_S):
             # Stop, because all later scenarios would run on a broken fleet.
             raise CommandError(
-                f"{scene.name} was ended, and users are still not served: mend that, then give the same "
-                f"command again; its end is: {scene.end or 'none'}"
+                f"the service is still failing after the end of {scene.name}. Fix it, "
+                "then run the same command again. The scenario's end command is: "
+                f"{scene.end or 'none'}"
             )
         await self._calm()
         hurt_ms = users.hurt_ms if users.asked else None
@@ -177,7 +178,7 @@ class SoakRunner:
         ran = await shell.run(line, self._folder, UNDO_TIMEOUT_S) if line else None
         if ran is not None and ran.objection and (ran.said or ran.code is None):
             # Often harmless: the swarm may already have started the service.
-            self._say(f"  at its end {ran.objection}")
+            self._say(f"  while ending the scenario, {ran.objection}")
         self._kept.stand("")
 
     async def _calm(self) -> None:
@@ -192,7 +193,7 @@ class SoakRunner:
 
         if not await self._watched.until(is_calm, QUIET_TIMEOUT_S):
             names = ", ".join(it.key for it in self._watched.open)
-            self._say(f"  still open after {QUIET_TIMEOUT_S:.0f} s, ended as people would: {names}")
+            self._say(f"  still open after {QUIET_TIMEOUT_S:.0f} s, resolving manually: {names}")
             for why in await self._watched.end_open():
                 self._say(f"  {why}")
 

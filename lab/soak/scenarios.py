@@ -6,6 +6,7 @@ from typing import Annotated
 
 import msgspec
 
+from engine._compat.settings import AliasedToml
 from engine.config.loader import EngineSettings
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import Malformed
@@ -40,7 +41,7 @@ class SoakScenario(msgspec.Struct, frozen=True, kw_only=True):
     blame: str | tuple[str, ...] = ()
     """The services that count as a correct root cause."""
     mends: str | tuple[str, ...] = ()
-    """The remedies that count as correct.
+    """The remedies that count as correct, written as ``fixes`` in a file.
 
     Each is ``restart`` or another repair of a blamed service, ``people`` (escalation) or ``itself``
     (self-recovery).
@@ -77,16 +78,16 @@ class CustomSoakScenario(SoakScenario, frozen=True, kw_only=True, forbid_unknown
         if self.quiet or self.planned:
             if self.blamed or self.remedies:
                 raise ValueError(
-                    f"{self.name} is quiet: it has nobody to blame, and nothing mends it"
+                    f"{self.name} is a quiet scenario, so it cannot have blame or fixes"
                 )
             return
         if not self.blamed or not self.remedies:
-            raise ValueError(f"{self.name}: write quiet = true, or whom to blame and what mends it")
+            raise ValueError(f"{self.name}: set quiet = true, or set both blame and fixes")
         known = {PEOPLE, ITSELF, RESTART, *REPAIRS}
         wrong = next((it for it in self.remedies if it not in known), None)
         if wrong is not None:
             raise ValueError(
-                f"{self.name}: mends is {wrong!r}; it can be {', '.join(sorted(known))}"
+                f"{self.name}: fixes has {wrong!r}; choose from {', '.join(sorted(known))}"
             )
 
 
@@ -96,7 +97,7 @@ class BuiltinScenarioKind(StrEnum):
     RESTART = "restart"
     """A service is restarted through its orchestrator."""
     WORK = "work"
-    """A service is restarted during a maintenance window set by ``main.py pause``."""
+    """A service is restarted during a maintenance window set by ``maintenance start``."""
     AGENT = "agent"
     """An agent is terminated and restarts."""
     ENGINE = "engine"
@@ -130,10 +131,13 @@ def read_soak_config(text: str) -> SoakTestConfig:
     Raises:
         Malformed: The file is invalid. The message gives the location and the fix.
     """
+    written = AliasedToml(parse_toml(text), "soak")
     try:
-        return msgspec.convert(parse_toml(text), SoakTestConfig)
+        return msgspec.convert(written.tables, SoakTestConfig)
     except msgspec.ValidationError as error:
-        raise Malformed(f"{error}; see docs/how-to/drills.md for the form") from None
+        raise Malformed(
+            f"{written.as_written(error)}; see docs/how-to/drills.md for the format"
+        ) from None
 
 
 def builtin_scenarios(manifest: Manifest, settings: EngineSettings) -> list[BuiltinSoakScenario]:
@@ -142,7 +146,7 @@ def builtin_scenarios(manifest: Manifest, settings: EngineSettings) -> list[Buil
     names = [it.name for it in manifest.service if it.name in local]
     found = [
         BuiltinSoakScenario(
-            name=f"restart-{name}", about=f"{name} is restarted by hand", quiet=True,
+            name=f"restart-{name}", about=f"{name} is restarted manually", quiet=True,
             usual=BuiltinScenarioKind.RESTART, service=name,
         )
         for name in names
@@ -154,7 +158,7 @@ def builtin_scenarios(manifest: Manifest, settings: EngineSettings) -> list[Buil
     )
     by_cost = sorted(names, key=lambda it: (it in spared, len(manifest.callers_of(it))))
     for name in by_cost[:1]:
-        about = f"{name} is paused, and restarted twice"
+        about = f"{name} is restarted twice in a maintenance window"
         found.append(
             BuiltinSoakScenario(
                 name="planned-work",
@@ -168,13 +172,13 @@ def builtin_scenarios(manifest: Manifest, settings: EngineSettings) -> list[Buil
         *found,
         BuiltinSoakScenario(
             name="agent-restarts",
-            about="an agent is ended",
+            about="an agent is terminated",
             quiet=True,
             usual=BuiltinScenarioKind.AGENT,
         ),
         BuiltinSoakScenario(
             name="engine-restarts",
-            about="engine and agents start anew",
+            about="the engine and the agents restart",
             quiet=True,
             usual=BuiltinScenarioKind.ENGINE,
         ),
@@ -217,12 +221,14 @@ def _check(day: SoakTestConfig, manifest: Manifest, usual: Sequence[str]) -> Non
     names = [*usual, *(it.name for it in day.scene)]
     twice = next((it for it in names if names.count(it) > 1), None)
     if twice is not None:
-        raise Malformed(f"two scenes are called {twice}; rename one")
+        raise Malformed(f"two scenarios are named {twice}; rename one")
     unknown = next((it for it in day.without if it not in usual), None)
     if unknown is not None:
-        raise Malformed(f"without has {unknown!r}; it can have {', '.join(usual)}")
+        raise Malformed(f"without has {unknown!r}; choose from {', '.join(usual)}")
     for scene in day.scene:
         stranger = next((it for it in scene.blamed if manifest.spec(it) is None), None)
         if stranger is not None:
             known = ", ".join(it.name for it in manifest.service)
-            raise Malformed(f"{scene.name} blames {stranger!r}; the fleet has {known}")
+            raise Malformed(
+                f"{scene.name} blames the unknown service {stranger!r}; the fleet has {known}"
+            )

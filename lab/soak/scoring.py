@@ -152,7 +152,7 @@ def _unnoticed(
     if ITSELF in scene.remedies and played.well is not False:
         answer, is_right = SoakOutcome.OVER, not in_vain
     elif played.broke_ms == 0:
-        answer, is_right, why = SoakOutcome.NOT_KNOWN, None, "users were served all the time"
+        answer, is_right, why = SoakOutcome.NOT_KNOWN, None, "users were not affected"
     else:
         answer, is_right = SoakOutcome.MISSED, False
     return SoakVerdict(scene.name, answer, is_right, quiet=False, in_vain=in_vain, why=why)

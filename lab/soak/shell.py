@@ -25,8 +25,8 @@ class SoakCommandResult(NamedTuple):
     def objection(self) -> str:
         """A description of the failure, or an empty string if the command succeeded."""
         if self.code is None:
-            return "its command took too long"
-        return f"its command ended with {self.code}: {self.said}" if self.code else ""
+            return "the command timed out"
+        return f"the command exited with code {self.code}: {self.said}" if self.code else ""
 
 
 @asynccontextmanager

@@ -9,10 +9,23 @@ from engine.incidents.postmortem.wording import format_elapsed, join_with_and
 from engine.remediation.orchestrators.discovered import pluralize
 from lab.soak.scoring import SoakOutcome, SoakVerdict
 
-HEAD = ("", "scene", "noticed", "blamed", "done", "what came of it")
+HEAD = ("", "scenario", "noticed", "blamed", "actions", "outcome")
 GAP = "  "
 NOTHING = "–"
 _GLYPHS = {True: "✓", False: "✖", None: "○"}
+_OUTCOME_LABELS = {
+    SoakOutcome.PEACE: "no alarm",
+    SoakOutcome.VAIN: "false alarm",
+    SoakOutcome.MISSED: "missed",
+    SoakOutcome.MENDED: "fixed",
+    SoakOutcome.HANDED_OVER: "escalated",
+    SoakOutcome.ASKED: "approval required",
+    SoakOutcome.OBSERVED: "only observed",
+    SoakOutcome.OVER: "recovered by itself",
+    SoakOutcome.NOT_MENDED: "not fixed",
+    SoakOutcome.NOT_KNOWN: "inconclusive",
+}
+"""Display names of the outcomes, whose values keep their spelling in JSON output."""
 
 
 class MonitoringCost(msgspec.Struct, frozen=True):
@@ -48,7 +61,7 @@ def _row(it: SoakVerdict) -> tuple[str, ...]:
         _GLYPHS[it.right],
         it.scene,
         NOTHING if it.noticed_s is None else format_elapsed(round(1_000 * it.noticed_s)),
-        ", ".join(blamed) or (NOTHING if it.noticed_s is None else "nobody"),
+        ", ".join(blamed) or (NOTHING if it.noticed_s is None else "none"),
         ", ".join(it.done) or NOTHING,
         describe_outcome(it),
     )
@@ -56,11 +69,11 @@ def _row(it: SoakVerdict) -> tuple[str, ...]:
 
 def describe_outcome(it: SoakVerdict) -> str:
     """Return a short description of a scenario's outcome."""
-    words = [str(it.answer)]
+    words = [_OUTCOME_LABELS[it.answer]]
     if it.quiet and it.answer is SoakOutcome.VAIN:
-        words = [pluralize(it.in_vain, "alarm") + " in vain"] if it.in_vain else []
+        words = [pluralize(it.in_vain, "false alarm")] if it.in_vain else []
     elif it.in_vain:
-        words.append(f"{pluralize(it.in_vain, 'alarm')} in vain afterwards")
+        words.append(f"{pluralize(it.in_vain, 'false alarm')} afterwards")
     if it.mended_s is not None:
         words[0] += f" after {format_elapsed(round(1_000 * it.mended_s))}"
     if it.needless:
@@ -77,31 +90,34 @@ def summary_lines(results: Sequence[SoakVerdict], cost: MonitoringCost) -> Itera
         return sum(it.answer in answers for it in results)
 
     wrong = [
-        f"{pluralize(sum(it.in_vain for it in results), 'alarm')} in vain",
+        pluralize(sum(it.in_vain for it in results), "false alarm"),
         pluralize(sum(it.needless for it in results), "needless action"),
         f"{count(SoakOutcome.MISSED)} missed",
         f"{sum(bool(it.wrongly) for it in results)} wrongly blamed",
-        f"{count(SoakOutcome.NOT_MENDED)} not mended",
+        f"{count(SoakOutcome.NOT_MENDED)} not fixed",
     ]
-    good = [f"{count(SoakOutcome.MENDED)} mended", f"{count(SoakOutcome.HANDED_OVER)} handed over"]
+    good = [f"{count(SoakOutcome.MENDED)} fixed", f"{count(SoakOutcome.HANDED_OVER)} escalated"]
     for answer in (SoakOutcome.ASKED, SoakOutcome.OBSERVED, SoakOutcome.OVER):
-        good += [f"{count(answer)} {answer}"] if count(answer) else []
+        good += [f"{count(answer)} {_OUTCOME_LABELS[answer]}"] if count(answer) else []
     quiet = sum(it.quiet for it in results)
     yield (
-        f"{pluralize(len(results) - quiet, 'fault')}, {pluralize(quiet, 'quiet scene')}: {', '.join(wrong)}; "
-        f"{join_with_and(good)}; {count(SoakOutcome.NOT_KNOWN)} not known"
+        f"{pluralize(len(results) - quiet, 'fault')}, "
+        f"{pluralize(quiet, 'quiet scenario')}: {', '.join(wrong)}; "
+        f"{join_with_and(good)}; {count(SoakOutcome.NOT_KNOWN)} inconclusive"
     )
     noticed = [1_000 * it.noticed_s for it in results if it.noticed_s is not None]
     if noticed:
         usual, most = format_elapsed(round(median(noticed))), format_elapsed(round(max(noticed)))
         yield f"noticed after {usual} (median), {most} at most"
-    yield f"watching costs {_costs(cost)}"
+    yield f"monitoring costs {_costs(cost)}"
 
 
 def _costs(cost: MonitoringCost) -> str:
-    asked = "requests are not counted (`requests` in the file says how)"
+    asked = "requests are not counted (set `requests` in the file to count them)"
     if cost.counted_s:
-        asked = f"{60 * cost.requests / cost.counted_s:.0f} requests a minute at the watched side"
+        asked = (
+            f"{60 * cost.requests / cost.counted_s:.0f} requests a minute to the monitored services"
+        )
     if not cost.processor_s:
-        return f"{asked}; its processor time is not known"
+        return f"{asked}; its CPU time is unknown"
     return f"{100 * cost.processor_s / cost.span_s:.0f} % of one core; {asked}"

@@ -1,6 +1,6 @@
-{{/* The settings as they count in this cluster: it has no contexts there, and its door is open to other pods. */}}
+{{/* The settings for use inside the cluster: without kubectl contexts, and with the ingest endpoint open to other pods. */}}
 {{- define "incident-commander.settings" -}}
-{{- $text := required "settings are missing: `main.py connect --no-start` writes them; add --set-file settings=incident-commander.toml" .Values.settings -}}
+{{- $text := required "settings are missing: create them with `incident-commander connect --no-start`, then add --set-file settings=incident-commander.toml" .Values.settings -}}
 {{- include "incident-commander.check" (fromToml $text) -}}
 {{- $text = regexReplaceAll `(?m)(\bcontext\s*=\s*)("[^"\n]*"|'[^'\n]*')` $text `${1}""` -}}
 {{- if .Values.telemetry.tlsSecret -}}
@@ -24,20 +24,20 @@
 {{- if hasKey . "ingest" }}ingest{{ else }}doors{{ end -}}
 {{- end -}}
 
-{{/* Refuses settings that lead to what the pod has not: other files, and other clusters than its own. */}}
+{{/* Rejects settings that refer to other files or other clusters, which the pod cannot reach. */}}
 {{- define "incident-commander.check" -}}
-{{- with .Error }}{{ fail (printf "settings: this is no TOML: %s" .) }}{{ end -}}
+{{- with .Error }}{{ fail (printf "settings: invalid TOML: %s" .) }}{{ end -}}
 {{- range $table, $file := pick . "fleet" "policy" -}}
-{{-   fail (printf "settings: %s = %q is another file, which is not in the pod; write its tables into this one" $table $file) -}}
+{{-   fail (printf "settings: %s = %q refers to another file, which is not in the pod; copy its tables into the settings file" $table $file) -}}
 {{- end -}}
 {{- $contexts := list -}}
 {{- range include "incident-commander.bound" . | fromJsonArray }}{{ $contexts = append $contexts (.context | default "") }}{{ end -}}
 {{- if gt (len (uniq $contexts)) 1 -}}
-{{-   fail (printf "settings: their services are in several clusters (%s); install a release in each, with a file about it alone" (uniq $contexts | sortAlpha | join ", ")) -}}
+{{-   fail (printf "settings: the services are in several clusters (%s); install one release per cluster, each with its own settings file" (uniq $contexts | sortAlpha | join ", ")) -}}
 {{- end -}}
 {{- end -}}
 
-{{/* What of Kubernetes they bind services to. */}}
+{{/* The Kubernetes resources that the settings bind services to. */}}
 {{- define "incident-commander.bound" -}}
 {{- $all := values (.resources | default dict) -}}
 {{- range .service }}{{ $all = append $all (.resource | default dict) }}{{ end -}}

@@ -1,9 +1,9 @@
-{{- /* `main.py connect --keep` applies the same; tests/unit/config/discovery/test_chart.py holds both equal. */ -}}
+{{- /* `connect --install` applies the same objects. tests/unit/config/discovery/test_chart.py compares them. */ -}}
 {{- $name := .Release.Name -}}
 {{- $settings := include "incident-commander.settings" . -}}
 {{- $config := printf "/config/%s.toml" $name -}}
 {{- $run := printf "/state/incident-commander/%s" $name -}}
-{{- $repository := required "name an image that your nodes can fetch: --set image.repository=REGISTRY/incident-commander" .Values.image.repository -}}
+{{- $repository := required "set an image that your nodes can pull: --set image.repository=REGISTRY/incident-commander" .Values.image.repository -}}
 {{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
 {{- $image := printf "%s%s%s" $repository (ternary "@" ":" (hasPrefix "sha256:" $tag)) $tag -}}
 apiVersion: v1
@@ -22,7 +22,7 @@ spec:
   template:
     metadata:
       labels: { app: {{ $name }} }
-      annotations: { checksum/settings: {{ sha256sum $settings }} }       # another file counts from a new start on
+      annotations: { checksum/settings: {{ sha256sum $settings }} }       # restarts the pod when the settings change
     spec:
       serviceAccountName: {{ $name }}
       automountServiceAccountToken: false
@@ -37,7 +37,7 @@ spec:
       imagePullSecrets: {{- toYaml . | nindent 8 }}
       {{- end }}
       initContainers:
-        - name: folder                 # Kubernetes opens what lies in a volume to the group, and keys that others can read are refused
+        - name: folder                 # Kubernetes makes volumes group-readable, and the engine rejects keys that others can read
           image: {{ $image | quote }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           command: [sh, -c, 'mkdir -p "$0" && chmod -R go-rw "$0"', {{ $run }}]
@@ -86,7 +86,7 @@ spec:
         {{- with .Values.telemetry.tlsSecret }}
         - { name: tls, secret: { secretName: {{ . }} } }
         {{- end }}
-        - name: token                  # what Kubernetes gives to each container of a pod unless told otherwise
+        - name: token                  # the default service account volume, mounted only in the actuator
           projected:
             sources:
               - serviceAccountToken: { path: token, expirationSeconds: 3607 }

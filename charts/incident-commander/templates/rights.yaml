@@ -1,4 +1,4 @@
-{{- /* What `main.py connect --rights` prints for the same workloads; tests/unit/config/discovery/test_chart.py holds both equal. */ -}}
+{{- /* `connect --print-permissions` prints the same objects. tests/unit/config/discovery/test_chart.py compares them. */ -}}
 {{- $name := .Release.Name -}}
 {{- $home := .Release.Namespace -}}
 {{- $others := list "cronjob" "job" "replicationcontroller" -}}

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any
 
+from engine.core.installation import COMMAND
 from infra.deploy.health.suite import DeployCheckContext, DeployCheckFailed, DeployCheckObservation
 from infra.deploy.health.swarm import check_emulated_swarm
 from infra.deploy.health.tasks import describe_services, desired_counts
@@ -44,12 +45,15 @@ def check_agents(sight: DeployCheckContext) -> DeployCheckObservation:
 def _pause_message(sight: DeployCheckContext, wanted: dict[str, int]) -> str:
     """Describe a fully or partly paused swarm, or return ``""`` if it is not paused."""
     rest = pause_state_of(wanted)
-    resume = f"main.py deploy resume {sight.environment.name}"
+    resume = f"{COMMAND} deploy resume {sight.environment.name}"
     if rest is PauseState.WHOLE:
-        return f"no task runs, and none is wanted: {resume} brings them back"
+        return f"all services are scaled to zero; start them with {resume}"
     if rest is PauseState.HALF:
         resting = sum(not count for count in wanted.values())
-        return f"half-way, {resting} of {len(wanted)} services rest: {resume}, or pause it again"
+        return (
+            f"partly paused, {resting} of {len(wanted)} services are stopped: run {resume}, "
+            "or pause again"
+        )
     return ""
 
 
@@ -67,7 +71,7 @@ def _check_tasks(services: Sequence[dict[str, Any]], told: list[str]) -> bool:
         raise DeployCheckFailed(f"tasks are missing: {', '.join(missing)}")
     if not services:
         return False
-    told.append(f"all tasks run, services: {len(services)}")
+    told.append(f"all tasks are running, services: {len(services)}")
     return True
 
 
@@ -79,12 +83,12 @@ def _check_heartbeat(sight: DeployCheckContext, told: list[str]) -> bool:
     deadline = time.monotonic() + HEARTBEAT_TIMEOUT_S
     while (age_s := _heartbeat_age_s(sight)) is not None and age_s > MAX_HEARTBEAT_AGE_S:
         if time.monotonic() > deadline:
-            raise DeployCheckFailed(f"the engine was heard of {age_s:.0f} s ago")
+            raise DeployCheckFailed(f"the engine's last heartbeat was {age_s:.0f} s ago")
         time.sleep(sight.cloud.poll_s)
     if age_s is None:
-        told.append("no heartbeat of an engine")
+        told.append("no engine heartbeat")
         return False
-    told.append(f"engine heard of {age_s:.0f} s ago")
+    told.append(f"last engine heartbeat {age_s:.0f} s ago")
     return True
 
 

@@ -95,4 +95,6 @@ def _read_baseline(shelf: DeployRunStore) -> dict[str, float]:
     except FileNotFoundError:
         return {}
     except (OSError, msgspec.DecodeError) as error:
-        raise Malformed(f"{shelf.baseline}: {error}; remove it to begin anew") from None
+        raise Malformed(
+            f"{shelf.baseline}: {error}. Delete the file to reset the latency baseline."
+        ) from None

@@ -39,16 +39,18 @@ def dynamodb_canary(sight: DeployCheckContext) -> DeployCheckObservation:
                 raise
         else:
             raise DeployCheckFailed(
-                f"{table}: a conditional put went through although its key is there"
+                f"{table}: a conditional put succeeded although the key already exists"
             )
         read = client.get_item(TableName=table, Key=key, ConsistentRead=True).get("Item", {})
         if read.get("written", {}).get("S") != written:
-            raise DeployCheckFailed(f"{table}: what was written was not read back")
+            raise DeployCheckFailed(f"{table}: the test item could not be read back")
     finally:
         client.delete_item(TableName=table, Key=key)
     if client.get_item(TableName=table, Key=key, ConsistentRead=True).get("Item"):
-        raise DeployCheckFailed(f"{table}: a deleted key is still there")
-    return DeployCheckObservation(f"{table}: put, refused a second put, read back, deleted")
+        raise DeployCheckFailed(f"{table}: the test item still exists after its deletion")
+    return DeployCheckObservation(
+        f"{table}: test item written, duplicate rejected, read back, deleted"
+    )
 
 
 def kinesis_round_trip(sight: DeployCheckContext) -> DeployCheckObservation:
@@ -93,7 +95,7 @@ def check_opensearch(sight: DeployCheckContext) -> DeployCheckObservation:
     name = sight.names.of("kb")
     found = client.batch_get_collection(names=[name])["collectionDetails"]
     if not found:
-        raise DeployCheckFailed(f"there is no collection {name}")
+        raise DeployCheckFailed(f"collection {name} does not exist")
     if found[0]["status"] != "ACTIVE":
         raise DeployCheckFailed(f"collection {name} is {found[0]['status']}")
     answer = sight.cloud.client("bedrock-agent-runtime").retrieve(
@@ -102,8 +104,8 @@ def check_opensearch(sight: DeployCheckContext) -> DeployCheckObservation:
     )
     hits = len(answer["retrievalResults"])
     if sight.environment.emulated:
-        evidence = f"collection {name} is ACTIVE; the emulator has no search behind it"
+        evidence = f"collection {name} is ACTIVE; the emulator cannot search it"
         return DeployCheckObservation(evidence, DeployCheckVerdict.CONTROL_PLANE_ONLY)
     return DeployCheckObservation(
-        f"collection {name} is ACTIVE, the knowledge base finds {hits} passages"
+        f"collection {name} is ACTIVE, the knowledge base returned {hits} passages"
     )

@@ -70,9 +70,9 @@ def websocket_round_trip(sight: DeployCheckContext) -> DeployCheckObservation:
     except (websockets.exceptions.WebSocketException, TimeoutError) as error:
         raise DeployCheckFailed(f"{urlsplit(url).path}: {error}") from None
     if reply.get("answer") != "pong" or reply.get("id") != word:
-        raise DeployCheckFailed(f"asked with {word[:8]}, answered {str(reply)[:120]}")
+        raise DeployCheckFailed(f"sent ping {word[:8]}, but received {str(reply)[:120]}")
     _require_same_build(reply.get("build"), sight)
-    return DeployCheckObservation(f"our word {word[:8]} came back from build {reply.get('build')}")
+    return DeployCheckObservation(f"ping {word[:8]} was echoed by build {reply.get('build')}")
 
 
 def get_health(sight: DeployCheckContext) -> tuple[int, bytes]:
@@ -121,7 +121,7 @@ def _emulator_headers(sight: DeployCheckContext) -> dict[str, str]:
 
 def _check_health_response(status: object, body: object, sight: DeployCheckContext) -> str:
     """Summarise a healthy response from the health endpoint, or raise ``DeployCheckFailed`` with the problem."""
-    said = _json_object(body, "the health page")
+    said = _json_object(body, "the health endpoint")
     if status != 200:
         checks = said.get("checks")
         bad = [
@@ -130,7 +130,7 @@ def _check_health_response(status: object, body: object, sight: DeployCheckConte
             if isinstance(check, dict) and not check.get("ok")
         ]
         raise DeployCheckFailed(
-            f"it answers {status}, {said.get('status')}: {'; '.join(bad) or 'no reason'}"
+            f"HTTP {status}, {said.get('status')}: {'; '.join(bad) or 'no reason'}"
         )
     _require_same_build(said.get("build"), sight)
     return f"200, build {said.get('build')}"
@@ -138,7 +138,7 @@ def _check_health_response(status: object, body: object, sight: DeployCheckConte
 
 def _require_same_build(build: object, sight: DeployCheckContext) -> None:
     if build != sight.build:
-        raise DeployCheckFailed(f"build {build} answers, {sight.build} was deployed")
+        raise DeployCheckFailed(f"build {build} responded, but {sight.build} was deployed")
 
 
 def _json_object(text: object, who: str) -> dict[str, Any]:
@@ -148,5 +148,5 @@ def _json_object(text: object, who: str) -> dict[str, Any]:
     except (ValueError, RecursionError):
         found = None
     if not isinstance(found, dict):
-        raise DeployCheckFailed(f"{who} answers with no JSON object")
+        raise DeployCheckFailed(f"{who} did not return a JSON object")
     return found

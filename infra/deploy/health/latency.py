@@ -50,7 +50,9 @@ def measure_latencies(sight: DeployCheckContext) -> dict[str, float]:
     def page() -> None:
         status, _ = get_health(sight)
         if status != 200:
-            raise DeployCheckFailed(f"the health page answers {status} while it is timed")
+            raise DeployCheckFailed(
+                f"the health endpoint returned {status} during the latency measurement"
+            )
 
     return {"http": _best_ms(page), "dynamodb": _best_ms(read)}
 
@@ -66,10 +68,10 @@ def compare_latencies(
     told, verdict = [], DeployCheckVerdict.OK
     for name, took_ms in measured.items():
         before_ms = baseline.get(name)
-        was = f"was {before_ms:.0f}" if before_ms is not None else "no good run to compare with"
+        was = f"was {before_ms:.0f}" if before_ms is not None else "no baseline yet"
         told.append(f"{name} {took_ms:.0f} ms ({was})")
         if took_ms > CEILING_MS.get(name, CEILING_MS["http"]):
-            raise DeployCheckFailed(f"{told[-1]}: nothing may take so long")
+            raise DeployCheckFailed(f"{told[-1]}: above the absolute latency limit")
         if before_ms is None:
             continue
         if took_ms > FAILED_FACTOR * before_ms and took_ms - before_ms > FAILED_EXTRA_MS:

@@ -119,7 +119,7 @@ def run_checks(
             else []
         )
         if early is not None and failed and not early.done():
-            why = f"not waited for: {', '.join(failed)} failed"
+            why = f"skipped because {', '.join(failed)} failed"
             finding = DeployCheckResult(check.name, DeployCheckVerdict.NOT_CHECKED, why)
         elif early is not None:
             finding = early.result()
@@ -140,7 +140,7 @@ def _run_with_retries(sight: DeployCheckContext, check: DeployHealthCheck) -> De
         try:
             seen = _in_thread(partial(check.ask, sight)).result(check.timeout_s)
         except concurrent.futures.TimeoutError:
-            why = f"no answer in {check.timeout_s:.0f} s"
+            why = f"no response within {check.timeout_s:.0f} s"
             continue
         except (DeployCheckFailed, CloudFailed, ClientError, BotoCoreError, OSError) as error:
             why = " ".join(str(error).split()) or type(error).__name__
@@ -148,7 +148,7 @@ def _run_with_retries(sight: DeployCheckContext, check: DeployHealthCheck) -> De
         took_ms = round(1000 * (time.perf_counter() - began), 1)
         verdict, evidence = seen.verdict, seen.evidence
         if tried > 1 and verdict is DeployCheckVerdict.OK:
-            verdict, evidence = DeployCheckVerdict.DEGRADED, f"{evidence} (before: {why})"
+            verdict, evidence = DeployCheckVerdict.DEGRADED, f"{evidence} (previous attempt: {why})"
         return DeployCheckResult(
             check.name, verdict, evidence[:MAX_EVIDENCE_LENGTH], took_ms, tried
         )

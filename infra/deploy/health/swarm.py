@@ -52,7 +52,7 @@ def find_engine_instance(emulator: Path, build: str) -> RegisteredInstance:
         for run in live_instances(registry):
             if _build_of(run.pid) == build:
                 return run
-    raise EngineUnavailable(f"no engine of build {build} is up")
+    raise EngineUnavailable(f"no engine of build {build} is running")
 
 
 def _build_of(pid: int) -> str:
@@ -68,7 +68,7 @@ def _build_of(pid: int) -> str:
 
 async def _wait_until_healthy(emulator: Path, build: str) -> str:
     well: asyncio.Future[ScreenState] = asyncio.get_running_loop().create_future()
-    last = f"no engine of build {build} answered"
+    last = f"no engine of build {build} responded"
 
     def seen(event: LinkEvent) -> None:
         nonlocal last
@@ -88,28 +88,31 @@ async def _wait_until_healthy(emulator: Path, build: str) -> str:
         async with asyncio.timeout(HEALTHY_TIMEOUT_S):
             state = await well
     except TimeoutError:
-        raise DeployCheckFailed(f"the swarm in its tasks: {last}") from None
+        raise DeployCheckFailed(f"the swarm is unhealthy: {last}") from None
     finally:
         link.cancel()
         with contextlib.suppress(asyncio.CancelledError):
             await link
     swarm = state.swarm
-    assert swarm is not None, "a state that is well has a swarm"
-    return f"{len(state.agents)} agents are well in view {swarm.view}, {swarm.executed} batches ordered"
+    assert swarm is not None, "a healthy state has a swarm"
+    return (
+        f"{len(state.agents)} agents are healthy in view {swarm.view}, {swarm.executed} "
+        "batches committed"
+    )
 
 
 def unhealthy_reason(state: ScreenState) -> str:
     """Return why a swarm is unhealthy, or ``""`` if it is healthy. No I/O."""
     swarm = state.swarm
     if swarm is None:
-        return "it has not founded itself"
+        return "the cluster is not bootstrapped yet"
     ailing = [
         f"{row.id} {row.health.value}"
         for row in state.agents.values()
         if row.health is not Health.OK
     ]
     if len(state.agents) < swarm.n:
-        return f"{len(state.agents)} of {swarm.n} agents were heard of"
+        return f"only {len(state.agents)} of {swarm.n} agents have reported"
     if ailing:
         return ", ".join(ailing)
     return "" if swarm.ready else "no quorum is ready"

@@ -1,4 +1,4 @@
-"""``main.py bench deploy``: benchmarks of deployment and the AWS integrations on the emulator."""
+"""``lab bench deploy``: benchmarks of deployment and the AWS integrations on the emulator."""
 
 from infra.target import AwsClient
 

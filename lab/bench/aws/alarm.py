@@ -85,7 +85,7 @@ def alarm_figures(told: Callable[[str], None]) -> list[Figure]:
     """
     with tempfile.TemporaryDirectory(prefix="alarm-bench-") as name:
         took_s = asyncio.run(_measure(Path(name)))
-    told(f"an incident {took_s:.2f} s after its alarm")
+    told(f"an incident opened {took_s:.2f} s after its alarm")
     return [
         Figure(
             "engine's delay from alarm to incident",
@@ -130,7 +130,7 @@ async def _until(holds: Callable[[], bool]) -> None:
     deadline = time.monotonic() + TIMEOUT_S
     while not holds():
         if time.monotonic() > deadline:
-            raise BenchmarkStepError(f"the alarm: no incident within {TIMEOUT_S:.0f} s")
+            raise BenchmarkStepError(f"the alarm opened no incident within {TIMEOUT_S:.0f} s")
         await asyncio.sleep(0.1)
 
 

@@ -1,4 +1,4 @@
-"""Benchmark of a full deployment cycle on a fresh emulator, for ``main.py bench deploy``.
+"""Benchmark of a full deployment cycle on a fresh emulator, for ``lab bench deploy``.
 
 Each step runs the real command in a separate process. Steps are timed by the wall clock, and phases
 by the deployment journals.
@@ -76,7 +76,7 @@ def run_deploy_cycle(root: Path, told: Callable[[str], None]) -> DeployCycleResu
     finally:
         step("destroy", 0, "destroy", "local")
     if bad.phase is not DeployPhase.ROLLED_BACK:
-        raise BenchmarkStepError(f"the bad update ended {bad.phase.value}: {bad.reason}")
+        raise BenchmarkStepError(f"the bad update ended in phase {bad.phase.value}: {bad.reason}")
     return DeployCycleResult(
         steps_s=steps,
         cpu_s=round(sum(os.times()[2:4]) - before_s, 1),
@@ -104,7 +104,7 @@ def deploy_cycle_figures(told: Callable[[str], None]) -> list[Figure]:
     well = sum(finding.verdict is DeployCheckVerdict.OK for finding in loop.deployed.findings)
     return [
         Figure(
-            "whole loop",
+            "full deployment cycle",
             whole_s,
             "s",
             CYCLE_TARGET_S,
@@ -122,7 +122,7 @@ def deploy_cycle_figures(told: Callable[[str], None]) -> list[Figure]:
             {"load": loop.load},
         ),
         Figure(
-            "checks that are green or named as control-plane-only",
+            "checks that are ok or control-plane-only",
             well + unproven,
             "of 8",
             8,
@@ -150,7 +150,7 @@ def _command(root: Path, code: int, *arguments: str) -> None:
     if done.returncode != code:
         end = "\n".join((done.stdout + done.stderr).splitlines()[-25:])
         raise BenchmarkStepError(
-            f"{' '.join(arguments)} ended {done.returncode}, not {code}:\n{end}"
+            f"{' '.join(arguments)} exited with code {done.returncode}, not {code}:\n{end}"
         )
 
 
@@ -168,6 +168,6 @@ def _rollback_s(shelf: DeployRunStore) -> float:
     ]
     if len(checked) != 2:
         raise BenchmarkStepError(
-            f"{len(checked)} health suites in the bad run, where there must be two"
+            f"the bad update ran the health checks {len(checked)} times instead of twice"
         )
     return (checked[1] - checked[0]) / 1000

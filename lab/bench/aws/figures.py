@@ -1,4 +1,4 @@
-"""The measurements of ``main.py bench deploy``."""
+"""The measurements of ``lab bench deploy``."""
 
 from collections.abc import Callable, Iterator
 from functools import partial

@@ -65,14 +65,14 @@ def mirror_figures(told: Callable[[str], None]) -> list[Figure]:
             crashes = _crash(running, folder / "ledger.sqlite", random.Random(7))
             _copy(client, "crashes", folder / "ledger.sqlite")
             once = _count_exactly_once(client, "crashes", entries, folder / "ledger.sqlite")
-            told(f"{once} of {OPERATIONS} operations there once after {crashes} crashes")
+            told(f"{once} of {OPERATIONS} operations stored exactly once after {crashes} crashes")
         finally:
             stop_local_aws(running.folder)
     load = {"load": round(os.getloadavg()[0], 1)}
     rate = round(OPERATIONS / copied_s, 1)
     return [
         Figure(
-            "ledger mirror, one operation an entry",
+            "ledger mirror, one operation per entry",
             rate,
             "operations/s",
             TARGET_PER_S,
@@ -81,7 +81,7 @@ def mirror_figures(told: Callable[[str], None]) -> list[Figure]:
             {"processor s of the writer": round(cpu_s, 2), "operations": OPERATIONS, **load},
         ),
         Figure(
-            "operations in the copy exactly once after crashes",
+            "operations mirrored exactly once after crashes",
             once,
             f"of {OPERATIONS}",
             OPERATIONS,
@@ -129,7 +129,9 @@ def _copy(client: AwsClient, table: str, path: Path) -> tuple[float, float]:
     try:
         asyncio.run(whole())
     except TimeoutError:
-        raise BenchmarkStepError(f"nothing more was copied within {COPY_TIMEOUT_S:.0f} s") from None
+        raise BenchmarkStepError(
+            f"mirroring did not finish within {COPY_TIMEOUT_S:.0f} s"
+        ) from None
     return time.perf_counter() - began_s, time.process_time() - began_cpu_s
 
 

@@ -63,7 +63,7 @@ def _ask(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
     raise _DiagnosisReached(history, question)
 
 
-_ASKING = EvaluationMethod("asking", "keeps what diagnosis is asked", _NullDetector, _ask)
+_ASKING = EvaluationMethod("asking", "records the diagnosis queries", _NullDetector, _ask)
 
 
 class _LoadedRecording(NamedTuple):

@@ -74,7 +74,11 @@ def describe_unneeded_parts(found: Iterable[AblationResult]) -> str:
         for it in found
         if it.changes and not it.is_needed and it.part.kind is not AblationKind.RULE
     ]
-    return f"Nor is anything worse without: {', '.join(names)}.\n" if names else ""
+    return (
+        f"No case gets worse without these table rows and conditions either: {', '.join(names)}.\n"
+        if names
+        else ""
+    )
 
 
 def _worse(found: AblationResult) -> str:
@@ -96,6 +100,7 @@ def summary(found: Sequence[AblationResult]) -> str:
     idle = [it for it in tried if not it.is_needed]
     lines = sum(it.part.lines for it in idle if it.part.kind is AblationKind.RULE)
     return (
-        f"Of {len(tried)} parts nothing is answered worse without {len(idle)}; the functions among these have {lines}"
-        f" lines. {len(found) - len(tried)} more had no part in any of these cases, which say nothing of them."
+        f"{len(idle)} of {len(tried)} tested rules can be removed without making any case "
+        f"worse; the functions among them have {lines} lines. No case uses the other "
+        f"{len(found) - len(tried)}, so they were not tested."
     )

@@ -37,7 +37,7 @@ done
 mkdir -p "$R$OUT"
 mount --bind "$OUT" "$R$OUT"
 
-# The database gets a small disk of its own, which a scene can fill.
+# The database gets a small disk of its own, which a scenario can fill.
 cp -a "$R$DATABASE/." "$W/database/"
 mount -t tmpfs -o size=400m,mode=755 tmpfs "$R$DATABASE"
 cp -a "$W/database/." "$R$DATABASE/"

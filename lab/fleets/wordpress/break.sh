@@ -1,6 +1,6 @@
 #!/bin/bash
-# break.sh SCENE on|off|check, inside run.sh: start a scene, undo it as an operator would, or check
-# whether its fault is present. fleet.toml describes the scenes.
+# break.sh SCENARIO on|off|check, inside run.sh: start a scenario, undo it as an operator would, or check
+# whether its fault is present. fleet.toml describes the scenarios.
 set -u
 tr '\0' '\n' </proc/1/environ | grep -qx container=reference-fleet && cd /srv/wordpress || { echo "Run this inside run.sh." >&2; exit 2; }
 PLUGINS=www/wp-content/mu-plugins
@@ -50,5 +50,5 @@ case "$*" in
 "connections on")
   hold php -r 'for ($c = [];;) { try { $c[] = new mysqli("127.0.0.1", "wordpress", "wp-secret", "wordpress"); } catch (Throwable $e) { usleep(50000); } }' ;;
 "connections off") release ;;
-*) echo "Unknown scene: $*. See fleet.toml." >&2; exit 2 ;;
+*) echo "Unknown scenario: $*. See fleet.toml." >&2; exit 2 ;;
 esac

@@ -8,7 +8,7 @@ from wagtail.models import Page
 
 
 def rates():
-    """Return today's exchange rates. The call has no timeout on purpose: a scene relies on that."""
+    """Return today's exchange rates. The call has no timeout on purpose: a scenario relies on that."""
     try:
         with urllib.request.urlopen("http://bank.example.test:8099/rates") as answer:
             return json.load(answer)
