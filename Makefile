@@ -153,10 +153,10 @@ bench-night: $(EVERYTHING)
 	@$(BIN)/python -m pytest -m night tests/fleet/test_post_office.py tests/fleet/test_composed_office.py tests/fleet/test_cluster_night.py tests/fleet/test_soak.py \
 		tests/fleet/test_replacing.py
 
-# Faults and quiet scenes on real software (docs/reference/scorecard.md). Needs root on Debian 12.
+# Faults and quiet scenarios on real software (docs/reference/scorecard.md). Needs root on Debian 12.
 # Example: make scorecard FLEETS="vps compose" SCENES="disk-full" SCORECARD_FLAGS=--restart
 scorecard: $(VENV)/.base
-	@exec $(BIN)/python main.py scorecard $(FLEETS) $(if $(SCENES),--scene $(SCENES)) $(SCORECARD_FLAGS)
+	@exec $(BIN)/python main.py lab scorecard $(FLEETS) $(if $(SCENES),--scenario $(SCENES)) $(SCORECARD_FLAGS)
 
 # The pictures of the 3D window in the documentation; needs no screen.
 screenshots: $(VENV)/.window

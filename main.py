@@ -570,7 +570,7 @@ COMMANDS = (
             "lab scorecard",
             "lab scorecard --list",
             "lab scorecard vps compose --json scorecard.json",
-            "lab scorecard vps --scene certificate --restart",
+            "lab scorecard vps --scenario certificate --restart",
         ),
     ),
     Command(

@@ -10,7 +10,7 @@ from engine._compat.tables import read_rows
 from engine.core.codec import Malformed
 from engine.core.io.toml_files import read_toml
 
-FileKind = Literal["settings", "fleet", "policy"]
+FileKind = Literal["settings", "fleet", "policy", "soak"]
 Key = tuple[str, ...]
 
 _MESSAGE_PART = re.compile(
