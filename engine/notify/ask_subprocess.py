@@ -9,6 +9,7 @@ from pathlib import Path
 import msgspec
 
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.process.fork_server import CODE_ROOT
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.supervisor import end
@@ -75,13 +76,13 @@ class AskRunner:
             async with asyncio.timeout(LLM_ANSWER_TIMEOUT_S if by_model else ANSWER_TIMEOUT_S):
                 said, complaint = await child.communicate()
         except TimeoutError:
-            raise Malformed("it took too long; ask in a terminal: main.py ask") from None
+            raise Malformed(f"the answer took too long; run {COMMAND} ask in a terminal") from None
         finally:
             await end(child)
         try:
             return msgspec.json.decode(said[:MAX_OUTPUT_BYTES], type=AskOutput)
         except msgspec.DecodeError:
             lines = complaint.decode(errors="replace").strip().splitlines()
-            last = lines[-1] if lines else "the command ended without a word"
+            last = lines[-1] if lines else "the command exited without output"
             # Strip the command name from the start of the error message.
             raise Malformed(last.partition(" ask: ")[2] or last) from None

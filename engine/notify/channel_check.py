@@ -14,14 +14,19 @@ from engine.notify.channels.slack import SlackChannel
 from engine.notify.channels.teams import UNCONFIRMED, TeamsChannel
 from engine.notify.channels.telegram import TelegramChannel
 from engine.notify.delivery import DeliveryAction, DeliveryMode
-from engine.notify.engine_status import EscalationAlarm, NotificationField, NotificationStage
+from engine.notify.engine_status import (
+    EscalationAlarm,
+    FieldLabel,
+    NotificationField,
+    NotificationStage,
+)
 from engine.notify.message import NotificationMessage, message_of
 
 STEPS = {
     DeliveryAction.OPEN: "sent",
-    DeliveryAction.CHANGE: "changed",
+    DeliveryAction.CHANGE: "updated",
     DeliveryAction.ACKNOWLEDGE: "acknowledged",
-    DeliveryAction.CLOSE: "ended",
+    DeliveryAction.CLOSE: "resolved",
 }
 
 
@@ -40,9 +45,9 @@ def sample_notifications(habit: DeliveryMode, fleet: str, now_ms: int) -> Iterat
         name=name,
         fleet=fleet,
         stage=NotificationStage.ASKS,
-        title="a test of the messages",
+        title="Test notification",
         facts=(
-            NotificationField("What", "somebody tries whether messages arrive; nothing is broken"),
+            NotificationField(FieldLabel.DETAILS, "this is a delivery test; nothing is broken"),
         ),
         since_ms=now_ms,
         is_test=True,

@@ -124,7 +124,7 @@ def _next_alerting_action(
         if not message.settled or (makes_noise and listener.is_quiet):
             return None
         return DeliveryAction.CLOSE
-    assert told is not None, "nothing stands where nothing was told"
+    assert told is not None, "an open notification has a delivery record"
     if listener.habit is DeliveryMode.ALERT:
         if message.acknowledged and not told.acknowledged:
             return DeliveryAction.ACKNOWLEDGE

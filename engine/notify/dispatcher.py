@@ -8,7 +8,6 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.signing import Signer
 from engine.core.types import FactsRecorded
-from engine.notify.command_names import with_program_name
 from engine.notify.delivery import DeliveryMode, DeliveryOptions
 from engine.notify.engine_status import EngineStatusReport, EscalationAlarm
 from engine.notify.escalation import PagingEscalations
@@ -111,7 +110,7 @@ class Dispatcher:
         """
         own = self._own.step(situation, silent_ms, monotonic_ms)
         grouped = self._memory.board.step(situation, own, now_ms, standing)
-        messages = [with_ongoing(with_program_name(it), situation) for it in grouped]
+        messages = [with_ongoing(it, situation) for it in grouped]
         self._messages = {message.name: message for message in messages}
         self._remember(messages, own)
         calls, steps = self._memory.calls, self._tell.steps
@@ -128,7 +127,7 @@ class Dispatcher:
         of_incidents = self._memory.alarm_causes.renamed(situation.alarms, situation.troubles)
         alarms = [
             (
-                with_program_name(message_of(it, situation.fleet, situation.cluster)),
+                message_of(it, situation.fleet, situation.cluster),
                 DeliveryOptions(DeliveryMode.ONCE),
             )
             for it in (*of_incidents, *own)

@@ -59,7 +59,9 @@ class NotifierConnection:
             return msgspec.json.decode(await reader.readuntil(b"\n"), type=NotifierReply)
         except (OSError, EOFError, ValueError, asyncio.LimitOverrunError) as error:
             self.close()
-            raise ConnectionError(f"the teller does not answer ({type(error).__name__})") from None
+            raise ConnectionError(
+                f"the notifier is not responding ({type(error).__name__})"
+            ) from None
         except BaseException:
             self.close()
             raise

@@ -66,7 +66,60 @@ class EscalationAlarm(msgspec.Struct, frozen=True):
         return f"{self.service or self.incident}: {self.why}{remedy}{line}"
 
 
-LOG_LINE, OLD_LOG_LINE, TRACE = "Its log says", "Its log said earlier", "Stack trace"
+class FieldLabel(StrEnum):
+    """The displayed label of a notification field that has a different key in webhooks."""
+
+    SYMPTOM = "Symptom"
+    AFFECTED = "Affected"
+    ALSO_AFFECTED = "Also affected"
+    CHANGES = "Recent changes"
+    CAUSE = "Cause"
+    SUSPECTED = "Suspected cause"
+    ORCHESTRATOR = "Orchestrator"
+    LOG = "Log"
+    EARLIER_LOG = "Earlier log"
+    STATUS = "Status"
+    BLAST_RADIUS = "Blast radius"
+    DIGEST = "Plan digest"
+    NEXT_STEP = "Next step"
+    DETAILS = "Details"
+    CURRENT_STATE = "Current state"
+    RECURRING = "Recurring"
+    OVERDUE = "Overdue"
+    RESOLVED = "Resolved"
+    RESOLUTION = "Resolution"
+    POSTMORTEM = "Postmortem"
+    DETECTED = "Detected"
+    PROBE_RESULT = "Probe result"
+
+
+_WEBHOOK_KEYS: dict[str, str] = {
+    FieldLabel.SYMPTOM: "Broken",
+    FieldLabel.AFFECTED: "For",
+    FieldLabel.ALSO_AFFECTED: "Also in trouble",
+    FieldLabel.CHANGES: "Changed before",
+    FieldLabel.CAUSE: "Why",
+    FieldLabel.SUSPECTED: "Suspected",
+    FieldLabel.ORCHESTRATOR: "Its orchestrator says",
+    FieldLabel.LOG: "Its log says",
+    FieldLabel.EARLIER_LOG: "Its log said earlier",
+    FieldLabel.STATUS: "The swarm",
+    FieldLabel.BLAST_RADIUS: "Reaches",
+    FieldLabel.DIGEST: "Digest",
+    FieldLabel.NEXT_STEP: "You can",
+    FieldLabel.DETAILS: "What",
+    FieldLabel.CURRENT_STATE: "Now",
+    FieldLabel.RECURRING: "Again",
+    FieldLabel.OVERDUE: "Late",
+    FieldLabel.RESOLVED: "Over",
+    FieldLabel.RESOLUTION: "How",
+    FieldLabel.POSTMORTEM: "Its story",
+    FieldLabel.DETECTED: "Seen",
+    FieldLabel.PROBE_RESULT: "Its answer",
+}
+"""The released keys of a webhook's ``facts``. Receivers depend on them, so they never change."""
+
+LOG_LINE, OLD_LOG_LINE, TRACE = FieldLabel.LOG, FieldLabel.EARLIER_LOG, "Stack trace"
 """Labels of the facts that quote a log."""
 
 
@@ -79,7 +132,13 @@ class NotificationField(msgspec.Struct, frozen=True, array_like=True):
     @property
     def is_log_text(self) -> bool:
         """Whether ``words`` is quoted from a log, so it may have several lines and any characters."""
-        return self.label in (LOG_LINE, OLD_LOG_LINE, TRACE)
+        # Compare keys, because fields that an older release has stored use them as labels.
+        return self.key in (_WEBHOOK_KEYS[LOG_LINE], _WEBHOOK_KEYS[OLD_LOG_LINE], TRACE)
+
+    @property
+    def key(self) -> str:
+        """The field's key in the JSON payload of webhooks and custom commands."""
+        return _WEBHOOK_KEYS.get(self.label, self.label)
 
 
 class Failure(msgspec.Struct, frozen=True, omit_defaults=True):

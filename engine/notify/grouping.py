@@ -8,9 +8,11 @@ from collections.abc import Collection, Iterable, Sequence
 import msgspec
 
 from engine.core.codec import digest_of
+from engine.core.installation import COMMAND
 from engine.notify.engine_status import (
     EngineStatusReport,
     EscalationAlarm,
+    FieldLabel,
     NotificationField,
     NotificationStage,
     OpenProblem,
@@ -48,7 +50,8 @@ SAME_PLAN_MS = 60_000
 MAX_UNDELIVERED_MS = 24 * 3_600_000
 """If the resolution of a notification cannot be delivered for this long, it is dropped."""
 FLAPPING_BUT_RESOLVED = (
-    f"resolved; this stays open until {REGROUP_WINDOW_MS // 60_000} min pass without it"
+    "recovered; this notification stays open until the fault has not recurred for "
+    f"{REGROUP_WINDOW_MS // 60000} min"
 )
 
 
@@ -97,6 +100,16 @@ class IncidentGroup(msgspec.Struct, omit_defaults=True):
             return self.was or self.last.title
         newest, *older = dict.fromkeys(it.title for it in reversed(self.open.values()))
         return _and_others([f"{newest}; {older[0]}", *older[1:]]) if older else newest
+
+    @property
+    def numbers(self) -> list[int]:
+        """The numbers of the group's open incidents, or else of its last resolved one.
+
+        An alarm about Incident Commander itself has no number.
+        """
+        incidents = (it for it in self.open.values() or [self.last] if not it.is_own)
+        ends = (it.key.rpartition("#")[2] for it in incidents)
+        return [int(it) for it in ends if it.isdecimal()]
 
     @property
     def again(self) -> int:
@@ -300,6 +313,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             waits_until_ms=worst.last.waits_until_ms if stage is NotificationStage.ASKS else 0,
             well_since_ms=worst.last.well_since_ms if worst.open and len(open_ones) == 1 else 0,
             revision=max(case.revision for case in urgent or cases),
+            numbers=tuple(sorted(number for case in about for number in case.numbers)),
             is_storm=cases[0].shared or len(keys) > MAX_SEPARATE_NOTIFICATIONS,
         )
 
@@ -339,8 +353,8 @@ def _should_keep(case: IncidentGroup, now_ms: int, standing: Collection[str]) ->
 
 
 def _alarm_as_problem(alarm: EscalationAlarm) -> OpenProblem:
-    remedy = (NotificationField("You can", alarm.remedy),) if alarm.remedy else ()
-    title = f"the swarm is in trouble: {alarm.why}"
+    remedy = (NotificationField(FieldLabel.NEXT_STEP, alarm.remedy),) if alarm.remedy else ()
+    title = f"Incident Commander is degraded: {alarm.why}"
     return OpenProblem(alarm.id, alarm.kind, title, NotificationStage.PEOPLE, remedy, is_own=True)
 
 
@@ -362,29 +376,42 @@ def _stage(case: IncidentGroup, now_ms: int) -> NotificationStage:
 
 def _facts(case: IncidentGroup, stage: NotificationStage) -> tuple[NotificationField, ...]:
     if stage is NotificationStage.OVER:
-        how = (NotificationField("How", case.how),) if case.how else ()
+        how = (NotificationField(FieldLabel.RESOLUTION, case.how),) if case.how else ()
         number = case.last.key.rpartition("#")[2]
         told = not case.last.is_own and number.isdigit()
         return (
             *how,
-            *((NotificationField("Its story", f"main.py incident show {number}"),) if told else ()),
+            *(
+                (NotificationField(FieldLabel.POSTMORTEM, f"{COMMAND} incident show {number}"),)
+                if told
+                else ()
+            ),
         )
     # Between two incidents of a flapping fault, the facts of the last one are no longer true.
     facts = (
-        list(case.last.facts) if case.open else [NotificationField("Now", FLAPPING_BUT_RESOLVED)]
+        list(case.last.facts)
+        if case.open
+        else [NotificationField(FieldLabel.CURRENT_STATE, FLAPPING_BUT_RESOLVED)]
     )
     others = [it for it in case.open.values() if it.key != case.last.key]
     facts += (
         [NotificationField("Also open", "; ".join(it.title for it in others))] if others else []
     )
     if case.again > 1:
-        lasts_not = "; mending it does not last" if case.again >= RECURRENCE_PAGE_THRESHOLD else ""
-        facts.insert(0, NotificationField("Again", f"it came {case.again} times{lasts_not}"))
+        lasts_not = "; the fix does not last" if case.again >= RECURRENCE_PAGE_THRESHOLD else ""
+        facts.insert(
+            0,
+            NotificationField(
+                FieldLabel.RECURRING, f"this fault has occurred {case.again} times{lasts_not}"
+            ),
+        )
     elif stage is NotificationStage.PEOPLE and case.last.stage is NotificationStage.MENDING:
         facts.insert(
             0,
             NotificationField(
-                "Late", f"the swarm has not mended it for {ESCALATION_TIMEOUT_MS // 60_000} min"
+                FieldLabel.OVERDUE,
+                "Incident Commander has not fixed this within "
+                f"{ESCALATION_TIMEOUT_MS // 60000} min",
             ),
         )
     return tuple(facts)
@@ -397,22 +424,32 @@ def _summary(
 
     The fields list each open incident and give the number of resolved ones.
     """
-    waits = {NotificationStage.MENDING: "the swarm is on it"}
+    waits = {NotificationStage.MENDING: "Incident Commander is working on it"}
     open_ones = [
-        NotificationField(case.title, waits.get(stage) or case.last.do or "needs you")
+        NotificationField(
+            case.title, _numbered(case, waits.get(stage) or case.last.do or "needs a responder")
+        )
         for case, stage in sorted(zip(cases, stages, strict=True), key=lambda it: -it[1].rank)
         if stage is not NotificationStage.OVER
     ]
     over = len(cases) - len(open_ones)
-    ended = (NotificationField("Over", f"{over} of {len(cases)}"),) if over else ()
+    ended = (NotificationField(FieldLabel.RESOLVED, f"{over} of {len(cases)}"),) if over else ()
     if not open_ones:
-        told = tuple(NotificationField(case.title, case.how) for case in cases if case.how)
+        told = tuple(
+            NotificationField(case.title, _numbered(case, case.how)) for case in cases if case.how
+        )
         return _and_others([case.title for case in cases]), told[:MAX_RESOLVED_IN_SUMMARY]
     return _and_others([fact.label for fact in open_ones]), (*open_ones, *ended)
 
 
+def _numbered(case: IncidentGroup, text: str) -> str:
+    """Return ``text`` followed by the incident numbers of ``case``, for a line of a summary."""
+    numbers = " ".join(f"#{it}" for it in case.numbers)
+    return f"{text} ({numbers})" if numbers else text
+
+
 def _and_others(titles: Sequence[str]) -> str:
-    """Return a combined title, such as ``payments crashed and 2 further incidents``."""
+    """Return a combined title, such as ``payments crashed (and 2 more incidents)``."""
     more = len(titles) - 1
-    others = f" and {more} further incident{'s' if more > 1 else ''}" if more else ""
+    others = f" (and {more} more incident{'s' if more > 1 else ''})" if more else ""
     return f"{titles[0]}{others}"

@@ -75,6 +75,6 @@ class HandOver:
         why = "; ".join(it.why for it in self._senders if it.why)
         self.is_stuck = bool(why)
         if alarms:
-            said = f"NOT handed over: {why}" if why else "people were told"
-            nobody = "nobody was paged: nobody is named in [handover]"
+            said = f"escalation NOT delivered: {why}" if why else "escalation delivered"
+            nobody = "nobody was paged: no channel is configured in [handover]"
             self.notices = (f"{alarms[-1].id}: {said if self._senders else nobody}",)

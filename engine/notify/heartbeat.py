@@ -41,7 +41,7 @@ class Heartbeat:
         try:
             url = self._secrets.need("heartbeat-url")
             answer = await send_http_request(self._session, "GET", url, status_only=True)
-            self.why = "" if answer.status < 400 else f"it answered {answer.status}"
+            self.why = "" if answer.status < 400 else f"HTTP status {answer.status}"
         except (DeliveryError, Malformed) as error:
             self.why = str(error)
         if self.why:

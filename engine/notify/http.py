@@ -81,7 +81,7 @@ async def send_http_request(
                 b"" if status_only else await read_up_to(MAX_RESPONSE_BYTES + 1, response.content)
             )
             if len(data) > MAX_RESPONSE_BYTES:
-                why = f"its answer is longer than {MAX_RESPONSE_BYTES >> 20} MiB"
+                why = f"the response is larger than {MAX_RESPONSE_BYTES >> 20} MiB"
                 raise DeliveryError(why, may_have_arrived=True)
             return ChannelHttpResponse(
                 response.status, data, parse_retry_after(response.headers.get("Retry-After", ""))
@@ -89,12 +89,12 @@ async def send_http_request(
     except aiohttp.ClientConnectorError as error:
         # The library's error message contains the full URL, which may be a secret.
         why = errno.errorcode.get(error.os_error.errno or 0, type(error).__name__)
-        raise DeliveryError(f"it cannot be reached ({why})") from None
+        raise DeliveryError(f"cannot connect ({why})") from None
     except TimeoutError:
-        raise DeliveryError(f"no answer within {within_s:g} s", may_have_arrived=True) from None
+        raise DeliveryError(f"no response within {within_s:g} s", may_have_arrived=True) from None
     except (aiohttp.ClientError, OSError, ValueError) as error:
         raise DeliveryError(
-            f"it broke off ({type(error).__name__})", may_have_arrived=True
+            f"the connection was lost ({type(error).__name__})", may_have_arrived=True
         ) from None
 
 

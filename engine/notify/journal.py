@@ -65,7 +65,8 @@ class DeliveryJournal:
             if is_disk_error(error):
                 raise Malformed(disk_error_message(path, error)) from None
             raise Malformed(
-                f"{path}: no journal: {error}; move it away: what is open is told again"
+                f"{path}: not a valid journal: {error}; move the file away, and open "
+                "notifications will be sent again"
             ) from None
         self._state = b""
         self._unwritten: dict[tuple[str, ...], tuple[str, tuple[object, ...]]] = {}

@@ -26,7 +26,7 @@ def body_of(letter: Notification, now_ms: int) -> bytes:
         "ended": iso_timestamp(message.ended_ms),
         "waits_until": iso_timestamp(message.waits_until_ms),
         "url": message.url,
-        "facts": {fact.label: fact.words for fact in message.facts},
+        "facts": {fact.key: fact.words for fact in message.facts},
     }
     happened = iso_timestamp(letter.happened_ms or now_ms)
     return msgspec.json.encode({"type": letter.event, "timestamp": happened, "data": data})

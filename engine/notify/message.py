@@ -7,12 +7,20 @@ import msgspec
 
 from engine.core.codec import digest_of, encode
 from engine.core.truncate import truncate_middle
-from engine.notify.engine_status import TRACE, EscalationAlarm, NotificationField, NotificationStage
-from engine.notify.summary.formatting import format_time_span as exactly
+from engine.notify.engine_status import (
+    TRACE,
+    EscalationAlarm,
+    FieldLabel,
+    NotificationField,
+    NotificationStage,
+)
+from engine.notify.summary.formatting import capitalize_first, format_time_span
 
 MAX_TEXT_CHARACTERS = 300
 """Maximum length of one piece of external text."""
 MAX_TRACE_LINE = 160
+MAX_NUMBERS = 3
+"""Maximum number of incident numbers in a headline. The rest are only counted."""
 
 
 class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -54,6 +62,8 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether the message covers so many incidents that its updates are rate-limited."""
     ongoing: str = ""
     """What else is failing when the end is announced. A change of it alone is never sent."""
+    numbers: tuple[int, ...] = ()
+    """The numbers of the open incidents, or of the last ones once all are resolved."""
 
     @property
     def is_over(self) -> bool:
@@ -71,39 +81,65 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
         lasting = msgspec.structs.replace(self, settled=False, ongoing="")
         return digest_of("message", encode(lasting)).hex()[:16]
 
+    @property
+    def reference(self) -> str:
+        """The fleet's name and the incident numbers, such as ``shop #12`` or ``shop #1 #2 #3 +4``."""
+        more = len(self.numbers) - MAX_NUMBERS
+        shown = (f"#{it}" for it in self.numbers[:MAX_NUMBERS])
+        return " ".join([self.fleet, *shown, *([f"+{more}"] if more > 0 else [])])
+
     def subject(self) -> str:
-        """Return the subject line without the status, such as ``[shop] Payments crashed``."""
-        mark = "TEST, ignore this: " if self.is_test else ""
-        return to_plain_line(f"{mark}[{self.fleet}] {self.title}")
+        """Return the subject line without the state, such as ``[shop #12] Payments crashed``."""
+        return to_plain_line(f"{self._prefix} {self.title}")
 
     def headline(self) -> str:
-        """Return the subject and status in one line.
+        """Return the state, the title and the next step in one line.
 
-        Example: ``[shop] Payments crashed. Restart it.``
+        Example: ``[shop #12] Escalated. Payments crashed. Restart it.``
         """
-        return to_plain_line(f"{self.subject().rstrip('.')}. {self.status.rstrip('.')}.")
+        return to_plain_line(f"{self._prefix} {_sentences(self.state, self.title, self._advice)}.")
+
+    @property
+    def state(self) -> str:
+        """The incident's state: Triggered, Acknowledged, Escalated or Resolved."""
+        if self.is_over:
+            return "Resolved"
+        if self.acknowledged:
+            return f"Acknowledged by {self.acknowledged}"
+        return "Escalated" if self.stage is NotificationStage.PEOPLE else "Triggered"
 
     @property
     def status(self) -> str:
-        """The sentence after the subject: the recipient's next step, or else the incident's status."""
-        if self.acknowledged and not self.is_over:
-            return f"{self.acknowledged} looks after it"
-        if self.is_over and self.do:
-            advice = f"If nobody has fixed the cause: {self.do[:1].lower()}{self.do[1:]}"
-            if self.ongoing:
-                return f"This incident is over. {advice.rstrip('.')}. Note that {self.ongoing}"
-            return f"It is over. {advice}"
-        if self.is_over and self.ongoing:
-            return f"This incident is over, but {self.ongoing}"
-        return (self.do if self.stage.is_urgent else "") or _STATUS[self.stage]
+        """The incident's state, followed by the recipient's next step if there is one."""
+        return _sentences(self.state, self._advice)
+
+    @property
+    def _prefix(self) -> str:
+        return f"{'TEST, ignore this: ' if self.is_test else ''}[{self.reference}]"
+
+    @property
+    def _advice(self) -> str:
+        """The recipient's next step, or else what the incident is waiting for."""
+        unless_done = self.do and f"If not done yet: {self.do[:1].lower()}{self.do[1:]}"
+        if self.is_over:
+            return _sentences(unless_done, self.ongoing and f"Note: {self.ongoing}")
+        if self.stage.is_urgent and self.do:
+            # Users have recovered, so somebody may already have taken this step.
+            is_likely_done = self.well_since_ms and self.stage is NotificationStage.PEOPLE
+            return unless_done if is_likely_done else capitalize_first(self.do)
+        return "" if self.acknowledged else _DEFAULT_ADVICE[self.stage]
 
 
-_STATUS = {
-    NotificationStage.OVER: "It is over",
-    NotificationStage.MENDING: "The swarm is on it",
-    NotificationStage.ASKS: "It waits for your word",
-    NotificationStage.PEOPLE: "It needs you",
+_DEFAULT_ADVICE = {
+    NotificationStage.MENDING: "Incident Commander is working on it",
+    NotificationStage.ASKS: "Approval required",
+    NotificationStage.PEOPLE: "A responder is needed",
 }
+
+
+def _sentences(*parts: str) -> str:
+    """Join the non-empty ``parts`` as sentences, without a final full stop."""
+    return ". ".join(it.rstrip(".") for it in parts if it)
 
 
 def message_of(alarm: EscalationAlarm, fleet: str, cluster: str) -> NotificationMessage:
@@ -145,24 +181,24 @@ def format_time_of_day(at_ms: int, zone: tzinfo | None) -> str:
 def lines_of(message: NotificationMessage, zone: tzinfo | None) -> list[NotificationField]:
     """Return all the labeled lines shown below the headline, including the times."""
     began = (
-        [NotificationField("Since", format_time_of_day(message.since_ms, zone))]
+        [NotificationField("Started", format_time_of_day(message.since_ms, zone))]
         if message.since_ms
         else []
     )
-    lasted = exactly(message.ended_ms - message.since_ms)
+    lasted = format_time_span(message.ended_ms - message.since_ms)
     ended = (
         f"{format_time_of_day(message.ended_ms, zone)}, after {lasted}" if message.ended_ms else ""
     )
     # Put the link first, because a long message is truncated at the end.
-    page = [NotificationField("Its page", message.url)] if message.url else []
+    page = [NotificationField("Incident page", message.url)] if message.url else []
     asked = format_time_of_day(message.waits_until_ms, zone) if message.waits_until_ms else ""
     return [
         *page,
         *recovery_facts(message, zone),
         *(it for it in message.facts if it.label != TRACE),
-        *([NotificationField("The plan waits until", asked)] if asked else []),
+        *([NotificationField("Approve by", asked)] if asked else []),
         *began,
-        *([NotificationField("Over", ended)] if ended else []),
+        *([NotificationField(FieldLabel.RESOLVED, ended)] if ended else []),
         *(it for it in message.facts if it.label == TRACE),
     ]
 
@@ -171,9 +207,11 @@ def recovery_facts(message: NotificationMessage, zone: tzinfo | None) -> list[No
     """Return a line saying that users have recovered, if they have and the incident is still open."""
     if not message.well_since_ms or message.is_over:
         return []
-    since = f"served again since {format_time_of_day(message.well_since_ms, zone)}"
+    since = f"requests have succeeded again since {format_time_of_day(message.well_since_ms, zone)}"
     return [
-        NotificationField("Users", f"{since}; it is over once all agents see everything as usual")
+        NotificationField(
+            "Users", f"{since}; the incident stays open until all agents confirm the recovery"
+        )
     ]
 
 

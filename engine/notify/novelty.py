@@ -155,7 +155,7 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
         return msgspec.structs.replace(
             trouble,
             title=f"New failure: {failure.text}. Already open: {trouble.title}",
-            do=f"Look at {failure.service} first" if is_for_people else trouble.do,
+            do=f"Check {failure.service} first" if is_for_people else trouble.do,
         )
 
     def _is_new(

@@ -46,7 +46,7 @@ def _parse_shift(text: str) -> WeeklyShift:
         days = frozenset(_days(",".join(words)) if words else range(7))
     except ValueError:
         raise ValueError(
-            f"when: {text!r} is no time of the week; write mon-fri 08:00-20:00, or sat,sun"
+            f"when: {text!r} is not a valid shift; write it like mon-fri 08:00-20:00, or sat,sun"
         ) from None
     return WeeklyShift(days, begins, (ends - begins) % DAY or DAY)
 

@@ -29,7 +29,7 @@ def _describe(situation: EngineStatusReport) -> str:
         title = to_plain_line(worst.title, MAX_TITLE).rstrip(".")
         if len(incidents) == 1:
             return f"{worst.key} is still open: {title}"
-        return f"{len(incidents)} others are still open, including {worst.key}: {title}"
+        return f"{len(incidents)} other incidents are still open, including {worst.key}: {title}"
     if situation.users is not None and situation.users.failing >= MIN_IMPACT_PERMILLE:
         return "user requests are failing now"
     return ""

@@ -232,23 +232,28 @@ class Notifier:
         for name, sender in self.senders.items():
             if sender.stuck_ms and name not in self._told_once:
                 since = time_of_day(sender.stuck_ms, zone)
-                found.append(f"NOT told by {name} since {since}: {sender.why}")
+                found.append(f"notifications via {name} have FAILED since {since}: {sender.why}")
         if self._dispatcher.passed_over:
             steps = self._tell.steps
             ways = ", ".join(
                 dict.fromkeys(steps[it].by for it in sorted(self._dispatcher.passed_over))
             )
-            found.append(f"{ways} took no page: the next one on the list was called instead")
+            found.append(f"paging via {ways} failed, so the next step was paged instead")
         if self._heartbeat is not None and self._heartbeat.why:
-            found.append(f"the heartbeat is not heard: {self._heartbeat.why}")
+            found.append(f"the heartbeat failed: {self._heartbeat.why}")
         found += [
-            f"nobody can answer in {it}: {ear.why}" for it, ear in self._ears.items() if ear.why
+            f"cannot receive acknowledgements from {it}: {ear.why}"
+            for it, ear in self._ears.items()
+            if ear.why
         ]
         found += [it.warning for it in self._with_warnings if it.warning]
         if self._questions is not None and self._questions.why:
-            found.append(f"questions in Slack are not answered: {self._questions.why}")
+            found.append(f"cannot answer questions in Slack: {self._questions.why}")
         if self.pages is not None and self.pages.server.why:
-            found.append(f"the links in messages do not open: {self.pages.server.why}")
+            found.append(
+                "cannot serve the incident pages that notifications link to: "
+                f"{self.pages.server.why}"
+            )
         return (*found, *self._of_handover())
 
     def _of_handover(self) -> tuple[str, ...]:
@@ -259,10 +264,10 @@ class Notifier:
             return ()
         newest = alarms[-1]
         if why := "; ".join(it.why for it in senders if it.why):
-            return (f"{newest.id}: NOT handed over: {why}",)
+            return (f"{newest.id}: escalation NOT delivered: {why}",)
         message = message_of(newest, situation.fleet, situation.cluster)
         is_told = newest.id in self._told_before or all(it.has(message) for it in senders)
-        return (f"{newest.id}: people were told",) if is_told else ()
+        return (f"{newest.id}: escalation delivered",) if is_told else ()
 
     def _monotonic_ms(self) -> int:
         return self._clock.monotonic_ns() // 1_000_000

@@ -26,7 +26,7 @@ from engine.notify.summary.model import CALLED
 NOTIFIER_AUTHOR = AuthorId("teller")
 """Author id under which the notifier submits people's responses.
 
-Operators authorize it with ``main.py tell --appoint``.
+Operators authorize it with ``notify authorize``.
 """
 MAX_PERSON_LENGTH = 80
 RESUBMIT_MS = 15_000

@@ -16,18 +16,18 @@ from engine.core.codec import Malformed
 from engine.core.process.child_config import hidden_environment, read_secret_file
 
 SECRETS: Mapping[str, str] = {
-    "slack-bot-token": "xoxb-…, of your Slack app",
-    "slack-app-token": "xapp-…, of your Slack app, for its buttons",
-    "pagerduty-routing-key": "32 characters, of a service's integration “Events API v2”",
-    "pagerduty-api-token": "read-only, to hear who acknowledged",
-    "smtp-password": "of the user at your mail server",
-    "webhook-url": "the address, where it is a secret itself",
-    "webhook-secret": "whsec_…, by which receivers check the signature",
-    "apprise-urls": "one address of Apprise a line",
-    "heartbeat-url": "what a dead man's switch gave you",
-    "telegram-bot-token": "123456:…, which @BotFather gave you",
-    "discord-bot-token": "of your Discord application, under “Bot”",
-    "teams-webhook-url": "the address that a workflow of Teams gave you",
+    "slack-bot-token": "xoxb-…, from your Slack app",
+    "slack-app-token": "xapp-…, from your Slack app, for the buttons",
+    "pagerduty-routing-key": "32 characters, from a service's “Events API v2” integration",
+    "pagerduty-api-token": "a read-only API key, to read acknowledgements",
+    "smtp-password": "the password of the SMTP user",
+    "webhook-url": "the webhook's URL, if the URL is secret",
+    "webhook-secret": "whsec_…, with which receivers verify the signature",
+    "apprise-urls": "one Apprise URL per line",
+    "heartbeat-url": "the ping URL of your dead man's switch",
+    "telegram-bot-token": "123456:…, from @BotFather",
+    "discord-bot-token": "from your Discord application, under “Bot”",
+    "teams-webhook-url": "the URL of your Teams workflow",
 }
 """A description of each secret, by name."""
 
@@ -79,8 +79,8 @@ class Secrets:
         if found := self.find(name):
             return found
         raise Malformed(
-            f"{name} is missing ({SECRETS[name]}): write it into {self.folder / name}, mode 0600, "
-            f"or into ${variable_of(name)}"
+            f"the secret {name} is missing ({SECRETS[name]}): write it to "
+            f"{self.folder / name} with mode 0600, or set ${variable_of(name)}"
         )
 
 

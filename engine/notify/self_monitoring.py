@@ -5,6 +5,7 @@ They cover a lost quorum, missing telemetry, a silent engine or node, low disk s
 
 from collections.abc import Iterable
 
+from engine.core.installation import COMMAND
 from engine.notify.engine_status import EngineStatusReport, EscalationAlarm, UnreachableNode
 
 DEAD_MAN_MS = 15_000
@@ -17,9 +18,9 @@ DISK_ALARM_RESET_MS = 600_000
 """Free space must last this long before a new disk alarm is raised, so a disk near the threshold does not page all night."""
 
 MAX_LISTED_SERVICES = 5
-NO_QUORUM = "fewer agents than a quorum are well"
+NO_QUORUM = "too few agents are healthy for a quorum"
 NO_TELEMETRY = "telemetry is stale"
-NO_ENGINE = "the engine says nothing"
+NO_ENGINE = "the engine is not responding"
 
 
 class LowDiskAlarm:
@@ -108,7 +109,7 @@ class SelfMonitor:
             self._dead, self._began_ms = None, now_ms
         elif self._dead is None and (raised or now_ms - self._began_ms >= STARTUP_GRACE_MS):
             name = f"dead-man-{situation.at_ms}"
-            self._dead = EscalationAlarm(name, "dead-man", why, remedy="look: main.py doctor")
+            self._dead = EscalationAlarm(name, "dead-man", why, remedy=f"run {COMMAND} doctor")
         disk = self._low_disk.step(situation.at_ms, situation.disk, situation.make_room)
         self._disk = disk or (self._disk if situation.entries_missing else None)
         if situation.ledger:
@@ -133,6 +134,9 @@ def _unreachable_node_alarm(away: UnreachableNode) -> EscalationAlarm:
     return EscalationAlarm(
         f"away-{away.place}-{away.since_ms}",
         "dead-man",
-        f"{away.place} is not heard, so nothing watches {what} there",
-        remedy=f"look whether {away.place} runs, and its network; there: main.py join",
+        f"node {away.place} is unreachable, so nothing monitors {what} there",
+        remedy=(
+            f"check that {away.place} is up and its network works, then run {COMMAND} node "
+            "join there"
+        ),
     )

@@ -45,7 +45,7 @@ def check_url(field: str, url: str) -> None:
     except ValueError:
         good = False
     if not good:
-        raise ValueError(f"{field} must be https, or http on this machine")
+        raise ValueError(f"{field} must be an https URL, or an http URL on this machine")
 
 
 class PagingStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -86,9 +86,12 @@ class SmtpConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         """Reject an invalid server address, and unencrypted connections to other machines."""
         host, _, port = self.server.rpartition(":")
         if not host or not port.isdigit() or not 0 < int(port) < 1 << 16:
-            raise ValueError(f"server: {self.server!r} is none; it looks like smtp.example.com:587")
+            raise ValueError(
+                f"server: {self.server!r} is not a valid address; write it like "
+                "smtp.example.com:587"
+            )
         if self.tls == "none" and host not in LOOPBACK:
-            raise ValueError("tls: none is for a server on this machine")
+            raise ValueError("tls: none is allowed only for a server on this machine")
 
 
 class ChannelApiUrls(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -173,30 +176,39 @@ class NotifyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         if isinstance(self.webhook, str):
             check_url("webhook", self.webhook)
         if self.command and not self.command[0].startswith("/"):
-            raise ValueError("command: write the program's absolute path")
+            raise ValueError("command: use the program's absolute path")
         if self.telegram and not re.fullmatch(r"-?[0-9]+|@\w+", str(self.telegram)):
-            raise ValueError("telegram: write the chat's id, as -1001234567890, or @channel")
+            raise ValueError("telegram: use the chat ID, such as -1001234567890, or @channel")
         if self.discord and not re.fullmatch(r"[0-9]+", str(self.discord)):
-            raise ValueError("discord: write the channel's id, a number: “Copy Channel ID”")
+            raise ValueError("discord: use the numeric channel ID from “Copy Channel ID”")
         mention = str(self.discord_mention)
         if mention and not re.fullmatch(r"[0-9]{1,20}|@here|@everyone", mention):
             raise ValueError(
-                f"discord_mention: {mention!r} is no role id. "
-                "Use the number from “Copy Role ID”, @here or @everyone"
+                f"discord_mention: {mention!r} is not a role ID. Use the number from "
+                "“Copy Role ID”, @here or @everyone"
             )
         for step in self.steps:
             if step.by not in CHANNELS:
-                raise ValueError(f"page: {step.by!r} is no way; there are {', '.join(CHANNELS)}")
+                raise ValueError(
+                    f"page: unknown channel {step.by!r}; the channels are {', '.join(CHANNELS)}"
+                )
         missing = {step.by for step in self.steps if not self.has(step.by)}
         if needed := missing & {"command", "webhook", "teams", *CHAT_CHANNELS}:
-            raise ValueError(f"page names {min(needed)}, and nothing says which: add {min(needed)}")
+            raise ValueError(
+                f"page uses {min(needed)}, which is not configured: add the setting {min(needed)}"
+            )
         if self.public_url:
             check_url("public_url", self.public_url)
             if set(self.public_url) & set("?#@ "):
-                raise ValueError("public_url: write no more than https://HOST/PATH")
+                raise ValueError(
+                    "public_url: use the form https://HOST/PATH, without a query, fragment "
+                    "or user name"
+                )
         host, _, port = self.listen.rpartition(":")
         if not host or not port.isdecimal() or int(port) >= 1 << 16:
-            raise ValueError(f"listen: {self.listen!r} is no address; write 127.0.0.1:4330")
+            raise ValueError(
+                f"listen: {self.listen!r} is not a valid address; write it like 127.0.0.1:4330"
+            )
         self.is_quiet(0)
 
     @property
@@ -242,13 +254,17 @@ class NotifyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         try:
             zone = ZoneInfo(self.zone) if self.zone else None
         except (ValueError, OSError, LookupError):
-            raise ValueError(f"zone: {self.zone!r} is none; write Europe/London") from None
+            raise ValueError(
+                f"timezone: unknown time zone {self.zone!r}; write it like Europe/London"
+            ) from None
         if not self.quiet:
             return False
         try:
             begins, ends = (time.fromisoformat(it.strip()) for it in self.quiet.split("-"))
         except ValueError:
-            raise ValueError(f"quiet: {self.quiet!r} are no hours; write 22:00-07:00") from None
+            raise ValueError(
+                f"quiet_hours: {self.quiet!r} is not a valid time range; write it like 22:00-07:00"
+            ) from None
         # Compare local wall-clock times, so that the hours stay correct across DST changes.
         now = datetime.fromtimestamp(now_ms / 1_000, zone).time()
         return begins <= now < ends if begins <= ends else now >= begins or now < ends
@@ -262,7 +278,7 @@ class NotifierProcessConfig(msgspec.Struct, frozen=True):
 
     @property
     def ways(self) -> list[str]:
-        """The names of the configured channels, as accepted by ``main.py tell --test``."""
+        """The names of the configured channels, as accepted by ``notify test``."""
         tell = self.tell or NotifyConfig()
         called = {step.by for step in tell.steps}
         ways = [way for way in CHANNELS if tell.has(way) or way in called]
@@ -280,10 +296,10 @@ def read_notify_config(path: Path) -> NotifyConfig | None:
     except FileNotFoundError:
         return None
     except OSError as error:
-        raise Malformed(f"{path}: cannot read it: {error.strerror}") from None
+        raise Malformed(f"{path}: cannot read the file: {error.strerror}") from None
     found = file.tables.get("tell")
     try:
         return None if found is None else msgspec.convert(found, NotifyConfig)
     except msgspec.ValidationError as error:
         why = file.as_written(f"tell: {error}")
-        raise Malformed(f"{path}: {why}; see docs/how-to/notifications.md for the form") from None
+        raise Malformed(f"{path}: {why}; see docs/how-to/notifications.md") from None

@@ -222,11 +222,11 @@ class AgentReplacementManager:
             case StartSuccessorRequest() | SwitchReleaseRequest() if not self._governs(
                 wish.operator
             ):
-                return format_refusal("it takes another duty than this operator has")
+                return format_refusal("this operator's role does not allow this command")
             case SubmitChangeRequest():
                 submission = submission_in(wish.submission)
                 if submission.author != wish.operator:
-                    return format_refusal("not the operator's own submission")
+                    return format_refusal("the submission was signed by another operator")
                 why = self._relay(submission, wish.submission)
                 return format_refusal(why) if why else "{}"
             case ClusterStatusRequest():
@@ -234,14 +234,17 @@ class AgentReplacementManager:
             case SwitchReleaseRequest():
                 return self._run_release(wish.release)
             case ReadOnlyCommandRequest():
-                return format_refusal("this door is for orders: run that command here")
+                return format_refusal(
+                    "this socket accepts only changes: run the read-only command directly on "
+                    "this host"
+                )
             case PolicyStatusRequest():
                 return msgspec.json.encode(self._configuring.standing()).decode()
             case StartSuccessorRequest() | ReplacementStatusRequest() if (
                 wish.agent not in self._keys
             ):
                 known = ", ".join(self._keys)
-                return format_refusal(f"no agent {wish.agent!r} in this swarm: {known}")
+                return format_refusal(f"unknown agent {wish.agent!r}; the agents are: {known}")
             case StartSuccessorRequest():
                 return self._start_successor(wish.agent)
             case ReplacementStatusRequest():
@@ -261,7 +264,8 @@ class AgentReplacementManager:
             return '{"anew":false}'
         if wanted and release_on_disk() != wanted:
             return format_refusal(
-                "the engine's machine has another release than this command; install it"
+                "the engine's host has a different release than this command; install "
+                "the same release there"
             )
         log.warning("starts_anew", release=wanted)
         asyncio.get_running_loop().call_later(RESTART_DELAY_S, request_restart)
@@ -271,19 +275,21 @@ class AgentReplacementManager:
         council = self._replay.council
         if council.excess:
             return format_refusal(
-                f"more than {council.genesis.f} agents are proven to lie; the replicas "
-                "have halted, and no quorum can order anything: people must found a new swarm"
+                f"more than {council.genesis.f} agents are proven Byzantine, so consensus "
+                "has halted and no change can be applied; bootstrap a new swarm"
             )
         if self._paths.apart is not None:
             return format_refusal(
-                f"{agent} has a machine of its own, where no successor can be started yet"
+                f"{agent} runs on its own machine, where replacing an agent is not supported yet"
             )
         waiting = self._waiting(agent)
         if waiting == 0:
             office = active_generation(self._paths, agent, council.genesis)
             waiting = max([office, *claimed_generations(self._paths, agent)]) + 1
             if waiting > MAX_GENERATIONS:
-                return format_refusal(f"{agent} was replaced {MAX_GENERATIONS} times in this run")
+                return format_refusal(
+                    f"{agent} has reached the limit of {MAX_GENERATIONS} replacements"
+                )
             child = agent_child(self._paths, agent, waiting, _waiting_name(agent))
             self._paths.successor(agent, waiting).mkdir(mode=0o700)
             self._supervisor.add(child)

@@ -37,6 +37,7 @@ from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode
+from engine.core.installation import COMMAND
 from engine.core.net.access import ListenConfig
 from engine.core.net.certificates import first_certificate, own_certificate, read_pem
 from engine.core.paths import DataPaths
@@ -504,25 +505,25 @@ class Engine:
         names = services_with_unapplied_bindings(self._council.manifest, self._settings)
         if not names:
             return []
-        why = "other commands in the settings than were ordered, so nothing is done there"
-        return [f"{', '.join(names)}: {why}; have them ordered: main.py fleet set FILE"]
+        why = "the commands in the settings differ from the applied ones, so no fixes run there"
+        return [f"{', '.join(names)}: {why}; to apply them, run {COMMAND} fleet set FILE"]
 
     def _metrics(self) -> Iterable[EngineMetric]:
         yield from process_metrics()
         swarm = self._shown.swarm
         if swarm is not None:
-            yield EngineMetric("ready", swarm.ready, "Whether a quorum of agents is well.")
+            yield EngineMetric("ready", swarm.ready, "Whether a quorum of agents is healthy.")
             yield EngineMetric("view", swarm.view, "View that f+1 agents are in.")
             yield EngineMetric("executed", swarm.executed, "Sequence number of the newest batch.")
-            yield EngineMetric("frozen", swarm.frozen, "Whether all automation is stopped.")
+            yield EngineMetric("frozen", swarm.frozen, "Whether all automation is frozen.")
             yield EngineMetric(
-                "bus_dropped_total", swarm.bus_dropped, "Lost on the bus.", "counter"
+                "bus_dropped_total", swarm.bus_dropped, "Messages dropped on the bus.", "counter"
             )
             yield EngineMetric(
-                "trace_dropped_total", swarm.trace_dropped, "Lost of the trace.", "counter"
+                "trace_dropped_total", swarm.trace_dropped, "Trace events dropped.", "counter"
             )
         yield EngineMetric(
-            "incidents_open", len(list(self._council.open_incidents)), "Incidents that are open."
+            "incidents_open", len(list(self._council.open_incidents)), "Number of open incidents."
         )
 
     # --- AWS --------------------------------------------------------------------------------------
@@ -593,7 +594,7 @@ class Engine:
         except MirrorDiverged as error:
             # The swarm continues without its mirror, but a person must investigate.
             log.error("mirror_diverged", why=str(error))
-            self._warnings.append(f"the ledger is no longer copied: {error}")
+            self._warnings.append(f"ledger mirroring has stopped: {error}")
 
     # --- Notifications ----------------------------------------------------------------------------
 

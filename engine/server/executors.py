@@ -68,9 +68,9 @@ class RoutingExecutor:
 
 
 _MONITORED_ONLY = ExecutorReport(
-    OutcomeKind.NOT_DONE, None, "the service has no resource: it is watched only"
+    OutcomeKind.NOT_DONE, None, "the service is only monitored: it has no resource in the settings"
 )
-_NO_EXECUTOR = ExecutorReport(OutcomeKind.NOT_DONE, None, "there are no hands for this repair")
+_NO_EXECUTOR = ExecutorReport(OutcomeKind.NOT_DONE, None, "no executor supports this action")
 
 
 @asynccontextmanager

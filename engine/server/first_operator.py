@@ -15,6 +15,7 @@ from engine.consensus.cluster.first_operator import FirstOperatorClaim
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer, KeyFileError
 from engine.core.types import AuthorId, CommandId, OperatorRole, RoleGranted, Submission
@@ -71,12 +72,13 @@ class FirstOperator:
         key, operator = self._named.get(name), self._sole_operator()
         if key is None or operator is None:
             return (
-                "this instance has operators; one of them invites you: main.py operator invite NAME"
+                f"this instance already has operators; ask one of them to run {COMMAND} "
+                "access invite NAME"
             )
         if council.changes.operators.get(name) == key:
             return ""  # It takes effect with the next epoch.
         if name == operator.name:
-            return f"the engine's own key has the name {name}; give your key another name"
+            return f"the name {name} belongs to the engine's own key; choose another name"
         if council.law.fold < RoleGranted.SINCE:
             return "a ledger of format 1 cannot add an operator; destroy the deployment and deploy it again"
 

@@ -20,6 +20,7 @@ from engine.notify.engine_status import (
     TRACE,
     EngineStatusReport,
     EscalationAlarm,
+    FieldLabel,
     NotificationField,
     OpenProblem,
 )
@@ -195,7 +196,7 @@ class IncidentLogs:
         label = LOG_LINE if is_current else OLD_LOG_LINE
         facts = list(trouble.facts)
         at = next(
-            (n for n, it in enumerate(facts) if it.is_log_text or it.label == "The swarm"),
+            (n for n, it in enumerate(facts) if it.is_log_text or it.label == FieldLabel.STATUS),
             len(facts),
         )
         if at < len(facts) and facts[at].is_log_text:

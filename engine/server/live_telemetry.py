@@ -57,7 +57,7 @@ MAX_RECORDS_PER_DRAIN = 2_500
 MAX_RECORDS_PER_SECOND = 8_000
 """Sustained rate at which the engine reads and relays records. It and five agents decode each one."""
 BURST_S = 5
-NO_SUCH_METRIC = "no gauge of this name has come; see metric in [[limit]]"
+NO_SUCH_METRIC = "no gauge with this name has been received; check metric in [[limit]]"
 BIND_RETRY_S = 5.0
 """Delay before retrying a port that another process is using."""
 
@@ -361,7 +361,7 @@ class LiveTelemetrySources:
         now_ms = self._clock.unix_ms()
         for batch in self._logs.poll(now_ms):
             if not self.intake.offer(batch):
-                self.register.add("logs").drop(now_ms, len(batch.records), "too much was waiting")
+                self.register.add("logs").drop(now_ms, len(batch.records), "the queue was full")
 
     def hear(self, records: Sequence[Record], now_ms: int, relayed: Sequence[Record] = ()) -> None:
         """Process telemetry records and pass the resulting observations to the registered callbacks.
@@ -387,6 +387,6 @@ async def _keep_open(door: Callable[[], AbstractAsyncContextManager[object]], po
                 raise
         if not is_told:
             is_told = True
-            mend = "end what listens there, or change port in [ingest]"
+            mend = "stop the process that uses the port, or change port in [ingest]"
             log.warning("door_is_taken", port=port, mend=mend)
         await asyncio.sleep(BIND_RETRY_S)

@@ -13,6 +13,7 @@ from engine.consensus.cluster.policy import read_rules
 from engine.consensus.ledger.replay import Replay
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.signing import Domain, Verifier
 from engine.core.types import IncidentKey, Signed, Submission
@@ -81,7 +82,12 @@ class NotifierClient:
         if self._caller is None:
             return (self._lonely,) if self._lonely else ()
         if self._clock.monotonic_ns() // 1_000_000 - self._heard_ms > NOTIFIER_SILENT_MS:
-            return ("the teller does not answer, so nobody is told of anything: main.py doctor",)
+            return (
+                (
+                    f"the notifier is not responding, so no notifications are sent; run {COMMAND} "
+                    "doctor"
+                ),
+            )
         return self._word.notices
 
     async def tell(self, situation: EngineStatusReport) -> None:
@@ -134,7 +140,7 @@ def _no_channel_notice(situation: EngineStatusReport) -> str:
         return ""
     newest = situation.alarms[-1]
     who = newest.service or newest.incident or newest.id
-    return f"{who}: nobody was paged: nobody is named in [notify] or [handover]"
+    return f"{who}: nobody was paged: no channel is configured in [notify] or [handover]"
 
 
 def situation_of(

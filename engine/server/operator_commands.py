@@ -80,7 +80,7 @@ class OperatorCommandRouter:
         self._orders = DirectCommandVerifier(replay.council.genesis, verifier)
         self._relays: set[asyncio.Task[None]] = set()
         self.grant: Callable[[bytes], str] = lambda _: format_refusal(
-            "this engine grants no wishes"
+            "this engine does not accept operator requests"
         )
         """Handles a signed operator request, as the engine's local socket does."""
         self.read: Callable[[bytes], Awaitable[SocketReply]] | None = None
@@ -131,7 +131,9 @@ class OperatorCommandRouter:
             return CommandReply(command.id, accepted=False, reason=why)
         if not _matches_shown_plan(command, submission):
             return CommandReply(
-                command.id, accepted=False, reason="it names another plan than was shown"
+                command.id,
+                accepted=False,
+                reason="the command is for a different plan than the one shown",
             )
         if any(
             isinstance(operation, AutomationFrozen | AutomationUnfrozen)
@@ -195,7 +197,9 @@ class OperatorCommandRouter:
                 isinstance(operation, AutomationFrozen) for operation in submission.operations
             )
             told = stops and not self.bring_in(submission, payload)
-            why = "the actuator does not answer" + ("; the agents are told to stop" if told else "")
+            why = "the actuator is not responding" + (
+                "; the freeze was sent to the agents" if told else ""
+            )
             return SocketReply(format_refusal(why), refused=True)
 
     def bring_in(self, submission: Submission, payload: bytes) -> str:
@@ -205,9 +209,12 @@ class OperatorCommandRouter:
         """
         epoch = self._replay.council.genesis.epoch
         if submission.epoch != epoch:
-            return f"signed for epoch {submission.epoch}, it is epoch {epoch} now: {RETRY_HINT}"
+            return (
+                f"the command was signed for epoch {submission.epoch}, but the current epoch "
+                f"is {epoch}: {RETRY_HINT}"
+            )
         if len(self._relays) >= MAX_RELAYS:
-            return "too many commands are on their way"
+            return "too many commands are pending"
         task = asyncio.create_task(self._relay(submission, payload))
         self._relays.add(task)
         task.add_done_callback(self._relays.discard)
@@ -232,7 +239,7 @@ class OperatorCommandRouter:
         The command is kept out of the ledger, because the agents would see it there.
         """
         if self._drills is None:
-            return CommandReply(command.id, accepted=False, reason="this engine knows of no drills")
+            return CommandReply(command.id, accepted=False, reason="this engine cannot run drills")
         self._orders.follow(self._replay.council.genesis)
         try:
             order = self._orders.take_drill(command.payload, self._clock.unix_ms())
@@ -244,7 +251,7 @@ class OperatorCommandRouter:
 
     def _require_governing(self, author: AuthorId) -> None:
         if not self._replay.council.law.lets(author, OperatorRole.GOVERN):
-            raise Malformed("it takes another duty than this operator has")
+            raise Malformed("this operator's role does not allow this command")
 
     async def _relay(self, submission: Submission, payload: bytes) -> None:
         # The bus has subjects only for the bootstrap operators. Agents check only the signature.

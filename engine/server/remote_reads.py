@@ -41,13 +41,13 @@ class RemoteReadRunner:
             constitution, now_ms = self._replay.council.genesis, self._clock.unix_ms()
             wish = read_operator_request(raw, constitution, self._verifier, now_ms)
             if not isinstance(wish, ReadOnlyCommandRequest):
-                raise Malformed("nothing is asked")
+                raise Malformed("the request is not a read-only command")
             if why := remote_query_error(wish.words):
                 raise Malformed(why)
             if abs(wish.minutes_east) > MAX_UTC_OFFSET_MINUTES:
-                raise Malformed("there is no such time zone")
+                raise Malformed("invalid time zone")
             if self._running >= MAX_CONCURRENT:
-                raise Malformed("others are asking; try again in a moment")
+                raise Malformed("too many queries are running; try again in a moment")
         except Malformed as error:
             return SocketReply(format_refusal(str(error)), refused=True)
         self._running += 1
@@ -73,6 +73,6 @@ class RemoteReadRunner:
         if len(text) > MAX_OUTPUT_CHARACTERS:
             text, code = "", 1
             complaint = (
-                "the answer is too long to be sent; ask for less, or on the engine's machine"
+                "the output is too long to send; narrow the query, or run it on the engine's host"
             )
         return SocketReply(text or complaint.strip(), refused=bool(code) and not text)

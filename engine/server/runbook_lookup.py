@@ -66,7 +66,7 @@ class RunbookLookup:
             self.notices = (str(error),)
         except (OSError, sqlite3.Error) as error:
             # A failed runbook search must not stop the engine.
-            self.notices = (f"{folder}: runbooks cannot be searched: {error}",)
+            self.notices = (f"{folder}: cannot search the runbooks: {error}",)
         else:
             self.notices = ()
             return text

@@ -76,7 +76,7 @@ class DistributedSetup(NamedTuple):
 def _bus_child(paths: DataPaths, size: int) -> Child:
     """Return the child process definition for the engine's own bus server."""
     if taken := server.disable_remote_if_port_taken(paths):
-        log.warning("bus_door_is_taken", at=taken, mend="end what listens there")
+        log.warning("bus_door_is_taken", at=taken, mend="stop the process that uses the port")
     prepared = server.prepare(paths, [agent for agent, _ in bootstrap.agent_roster(size)])
     return Child(BUS, list(prepared.argv), paths.bus / "nats.err")
 

@@ -102,7 +102,7 @@ class Admission:
         while True:
             await asyncio.sleep(REVOCATION_CHECK_S)
             for peer in [it for it in self._open if self._is_dismissed(it.grant)]:
-                peer.close(UNAUTHORISED, "your key counts no more")
+                peer.close(UNAUTHORISED, "your key is no longer valid")
             if self._dismissals.refresh():
                 for peer in self._open:
                     if peer.grant in self._dismissals:
@@ -138,7 +138,7 @@ class Admission:
         # check.
         signed = is_signed(self._shown(request) or "")
         if not signed and (len(hosts) != 1 or not self.listen.answers_to(hosts[0])):
-            return self._refuse(protocol, "this engine does not answer to that host name\n")
+            return self._refuse(protocol, "this engine does not accept that host name\n")
         origins = headers.get_all("Origin")
         if any(origin not in self.listen.origins for origin in origins):
             return self._refuse(protocol, "web pages of that origin may not connect\n")
@@ -156,7 +156,7 @@ class Admission:
         if path == "/metrics" and grant.scope >= AccessScope.VIEWER:
             return self._exposed(protocol)
         if path != "/":
-            return protocol.reject(404, "there are /, /healthz and /metrics\n")
+            return protocol.reject(404, "not found; the paths are /, /healthz and /metrics\n")
         return grant
 
     def _refuse(self, protocol: ServerProtocol, why: str) -> Response:

@@ -83,10 +83,12 @@ def unpack_header(frame: bytes) -> Header:
         Malformed: The frame is too short or has an unsupported version.
     """
     if len(frame) < HEADER.size:
-        raise Malformed(f"a binary frame of {len(frame)} bytes has no header of {HEADER.size}")
+        raise Malformed(
+            f"a binary frame of {len(frame)} bytes is shorter than the {HEADER.size}-byte header"
+        )
     header = Header(*HEADER.unpack_from(frame))
     if header.version != VERSION:
-        raise Malformed(f"a binary frame of version {header.version}; this side knows {VERSION}")
+        raise Malformed(f"unsupported binary frame version {header.version}; expected {VERSION}")
     return header
 
 
@@ -199,12 +201,12 @@ def decode_changes(old: ScreenState, payload: bytes | memoryview) -> StateChange
         with gc_paused():
             return _changes(old, _decoder.decode(payload))
     except (msgspec.DecodeError, ValueError, IndexError, RecursionError, OverflowError) as error:
-        raise Malformed(f"no state of {BINARY}: {error}") from None
+        raise Malformed(f"invalid {BINARY} state: {error}") from None
 
 
 def _changes(old: ScreenState, body: dict[int, msgspec.Raw]) -> StateChanges:
     if Section.AT_MS not in body:
-        raise ValueError("it has no time")
+        raise ValueError("the timestamp is missing")
     # The values are untyped here, but each one is decoded to its section's type before it is
     # stored.
     found: dict[str, Any] = {}
@@ -270,7 +272,7 @@ def _patched(before: T | None, patch: list[Any], kind: type[T]) -> T:
     names = base_column_names(kind)
     mask = patch[0] if patch else None
     if type(mask) is not int or not 0 <= mask < 1 << len(names):
-        raise ValueError(f"{mask!r} is no mask of {len(names)} columns")
+        raise ValueError(f"{mask!r} is not a valid mask for {len(names)} columns")
     marked = [name for place, name in enumerate(names) if mask >> place & 1]
     if len(marked) != len(patch) - 1:
         raise ValueError(f"{len(patch) - 1} values for {len(marked)} columns")
@@ -280,7 +282,7 @@ def _patched(before: T | None, patch: list[Any], kind: type[T]) -> T:
             dropped, appended = msgspec.convert(value, tuple[int, tuple[Any, ...]])
             known = values.get(name, ())
             if not 0 <= dropped <= len(known):
-                raise ValueError(f"{dropped} of {len(known)} elements cannot leave {name}")
+                raise ValueError(f"cannot drop {dropped} of {len(known)} elements from {name}")
             values[name] = (*known[dropped:], *appended)
         else:
             values[name] = value
@@ -299,11 +301,11 @@ def _rows(
     )
     places = _sorted_keys(old)
     if max(len(gone), len(changed)) > len(places):
-        raise ValueError(f"more rows have changed than the {len(places)} that there are")
+        raise ValueError(f"more rows changed than the {len(places)} in the table")
     rows = {}
     for place, *patch in changed:
         if type(place) is not int or place < 0:
-            raise ValueError(f"{place!r} is no place in a table")
+            raise ValueError(f"{place!r} is not a valid row index")
         rows[places[place]] = _patched(old[places[place]], patch, kind)
     for key, *values in fresh:
         rows[msgspec.convert(key, str)] = row_of(values, kind)

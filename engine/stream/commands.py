@@ -164,7 +164,9 @@ class Operator:
             ValueError: The text is empty or longer than ``MAX_TEXT``.
         """
         if not 0 < len(text) <= MAX_TEXT:
-            raise ValueError(f"a note has 1 to {MAX_TEXT} characters, this one has {len(text)}")
+            raise ValueError(
+                f"a note must have 1 to {MAX_TEXT} characters, but this one has {len(text)}"
+            )
         command = self._next(now_ms)
         return self._signed(command, NoteAdded(command, incident, text))
 
@@ -259,6 +261,6 @@ def _name_of(signer: Signer, genesis: Genesis, key: Path) -> AuthorId:
         if public_key == signer.public_key:
             return name
     raise KeyFileError(
-        f"{key}: cluster {genesis.name} knows no operator with this key "
-        f"({fingerprint(signer.public_key)}); use the key of the run's own operator"
+        f"{key}: cluster {genesis.name} has no operator with this key "
+        f"({fingerprint(signer.public_key)}); use the key of one of its operators"
     )

@@ -47,7 +47,7 @@ class DirectCommandVerifier:
         """
         order = self._checked(payload, DeployCommand, Domain.DEPLOYMENT, now_ms)
         if order.verb is DeployVerb.APPROVE and (not order.plan or order.plan != seen):
-            raise Malformed("it names another plan than was shown")
+            raise Malformed("the command is for a different plan than the one shown")
         self._last[order.author] = order.counter
         return order
 
@@ -73,7 +73,10 @@ class DirectCommandVerifier:
         if order.cluster != self._genesis.cluster:
             raise Malformed("signed for another cluster")
         if not now_ms <= order.not_after_ms <= now_ms + 2 * COMMAND_TTL_MS:
-            raise Malformed("too old, or the clocks of screen and engine differ by a minute")
+            raise Malformed(
+                "the command has expired, or the client's and the engine's clocks differ by "
+                "a minute"
+            )
         if order.counter <= self._last.get(order.author, 0):
-            raise Malformed("it came before")
+            raise Malformed("the command was already received")
         return order

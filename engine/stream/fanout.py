@@ -307,7 +307,7 @@ class FanOut:
         demoted = verdict is PaceDecision.DEMOTED
         self._counters.demoted += demoted
         client.quiet = False
-        client.status = RateStatus(client.pace.hz, "too slow" if demoted else "it keeps up again")
+        client.status = RateStatus(client.pace.hz, "too slow" if demoted else "caught up")
 
     def _evict(self, client: ConnectedClient) -> None:
         self._counters.evicted += 1

@@ -172,7 +172,7 @@ def read_message(data: bytes | str, known: StateSnapshot | None) -> ServerMessag
     if isinstance(data, str):
         return decode_from_server(data)
     if len(data) > MAX_DOWNSTREAM_BYTES:
-        raise Malformed(f"{len(data)} bytes are over the limit of {MAX_DOWNSTREAM_BYTES}")
+        raise Malformed(f"the message has {len(data)} bytes; the limit is {MAX_DOWNSTREAM_BYTES}")
     header = unpack_header(data)
     body = memoryview(data)[HEADER.size :]
     try:
@@ -197,7 +197,7 @@ def read_message(data: bytes | str, known: StateSnapshot | None) -> ServerMessag
     except (msgspec.DecodeError, RecursionError, ValueError) as error:
         if isinstance(error, Malformed | OutOfOrder):
             raise
-        raise Malformed(f"no message of {BINARY}: {error}") from None
+        raise Malformed(f"invalid {BINARY} message: {error}") from None
 
 
 def _apply_binary_delta(
@@ -206,7 +206,10 @@ def _apply_binary_delta(
     if known is None:
         return None
     if (epoch, base) != (known.epoch, known.seq):
-        raise OutOfOrder(f"a delta on update {base} of epoch {epoch}, but this one has {known.seq}")
+        raise OutOfOrder(
+            f"the delta is based on update {base} of epoch {epoch}, but the client has update "
+            f"{known.seq}"
+        )
     return StateSnapshot(epoch, seq, apply(known.state, decode_changes(known.state, body)))
 
 

@@ -192,11 +192,11 @@ class Hub:
                     task.cancel()
                 self.shut_out()
                 self._fan_out.abort_stalled()
-                self._admission.close_all(_GOING_AWAY, "the engine is going away")
+                self._admission.close_all(_GOING_AWAY, "the engine is shutting down")
                 await self._admission.empty()
 
     def _own_metrics(self) -> Iterable[EngineMetric]:
-        yield EngineMetric("stream_clients", self.clients, "Screens that get updates.")
+        yield EngineMetric("stream_clients", self.clients, "UI clients that receive updates.")
         yield EngineMetric("stream_connections", self.connections, "Open connections of any kind.")
         yield EngineMetric(
             "stream_seq", self._publication.current.seq, "Number of the newest state."
@@ -204,15 +204,23 @@ class Hub:
         yield EngineMetric(
             "stream_eseq", self._publication.events.last, "Number of the newest event."
         )
-        yield EngineMetric("stream_pass_us", self._fan_out.pass_us, "Last fan-out, us a client.")
         yield EngineMetric(
-            "loop_lag_p99_seconds", self._fan_out.lag_p99_s, "Lateness of the event loop."
+            "stream_pass_us",
+            self._fan_out.pass_us,
+            "Duration of the last fan-out, in microseconds per client.",
         )
         yield EngineMetric(
-            "stream_io_uring", self._fan_out.by_uring, "1: one system call serves many screens."
+            "loop_lag_p99_seconds",
+            self._fan_out.lag_p99_s,
+            "99th percentile of the event loop's lag.",
         )
         yield EngineMetric(
-            "stream_lag_ms", self._fan_out.lag_ms, "Of the screen that is furthest behind."
+            "stream_io_uring",
+            self._fan_out.by_uring,
+            "1 if one system call (io_uring) serves many clients.",
+        )
+        yield EngineMetric(
+            "stream_lag_ms", self._fan_out.lag_ms, "Lag of the client that is furthest behind."
         )
         for name in self.counters.__struct_fields__:
             value = getattr(self.counters, name)
@@ -264,7 +272,7 @@ class Hub:
                 message, SignedCommand
             ):
                 raise Malformed(
-                    "start may be said once"
+                    "start may be sent only once"
                     if client.started
                     else "the first message must be start"
                 )
@@ -273,7 +281,7 @@ class Hub:
             return
         match message:
             case StartStream() if peer.grant.scope is AccessScope.GUEST:
-                self._turn_away(peer, "a one-time key opens nothing but the way to one's own")
+                self._turn_away(peer, "a one-time key can only be used to register your own key")
             case StartStream():
                 self._begin(client, message)
             case Ack():
@@ -327,7 +335,7 @@ class Hub:
         if not client.started:
             self._let_command(client.peer)
         if client.peer.grant.scope is AccessScope.VIEWER:
-            self._reply(client, CommandReply(command.id, False, "this token is for looking only"))
+            self._reply(client, CommandReply(command.id, False, "this token is read-only"))
         elif len(client.orders) >= MAX_PENDING_COMMANDS or not client.may_command(time.monotonic()):
             self.counters.flooded += 1
             self._reply(client, CommandReply(command.id, False, "too many commands; wait a second"))

@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 import msgspec
 
 from engine.core.codec import Malformed, decode, encode
+from engine.core.installation import COMMAND
 from engine.core.net.access import is_loopback
 from engine.core.types import AuthorId, Digest
 from engine.stream.saved_engines import is_name
@@ -18,7 +19,7 @@ MAX_LENGTH = 1_024
 _INVITATION = re.compile(r"([^@/]+)@([^@/]+)/([A-Za-z0-9_-]+)")
 _COMMAND = re.compile(r"\s*(?:\S+\s+)*?(?:join|accept)\s+(?=\S+@)")
 """The command in front of the invitation, which is removed if the user pastes the whole line."""
-PRINTED_BY = "main.py operator invite"
+PRINTED_BY = f"{COMMAND} access invite"
 
 
 class _Code(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
@@ -63,7 +64,9 @@ def read_invitation(word: str, printed_by: str = PRINTED_BY) -> OperatorInvitati
     Raises:
         Malformed: The text is not an invitation or is incomplete.
     """
-    no_word = f"this is no whole invitation: paste the line as {printed_by} has printed it"
+    no_word = (
+        f"the invitation is incomplete or invalid: paste the whole line that {printed_by} printed"
+    )
     # Remove whitespace, because an email client may have wrapped the line.
     bare = "".join(_COMMAND.sub("", word, count=1).split()) if len(word) <= MAX_LENGTH else ""
     found = _INVITATION.fullmatch(bare)
@@ -101,7 +104,7 @@ def address_of(text: str) -> str:
     except ValueError:
         scheme, host, port = "", "", None
     if not host or port is None or scheme not in {"ws", "wss"}:
-        raise Malformed(f"{text!r} is no address; it looks like 192.168.1.5:8700")
+        raise Malformed(f"{text!r} is not a valid address; write it like 192.168.1.5:8700")
     if scheme == "ws" and not is_loopback(host):
-        raise Malformed(f"{text}: beyond this machine only wss://, or a tunnel to ws://127.0.0.1")
+        raise Malformed(f"{text}: a remote engine requires wss://, or a tunnel to ws://127.0.0.1")
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -11,6 +11,7 @@ from pathlib import Path
 import msgspec
 
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.net.access import MAX_NAME, Grant, sign
 from engine.core.net.token import read_token
@@ -46,10 +47,12 @@ class IssuedTokens:
         self._folder.mkdir(mode=0o700, exist_ok=True)
         marked = Grant(grant.scope, grant.name, grant.expires_ms, secrets.token_hex(ID_BYTES))
         record = self._record(grant.name)
-        _write_new(record, msgspec.json.encode(marked), f"{grant.name} is issued already")
+        _write_new(
+            record, msgspec.json.encode(marked), f"a token named {grant.name} already exists"
+        )
         file = to or self._folder / f"{grant.name}.token"
         try:
-            _write_new(file, (sign(root, marked) + "\n").encode(), f"{file} exists already")
+            _write_new(file, (sign(root, marked) + "\n").encode(), f"{file} already exists")
         except (Malformed, OSError):
             record.unlink()
             raise
@@ -74,7 +77,9 @@ class IssuedTokens:
         _check_name(name)
         record = self._record(name)
         if not record.exists():
-            raise Malformed(f"no token {name} was issued for this run; see: main.py token list")
+            raise Malformed(
+                f"this instance has no token named {name}; run {COMMAND} access token list"
+            )
         grant = self._read(record)
         kept = {
             marked: until
@@ -95,7 +100,7 @@ class IssuedTokens:
         try:
             return msgspec.json.decode(record.read_bytes(), type=Grant)
         except (OSError, msgspec.DecodeError) as error:
-            raise Malformed(f"{record}: no record of a token: {error}; remove it") from None
+            raise Malformed(f"{record}: invalid token record: {error}; remove the file") from None
 
 
 class Revocations:
@@ -139,7 +144,7 @@ def _check_name(name: str) -> None:
     plain = name.replace("-", "").replace("_", "")
     if not (plain.isascii() and plain.isalnum() and len(name) <= MAX_NAME):
         raise Malformed(
-            f"{name!r} is no name of a token: 1 to {MAX_NAME} letters, digits, - and _ without spaces"
+            f"{name!r} is not a valid token name: use 1 to {MAX_NAME} letters, digits, - and _"
         )
 
 
@@ -147,6 +152,6 @@ def _write_new(path: Path, data: bytes, complaint: str) -> None:
     try:
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     except FileExistsError:
-        raise Malformed(f"{complaint}; revoke it first, or take another name") from None
+        raise Malformed(f"{complaint}; revoke it first, or choose another name") from None
     with os.fdopen(descriptor, "wb") as file:
         file.write(data)

@@ -95,12 +95,12 @@ def verify_signed_token(
             holders of a valid key.
     """
     if len(shown) > MAX_TOKEN:
-        raise Malformed("this is no signature of a person")
+        raise Malformed("invalid signed token")
     text = shown.removeprefix(SIGNED_TOKEN_PREFIX)
     try:
         raw = base64.b64decode(text + "=" * (-len(text) % 4), altchars=b"-_", validate=True)
     except (binascii.Error, ValueError):
-        raise Malformed("this is no signature of a person") from None
+        raise Malformed("invalid signed token") from None
     signed = decode(raw, Signed)
     caller = decode(signed.payload, SignedTokenClaims)
     key, scope = key_of(caller.name, constitution, awaited)
@@ -110,7 +110,7 @@ def verify_signed_token(
         raise Malformed(WRONG_CLUSTER)
     if abs(now_ms - caller.at_ms) > MAX_TOKEN_AGE_MS:
         apart_s = abs(now_ms - caller.at_ms) // 1_000
-        raise Malformed(f"the clocks of your machine and the engine's differ by {apart_s} s")
+        raise Malformed(f"your machine's clock and the engine's clock differ by {apart_s} s")
     return KeyGrant(scope, caller.name, public_key=key)
 
 

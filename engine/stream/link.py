@@ -15,6 +15,7 @@ from websockets.typing import Subprotocol
 
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.net.access import is_loopback
 from engine.core.net.certificates import pinned_ssl_context
 from engine.stream.connection import (
@@ -49,7 +50,7 @@ from engine.stream.wire import (
     encode_message,
 )
 
-ANOTHER_ENGINE = "the engine there is another one than accepted your key"
+ANOTHER_ENGINE = "the engine at this address is not the one that accepted your key"
 OPEN_TIMEOUT_S = 5.0
 MAX_LAG_MS = 3_600_000
 """Maximum lag reported to the engine. A larger value indicates clock skew."""
@@ -164,7 +165,9 @@ class StreamLink:
         try:
             await self._connection.send(encode_message(command), text=True)
         except ConnectionClosed:
-            raise NotConnected("the connection broke: it is unknown whether it arrived") from None
+            raise NotConnected(
+                "the connection was lost: the command may or may not have arrived"
+            ) from None
 
     async def _follow_once(self) -> None:
         target = self._find()
@@ -178,7 +181,7 @@ class StreamLink:
         async with asyncio.timeout(OPEN_TIMEOUT_S):
             hello = read_message(await connection.recv(), None)
         if not isinstance(hello, Hello):
-            raise Malformed(f"{url}: the engine did not say hello")
+            raise Malformed(f"{url}: the engine did not send its hello message")
         if hello.epoch != self._epoch:
             self._known = None
         start = StartStream(self._wish.hz, self._wish.lanes, self._resume())
@@ -228,7 +231,7 @@ class StreamLink:
             case RateStatus() as status:
                 self.hz = status.hz
             case Hello():
-                raise Malformed("the engine said hello twice")
+                raise Malformed("the engine sent its hello message twice")
             case None:  # A newer version's message, or a delta without a base state.
                 pass
 
@@ -267,8 +270,9 @@ async def connected(
         if not target.pinned:
             raise
         raise EngineUnavailable(
-            f"the engine's certificate is not trusted: it is another one than you accepted "
-            f"({error.verify_message}). If it was renewed there, have yourself dismissed and invited anew"
+            "the engine's certificate is not trusted: it differs from the one that you "
+            f"accepted ({error.verify_message}). If it was renewed, ask an admin to "
+            "revoke your key and invite you again"
         ) from None
 
 
@@ -301,8 +305,8 @@ def _ssl_context(target: ConnectionTarget) -> ssl.SSLContext | None:
             return ssl.create_default_context(cafile=target.authority)
         return pinned_ssl_context(target.pinned)
     except (OSError, ValueError) as error:  # An ssl.SSLError is an OSError.
-        where = target.authority or "the certificate that was pinned"
-        raise EngineUnavailable(f"{where}: no certificate to trust: {error}") from None
+        where = target.authority or "the pinned certificate"
+        raise EngineUnavailable(f"{where}: cannot load the certificate to trust: {error}") from None
 
 
 def check_address(url: str) -> None:
@@ -319,11 +323,11 @@ def check_address(url: str) -> None:
         raise EngineUnavailable(f"{url}: {error}") from None
     if parts.scheme not in {"ws", "wss"} or not host or port is None:
         raise EngineUnavailable(
-            f"{url}: no address of an engine; it looks like ws://127.0.0.1:PORT"
+            f"{url}: not a valid engine address; write it like ws://127.0.0.1:PORT"
         )
     if parts.scheme == "ws" and not is_loopback(host):
         raise EngineUnavailable(
-            f"{url}: the token must not cross a network in the clear; use wss:// or a tunnel"
+            f"{url}: the token must not be sent unencrypted over a network; use wss:// or a tunnel"
         )
 
 
@@ -337,31 +341,35 @@ def describe_connection_error(error: Exception) -> str:
     """Return a readable explanation of a connection error."""
     match error:
         case InvalidStatus() if _reason(error) == KEY_NOT_ACCEPTED:
-            return "your key counts no more"
+            return "your key is no longer valid"
         case InvalidStatus() if _reason(error) == WRONG_CLUSTER:
             return ANOTHER_ENGINE
         case InvalidStatus() if error.response.status_code == 401:
-            return "the engine refused the token"
+            return "the engine rejected the token"
         case InvalidStatus():
             why = _reason(error)
-            return f"the engine answered {error.response.status_code}{f': {why}' if why else ''}"
+            return (
+                "the engine returned HTTP status "
+                f"{error.response.status_code}{f': {why}' if why else ''}"
+            )
         case ssl.SSLCertVerificationError():
             return (
-                f"the engine's certificate is not trusted: {error.verify_message}; to trust it, be invited "
-                "on its machine: main.py operator invite NAME"
+                f"the engine's certificate is not trusted: {error.verify_message}; to "
+                f"trust it, get an invitation from the engine's host: {COMMAND} access "
+                "invite NAME"
             )
         case ssl.SSLEOFError():
-            return "the connection broke"
+            return "the connection was lost"
         case ssl.SSLError():
-            return "whoever answers there is no engine"
+            return "the server at this address is not an engine"
         case ConnectionRefusedError():
-            return "nobody listens at the engine's address"
+            return "the connection to the engine was refused"
         case TimeoutError():
-            return "the engine is silent"
+            return "the engine is not responding"
         case ConnectionClosed():
             told = error.rcvd.reason if error.rcvd is not None else ""
-            return told or "the connection broke"
+            return told or "the connection was lost"
         case OSError():
-            return error.strerror or "the engine cannot be reached"
+            return error.strerror or "the engine is unreachable"
         case _:
             return str(error) or type(error).__name__

@@ -11,6 +11,7 @@ import platformdirs
 
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.files import replace_file
 from engine.core.net.token import read_token
 from engine.core.paths import DataPaths
@@ -19,7 +20,7 @@ from engine.stream.commands import Operator
 from engine.stream.connection import LinkEvent
 from engine.stream.link import ConnectionTarget, EngineUnavailable, StreamLink, StreamSubscription
 
-START_HINT = "yours: main.py engine --config FILE, or a demonstration: main.py up"
+START_HINT = f"yours with {COMMAND} serve engine --config FILE, or the demo with {COMMAND} demo"
 """Hint for error messages: the commands that start an engine for your own fleet or for the demo."""
 
 
@@ -137,7 +138,7 @@ class EngineLocator(msgspec.Struct, frozen=True):
             return DataPaths(self.root, self.apart)
         runs = live_instances(self.registry)
         if not runs:
-            raise EngineUnavailable(f"no run is alive on this machine; start {START_HINT}")
+            raise EngineUnavailable(f"no instance is running on this machine; start {START_HINT}")
         return runs[0].paths
 
     def target(self) -> ConnectionTarget:

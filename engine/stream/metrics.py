@@ -36,7 +36,9 @@ def process_metrics() -> Iterable[EngineMetric]:
     yield EngineMetric(
         "cpu_seconds_total",
         used.ru_utime + used.ru_stime,
-        "Processor time of the engine.",
+        "CPU time used by the engine.",
         "counter",
     )
-    yield EngineMetric("peak_memory_bytes", used.ru_maxrss * 1024, "Most memory held at once.")
+    yield EngineMetric(
+        "peak_memory_bytes", used.ru_maxrss * 1024, "Peak memory usage of the engine."
+    )

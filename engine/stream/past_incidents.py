@@ -9,7 +9,7 @@ from engine.core.types import FaultKind
 from engine.stream.recording import Progress, StreamRecording
 from engine.stream.state import StreamRow
 
-NOTHING_DONE = "the swarm did nothing"
+NOTHING_DONE = "no automatic fix"
 """Text shown if no fix is recorded. It names the swarm, as people may have acted without a note."""
 
 
@@ -46,7 +46,7 @@ class PastIncident(StreamRow, frozen=True):
     @property
     def done(self) -> str:
         """Description of the action taken or, if none is recorded, the latest operator note."""
-        return self.repair or (f"people wrote: “{self.noted}”" if self.noted else NOTHING_DONE)
+        return self.repair or (f"note: “{self.noted}”" if self.noted else NOTHING_DONE)
 
     @property
     def is_vague(self) -> bool:

@@ -82,7 +82,7 @@ class _Handshake(ServerProtocol):
         for name in subprotocols:
             if name in {BINARY, JSON}:
                 return name
-        raise NegotiationError(f"this engine speaks {BINARY} and {JSON}")
+        raise NegotiationError(f"this engine supports the subprotocols {BINARY} and {JSON}")
 
 
 class Peer(asyncio.BufferedProtocol):

@@ -10,6 +10,7 @@ from websockets.exceptions import ConnectionClosed, InvalidHandshake, InvalidSta
 
 from engine.core.clock import Clock, SystemClock
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.signing import Domain, KeyFileError, Signer
 from engine.stream.commands import Operator
 from engine.stream.connection import LinkEvent, StateReceived
@@ -87,7 +88,7 @@ class RemoteEngine:
 
     def _epoch_now(self) -> int:
         if self.epoch is None:
-            raise EngineUnavailable("the engine has not said yet how things stand; try again")
+            raise EngineUnavailable("the engine has not sent its current epoch yet; try again")
         return self.epoch
 
     def link(
@@ -132,8 +133,8 @@ class RemoteEngine:
                     f"{self.known.url}: {describe_connection_error(error)}"
                 ) from None
             raise NotAdmitted(
-                f"{self.known.url}: your key does not count there, or no more; who may is told by "
-                "main.py operator list on that machine"
+                f"{self.known.url}: your key is unknown or was revoked; to list the valid "
+                f"keys, run {COMMAND} access list on the engine's host"
             ) from None
         except (OSError, InvalidHandshake, InvalidURI, ConnectionClosed, Malformed) as error:
             raise EngineUnavailable(

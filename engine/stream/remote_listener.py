@@ -125,7 +125,7 @@ def request_remote_listener(paths: DataPaths, address: str) -> None:
 def read_remote_listener_status(paths: DataPaths) -> RemoteListenerStatus:
     """Return the current status of the remote listener of the instance at ``paths``."""
     try:
-        data = read_bounded_bytes(paths.stream_outside, MAX_BYTES, "start the engine anew")
+        data = read_bounded_bytes(paths.stream_outside, MAX_BYTES, "restart the engine")
         return msgspec.json.decode(data, type=RemoteListenerStatus)
     except (OSError, msgspec.DecodeError, Malformed):
         return RemoteListenerStatus()
@@ -134,7 +134,9 @@ def read_remote_listener_status(paths: DataPaths) -> RemoteListenerStatus:
 def _requested_address(path: Path) -> str:
     try:
         return (
-            read_bounded_bytes(path, MAX_BYTES, "name one address").decode(errors="replace").strip()
+            read_bounded_bytes(path, MAX_BYTES, "specify one address")
+            .decode(errors="replace")
+            .strip()
         )
     except (OSError, Malformed):
         return ""

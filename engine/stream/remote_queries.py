@@ -57,10 +57,10 @@ def remote_arguments(arguments: Sequence[str]) -> tuple[str, ...]:
 def remote_query_error(words: Sequence[str]) -> str:
     """Return why the arguments ``words`` may not run remotely, or an empty string if they may."""
     if len(words) > MAX_ARGUMENTS or sum(map(len, words)) > MAX_CHARACTERS:
-        return f"a question from another machine has up to {MAX_CHARACTERS} characters"
+        return f"a remote query is limited to {MAX_CHARACTERS} characters"
     command = next((it for it in REMOTE_QUERIES if tuple(words[: len(it)]) == it), None)
     if command is None:
-        return f"{' '.join(words[:1])}: works on the engine's own machine only"
+        return f"{' '.join(words[:1])}: works only on the engine's host"
     rest = iter(words[len(command) :])
     for word in rest:
         if not word.startswith("-"):
@@ -68,16 +68,16 @@ def remote_query_error(words: Sequence[str]) -> str:
         name, has_value, value = word.partition("=")
         takes = REMOTE_QUERIES[command].get(name)
         if takes is None or (takes == _FLAG and has_value):
-            return f"{name}: works on the engine's own machine only{_alternative_hint(name)}"
+            return f"{name}: works only on the engine's host{_alternative_hint(name)}"
         if takes and not has_value:
             value = next(rest, "")
         if takes == _STDOUT and value != _STDOUT:
-            return f"{name}: files are written on the engine's machine only; from here: {name} - > FILE"
+            return f"{name}: a remote query cannot write files; use {name} - > FILE"
     return ""
 
 
 def _alternative_hint(option: str) -> str:
-    return "; from here: > FILE" if option == "--out" else ""
+    return "; use > FILE instead" if option == "--out" else ""
 
 
 def zone_name(east: timedelta) -> str:

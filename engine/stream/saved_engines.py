@@ -75,14 +75,14 @@ class SavedEngines:
         file = self.folder / f"{name}.json"
         if not is_name(name) or not file.exists():
             known = ", ".join(self.names()) or "none yet"
-            raise Malformed(f"no engine is called {name!r} here; remembered are: {known}")
+            raise Malformed(f"no saved engine is named {name!r}; saved engines: {known}")
         try:
             return msgspec.json.decode(
-                read_bounded_bytes(file, MAX_BYTES, "accept anew"), type=SavedEngine
+                read_bounded_bytes(file, MAX_BYTES, "accept a new invitation"), type=SavedEngine
             )
         except (OSError, msgspec.DecodeError) as error:
             raise Malformed(
-                f"{file}: says of no engine where it is: {error}; remove it, and have yourself invited anew"
+                f"{file}: invalid engine file: {error}; remove it, and ask for a new invitation"
             ) from None
 
     def begin(self, name: str, known: SavedEngine, invitation: str = "") -> Ed25519Signer:
@@ -95,17 +95,18 @@ class SavedEngines:
             Malformed: The name is invalid, or is in use for another engine or operator.
         """
         if not is_name(name):
-            raise Malformed(f"{name!r} is no name: {NAME_RULE}")
+            raise Malformed(f"{name!r} is not a valid name: use {NAME_RULE}")
         if name in self.names():
             before = self.read(name)
             if before.cluster != known.cluster:
                 raise Malformed(
-                    f"another engine is called {name} here already; call this one otherwise: --as NAME"
+                    f"another engine is already saved as {name}; choose a different name "
+                    "with --as NAME"
                 )
             if before.person != known.person:  # That operator's key may still be valid.
                 raise Malformed(
-                    f"{name} knows you as {before.person} already; call it otherwise for {known.person}: "
-                    "--as NAME"
+                    f"{name} is already saved for the operator {before.person}; choose a "
+                    f"different name for {known.person} with --as NAME"
                 )
         self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         own = self.folder / f"{name}.{hashlib.sha256(invitation.encode()).hexdigest()[:16]}.new"

@@ -88,9 +88,13 @@ def apply_delta(snapshot: StateSnapshot, delta: Delta) -> StateSnapshot:
         OutOfOrder: The delta belongs to another epoch or has a different base state.
     """
     if delta.epoch != snapshot.epoch:
-        raise OutOfOrder(f"a delta of epoch {delta.epoch} on a state of epoch {snapshot.epoch}")
+        raise OutOfOrder(
+            f"the delta is for epoch {delta.epoch}, but the state is from epoch {snapshot.epoch}"
+        )
     if delta.base != snapshot.seq:
-        raise OutOfOrder(f"a delta on update {delta.base}, but the last one was {snapshot.seq}")
+        raise OutOfOrder(
+            f"the delta is based on update {delta.base}, but the last update was {snapshot.seq}"
+        )
     return StateSnapshot(delta.epoch, delta.seq, apply(snapshot.state, delta.changes))
 
 

@@ -29,7 +29,9 @@ def server_context(listen: ListenConfig) -> ssl.SSLContext:
     try:
         context.load_cert_chain(listen.certificate, listen.key)
     except (OSError, ssl.SSLError) as error:
-        raise Malformed(f"{listen.certificate}: cannot serve TLS with it: {error}") from None
+        raise Malformed(
+            f"{listen.certificate}: cannot use the certificate for TLS: {error}"
+        ) from None
     return context
 
 

@@ -292,12 +292,12 @@ def decode_from_server(data: bytes | str) -> ServerMessage:
         Malformed: The data is not JSON, does not match a message type or is too long.
     """
     if len(data) > MAX_DOWNSTREAM_BYTES:
-        raise Malformed(f"{len(data)} bytes are over the limit of {MAX_DOWNSTREAM_BYTES}")
+        raise Malformed(f"the message has {len(data)} bytes; the limit is {MAX_DOWNSTREAM_BYTES}")
     try:
         with gc_paused():
             message: ServerMessage = _from_server.decode(data)
     except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
-        raise Malformed(f"no message of controlroom.v1: {error}") from None
+        raise Malformed(f"invalid controlroom.v1 message: {error}") from None
     return message
 
 
@@ -308,13 +308,15 @@ def decode_from_client(data: bytes | str) -> ClientMessage:
         Malformed: The data is not JSON, does not match a message type or is too long.
     """
     if len(data) > MAX_UPSTREAM_BYTES:
-        raise Malformed(f"{len(data)} bytes are over the limit of {MAX_UPSTREAM_BYTES}")
+        raise Malformed(f"the message has {len(data)} bytes; the limit is {MAX_UPSTREAM_BYTES}")
     try:
         message: ClientMessage = _from_client.decode(data)
     except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
-        raise Malformed(f"no message of controlroom.v1: {error}") from None
+        raise Malformed(f"invalid controlroom.v1 message: {error}") from None
     if isinstance(message, SignedCommand) and len(message.payload) > MAX_COMMAND_BYTES:
-        raise Malformed(f"a command of {len(message.payload)} bytes is over {MAX_COMMAND_BYTES}")
+        raise Malformed(
+            f"the command has {len(message.payload)} bytes; the limit is {MAX_COMMAND_BYTES}"
+        )
     if (
         isinstance(message, SignedCommand)
         and max(map(len, (message.id, message.key, message.seen, message.about))) > MAX_NAME

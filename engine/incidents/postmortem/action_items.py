@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator, Sequence
 
 from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
+from engine.core.installation import COMMAND
 from engine.core.types import FaultKind, RollBack
 from engine.incidents.postmortem.model import ActionItem, EarlierIncident
 from engine.incidents.postmortem.wording import completed_actions, format_elapsed, join_with_and
@@ -10,25 +11,34 @@ from engine.incidents.views.blockers import not_done_because
 from engine.notify.summary.formatting import capitalize_first
 from engine.telemetry.known_causes import CAUSES
 
-REPLACE = "main.py agent replace"
+REPLACE = f"{COMMAND} admin replace-agent"
 """The command that gives a Byzantine agent a new key."""
 SLOW_TO_NOTICE_MS = 60_000
 """If detection took at least this long, an action item suggests better alerting."""
 _FOLLOW_UP_BY_KIND = {
-    FaultKind.CRASH: "Find out why {} crashed, and keep it from happening again.",
-    FaultKind.HANG: "Find out what {} was waiting for when it stopped answering.",
-    FaultKind.BAD_DEPLOY: "Find out why the new release of {} passed its tests, and mend it before it goes live again.",
-    FaultKind.ERRORS: "Find out why {} failed its requests.",
+    FaultKind.CRASH: "Find out why {} crashed, and prevent it from happening again.",
+    FaultKind.HANG: "Find out what {} was waiting for when it stopped responding.",
+    FaultKind.BAD_DEPLOY: (
+        "Find out why tests did not catch the defect in the new release of {}, and fix it "
+        "before you deploy again."
+    ),
+    FaultKind.ERRORS: "Find out why {} returned errors.",
     FaultKind.SLOW: "Find out what made {} slow.",
-    FaultKind.LEAK: "Find out what {} does not give back.",
-    FaultKind.BAD_SETTINGS: "Correct the settings of {} before they go live again.",
-    FaultKind.LOCKED: "Find out which work held the lock in {}, and let it hold it for less long.",
-    FaultKind.USED_UP: "Give {} more of what it had used up, or have it use less.",
-    FaultKind.UNREACHABLE: "Find out what stood between {} and its callers.",
-    FaultKind.REFUSED: "Renew the password, key, certificate or license of {}, and have somebody told before the next one expires.",
-    FaultKind.OVERLOADED: "Find out who asked so much of {}, and how much it has to bear.",
-    FaultKind.BACKLOG: "Find out what kept {} from its work, and how much it has to get through.",
-    FaultKind.FAILED: "Find out why {} ended early, and whether its work was done since.",
+    FaultKind.LEAK: "Find and fix the resource leak in {}.",
+    FaultKind.BAD_SETTINGS: "Correct the configuration of {} before you deploy it again.",
+    FaultKind.LOCKED: (
+        "Find the operation that held the lock in {}, and shorten the time for which it "
+        "holds the lock."
+    ),
+    FaultKind.USED_UP: "Raise the limit of the resource that {} exhausted, or reduce its usage.",
+    FaultKind.UNREACHABLE: "Find out why the callers of {} could not reach it.",
+    FaultKind.REFUSED: (
+        "Renew the password, key, certificate or license of {}, and set up an alert before "
+        "the next expiry."
+    ),
+    FaultKind.OVERLOADED: "Find the source of the extra load on {}, and review its capacity.",
+    FaultKind.BACKLOG: "Find out why the backlog of {} grew, and review its capacity.",
+    FaultKind.FAILED: "Find out why {} exited early, and whether its work has been completed since.",
 }
 
 
@@ -56,7 +66,9 @@ def derive_action_items(
         is_frozen: Whether a freeze of automation is blocking the fix.
     """
     if is_frozen:
-        yield ActionItem(text="Let automation go on, or mend it yourself.", command="main.py thaw")
+        yield ActionItem(
+            text="Unfreeze automation, or fix the incident manually.", command=f"{COMMAND} unfreeze"
+        )
     diagnosis = incident.told_diagnosis
     suspect = diagnosis.hypotheses[0] if diagnosis is not None and diagnosis.hypotheses else None
     if suspect is not None and is_sure:
@@ -66,34 +78,48 @@ def derive_action_items(
         )
         if exactly and incident.status.is_closed:
             # Somebody may already have done this without recording it.
-            exactly = f"{exactly} If that is done, keep it from coming back."
+            exactly = f"{exactly} If that is already done, prevent a recurrence."
         yield ActionItem(text=exactly or _FOLLOW_UP_BY_KIND[suspect.kind].format(suspect.service))
     elif suspect is None and meanwhile:
         others = join_with_and(meanwhile)
-        yield ActionItem(text=f"Find out whether it was because {others}: the agents did not.")
+        yield ActionItem(
+            text=(
+                "Find the root cause, which the agents did not identify. Check whether it was "
+                f"that {others}."
+            )
+        )
     else:
         yield ActionItem(
-            text=f"Find out what was wrong with {incident.subject}: the agents did not."
+            text=(
+                f"Find the root cause of the failure at {incident.subject}. The agents did "
+                "not identify it."
+            )
         )
     if alike:
         times = len(alike) + 1
         keys = join_with_and([it.key for it in alike[-3:]])
         yield ActionItem(
-            text=f"Mend the cause for good: it has happened {times} times by now, before in {keys}."
+            text=(
+                f"Fix the root cause permanently. It has occurred {times} times, previously "
+                f"in {keys}."
+            )
         )
     yield from _after_a_roll_back(incident)
     yield from _after_escalation(incident, suspect.service if suspect else incident.subject)
     for attempt in incident.attempts:
         if why_not := not_done_because(attempt):
-            yield ActionItem(text=f"Find out why a repair could not be done: {why_not}")
+            yield ActionItem(text=f"Find out why a fix could not be applied: {why_not}")
         if attempt.undo_outcomes:
-            yield ActionItem(text="Find out why a repair made it worse and had to be undone.")
+            yield ActionItem(text="Find out why a fix made the failure worse and had to be undone.")
     if notice_ms is not None and notice_ms >= SLOW_TO_NOTICE_MS:
         took = format_elapsed(notice_ms)
-        yield ActionItem(text=f"Find what would have told of it sooner: nobody noticed for {took}.")
+        yield ActionItem(text=f"Improve detection: the failure went undetected for {took}.")
     for name in liars:
         yield ActionItem(
-            text=f"Give {name} a new key: it was proven to have lied.",
+            text=(
+                f"Replace the key of agent {name}, which is proven to be Byzantine (faulty or "
+                "compromised)."
+            ),
             command=f"{REPLACE} {name}",
         )
 
@@ -104,17 +130,17 @@ def _after_a_roll_back(incident: IncidentLifecycleState) -> Iterator[ActionItem]
             if isinstance(action, RollBack):
                 release = action.generation.release
                 yield ActionItem(
-                    text=f"Keep release {release} of {action.service} from going live again."
+                    text=f"Prevent release {release} of {action.service} from being deployed again."
                 )
 
 
 def _after_escalation(incident: IncidentLifecycleState, service: str) -> Iterator[ActionItem]:
     if incident.status in (IncidentStatus.OBSERVED, IncidentStatus.UNAIDED):
         yield ActionItem(
-            text=f"Decide whether the swarm may repair {service} next time, after asking you.",
-            command=f"main.py trust {service} ask",
+            text=f"Decide whether the agents may fix {service} next time, after your approval.",
+            command=f"{COMMAND} policy trust {service} ask",
         )
     elif incident.status is IncidentStatus.HANDED_OVER:
         tried = any(map(completed_actions, incident.attempts))
-        why = "has no repair left to try" if tried else "has repaired nothing"
-        yield ActionItem(text=f"Mend it: the swarm {why}.")
+        why = "have no more fixes to try" if tried else "applied no fix"
+        yield ActionItem(text=f"Fix the incident manually: the agents {why}.")

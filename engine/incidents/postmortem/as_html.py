@@ -4,6 +4,7 @@ from base64 import b64encode
 from collections.abc import Iterable
 from html import escape
 
+from engine.core.installation import COMMAND
 from engine.incidents.postmortem.blocks import (
     AttachmentsBlock,
     Block,
@@ -90,7 +91,7 @@ def _file(name: str, content: str) -> str:
     """Return a download link that embeds the file, followed by the command that verifies it."""
     data = b64encode(content.encode()).decode()
     link = f'<a download="{text(name)}" href="data:application/json;base64,{data}">{text(name)}</a>'
-    return f"{link} <code>main.py verify {text(name)}</code>"
+    return f"{link} <code>{COMMAND} admin verify {text(name)}</code>"
 
 
 def _table(titles: tuple[str, ...], rows: tuple[tuple[str, ...], ...]) -> str:

@@ -36,7 +36,7 @@ def _block(block: Block) -> str:
             return "\n".join(f"- {box}{_item(text, command)}" for text, command in items)
         case Plot(title, lines):
             drawn = (f"- {escape_markdown(line.name)}: `{sparkline(line)}`" for line in lines)
-            return "\n".join([f"{escape_markdown(title)}, from 0 to 100 %:\n", *drawn])
+            return "\n".join([f"{escape_markdown(title)}, from 0 to 100%:\n", *drawn])
         case CollapsibleBlock(title, inner):
             return f"<details><summary>{escape_markdown(title)}</summary>\n\n{render(inner)}\n\n</details>"
         case _:

@@ -42,7 +42,7 @@ def _block(block: Block, width: int) -> str:
         case Plot(title, lines):
             size = max(len(line.name) for line in lines)
             drawn = (f"{plain(line.name):<{size}}  {sparkline(line)}" for line in lines)
-            return "\n".join([f"{plain(title)}, from 0 to 100 %", *drawn])
+            return "\n".join([f"{plain(title)}, from 0 to 100%", *drawn])
         case CollapsibleBlock(title, inner):
             return f"{plain(title)}\n\n{render(inner, width)}"
         case _:

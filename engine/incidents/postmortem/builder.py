@@ -42,7 +42,7 @@ from engine.notify.summary.formatting import (
     describe_problem,
     format_time_span,
     logged_cause_id,
-    slo_subject_name,
+    request_name,
     summary_text,
 )
 from engine.notify.summary.impact import MAX_GAP_MS
@@ -75,7 +75,7 @@ def build_postmortem(
         probes: The agents' recorded probe results.
     """
     incident = gathered.incident
-    assert incident is not None, "an incident that the log does not have cannot be told"
+    assert incident is not None, "a postmortem needs an incident that is in the ledger"
     before = _possibly_affecting_users(gathered, gathered.before, seen)
     felt = _impact(gathered, incident, colours, seen, before, probes)
     began_ms = min([gathered.opened_ms, *(since_ms for since_ms, _ in felt.bad)])
@@ -271,16 +271,14 @@ def _timeline(gathered: IncidentCollector, felt: Impact) -> list[TimelineMoment]
     measured = []
     shown = felt.bad if len(felt.bad) <= MAX_FAILURE_PERIODS else (felt.bad[0], felt.bad[-1])
     for place, (since_ms, end_ms) in enumerate(shown):
-        text = f"measured that {slo_subject_name(felt.subject)} failed again"
+        text = f"measured that {request_name(felt.subject)} failed again"
         if not place:
-            whose = "users" if felt.subject == EXTERNAL_CALLER else felt.subject
-            text = f"measured the first request of {whose} that failed"
+            whose = "user" if felt.subject == EXTERNAL_CALLER else felt.subject
+            text = f"measured the first failed {whose} request"
         measured.append((since_ms, text))
         if end_ms:
-            measured.append(
-                (end_ms, f"measured that {slo_subject_name(felt.subject)} worked again")
-            )
-    who = "swarm" if felt.by_page else "probe"
+            measured.append((end_ms, f"measured that {request_name(felt.subject)} succeeded again"))
+    who = "agents" if felt.by_page else "probe"
     moments = [
         *build_timeline(gathered.record, gathered.phrases),
         *(TimelineMoment(at_ms=at_ms, who=(who,), text=text, entry=0) for at_ms, text in measured),
@@ -394,7 +392,7 @@ def _fix_attempt(
         certificate=certificate_digest(attempt.certificate.body).hex()
         if attempt.certificate is not None
         else "",
-        outcome="not done: it was out of date"
+        outcome="not applied: the plan was out of date"
         if proposal.digest in gathered.outdated
         else _outcome(account, attempt, proposal),
     )
@@ -403,21 +401,23 @@ def _fix_attempt(
 def _outcome(account: IncidentSummary, attempt: Attempt, proposal: ProposalState) -> str:
     if attempt.undo_outcomes:
         undone = all(it is OutcomeKind.DONE for it in attempt.undo_outcomes.values())
-        return "done, made it worse, and undone" if undone else "done; its undo failed"
+        return (
+            "applied, made the failure worse, and was undone"
+            if undone
+            else "applied; the undo failed"
+        )
     if attempt.certificate is None:
-        return "refused" if proposal.refused else "not done"
+        return "rejected" if proposal.refused else "not applied"
     outcomes = set(attempt.outcomes.values())
     if not outcomes:
-        return (
-            f"not done: {attempt.why_not}" if attempt.why_not else "nobody reported what came of it"
-        )
+        return f"not applied: {attempt.why_not}" if attempt.why_not else "no result was reported"
     if outcomes != {OutcomeKind.DONE}:
         why = f": {attempt.why_not}" if attempt.why_not else ""
-        return ("not done" if OutcomeKind.UNKNOWN not in outcomes else "unknown") + why
+        return ("not applied" if OutcomeKind.UNKNOWN not in outcomes else "unknown") + why
     deed = next(it for it in account.deeds if it.attempt == attempt.number)
     if deed.helped is None:
-        return f"done; {deed.why}" if deed.why else "done"
-    return "done, and it helped" if deed.helped else "done, and it did not help"
+        return f"applied; {deed.why}" if deed.why else "applied"
+    return "applied, and it helped" if deed.helped else "applied, but it did not help"
 
 
 def _certificates(incident: IncidentLifecycleState) -> list[CertificateRecord]:

@@ -23,7 +23,7 @@ def build_final_summary(
     gathered: IncidentCollector, felt: Impact, seen: Sequence[ScreenState]
 ) -> IncidentSummary:
     """Return the incident summary: what the notifications reported, plus what was learnt later."""
-    assert gathered.incident is not None, "an incident that the log does not have cannot be told"
+    assert gathered.incident is not None, "a summary needs an incident that is in the ledger"
     began_ms = min([gathered.opened_ms, *(since_ms for since_ms, _ in felt.bad)])
     around = SummaryContext(
         since_ms=began_ms,

@@ -30,7 +30,7 @@ TimeFormatter = Callable[[int, str], str]
 MAX_PAGES_LISTED = 6
 EXACT_MS = 120_000
 """For incidents shorter than this, times are shown with seconds."""
-UNNAMED = "to be named"
+UNNAMED = "unassigned"
 
 
 def summary_table(told: Postmortem, at: TimeFormatter) -> TableBlock:
@@ -41,30 +41,33 @@ def summary_table(told: Postmortem, at: TimeFormatter) -> TableBlock:
 def _rows(told: Postmortem, at: TimeFormatter) -> Iterator[tuple[str, str]]:
     account = told.account
     if account is None:
-        yield "What happened", told.summary
+        yield "Summary", told.summary
         return
-    yield "What was broken", f"{_symptom(account)}."
-    yield "For whom", _affected_users(account, told.impact.failed_probes)
-    yield "How long", _how_long(told, at)
-    yield "About the times", times_note(told)
+    yield "Symptom", f"{_symptom(account)}."
+    yield "Affected", _affected_users(account, told.impact.failed_probes)
+    yield "Duration", _how_long(told, at)
+    yield "Note on times", times_note(told)
     yield (
-        "What was lost",
+        "Impact",
         f"{capitalize_first(describe_losses(account) or 'no data: failed requests were not counted')}.",
     )
-    yield "Why", f"{why(told.cause)}." if told.cause.suspect else _unknown_cause(told.meanwhile)
-    yield "What the log said", next((it.line for it in told.log_examples), "")
+    yield (
+        "Root cause",
+        f"{why(told.cause)}." if told.cause.suspect else _unknown_cause(told.meanwhile),
+    )
+    yield "Log", next((it.line for it in told.log_examples), "")
     before = [f"{at(it.at_ms, '%H:%M')} {describe_change(it)}" for it in account.changes]
-    yield "What changed before", capitalize_first("; ".join(before))
+    yield "Recent changes", capitalize_first("; ".join(before))
     calls = [f"{at(it.at_ms, '%H:%M')} {describe_page(it)}" for it in account.called]
-    yield "Who was called", "; ".join(dict.fromkeys(calls[:MAX_PAGES_LISTED]))
+    yield "Paging", "; ".join(dict.fromkeys(calls[:MAX_PAGES_LISTED]))
     noticed = format_time_span(told.times.notice_ms) if told.times.notice_ms is not None else ""
-    yield "What was done", describe_response(replace(account, felt=UserImpact()), noticed)
+    yield "Resolution", describe_response(replace(account, felt=UserImpact()), noticed)
 
 
 def _unknown_cause(meanwhile: tuple[str, ...]) -> str:
     """State that the cause is unknown, and list concurrent incidents as leads without blaming them."""
-    others = f" At the same time {join_with_and(list(meanwhile))}." if meanwhile else ""
-    return f"Nobody found out.{others}"
+    others = f" At the same time, {join_with_and(list(meanwhile))}." if meanwhile else ""
+    return f"Unknown.{others}"
 
 
 def _symptom(account: IncidentSummary) -> str:
@@ -77,48 +80,45 @@ def _symptom(account: IncidentSummary) -> str:
     return capitalize_first(seen)
 
 
-def _share_of(permille: int, of: str) -> str:
-    """Format a fraction of users, given in per mille, as in ``4 in 10 of all users``.
-
-    ``of`` names the group of users. It is omitted if the fraction is worded as "everybody".
-    """
-    said = capitalize_first(format_user_share(permille))
-    return said if said.endswith("everybody") else f"{said} of {of}"
-
-
 def _affected_users(account: IncidentSummary, failed_probes: int) -> str:
     felt = account.felt
-    if EXTERNAL_CALLER in (felt.subject, account.subject) and not felt.is_kept:
-        if felt.permille >= MIN_IMPACT_PERMILLE:
-            return f"{_share_of(felt.permille, 'all users')}."
-        return "Users: the swarm, which asks as one of them, was not served."
     if felt.is_kept:
         return f"{capitalize_first(describe_no_impact(felt))}."
-    if felt.subject:
-        how_many = (
-            _share_of(felt.permille, "those") if felt.permille >= MIN_IMPACT_PERMILLE else "Those"
+    share = capitalize_first(format_user_share(felt.permille))
+    is_measured = felt.permille >= MIN_IMPACT_PERMILLE
+    if EXTERNAL_CALLER in (felt.subject, account.subject):
+        return (
+            f"{share} of all user requests."
+            if is_measured
+            else "Users: the probe of the user-facing URL failed."
         )
-        return f"{how_many} who used {felt.subject}."
+    if felt.subject:
+        return (
+            f"{share} of {felt.subject} requests." if is_measured else f"Users of {felt.subject}."
+        )
     if failed_probes:
         return f"Some users: {failed_probes} of the agents' probes failed."
-    return f"Whoever needed {account.subject}; there is no data on user impact."
+    return f"Callers of {account.subject}; there is no data on user impact."
 
 
 def _how_long(told: Postmortem, at: TimeFormatter) -> str:
     first, began = at(told.began_ms, "%-d %B %Y"), at(told.began_ms, "%H:%M")
     if told.log_ends_ms:
         ends = at(told.log_ends_ms, "%H:%M:%S")
-        return f"Since {began} on {first}; the log ends at {ends}, when it was not over."
+        return f"Since {began} on {first}; still open when the ledger ends at {ends}."
     if not told.ended_ms:
-        return f"Since {began} on {first}, and it is not over."
+        return f"Since {began} on {first}; still open."
     last = at(told.ended_ms, "%-d %B %Y")
     day = "" if last == first else f"{last}, "
     lasted_ms, felt_ms = told.ended_ms - told.began_ms, told.impact.bad_ms
     clock = "%H:%M:%S" if lasted_ms < EXACT_MS else "%H:%M"
     began, end = at(told.began_ms, clock), at(told.ended_ms, f"{clock} %Z")
     at_least = "" if all(end_ms for _, end_ms in told.impact.bad) else "At least "
-    users = f"{at_least}{format_time_span(felt_ms)} for users, " if felt_ms else ""
-    return f"{users}{format_time_span(lasted_ms)}{' in all' if users else ''} on {first}, from {began} to {day}{end}."
+    users = f"{at_least}{format_time_span(felt_ms)} of user impact, " if felt_ms else ""
+    return (
+        f"{users}{format_time_span(lasted_ms)}{' in total' if users else ''} on {first}, from "
+        f"{began} to {day}{end}."
+    )
 
 
 def times_note(told: Postmortem) -> str:
@@ -137,7 +137,7 @@ def times_note(told: Postmortem) -> str:
 def next_steps(told: Postmortem, at: TimeFormatter) -> Block:
     """Return the table of action items, with a proposed owner and due date for each."""
     if not told.tasks:
-        return Paragraph("Nothing is left to do.")
+        return Paragraph("There are no action items.")
     rows = tuple(
         (
             " ".join(filter(None, (it.text, it.command))),
@@ -146,4 +146,4 @@ def next_steps(told: Postmortem, at: TimeFormatter) -> Block:
         )
         for it in told.tasks
     )
-    return TableBlock(("what", "who (proposed)", "until (proposed)"), rows)
+    return TableBlock(("Action", "Owner (proposed)", "Due (proposed)"), rows)

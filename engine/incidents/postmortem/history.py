@@ -222,7 +222,11 @@ class IncidentHistory:
             if frame.at_ns >= from_ms * MS
         ]
         missing = (
-            () if seen else ("the engine's pictures of that time are gone: health is unknown",)
+            ()
+            if seen
+            else (
+                "the state history of that time is no longer stored, so service health is unknown",
+            )
         )
         return StreamRecording(str(self._fold.path), tuple(frames[:MAX_FRAMES]), missing=missing)
 

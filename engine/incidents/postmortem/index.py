@@ -27,7 +27,7 @@ from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
 from engine.incidents.postmortem.listing import IncidentListBuilder
 from engine.stream.past_incidents import PastIncident
 
-CACHE_VERSION = 7
+CACHE_VERSION = 8
 """Version of the cache format. Increase it when the meaning of the rows changes."""
 SNAPSHOT_EVERY_ENTRIES = 64
 """Number of entries between snapshots, and so the most that are replayed to reach an incident's start."""
@@ -144,7 +144,7 @@ class IncidentIndex:
             if number >= newest[0] + SNAPSHOT_EVERY_ENTRIES:
                 newest = (number, replay.state())
             if number % 2_048 == 0:
-                progress(f"folded {number} entries of {self._fold.path}")
+                progress(f"read {number} entries of {self._fold.path}")
         for key in listing.changed:
             found = self._incidents[key]
             found.row = replace(listing.rows[key], times_observed=found.times_observed)

@@ -43,17 +43,19 @@ class LedgerFileReplayer:
         self.path = path
         if not path.is_file():
             raise Malformed(
-                f"{path}: there is no ledger here; name a run's folder, or the ledger.sqlite of a run or a drill"
+                f"{path}: no ledger found; specify a data directory, or the ledger.sqlite "
+                "of an instance or a drill"
             )
         try:
             with open_ledger_readonly(path) as (database, _):
                 meta = dict(database.execute("SELECT name, value FROM meta").fetchall())
             self.genesis = decode(meta.get("genesis", b""), Genesis)
         except (sqlite3.Error, Malformed, TypeError) as error:
-            raise Malformed(f"{path}: this is no ledger: {error}; take another copy") from None
+            raise Malformed(f"{path}: not a valid ledger: {error}; use another copy") from None
         if "begins" in meta:
             raise Malformed(
-                f"{path}: an agent has forgotten its beginning; the engine's ledger has all of it"
+                f"{path}: the oldest entries of this agent's ledger were pruned; use the "
+                "engine's ledger, which is complete"
             )
         self.rules, self.manifest, self.doubts = read_bootstrap_files(path, self.genesis)
         self._verifier = Ed25519Verifier()
@@ -109,7 +111,8 @@ class LedgerFileReplayer:
             happenings = replay.apply(entry)
             if replay.epochs.head != (entry.sequence_number, chain):
                 raise Malformed(
-                    f"{self.path}: entry {entry.sequence_number} does not fit the chain; take another copy"
+                    f"{self.path}: entry {entry.sequence_number} does not match the hash "
+                    "chain; use another copy"
                 )
             yield AppliedEntry(entry, happenings, time.at_ms), time
 

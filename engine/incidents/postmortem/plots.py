@@ -53,7 +53,7 @@ def svg(plot: Plot) -> str:
 def _level(permille: int, at: float) -> str:
     return (
         f'<line x1="{LEFT}" x2="{WIDTH - RIGHT}" y1="{at}" y2="{at}" stroke="#D0D5DB"/>'
-        f'<text x="{LEFT - 6}" y="{at + 4}" text-anchor="end" fill="#57606A">{permille // 10} %</text>'
+        f'<text x="{LEFT - 6}" y="{at + 4}" text-anchor="end" fill="#57606A">{permille // 10}%</text>'
     )
 
 

@@ -6,6 +6,7 @@ from datetime import UTC, datetime, tzinfo
 
 import msgspec
 
+from engine.core.installation import COMMAND
 from engine.incidents.postmortem.blocks import (
     AttachmentsBlock,
     Block,
@@ -24,13 +25,13 @@ from engine.incidents.postmortem.model import (
     Postmortem,
     PostmortemSuspect,
 )
-from engine.incidents.postmortem.timeline import format_names
-from engine.incidents.postmortem.wording import format_elapsed, join_with_and, why
+from engine.incidents.postmortem.timeline import author_name, format_names
+from engine.incidents.postmortem.wording import describe_status, format_elapsed, join_with_and, why
 from engine.notify.summary.formatting import (
     capitalize_first,
     describe_change,
     headline,
-    slo_subject_name,
+    request_name,
 )
 from engine.stream.past_incidents import NOTHING_DONE
 
@@ -77,6 +78,7 @@ class PostmortemSections:
             "account": (summary_table(self._told, self._at),),
             "next": (next_steps(self._told, self._at),),
             "facts": (self._facts(),),
+            "detection": (self._detection(),),
             "impact": tuple(self._impact()),
             "plots": tuple(self._plots()),
             "cause": tuple(self._cause()),
@@ -101,14 +103,14 @@ class PostmortemSections:
         told, said = self._told, self.texts()
         rows = [
             ("incident", told.incident),
-            ("status", told.status),
+            ("status", describe_status(told.status)),
             ("runbook", told.runbook),
-            ("began", said["began"]),
+            ("started", said["began"]),
             ("closed", said["ended"] or "still open"),
-            ("time to notice", said["notice"]),
+            ("time to detect", said["notice"]),
             ("time to decide", said["decide"]),
-            ("time to mend", said["mend"]),
-            ("from the first sign until it was over", said["total"]),
+            ("time to fix", said["mend"]),
+            ("total duration", said["total"]),
             *self._around(),
         ]
         return TableBlock((), tuple((name, text) for name, text in rows if text))
@@ -119,15 +121,24 @@ class PostmortemSections:
         if account is None:
             return
         yield (
-            "changed before",
+            "recent changes",
             "; ".join(
                 f"{self._at(it.at_ms)} {describe_change(it, MAX_COMMITS)}" for it in account.changes
             ),
         )
         calls = [it for it in account.called if not it.answered]
-        yield "called", ", ".join(f"{self._at(it.at_ms)} by {it.way}" for it in calls)
+        yield "paged", ", ".join(f"{self._at(it.at_ms)} via {it.way}" for it in calls)
         answers = [it for it in account.called if it.answered]
-        yield "answered", ", ".join(f"{self._at(it.at_ms)} {it.person}" for it in answers)
+        yield "acknowledged", ", ".join(f"{self._at(it.at_ms)} {it.person}" for it in answers)
+
+    def _detection(self) -> Paragraph:
+        told, notice_ms = self._told, self._told.times.notice_ms
+        when = f"at {self._at(told.began_ms + (notice_ms or 0))}"
+        if notice_ms:
+            when += f", {format_elapsed(notice_ms)} after the first failed request"
+        first = next((it.who for it in told.record if it.kind == "opened"), "")
+        by = f" The first report came from {first}." if first else ""
+        return Paragraph(f"The agents detected the incident {when}.{by}")
 
     def _impact(self) -> Iterator[Block]:
         felt = self._told.impact
@@ -135,7 +146,7 @@ class PostmortemSections:
             known = "No data: no probe results cover this incident."
             if felt.failed_probes:
                 known = f"{felt.failed_probes} of the agents' probes failed."
-            yield Paragraph(f"{known} This is what the agents saw:")
+            yield Paragraph(f"{known} The agents observed:")
         elif not felt.bad:
             yield Paragraph(
                 f"No user impact was measured: {felt.evidence}. Requests that the probe does not "
@@ -154,22 +165,27 @@ class PostmortemSections:
             worst = ""
             if felt.worst_permille is not None:
                 worst = (
-                    f"; in the worst second {100 - felt.worst_permille / 10:.0f} % of them failed"
+                    f"; in the worst second {100 - felt.worst_permille / 10:.0f}% of them failed"
                 )
-            how = f"The SLO probe measured this with requests of its own{worst}."
+            how = f"The SLO probe measured this with its own requests{worst}."
             if felt.by_page:
-                how = "The agents measured this: they ask as users do."
+                how = "The agents measured this by probing the user-facing URL."
             # For an ongoing failure, the duration is known only up to the newest entry.
             least = "" if all(end_ms for _, end_ms in felt.bad) else "at least "
             yield Paragraph(
-                f"For users {slo_subject_name(felt.subject)} failed for {least}{format_elapsed(felt.bad_ms)}, {join_with_and(spans)}{more}. {how}"
+                f"{capitalize_first(request_name(felt.subject))} failed for "
+                f"{least}{format_elapsed(felt.bad_ms)}, {join_with_and(spans)}{more}. "
+                f"{how}"
             )
         if felt.shared_with:
             others = format_names(felt.shared_with, 5)
-            yield Paragraph(f"Part of it may be due to what was open at the same time: {others}.")
+            yield Paragraph(
+                "Part of the impact may be due to other incidents that were open at the same "
+                f"time: {others}."
+            )
         if felt.signs:
             if felt.subject:
-                yield Paragraph("What the agents saw:")
+                yield Paragraph("The agents observed:")
             yield ListBlock(tuple((sign, "") for sign in felt.signs))
 
     def _plots(self) -> Iterator[Block]:
@@ -177,24 +193,26 @@ class PostmortemSections:
         marks = self._marks()
         if told.served:
             name = told.served[0].name
-            yield Plot(f"Good requests of {name}", tuple(map(_line, told.served)), marks)
+            yield Plot(f"Successful requests: {name}", tuple(map(_line, told.served)), marks)
         if told.failing:
             yield Plot("Failed requests, by service", tuple(map(_line, told.failing)), marks)
         if not told.served and not told.failing:
             gone = (
-                ", or the engine's pictures of that time are gone" if told.ended_ms else " so far"
+                ", or the state history of that time is no longer stored"
+                if told.ended_ms
+                else " so far"
             )
-            yield Paragraph(f"Nobody has counted failed requests{gone}.")
+            yield Paragraph(f"No failed requests were counted{gone}.")
 
     def _marks(self) -> tuple[tuple[int, str], ...]:
         told, times = self._told, self._told.times
         noticed_ms = told.began_ms + (times.notice_ms or 0)
-        marks = [(told.began_ms, "began")] if times.notice_ms else []
-        marks.append((noticed_ms, "noticed"))
+        marks = [(told.began_ms, "started")] if times.notice_ms else []
+        marks.append((noticed_ms, "detected"))
         if times.decide_ms is not None:
             marks.append((noticed_ms + times.decide_ms, "decided"))
             if times.mend_ms is not None:
-                marks.append((noticed_ms + times.decide_ms + times.mend_ms, "mended"))
+                marks.append((noticed_ms + times.decide_ms + times.mend_ms, "fixed"))
         return tuple(marks)
 
     # --- Cause ------------------------------------------------------------------------------------
@@ -202,29 +220,32 @@ class PostmortemSections:
     def _cause(self) -> Iterator[Block]:
         cause = self._told.cause
         if cause.suspect is None:
-            yield Paragraph("The agents did not find out why.")
+            yield Paragraph("The agents did not identify the root cause.")
             return
-        found_by = f", as {join_with_and(list(cause.found_by))} found" if cause.found_by else ""
+        found_by = f", diagnosed by {join_with_and(list(cause.found_by))}" if cause.found_by else ""
         yield Paragraph(f"{why(cause)}{found_by}.")
         if cause.suspect.reasons:
             rows = tuple((it.text, _strength(it)) for it in cause.suspect.reasons)
-            yield TableBlock(("evidence", "speaks"), rows)
+            yield TableBlock(("evidence", "weight"), rows)
         for example in self._told.log_examples:
             if example.trace:
                 yield Paragraph(f"Stack trace in the log of {example.service}:")
                 yield Code(example.trace)
         others = [
-            *((it, f"less likely, {100 * it.probability:.0f} %") for it in cause.less_likely),
+            *((it, f"less likely, {100 * it.probability:.0f}%") for it in cause.less_likely),
             *((it, "ruled out") for it in cause.ruled_out),
         ]
         if others:
             considered = tuple((it.text, why, _against(it)) for it, why in others)
-            yield TableBlock(("what else was considered", "found", "because"), considered)
+            yield TableBlock(("other hypothesis", "verdict", "reason"), considered)
         alike = self._told.alike
         if alike:
-            yield Paragraph("It has happened before:")
+            yield Paragraph("Earlier incidents with the same cause:")
             yield ListBlock(
-                tuple((f"{it.key}, {it.status}: {it.repair or NOTHING_DONE}", "") for it in alike)
+                tuple(
+                    (f"{it.key}, {describe_status(it.status)}: {it.repair or NOTHING_DONE}", "")
+                    for it in alike
+                )
             )
 
     # --- Timeline and attempts --------------------------------------------------------------------
@@ -253,7 +274,7 @@ class PostmortemSections:
                 agreed += f", approved by {it.approved_by}"
             rows.append((str(it.number), it.plan, it.risk, agreed, it.certificate[:12], it.outcome))
         if not rows:
-            return Paragraph("The swarm had no plan, so it tried nothing.")
+            return Paragraph("The agents proposed no fix.")
         return TableBlock(
             ("attempt", "plan", "risk", "agents", "certificate", "outcome"), tuple(rows)
         )
@@ -264,13 +285,16 @@ class PostmortemSections:
         told = self._told
         first, last = told.entries
         yield Paragraph(
-            f"All of this follows from entries {first} to {last} of the ledger of cluster {told.cluster[:12]}, "
-            "which its agents have signed. Whoever has the ledger and the cluster's keys can check it:"
+            f"This report is based on entries {first} to {last} of the ledger of cluster "
+            f"{told.cluster[:12]}, which the agents have signed. Anyone with the ledger "
+            "and the cluster's public keys can verify it:"
         )
-        checks = [("everything:", "main.py verify LEDGER")]
+        checks = [("everything:", f"{COMMAND} admin verify LEDGER")]
         if told.certificates:
-            export = f"main.py incident export {told.incident} --certificates ."
-            checks.append(("a certificate alone, as a file for main.py verify:", export))
+            export = f"{COMMAND} incident export {told.incident} --certificates ."
+            checks.append(
+                (f"a single certificate, exported as a file for {COMMAND} admin verify:", export)
+            )
         yield ListBlock(tuple(checks))
         if told.certificates:
             rows = tuple(
@@ -284,31 +308,29 @@ class PostmortemSections:
                 )
             )
         for doubt in told.doubts:
-            yield Paragraph(f"Doubtful: {doubt}")
+            yield Paragraph(f"Warning: {doubt}")
 
     def _record(self) -> Block:
         told = self._told
         rows = tuple(
-            (self._moment(it.at_ms), it.who, it.kind, it.text, str(it.sequence_number))
+            (self._moment(it.at_ms), author_name(it.who), it.kind, it.text, str(it.sequence_number))
             for it in told.record
         )
         blocks: list[Block] = [TableBlock(("time", "who", "kind", "what", "entry"), rows)]
         if told.left_out:
-            blocks.append(Paragraph(f"{told.left_out} more are in the ledger."))
-        return CollapsibleBlock(
-            f"Everything that was said, voice by voice ({len(rows)})", tuple(blocks)
-        )
+            blocks.append(Paragraph(f"The ledger has {told.left_out} more events."))
+        return CollapsibleBlock(f"All events, by author ({len(rows)})", tuple(blocks))
 
 
 def certificate_file(certificate: msgspec.Struct) -> str:
-    """Return a certificate as the JSON file content that ``main.py verify`` reads."""
+    """Return a certificate as the JSON file content that ``admin verify`` reads."""
     return json.dumps(json.loads(msgspec.json.encode(certificate)), indent=2) + "\n"
 
 
 def _state(told: Postmortem) -> str:
     if told.log_ends_ms:
-        return "not over when the log ended"
-    return "over" if told.ended_ms else "not over"
+        return "Still open when the ledger ends"
+    return "Resolved" if told.ended_ms else "Still open"
 
 
 def _span(ms: int | None) -> str:
@@ -322,10 +344,14 @@ def _line(graph: ImpactGraph) -> PlotLine:
 def _strength(reason: EvidenceItem) -> str:
     size = abs(reason.weight)
     word = "strongly" if size >= 4 else "clearly" if size >= 1.5 else "slightly"
-    return f"{word} {'for it' if reason.weight >= 0 else 'against it'}"
+    return f"{word} {'supports' if reason.weight >= 0 else 'contradicts'}"
 
 
 def _against(suspect: PostmortemSuspect) -> str:
     """Return the strongest evidence against a suspect, which is what sets it apart from the cause."""
     against = [it for it in suspect.reasons if it.weight < 0]
-    return min(against, key=lambda it: it.weight).text if against else "another explains more"
+    return (
+        min(against, key=lambda it: it.weight).text
+        if against
+        else "another hypothesis explains more"
+    )

@@ -28,9 +28,11 @@ MARKDOWN = """\
 
 $date · $state
 
+## Summary
+
 $account
 
-## What to do next
+## Action items
 
 $next
 
@@ -44,19 +46,23 @@ $impact
 
 $plots
 
-## Cause
+## Root cause
 
 $cause
+
+## Detection
+
+$detection
 
 ## Timeline
 
 $timeline
 
-## What was tried
+## Resolution
 
 $tried
 
-## Proof
+## Verification
 
 $proof
 
@@ -65,9 +71,11 @@ $record
 TEXT = """\
 $headline  ($incident, $state)
 
+SUMMARY
+
 $account
 
-WHAT TO DO NEXT
+ACTION ITEMS
 
 $next
 
@@ -81,19 +89,23 @@ $impact
 
 $plots
 
-CAUSE
+ROOT CAUSE
 
 $cause
+
+DETECTION
+
+$detection
 
 TIMELINE
 
 $timeline
 
-TRIED
+RESOLUTION
 
 $tried
 
-PROOF
+VERIFICATION
 
 $proof
 """
@@ -112,22 +124,25 @@ $style
 <body>
 <h1>$headline</h1>
 <p class="date">$date · $state</p>
+<h2>Summary</h2>
 <div class="account">$account</div>
-<h2>What to do next</h2>
+<h2>Action items</h2>
 $next
 <details class="rest">
-<summary>How one knows: times, curves, evidence, timeline and proof</summary>
+<summary>Details: impact, root cause, detection, timeline, resolution and verification</summary>
 $facts
 <h2>Impact</h2>
 $impact
 $plots
-<h2>Cause</h2>
+<h2>Root cause</h2>
 $cause
+<h2>Detection</h2>
+$detection
 <h2>Timeline</h2>
 $timeline
-<h2>What was tried</h2>
+<h2>Resolution</h2>
 $tried
-<h2>Proof</h2>
+<h2>Verification</h2>
 $proof
 $record
 </details>
@@ -185,7 +200,10 @@ MAX_DOCUMENT = 64 << 20
 def _fill_template(template: str, values: dict[str, str]) -> str:
     found = (it["named"] or it["braced"] or "" for it in Template.pattern.finditer(template))
     if len(template) + sum(len(values.get(name, "")) for name in found) > MAX_DOCUMENT:
-        raise Malformed(f"filled in it has over {MAX_DOCUMENT >> 20} MiB; name each part once")
+        raise Malformed(
+            f"the filled-in template is larger than {MAX_DOCUMENT >> 20} MiB; use each "
+            "variable only once"
+        )
     try:
         return Template(template).substitute(values)
     except KeyError as error:
@@ -194,6 +212,8 @@ def _fill_template(template: str, values: dict[str, str]) -> str:
         if f"${{{name}}}" in template:
             line = template[: template.find(f"${{{name}}}")].count("\n") + 1
         names = ", ".join(sorted(values))
-        raise Malformed(f"line {line}: there is no ${name}; these exist: {names}") from None
+        raise Malformed(
+            f"line {line}: unknown variable ${name}; the variables are: {names}"
+        ) from None
     except ValueError as error:
         raise Malformed(f"{error}; write $$ for a dollar sign") from None

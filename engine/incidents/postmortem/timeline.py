@@ -17,8 +17,10 @@ from engine.core.types import (
 )
 from engine.incidents.postmortem.model import TimelineMoment
 from engine.incidents.postmortem.wording import (
+    STATUS_NAMES,
     describe_observed_anomaly,
     describe_past_action,
+    describe_status,
     join_with_and,
 )
 from engine.incidents.views.operation_text import (
@@ -34,44 +36,44 @@ from engine.stream.state import TimelineEntry
 MERGE_WITHIN_MS = 10_000
 """Identical statements within this time are merged into one line."""
 _EVENT_PHRASES = {
-    "opened": "saw it first: {}",
-    "corroborated": "saw it too",
-    "cited": "named what showed it",
-    "cleared": "heard that what showed it was well again",
-    "eased": "saw it going before anything was done",
+    "opened": "detected it first: {}",
+    "corroborated": "confirmed the failure",
+    "cited": "cited the signals that show the failure",
+    "cleared": "reported that the cited signals are healthy again",
+    "eased": "observed a recovery before any fix was applied",
     "warned": "forecast that {}",
     "diagnosed": "suspected {}",
     "proposed": "proposed to {}",
     "approved": "approved the plan",
-    "refused": "refused the plan",
+    "refused": "rejected the plan",
     "decided": "decided: {}",
-    "asks": "asked people: {}",
+    "asks": "requested approval: {}",
     "certificate": "issued certificate {}",
     "acted": "reported: {}",
-    "undo-requested": "ordered the undo",
+    "undo-requested": "requested the undo",
     "undone": "reported: {}",
-    "worse": "saw it get worse",
-    "recovered": "saw everything back to normal",
-    "taken-over": "took the incident over",
+    "worse": "reported that the failure got worse",
+    "recovered": "reported a full recovery",
+    "taken-over": "took over the incident",
     "noted": "wrote: {}",
     "remarked": "wrote: {}",
-    "acknowledged": "looked after it",
-    "ended": "ended it: {}",
-    "explained": "could not: {}",
-    "closed": "closed it: {}",
-    "frozen": "stopped all automation",
-    "thawed": "let automation go on",
-    "convicted": "was proven to have lied: {}",
-    "handed over": "handed it to people: {}",
+    "acknowledged": "acknowledged the incident",
+    "ended": "closed the incident manually: {}",
+    "explained": "could not apply the fix: {}",
+    "closed": "closed the incident: {}",
+    "frozen": "froze all automation",
+    "thawed": "unfroze automation",
+    "convicted": "was proven Byzantine and quarantined: {}",
+    "handed over": "escalated the incident: {}",
     "observed": "{}",
     "open": "declared an incident: {}",
-    "attempt": "began anew: {}",
-    "undoing": "had the repair undone",
+    "attempt": "started over: {}",
+    "undoing": "started to undo the fix",
 }
 _VERDICTS = {
     "accept": "accepted the plan",
     "reject": "rejected the plan",
-    "abstain": "had no opinion on the plan",
+    "abstain": "abstained from the vote",
 }
 _MERGEABLE_KINDS = frozenset(
     {
@@ -105,27 +107,34 @@ def phrase_of(
     """
     operation = happening.operation
     if happening.kind == "open" and happening.incident == incident.key:
-        return f"declared an incident, since {len(incident.witnesses)} agents saw it"
+        return f"declared an incident, confirmed by {len(incident.witnesses)} agents"
     if happening.kind == "ignored" or operation is None:
         return ""
     match operation:
         case IncidentOpened(key, anomalies) if key == incident.key:
             seen = [describe_observed_anomaly(it) for it in anomalies]
             more = (
-                f" and {len(seen) - MAX_ANOMALIES} more signs" if len(seen) > MAX_ANOMALIES else ""
+                f" and {len(seen) - MAX_ANOMALIES} more anomalies"
+                if len(seen) > MAX_ANOMALIES
+                else ""
             )
-            return f"saw it first: {', '.join(seen[:MAX_ANOMALIES])}{more}"
+            return f"detected it first: {', '.join(seen[:MAX_ANOMALIES])}{more}"
         case IncidentDiagnosed(key, _, (first, *_)) if key == incident.key:
-            sure = f"{first.probability_permille / 10:.0f} %"
-            return f"suspected that {broke(describe_hypothesis(first, None, reads), over=True)} ({sure} sure)"
+            sure = f"{first.probability_permille / 10:.0f}%"
+            return (
+                f"suspected that {broke(describe_hypothesis(first, None, reads), over=True)} "
+                f"({sure} confidence)"
+            )
         case PlanProposed(key, _, plan) if key == incident.key:
             return f"proposed to {actions_in_words(plan)}"
         case ExternalNoteAdded() if operation.incident == incident.key and operation.person:
-            return f"passed on from {_person(operation)}: {operation.text}"
+            return f"recorded a note from {_person(operation)}: {operation.text}"
         case IncidentAcknowledged() if operation.incident == incident.key and operation.person:
-            return f"said that {_person(operation)} looked after it"
+            return f"recorded that {_person(operation)} acknowledged the incident"
         case FactsRecorded(kind, _, key) if kind == CALLED and key == incident.key:
-            return f"called people by {next((it.text for it in operation.facts), 'some way')}"
+            return (
+                f"sent a page via {next((it.text for it in operation.facts), 'an unknown channel')}"
+            )
         case StepExecuted():
             return _describe_action(operation, incident)
         case _:
@@ -148,7 +157,9 @@ def _describe_action(acted: StepExecuted, incident: IncidentLifecycleState) -> s
                 f" (now {describe_process_instance(acted.generation)})" if acted.generation else ""
             )
             return f"{describe_past_action(action)}{run}"
-        failed = "did not" if acted.outcome is OutcomeKind.NOT_DONE else "cannot say whether it did"
+        failed = (
+            "did not" if acted.outcome is OutcomeKind.NOT_DONE else "could not confirm that it did"
+        )
         return f"{failed} {action_in_words(action)}"
     return ""
 
@@ -189,12 +200,21 @@ def build_timeline(
 
 
 def _who(row: TimelineEntry) -> tuple[str, ...]:
-    return row.about[:1] if row.kind == "convicted" and row.about else (row.who,)
+    if row.kind == "convicted" and row.about:
+        return row.about[:1]
+    return (author_name(row.who),)
+
+
+def author_name(who: str) -> str:
+    """Return the display name of a timeline entry's author, which may be the agents as a whole."""
+    return {"council": "agents", "teller": "notifier"}.get(who, who)
 
 
 def _text(row: TimelineEntry) -> str:
     if row.kind == "assessed" and row.outcome in _VERDICTS:
         return _VERDICTS[row.outcome]
+    if row.kind == "closed" and row.text in STATUS_NAMES:
+        return f"closed the incident: {describe_status(row.text)}"
     said = _EVENT_PHRASES.get(row.kind)
     # Start with our own verb, so that untrusted text never begins a table cell.
     return said.format(row.text).removesuffix(": ") if said else f"{row.kind}: {row.text}"

@@ -1,7 +1,7 @@
 """Describes failures, evidence and actions for readers who were not involved. No I/O."""
 
 from engine.consensus.state_machine.incident_history import incident_in
-from engine.consensus.state_machine.state import IncidentLifecycleState
+from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
 from engine.core.types import Anomaly, FaultKind, HypothesisEvidence, Repair, SignalKind
 from engine.incidents.postmortem.model import RootCauseAnalysis
 from engine.notify.summary import model as account
@@ -9,6 +9,25 @@ from engine.notify.summary.actions import completed_actions as completed_actions
 from engine.notify.summary.formatting import broke, capitalize_first, format_time_span
 from engine.notify.summary.phrases import describe_action, describe_anomaly
 from engine.notify.summary.phrases import join_with_and as join_with_and
+
+STATUS_NAMES: dict[str, str] = {
+    IncidentStatus.CLAIMED: "Triggered (unconfirmed)",
+    IncidentStatus.AWAITING_APPROVAL: "Triggered (approval required)",
+    IncidentStatus.HANDED_OVER: "Escalated",
+    IncidentStatus.OBSERVED: "Escalated (observe-only policy)",
+    IncidentStatus.TAKEN_OVER: "Acknowledged (taken over by an operator)",
+    IncidentStatus.RECOVERED: "Resolved",
+    IncidentStatus.SUBSIDED: "Resolved (without a fix)",
+    IncidentStatus.UNFOUNDED: "Resolved (false alarm)",
+    IncidentStatus.ENDED: "Resolved (closed by an operator)",
+    IncidentStatus.UNAIDED: "Resolved (by itself or manually)",
+}
+"""Display names of the stored incident statuses. All others are steps of a triggered incident."""
+
+
+def describe_status(status: str) -> str:
+    """Return the display name of a stored incident status, such as ``Escalated``."""
+    return STATUS_NAMES.get(status, f"Triggered ({status})")
 
 
 def describe_failure(service: str, kind: FaultKind, told: str = "") -> str:
@@ -40,40 +59,40 @@ def describe_observed_anomaly(anomaly: Anomaly) -> str:
 _REASONS = {
     SignalKind.ERRORS: "requests {asked} failed",
     SignalKind.LATENCY: "requests {asked} were slow",
-    SignalKind.TRAFFIC: "the number of requests {asked} changed",
-    SignalKind.LIVENESS: "{service} was down or did not answer",
-    SignalKind.RELEASE: "another release of {service} had gone live",
-    SignalKind.LOGS: "the log of {service} spoke of it",
+    SignalKind.TRAFFIC: "the request rate {asked} changed",
+    SignalKind.LIVENESS: "{service} was down or not responding",
+    SignalKind.RELEASE: "a new release of {service} had been deployed",
+    SignalKind.LOGS: "{service} logged a related line",
     SignalKind.ALERT: "an alert about {service} fired",
-    SignalKind.QUEUE: "more waited for {service} than usual",
-    SignalKind.RESTARTS: "its orchestrator had started {service} anew",
-    SignalKind.EVENTS: "its orchestrator said so of {service}",
-    SignalKind.PROCESSOR: "the processor time of {service} was unusual",
+    SignalKind.QUEUE: "the queue of {service} was longer than usual",
+    SignalKind.RESTARTS: "the orchestrator had restarted {service}",
+    SignalKind.EVENTS: "the orchestrator reported a problem with {service}",
+    SignalKind.PROCESSOR: "the CPU usage of {service} was unusual",
 }
 
 
 def why(cause: RootCauseAnalysis) -> str:
-    """Describe the cause, as in ``Payments crashed (98 % sure)``, or say that it is uncertain.
+    """Describe the cause, as in ``Payments crashed (98% confidence)``, or say that it is uncertain.
 
     ``cause`` must have a suspect.
     """
-    assert cause.suspect is not None, "of nobody there is nothing to say"
-    text, percent = cause.suspect.text, f"{100 * cause.suspect.probability:.0f} %"
+    assert cause.suspect is not None, "the analysis must have a suspect"
+    text, percent = cause.suspect.text, f"{100 * cause.suspect.probability:.0f}%"
     if cause.is_sure:
-        return f"{capitalize_first(text)} ({percent} sure)"
-    return f"The cause is not known; most suspected is that {text} ({percent})"
+        return f"{capitalize_first(text)} ({percent} confidence)"
+    return f"Unknown; the most likely cause is that {text} ({percent})"
 
 
 def describe_reason(evidence: HypothesisEvidence) -> str:
     """Describe one piece of evidence for or against a suspect, such as a failed call or a log template."""
     earlier = incident_in(evidence)
     if earlier:
-        return f"it was like {earlier}, where that was the cause"
+        return f"similar to {earlier}, which had this cause"
     signal = evidence.signal
     asked = f"from {signal.caller} to {signal.service}" if signal.caller else f"to {signal.service}"
     if signal.kind is SignalKind.TRAFFIC and not signal.caller:
         # This also fires without request metrics, because a process's metrics stop when it exits.
-        return f"the figures of {signal.service} changed or stopped"
+        return f"the metrics of {signal.service} changed or stopped"
     otherwise = "{service} used more {kind} than usual"
     words = _REASONS.get(signal.kind, otherwise).format(
         asked=asked, service=signal.service, kind=signal.kind

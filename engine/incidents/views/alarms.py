@@ -18,6 +18,7 @@ from engine.consensus.cluster.findings import remedy_for_finding
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.incident_history import incident_in
 from engine.consensus.state_machine.state import IncidentLifecycleState
+from engine.core.installation import COMMAND
 from engine.core.types import FaultKind, Hypothesis, OutcomeKind, ServiceName, SignalKind
 from engine.incidents.views.blockers import blocking_reason, not_done_because
 from engine.incidents.views.commands import NO_BINDINGS, describe_proposed_fix
@@ -54,12 +55,13 @@ __all__ = [
 ]
 
 CHECK_MANUALLY = (
-    "no agent sees it itself: look whether it is so, and give the service a health page"
+    "check whether the failure is real, because no agent observes it directly, and "
+    "configure a health check for the service"
 )
-FIX_FAILED_PREFIX = "it did not help to"
+FIX_FAILED_PREFIX = "the failure persists after an attempt to"
 FROZEN, FROZEN_REMEDY = (
     "all automation is frozen",
-    "mend it yourself: the swarm repairs nothing until main.py thaw",
+    f"fix it manually, or allow automatic fixes again with {COMMAND} unfreeze",
 )
 MAX_DEPENDENCIES = 6
 """Maximum number of dependencies that an alarm suggests checking next."""
@@ -81,14 +83,17 @@ def escalation_alarms(
     for incident in council.open_incidents:
         if incident.status is IncidentStatus.OBSERVED:
             why, remedy = (
-                "the swarm may only observe here",
+                "the policy for this service is observe-only",
                 describe_proposed_fix(incident, council, resources),
             )
-            alarms.append(_with_plan(incident, "handed-over", why, f"it {remedy}"))
+            alarms.append(_with_plan(incident, "handed-over", why, f"Incident Commander {remedy}"))
         if incident.status is IncidentStatus.AWAITING_APPROVAL and is_own and not council.frozen:
             # Page for the approval, since nobody watches the console all night.
-            remedy = f"it {describe_proposed_fix(incident, council, resources)}; approve with a in: main.py console"
-            alarms.append(_with_plan(incident, "asks", "the swarm waits for your word", remedy))
+            remedy = (
+                f"Incident Commander {describe_proposed_fix(incident, council, resources)}; "
+                f"to approve, run {COMMAND} console and press a"
+            )
+            alarms.append(_with_plan(incident, "asks", "approval required", remedy))
         if incident.status is not IncidentStatus.HANDED_OVER:
             continue
         alarm = EscalationAlarm(
@@ -198,11 +203,11 @@ def _with_failed_fixes(
     if not done:
         return alarm
     called = [it.callee for it in council.manifest.call if it.caller == best.service]
-    below = f", and at what it calls: {', '.join(called[:MAX_DEPENDENCIES])}" if called else ""
+    below = f" and of its dependencies: {', '.join(called[:MAX_DEPENDENCIES])}" if called else ""
     return msgspec.structs.replace(
         alarm,
-        why=f"{FIX_FAILED_PREFIX} {', to '.join(dict.fromkeys(done))}",
-        remedy=f"look at the log of {best.service}{below}",
+        why=f"{FIX_FAILED_PREFIX} {' and to '.join(dict.fromkeys(done))}",
+        remedy=f"check the log of {best.service}{below}",
         line=next((it.template for it in best.evidence if it.template and not incident_in(it)), ""),
     )
 
@@ -240,31 +245,36 @@ def _with_cause(
     if by_orchestrator is not None and by_orchestrator.line == template:
         return by_orchestrator
     if why_not:
-        return msgspec.structs.replace(alarm, why=f"the repair was not done: {why_not}")
+        return msgspec.structs.replace(alarm, why=f"the fix was not applied: {why_not}")
     waits = restart_block_reason(window, best.service, now_ms) if window is not None else ""
     if waits:
-        why = f"the swarm leaves {best.service} alone, as {waits}"
+        why = f"{best.service} is not restarted because {waits}"
         is_there = window is None or not is_stopped(window, best.service)
-        remedy = f"look at the log of {best.service}" if is_there else ""
+        remedy = f"check the log of {best.service}" if is_there else ""
         return msgspec.structs.replace(alarm, why=why, remedy=remedy)
     if window is not None and growing_queue(window, best.service, now_ms):
         return msgspec.structs.replace(
             alarm,
-            why="what it has to do waits, and only gets more",
-            remedy=f"look what {best.service} waits for; if it only stands still, restart it",
+            why="the service's backlog keeps growing",
+            remedy=f"check what {best.service} is waiting for; if it is just stuck, restart it",
         )
     if window is not None and best.service in services_blocking_users(window, now_ms):
         return msgspec.structs.replace(
             alarm,
-            why="it runs, and keeps whoever asks it waiting",
-            remedy=f"look what {best.service} waits for: a lock, or another service; if it only stands still, restart it",
+            why="the service is running, but requests to it hang",
+            remedy=(
+                f"check whether {best.service} is waiting for a lock or another service; if "
+                "it is just stuck, restart it"
+            ),
         )
     if template and best.evidence[0].signal.kind is SignalKind.LOGS and not alarm.line:
-        remedy = f"look at the log of {best.service}"
-        why = "it goes on failing, and its log says how"
+        remedy = f"check the log of {best.service}"
+        why = "the service keeps failing and logs an error"
         return msgspec.structs.replace(alarm, why=why, remedy=remedy, line=template)
     if window is not None and not window.awaits_all and window.status(best.service) is None:
-        return msgspec.structs.replace(alarm, why="nothing that was configured can act on it")
+        return msgspec.structs.replace(
+            alarm, why="no way to restart or change the service is configured"
+        )
     if window is not None and now_ms:
         suffering = (best.service, *window.manifest.callers_of(best.service))
         if is_relayed_only(window, suffering, now_ms):
@@ -288,9 +298,9 @@ def _by_orchestrator(
     remedy = _remedy_command(complaint, best, resources)
     if not remedy:
         return None
-    why = "its orchestrator names what is at fault"
+    why = "the orchestrator reports the cause"
     if _is_finding_cleared(complaint, best.service, window, now_ms):
-        why, remedy = "what its orchestrator named is over", ""
+        why, remedy = "the problem that the orchestrator reported has cleared", ""
     return msgspec.structs.replace(alarm, why=why, remedy=remedy, line=complaint)
 
 
@@ -322,5 +332,8 @@ def fault_limit_alarms(council: IncidentStateMachine) -> list[EscalationAlarm]:
     if not council.excess:
         return []
     liars = ", ".join(sorted(council.proven))
-    why = f"{liars} are proven to lie, more than {council.genesis.f}: the replicas have halted"
+    why = (
+        f"{liars} are proven Byzantine, but only {council.genesis.f} can be tolerated: "
+        "consensus has halted"
+    )
     return [EscalationAlarm(id=f"violated-{council.genesis.epoch}", kind="violated", why=why)]

@@ -5,6 +5,7 @@ A user who is waiting for a plan needs to see both its progress and what is hold
 
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState
+from engine.core.installation import COMMAND
 from engine.core.types import IncidentStep, MaintenanceStarted, OutcomeKind, Policy
 from engine.incidents.views.commands import proposal_to_show
 from engine.incidents.views.later_text import format_utc_time
@@ -12,9 +13,9 @@ from engine.incidents.views.later_text import format_utc_time
 UNDER_WAY = frozenset({IncidentStatus.CERTIFIED, IncidentStatus.UNDOING})
 """The statuses in which the incident is waiting for the actuator."""
 _TIMEOUT_REASONS = {
-    IncidentStep.APPROVE: "nobody approved its plan in time",
-    IncidentStep.CERTIFY: "its last plan lapsed before enough agents had signed it",
-    IncidentStep.ACT: "its last plan lapsed before it was carried out",
+    IncidentStep.APPROVE: "the plan was not approved in time",
+    IncidentStep.CERTIFY: "the last plan expired before enough agents had signed it",
+    IncidentStep.ACT: "the last plan expired before it was executed",
 }
 
 
@@ -30,9 +31,12 @@ def blocking_reason(incident: IncidentLifecycleState, council: IncidentStateMach
             if isinstance(order, MaintenanceStarted)
             else ""
         )
-        return f"people work on {service}{until}: main.py resume {service} ends that"
+        return (
+            f"{service} is in a maintenance window{until}; to end it, run {COMMAND} "
+            f"maintenance end {service}"
+        )
     if council.frozen:
-        return "all automation is frozen: main.py thaw lets it go on"
+        return f"all automation is frozen; to resume, run {COMMAND} unfreeze"
     if incident.status is IncidentStatus.AWAITING_APPROVAL:
         return approval_reason(incident, council)
     if incident.status in UNDER_WAY and incident.attempt.why_not:
@@ -51,8 +55,8 @@ def approval_reason(incident: IncidentLifecycleState, council: IncidentStateMach
     """Return why a plan that enough agents accept still needs an operator's approval."""
     asked = proposal_to_show(incident, council)
     if asked is not None and council.law.mode(asked.plan) is Policy.AUTO:
-        return "it has never helped here, so an operator says yes first"
-    return "policy wants an operator's yes"
+        return "this fix has never worked here before, so it needs an operator's approval"
+    return "the policy requires an operator's approval"
 
 
 def _timeout_reason(incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:

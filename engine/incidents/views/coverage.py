@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.core.types import InstanceId, RestartService, ServiceName
 from engine.remediation.resources.bindings import Binding, describe_action
-from engine.stream.state import Health, ServiceRow, SourceRow
+from engine.stream.state import PROBE_SOURCE, Health, ServiceRow, SourceRow
 from engine.telemetry.shedding import OVERLOAD_MESSAGE
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister, SourceState
@@ -40,13 +40,13 @@ def blind_spots(window: SlidingWindow, bound: Collection[str], now_ms: int) -> l
     silent = [it for it in unknown if it.name in bound and not it.place and awaited]
     found = []
     if never:
-        found.append(f"no status of {_named(never)}: nothing is configured that gives it")
+        found.append(f"no status for {_named(never)}: no orchestrator is configured")
     away = [it for it in unknown if it.place and awaited]
     for place in dict.fromkeys(it.place for it in away):
         here = [it for it in away if it.place == place]
-        found.append(f"no status of {_named(here)}: {place} is not heard")
+        found.append(f"no status for {_named(here)}: node {place} is unreachable")
     if silent:
-        found.append(f"no status of {_named(silent)}: what runs it does not answer")
+        found.append(f"no status for {_named(silent)}: the orchestrator is not responding")
     return found
 
 
@@ -77,7 +77,7 @@ def with_coverage(
 
 
 def _node_executor(row: ServiceRow) -> str:
-    return f"hands at {row.place}" if row.place else ""
+    return f"executor on {row.place}" if row.place else ""
 
 
 def _in_calls(window: SlidingWindow, now_ms: int) -> frozenset[str]:
@@ -127,15 +127,28 @@ def source_rows(register: SourceRegister, now_ms: int) -> dict[str, SourceRow]:
 def silent_sources(rows: Mapping[str, SourceRow]) -> list[str]:
     """Return UI notices about telemetry sources that have gone silent or drop data due to overload."""
     if any(row.health is Health.WARN and OVERLOAD_MESSAGE in row.why for row in rows.values()):
-        return [f"telemetry is shed: {OVERLOAD_MESSAGE}; alerts are all taken", *_silent(rows)]
+        return [
+            f"telemetry is being dropped: {OVERLOAD_MESSAGE}; no alerts are dropped",
+            *_silent(rows),
+        ]
     return _silent(rows)
+
+
+def _source_title(name: str) -> str:
+    """Return the display name of a telemetry source, whose key in the stream never changes."""
+    if name == PROBE_SOURCE:
+        return "the probe"
+    kind, _, rest = name.partition(" ")
+    return {"door": f"ingest {rest}", "place": f"node {rest}"}.get(kind, name)
 
 
 def _silent(rows: Mapping[str, SourceRow]) -> list[str]:
     silent = [row for row in rows.values() if row.health is Health.BROKEN]
-    found = [f"{row.name} is silent: {row.why}" for row in silent[:MAX_SILENT_SOURCES]]
+    found = [
+        f"no data from {_source_title(row.name)}: {row.why}" for row in silent[:MAX_SILENT_SOURCES]
+    ]
     more = len(silent) - MAX_SILENT_SOURCES
-    return [*found, f"{more} more sources are silent"] if more > 0 else found
+    return [*found, f"no data from {more} more sources"] if more > 0 else found
 
 
 def _health_of(source: SourceState) -> Health:

@@ -25,6 +25,7 @@ FIRST_TELEMETRY_MS = 15_000
 """Metrics and traces of the fault that opened an incident arrive within this time."""
 MIN_FAILING_PERMILLE = 100
 REQUESTS_FAIL = "requests of users fail"
+"""The notifier stores this text to recognize a repeat, so a new wording would page people again."""
 _REPAIRING = frozenset({IncidentStatus.CERTIFIED, IncidentStatus.ACTED, IncidentStatus.UNDOING})
 
 

@@ -37,14 +37,14 @@ def failed_restart_advice(
         return None
     if service not in services_blocking_users(window, now_ms):
         return None
-    why = "somebody has restarted it, which has not helped: it still keeps whoever asks it waiting"
+    why = "the service was restarted manually or by a deployment, but requests to it still hang"
     awaited = window.waits_for(service)
-    look = f"look at {', '.join(awaited)}, for which it waits"
+    look = f"check {', '.join(awaited)}, which {service} is waiting for"
     if not awaited:
-        look = f"look what {service} waits for: a lock, or somebody outside"
+        look = f"check whether {service} is waiting for a lock or an external service"
     return (
         why,
-        f"{look}; or undo what was changed last{_last_change_hint(service, window, lives, now_ms)}",
+        f"{look}; or undo the last change{_last_change_hint(service, window, lives, now_ms)}",
     )
 
 

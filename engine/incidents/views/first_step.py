@@ -18,9 +18,9 @@ from engine.telemetry.sliding_window import SlidingWindow
 
 __all__ = ["NOTHING_LEFT", "NOT_FOUND", "with_first_step"]
 
-NOTHING_LEFT = "the swarm has nothing left to try, or may not try it"
+NOTHING_LEFT = "no safe automatic fix is available"
 MAX_NAMED_SERVICES = 4
-NOT_FOUND = "the agents have not found the cause"
+NOT_FOUND = "the cause is unknown"
 
 
 def with_first_step(
@@ -38,14 +38,17 @@ def with_first_step(
     lost = _outvoted(incident, council)
     if lost is not None and alarm.why == NOTHING_LEFT:
         needed = voting.threshold_of(lost.plan.risk, council.genesis)
-        agreed = f"{lost.count(AssessmentVerdict.ACCEPT)} of {council.genesis.n} agents agreed to a repair"
-        alarm = msgspec.structs.replace(alarm, why=f"nothing was done: {agreed}, {needed} have to")
+        agreed = (
+            f"only {lost.count(AssessmentVerdict.ACCEPT)} of {council.genesis.n} agents voted "
+            "for the fix"
+        )
+        alarm = msgspec.structs.replace(alarm, why=f"{agreed}, and {needed} votes are required")
     if alarm.remedy:
         return alarm
     signs = [it.signal.service for it in incident.anomalies]
     service = alarm.service or next(iter(signs), ServiceName(""))
     if service in {it.service for attempt in incident.attempts for it in failed_actions(attempt)}:
-        remedy = f"look at the log of {service}: it could not be started"
+        remedy = f"check the log of {service}, which failed to start"
     elif window is not None and _needs_manual_start(window, service, now_ms):
         binding = resources.get(service)
         spec = council.manifest.spec(service)
@@ -56,7 +59,7 @@ def with_first_step(
     elif lost is not None:
         remedy = describe_plan_commands(lost.plan, resources, council.manifest)
     elif alarm.service or not service:
-        remedy = f"look at the log of {service}" if service else ""
+        remedy = f"check the log of {service}" if service else ""
     else:
         remedy = _check_dependencies_hint(service, council)
     return msgspec.structs.replace(alarm, remedy=remedy)
@@ -69,7 +72,7 @@ def _check_dependencies_hint(service: ServiceName, council: IncidentStateMachine
         callees = (it.callee for it in council.manifest.call if it.caller == caller)
         found += [it for it in dict.fromkeys(callees) if it not in found]
     named = found[:MAX_NAMED_SERVICES]
-    return f"look at the log{'s' if len(named) > 1 else ''} of {join_with_and(named)}"
+    return f"check the log{'s' if len(named) > 1 else ''} of {join_with_and(named)}"
 
 
 def _outvoted(

@@ -40,9 +40,9 @@ WARN_MIN_COUNT = 2
 BROKEN_SHARE = 0.1
 BROKEN_MIN_COUNT = 3
 _PROBLEMS = {
-    HealthCheckResult.SILENT: (Health.BROKEN, "does not answer"),
+    HealthCheckResult.SILENT: (Health.BROKEN, "not responding"),
     HealthCheckResult.REFUSED: (Health.BROKEN, "refuses connections"),
-    HealthCheckResult.UNWELL: (Health.WARN, "says it is not well"),
+    HealthCheckResult.UNWELL: (Health.WARN, "health check fails"),
 }
 
 _WORSE = (Health.UNKNOWN, Health.OK, Health.WARN, Health.BROKEN)
@@ -94,7 +94,7 @@ def with_incident_health(
         for name in causes_of(incident) or {incident.subject}:
             row = rows.get(name)
             if row is not None and row.health is Health.OK:
-                found[name] = replace(row, health=Health.WARN, note="agents see trouble here")
+                found[name] = replace(row, health=Health.WARN, note="open incident")
     return found
 
 
@@ -114,7 +114,7 @@ def _service_row(
     together = _sum(into)
     health, note = _health(spec.name, status, window, now_ms)
     if health is not Health.BROKEN and window.alerts(spec.name):
-        health, note = Health.WARN, "an alert fires"
+        health, note = Health.WARN, "alert firing"
     told = not window.awaits_all and together.attempts > 0
     work = _ongoing_operation(spec.name, window, now_ms)
     if not work and (health is not Health.UNKNOWN or told):
@@ -125,11 +125,11 @@ def _service_row(
         note = _describe_start(spec.name, window, now_ms) or note
     if unserved and health is not Health.BROKEN:
         health = Health.BROKEN if unserved >= ALARM_PERMILLE else Health.WARN
-        note = "does not serve its users"
+        note = "user probe fails"
     if not work and health in (Health.WARN, Health.BROKEN):
         note = with_failed_check(note, window, spec.name, now_ms)
     if spec.place and _is_node_silent(spec.name, window, now_ms):
-        health, note, work = Health.UNKNOWN, f"{spec.place} is not heard", ""
+        health, note, work = Health.UNKNOWN, f"{spec.place} is unreachable", ""
     run = status.generation if status is not None else None
     return ServiceRow(
         name=spec.name,
@@ -167,14 +167,14 @@ def _health(
         is_missed = not has_quit_unmissed(window, ServiceName(name), now_ms)
         return (
             Health.BROKEN if is_missed else Health.WARN,
-            f"not running: ended by itself, {status.exit}",
+            f"not running: exited, {status.exit}",
         )
     elif (
         not status.alive
         and not _has_completed(status)
         and not _is_in_grace_period(name, window, now_ms)
     ):
-        return Health.BROKEN, f"exited: {status.exit}" if status.exit else "is gone"
+        return Health.BROKEN, f"exited: {status.exit}" if status.exit else "not running"
     elif idle := _why_idle(name, window, now_ms):
         return Health.BROKEN, idle
     if not window.awaits_all:
@@ -186,11 +186,11 @@ def _health(
         # Its workers may keep running. Together with the stop signal, one failed check is enough.
         bad = window.bad_answers(name, 0, now_ms)
         last = _PROBLEMS.get(bad[0]) if bad else None
-        return last[0] if last else Health.WARN, "a signal has stopped it"
+        return last[0] if last else Health.WARN, "suspended by a signal"
     if problem:
         return problem
     if status is not None and _has_completed(status):
-        return Health.OK, _IDLE.get(status.exit, "has done its work")
+        return Health.OK, _IDLE.get(status.exit, "completed")
     failing = (
         it for it in current_findings(window, ServiceName(name), now_ms) if it.is_of_one_replica
     )
@@ -226,7 +226,7 @@ def _ongoing_operation(name: str, window: SlidingWindow, now_ms: int) -> str:
         return ""
     if view.life.state is ProcessLifecycleState.STOPPED:
         by_upgrade = view.life.by is Who.DEPLOYMENT and view.life.hold
-        return f"stopped: {view.life.hold}" if by_upgrade else "stopped by somebody"
+        return f"stopped: {view.life.hold}" if by_upgrade else "stopped manually"
     if (
         view.life.hold is ActionHold.DEPLOYMENT
         and view.life.state in STARTING_STATES
@@ -247,7 +247,7 @@ def _describe_start(name: str, window: SlidingWindow, now_ms: int) -> str:
     ago_s = max(0, now_ms - view.life.since_ms) // 1_000 // AGO_STEP_S * AGO_STEP_S
     ago = f"{ago_s} s ago" if ago_s else "just now"
     from_ms = view.judged_from_ms if view.is_overdue(now_ms) else view.outage_from_ms
-    judged = f"judged from {format_utc_time(from_ms)} UTC on"
+    judged = f"grace period until {format_utc_time(from_ms)} UTC"
     return f"started {ago}{_BY.get(view.life.by, '')}; {judged}"
 
 
@@ -259,21 +259,21 @@ def _starting_dependency_note(name: str, window: SlidingWindow, now_ms: int) -> 
     for spec in window.manifest.service:
         said = _describe_start(spec.name, window, now_ms)
         if said and spec.name != name and name in window.manifest.callers_of(spec.name):
-            return f"fails its users, as {spec.name} was {said}"
+            return f"user requests fail because {spec.name} was {said}"
     return ""
 
 
 _IDLE = {NOT_RUN_YET: "has not run yet", ON_DEMAND: ON_DEMAND}
 _AT_WORK = {
-    Who.SWARM: "restarted by the swarm, is starting",
-    Who.PERSON: "restarted by somebody, is starting",
-    Who.UNKNOWN: "is starting",
-    Who.ORCHESTRATOR: "is starting",
-    Who.DEPLOYMENT: "deployed anew, is starting",
+    Who.SWARM: "starting after an automatic restart",
+    Who.PERSON: "starting after a manual restart",
+    Who.UNKNOWN: "starting",
+    Who.ORCHESTRATOR: "starting",
+    Who.DEPLOYMENT: "starting after a deployment",
 }
 _BY = {
-    Who.SWARM: " by the swarm",
-    Who.PERSON: " by somebody else",
+    Who.SWARM: " by the agents",
+    Who.PERSON: " manually",
     Who.DEPLOYMENT: " by a deployment",
 }
 
@@ -284,7 +284,7 @@ def _restart_note(status: ServiceStatus | None, now_ms: int) -> str:
     if status is None or run is None or not status.last_exit:
         return ""
     lately = now_ms - run.started_ms <= LAST_EXIT_SHOWN_MS
-    return f"started again after {status.last_exit}" if lately else ""
+    return f"restarted after {status.last_exit}" if lately else ""
 
 
 def _by_share(bad: int, attempts: int) -> Health:

@@ -166,7 +166,7 @@ def _waiting(
     """
     service = council.worked_on(incident)
     if service is not None:
-        return f"none: people work on {service}, and the swarm waits"
+        return f"none: {service} is in a maintenance window"
     why = why_no_plan(incident, window, now_ms)
     return f"none yet: {why}" if why else ""
 
@@ -179,7 +179,7 @@ def why_no_plan(incident: IncidentLifecycleState, window: SlidingWindow | None, 
     why = next(
         (restart_block_reason(window, it.service, now_ms) for it in diagnosed.hypotheses[:1]), ""
     )
-    return f"{diagnosed.hypotheses[0].service} is left alone, as {why}" if why else ""
+    return f"{diagnosed.hypotheses[0].service} is not restarted because {why}" if why else ""
 
 
 def _blast_radius(plan: RemediationPlan) -> tuple[str, ...]:

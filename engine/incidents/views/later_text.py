@@ -14,6 +14,7 @@ from engine.core.types import (
     ActedWhilePartitioned,
     CatalogueUpgraded,
     CommandExpired,
+    EnrolledRole,
     EntryTimes,
     ExternalNoteAdded,
     FactsRecorded,
@@ -31,6 +32,7 @@ from engine.core.types import (
     MemberMoved,
     NodeJoined,
     OperatorInvited,
+    OperatorRole,
     PlanOutdated,
     ProbeSummary,
     RecoveryPrecededAction,
@@ -43,8 +45,15 @@ from engine.core.types import (
     SymptomSourcesCited,
     SymptomSourcesCleared,
 )
+from engine.notify.summary.phrases import resolution_name
 
 MAX_NAMED = 8
+_ROLE_NAMES = {
+    OperatorRole.ANSWER: "observer",
+    OperatorRole.RESPOND: "responder",
+    OperatorRole.GOVERN: "admin",
+}
+_POST_NAMES = {EnrolledRole.HANDS: "executor", EnrolledRole.WATCHER: "monitor"}
 
 LaterOperation = (
     IncidentAcknowledged
@@ -89,32 +98,43 @@ def describe_later(operation: LaterOperation | NewestOperation) -> str:  # noqa:
     """
     match operation:
         case IncidentAcknowledged():
-            return f"{_person_prefix(operation)}looks after it until {format_utc_time(operation.until_ms)} UTC"
+            return (
+                f"{_person_prefix(operation)}acknowledged until "
+                f"{format_utc_time(operation.until_ms)} UTC"
+            )
         case ExternalNoteAdded():
             return f"{_person_prefix(operation)}{operation.text}"
         case IncidentClosedManually():
-            return f"{operation.how}{f': {operation.text}' if operation.text else ''}"
+            return (
+                f"{resolution_name(operation.how)}{f': {operation.text}' if operation.text else ''}"
+            )
         case MaintenanceStarted():
             why = f": {operation.why}" if operation.why else ""
             until = format_utc_time(operation.until_ms)
-            return f"planned work at {', '.join(operation.services)} until {until} UTC{why}"
+            return f"maintenance window for {', '.join(operation.services)} until {until} UTC{why}"
         case MaintenanceEnded():
-            return f"planned work at {', '.join(operation.services)} is over"
+            return f"maintenance window for {', '.join(operation.services)} ended"
         case CommandExpired():
-            return f"the time of planned work by {operation.operator} is over"
+            return f"the maintenance window started by {operation.operator} has expired"
         case StepFailureExplained():
             return f"step {operation.step + 1}: {operation.why}"
         case ServiceDiscovered():
-            return f"sees {operation.service} at its orchestrator, which is new"
+            return f"discovered the new service {operation.service} in the orchestrator"
         case StateDigestReported():
-            return f"the state after entry {operation.number} is {operation.state.hex()[:12]}"
+            return (
+                f"the state digest after entry {operation.number} is {operation.state.hex()[:12]}"
+            )
         case FleetReplaced():
             return f"{_fleet_in_words(operation)}, from the next epoch on"
         case RoleGranted():
-            duty = f"may {operation.duty}" if operation.duty else "speaks for people"
+            duty = (
+                f"has the role {_ROLE_NAMES[operation.duty]}"
+                if operation.duty
+                else "may record acknowledgements and notes"
+            )
             return f"{operation.name} {duty}, from the next epoch on"
         case KeyRevoked():
-            return f"{operation.name} may sign no more, from the next epoch on"
+            return f"the key of {operation.name} is revoked, from the next epoch on"
         case CatalogueUpgraded():
             return f"{_format_in_words(operation)}, from the next epoch on"
         case _:
@@ -124,24 +144,27 @@ def describe_later(operation: LaterOperation | NewestOperation) -> str:  # noqa:
 def _describe_newest(operation: NewestOperation) -> str:  # noqa: C901 -- one line an operation
     match operation:
         case SymptomSourcesCited():
-            return f"what shows it: {_sources_in_words(operation.sources)}"
+            return f"signals that show the failure: {_sources_in_words(operation.sources)}"
         case SymptomSourcesCleared():
-            return f"well again: {_sources_in_words(operation.sources)}"
+            return f"healthy again: {_sources_in_words(operation.sources)}"
         case EntryTimes():
             return f"records the times of {len(operation.times)} entries"
         case ProbeSummary():
             return f"records the results of {sum(it.count for it in operation.runs)} probes"
         case RecoveryPrecededAction():
-            return f"the trouble was going before anything was done (attempt {operation.attempt})"
+            return f"the recovery began before the fix was applied (attempt {operation.attempt})"
         case PlanOutdated():
-            return "the plan is out of date: what it would act on is gone, or no time was left to decide on it"
+            return (
+                "the plan is out of date: its target no longer exists, or too little time "
+                "was left to vote on it"
+            )
         case ServiceChangeObserved():
             values = f": {operation.old or '?'} → {operation.new}" if operation.new else ""
             by = f" by {operation.by}" if operation.by != "unknown" else ""
             return f"{operation.service} {operation.what}{by} at {format_utc_time(operation.at_ms)} UTC{values}"
         case ActedWhilePartitioned():
             return (
-                f"{operation.repair} {operation.service}, while cut off, at "
+                f"{operation.repair} {operation.service} while disconnected, at "
                 f"{format_utc_time(operation.at_ms)} UTC: {operation.outcome}"
             )
         case FactsRecorded():
@@ -155,13 +178,20 @@ def _describe_newest(operation: NewestOperation) -> str:  # noqa: C901 -- one li
         case FleetEdited():
             return f"{_edits_in_words(operation)}, from the next epoch on"
         case MemberEnrolled():
-            at = f" at {operation.place}" if operation.place else ""
-            return f"{operation.name} are {operation.post}{at}, from the next epoch on"
+            at = f" on {operation.place}" if operation.place else ""
+            return (
+                f"{operation.name} is enrolled as "
+                f"{_POST_NAMES.get(operation.post, operation.post)}{at}, from the next epoch "
+                "on"
+            )
         case MemberMoved():
-            return f"{operation.name} stands at {operation.place or 'the engine'}, from the next epoch on"
+            return (
+                f"{operation.name} runs on {operation.place or 'the engine host'}, from the "
+                "next epoch on"
+            )
         case OperatorInvited():
             until = format_utc_time(operation.until_ms)
-            return f"{operation.name} is invited until {until} UTC, to {operation.duty}"
+            return f"{operation.name} is invited as {_ROLE_NAMES[operation.duty]} until {until} UTC"
         case JoinTokenCreated():
             until = format_utc_time(operation.until_ms)
             return f"join token {operation.name} adds nodes until {until} UTC, in mode {operation.mode}"
@@ -170,7 +200,10 @@ def _describe_newest(operation: NewestOperation) -> str:  # noqa: C901 -- one li
                 f"node {operation.name} joins with token {operation.token}, from the next epoch on"
             )
         case InvitationAccepted():
-            return f"{operation.name} signs with a key of his own, from the next epoch on"
+            return (
+                f"{operation.name} accepted the invitation; the new key is valid from the "
+                "next epoch on"
+            )
         case _:
             assert_never(operation)
 
@@ -183,9 +216,9 @@ def _edits_in_words(edited: FleetEdited) -> str:
     try:
         edits = decode_edits(edited.edits).edits
     except Malformed as error:
-        return f"no change of the fleet ({error})"
+        return f"invalid fleet change ({error})"
     places = dict.fromkeys(" ".join(it.at[1:2]) or it.at[0] for it in edits if it.at)
-    return f"another {', '.join(list(places)[:MAX_NAMED])}{' …' if len(places) > MAX_NAMED else ''}"
+    return f"changed {', '.join(list(places)[:MAX_NAMED])}{' …' if len(places) > MAX_NAMED else ''}"
 
 
 def _person_prefix(operation: IncidentAcknowledged | ExternalNoteAdded) -> str:
@@ -197,14 +230,14 @@ def _fleet_in_words(arranged: FleetReplaced) -> str:
     try:
         return f"a fleet of {len(decode_fleet(arranged.fleet).service)} services"
     except Malformed as error:
-        return f"no fleet ({error})"
+        return f"invalid fleet ({error})"
 
 
 def _format_in_words(upgraded: CatalogueUpgraded) -> str:
     try:
         return f"format {decode_catalogue(upgraded.catalogue).fold}"
     except Malformed as error:
-        return f"no format ({error})"
+        return f"invalid format ({error})"
 
 
 def format_utc_time(at_ms: int) -> str:
@@ -212,4 +245,4 @@ def format_utc_time(at_ms: int) -> str:
     try:
         return f"{datetime.fromtimestamp(at_ms / 1000, UTC):%H:%M:%S}"
     except (OverflowError, ValueError, OSError):
-        return "an impossible time"
+        return "an invalid time"

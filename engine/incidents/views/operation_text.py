@@ -60,7 +60,7 @@ MAX_PID = 1 << 22
 _OUTCOMES = {
     OutcomeKind.DONE: "done",
     OutcomeKind.NOT_DONE: "not done",
-    OutcomeKind.UNKNOWN: "unknown whether done",
+    OutcomeKind.UNKNOWN: "outcome unknown",
 }
 
 
@@ -82,11 +82,11 @@ def describe(operation: Operation) -> str:  # noqa: C901 -- one line an operatio
         case PlanApproved() | PlanRejected() | UndoRequested():
             return f"plan {operation.plan.hex()[:12]}, as of version {operation.version}"
         case AutomationFrozen():
-            return "all automation stops"
+            return "all automation is frozen"
         case AutomationUnfrozen():
-            return "automation goes on"
+            return "automation is unfrozen"
         case IncidentTakenOver():
-            return "the swarm only watches from here on"
+            return "the agents only observe from now on"
         case NoteAdded():
             return operation.text
         case CertificateSigned():
@@ -104,11 +104,11 @@ def describe(operation: Operation) -> str:  # noqa: C901 -- one line an operatio
         case UndoStepExecuted():
             return f"undo of step {operation.step + 1} {_OUTCOMES[operation.outcome]}"
         case IncidentWorsened():
-            return f"its window looks worse than before{_attempt(operation.attempt)}"
+            return f"the telemetry is worse than before{_attempt(operation.attempt)}"
         case IncidentRecovered():
-            return f"its window is back to habit{_attempt(operation.attempt)}"
+            return f"the telemetry is back to normal{_attempt(operation.attempt)}"
         case StepTimedOut():
-            return f"{operation.step} has had its time{_attempt(operation.attempt)}"
+            return f"{operation.step} timed out{_attempt(operation.attempt)}"
         case EquivocationProven():
             return f"{operation.culprit}: {operation.kind}"
         case AgentKeyReplaced():
@@ -129,7 +129,7 @@ def _policy_in_words(configured: PolicyChanged) -> str:
     try:
         return f"policy {decode_rules(configured.rules).in_words()}"
     except Malformed as error:
-        return f"no policy ({error})"
+        return f"invalid policy ({error})"
 
 
 def action_in_words(action: Repair) -> str:
@@ -143,23 +143,26 @@ def action_in_words(action: Repair) -> str:
         case RedeployRelease(service, to_release):
             return f"deploy {service} {to_release}"
         case SetParameter(service, RuntimeParameterKind.ROUTE, _, new, about):
-            return f"have {about} reach {service} by its {new} way"
+            return f"route {about} to {service} over the {new} route"
         case SetParameter(service, RuntimeParameterKind.REPLICAS, old, new):
-            needed = ", for as long as that is needed" if action.lapses_s else ""
-            return f"have {new} runs of {service} and not {old}{needed}"
+            needed = ", for as long as needed" if action.lapses_s else ""
+            return f"scale {service} from {old} to {new} replicas{needed}"
         case SetParameter(service, RuntimeParameterKind.INSTANCE, _, new, about):
-            place = "leave out" if new == "out" else "take in again"
-            return f"{place} run {about} of {service}"
+            place = "take" if new == "out" else "put"
+            return (
+                f"{place} instance {about} of {service} "
+                f"{'out of' if new == 'out' else 'back into'} rotation"
+            )
         case SetParameter(service, knob, old, new, about):
             which = f" of {about}" if about else ""
             back = f", for {action.lapses_s} s" if action.lapses_s else ""
             return f"set {knob}{which} of {service} from {old} to {new}{back}"
         case EndSession(service, session) if not session.isdecimal():
-            return f"end all sessions of {session} at {service}"
+            return f"end all sessions of {session} on {service}"
         case EndSession(service, session):
             return f"end session {session} of {service}"
         case FlushCache(service):
-            return f"empty the cache of {service}"
+            return f"flush the cache of {service}"
         case _:
             assert_never(action)
 
@@ -174,7 +177,7 @@ def plan_in_words(plan: RemediationPlan) -> str:
     undo = ", then ".join(action_in_words(action) for action in plan.undo) or "none"
     reach = ", ".join(plan.reached) or "nothing else"
     reach += f" and {plan.reached_unnamed} more" if plan.reached_unnamed else ""
-    return f"{actions_in_words(plan)}; {plan.risk} risk; undo {undo}; reaches {reach}"
+    return f"{actions_in_words(plan)}; {plan.risk} risk; undo {undo}; affects {reach}"
 
 
 def hypothesis_in_words(hypothesis: Hypothesis) -> str:
@@ -190,29 +193,29 @@ def signal_in_words(signal: SignalId) -> str:
 
 
 def anomaly_in_words(anomaly: Anomaly) -> str:
-    """Describe an anomaly, as in ``orders→payments errors 89 % (usually 0 %)``."""
+    """Describe an anomaly, as in ``orders→payments errors 89% (usually 0%)``."""
     kind = anomaly.signal.kind
     seen, usual = anomaly.observed_permille, anomaly.expected_permille
     words = signal_in_words(anomaly.signal)
     if kind is SignalKind.RELEASE:
-        return f"a new release of {anomaly.signal.service} does not start"
+        return f"the new release of {anomaly.signal.service} does not start"
     if kind is SignalKind.QUEUE and not seen:
-        return f"what {anomaly.signal.service} has to do waits, and only gets more"
+        return f"the backlog of {anomaly.signal.service} keeps growing"
     if not seen and not usual:
-        return f"{words} off its habit"  # There are no values to show.
+        return f"{words} outside the normal range"  # There are no values to show.
     if kind in (SignalKind.ERRORS, SignalKind.LATENCY):
-        return f"{words} {seen / 10:.0f} % (usually {usual / 10:.0f} %)"
+        return f"{words} {seen / 10:.0f}% (usually {usual / 10:.0f}%)"
     if kind is SignalKind.TRAFFIC:
-        return f"{words} at {seen / max(1, usual):.0%} of its habit"
+        return f"{words} at {seen / max(1, usual):.0%} of the baseline"
     if kind is SignalKind.LIVENESS:
-        return f"{anomaly.signal.service} is down or does not answer"
+        return f"{anomaly.signal.service} is down or not responding"
     if kind is SignalKind.LOGS:
-        return f"{anomaly.signal.service} says in its log what is wrong"
+        return f"{anomaly.signal.service} is logging errors"
     if kind is SignalKind.ALERT:
-        return f"an alert about {anomaly.signal.service} fires"
+        return f"an alert about {anomaly.signal.service} is firing"
     if kind.is_bounded:
-        return f"{words} {seen / 10:.0f} % used and rising (usually {usual / 10:.0f} %)"
-    return f"{words} off its habit"
+        return f"{words} {seen / 10:.0f}% used and rising (usually {usual / 10:.0f}%)"
+    return f"{words} outside the normal range"
 
 
 def evidence_in_words(evidence: HypothesisEvidence) -> str:

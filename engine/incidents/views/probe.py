@@ -74,7 +74,8 @@ class ProbeHistory:
         urgency = "page" if rule.page else "ticket"
         windows = f"{rule.long_min // 60} h and {rule.short_min} min"
         return (
-            f"{urgency}: {self._objective.subject} burns its error budget {burn:.1f}× ({windows})"
+            f"{urgency}: the error budget of {self._objective.subject} burns at "
+            f"{burn:.1f}× ({windows})"
         )
 
     def is_silent(self, now_ms: int) -> bool:

@@ -20,7 +20,7 @@ from engine.telemetry.sliding_window import CHECK_VALID_MS, Link, SlidingWindow
 
 __all__ = ["UserProbeTracker"]
 
-HEALTHY, SLOW, FAILING, HANGING = "found well", "slow", "failing", "hanging"
+HEALTHY, SLOW, FAILING, HANGING = "healthy", "slow", "failing", "hanging"
 NO_DATA = "no data"
 MAX_SUCCESS_AGE_MS = 120_000
 """Maximum age of a success that still counts as current. Probes run several times a minute."""

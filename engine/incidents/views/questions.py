@@ -4,6 +4,7 @@ import shlex
 from collections.abc import Collection, Iterator, Mapping
 
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.installation import COMMAND
 from engine.stream.state import QuestionRow
 from engine.telemetry.likely_service import likely_service
 from engine.telemetry.service_names import ServiceNames
@@ -50,10 +51,10 @@ class UnknownNameQuestions:
                 continue
             guess = likely_service(it, self._strangers, manifest, self.pages)
             service = guess.service if guess is not None else ""
-            ask = f"is that {service}?" if service else f"which service is that? {names}"
+            ask = f"is this {service}?" if service else f"which service is this? {names}"
             # Quote a name with unusual characters, so that it cannot pass for part of our message.
             quoted = shlex.quote(it.name)
-            order = f"main.py fleet alias {service or 'SERVICE'} {quoted}"
+            order = f"{COMMAND} fleet alias {service or 'SERVICE'} {quoted}"
             why = guess.why if guess is not None else ""
             row = QuestionRow(it.name, f"{it} of {quoted}: {ask}", service, order, why)
             (likely if service else unlikely).append(row)

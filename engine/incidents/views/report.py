@@ -149,7 +149,7 @@ class IncidentReportBuilder:
         is_order = it.author in self._council.genesis.operators
         if account is not None and it.operation is not None and is_order:
             verb = (
-                "said that"
+                "reported that"
                 if isinstance(it.operation, AutomationFrozen | AutomationUnfrozen)
                 else it.kind
             )
@@ -205,11 +205,13 @@ def actual_outcome(
         if run.release != old.release:
             what = f"went from release {old.release} to {run.release}"
         if run.pid not in ours:
-            words.append(f"{run.service} {what}, not by the swarm")
+            words.append(f"{run.service} {what}, not by the agents")
     if account.done or account.failed or not account.actions:
         return ActualOutcome(tuple(words), account.fits)
     if any(action.service not in before for action in account.actions):
-        return ActualOutcome((*words, "unknown: nobody saw how its services ran"), None)
+        return ActualOutcome(
+            (*words, "unknown: the processes of the affected services were not observed"), None
+        )
     if not account.closed_ms:
         return ActualOutcome(tuple(words), None)
     fits = all(_is_done_by(action, changed.get(action.service)) for action in account.actions)

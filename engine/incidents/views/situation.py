@@ -12,6 +12,7 @@ from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
+from engine.core.installation import COMMAND
 from engine.core.types import (
     IncidentAcknowledged,
     IncidentKey,
@@ -35,6 +36,7 @@ from engine.notify.engine_status import (
     OLD_LOG_LINE,
     EscalationAlarm,
     Failure,
+    FieldLabel,
     NotificationField,
     NotificationStage,
     OpenProblem,
@@ -58,18 +60,21 @@ from engine.telemetry.sliding_window import SlidingWindow
 MAX_NAMED = 6
 CURRENT_LINE_MS = 30_000
 """A line that has not been logged for this long is quoted as a past error."""
-CONSOLE = "main.py console"
+CONSOLE = f"{COMMAND} console"
 
 """The command with which a person reviews a plan and decides on it."""
 _PROGRESS_TEXTS = {
-    IncidentStatus.OPEN: "looks for the cause",
-    IncidentStatus.DIAGNOSED: "looks for a repair",
-    IncidentStatus.PROPOSED: "weighs a repair",
-    IncidentStatus.DECIDED: "has agreed on a repair",
-    IncidentStatus.CERTIFIED: "repairs it",
-    IncidentStatus.ACTED: "has repaired it and watches whether that helps",
-    IncidentStatus.UNDOING: "takes its repair back",
+    IncidentStatus.OPEN: "is looking for the cause",
+    IncidentStatus.DIAGNOSED: "is looking for a fix",
+    IncidentStatus.PROPOSED: "is evaluating a fix",
+    IncidentStatus.DECIDED: "has chosen a fix",
+    IncidentStatus.CERTIFIED: "is applying a fix",
+    IncidentStatus.ACTED: "has applied a fix and is checking the result",
+    IncidentStatus.UNDOING: "is undoing its fix",
 }
+_PLAN_CHOSEN = frozenset(
+    {IncidentStatus.DECIDED, IncidentStatus.CERTIFIED, IncidentStatus.ACTED, IncidentStatus.UNDOING}
+)
 
 
 def troubles(
@@ -113,11 +118,14 @@ def troubles(
         OpenProblem(
             alarm.id,
             alarm.kind,
-            "too many agents lie",
+            "Too many agents are faulty or compromised",
             NotificationStage.PEOPLE,
             (
-                NotificationField("What", alarm.why),
-                NotificationField("You can", "main.py verify, and docs/design/consensus.md"),
+                NotificationField(FieldLabel.DETAILS, alarm.why),
+                NotificationField(
+                    FieldLabel.NEXT_STEP,
+                    f"run {COMMAND} admin verify, and see docs/design/consensus.md",
+                ),
             ),
             is_own=True,
         )
@@ -142,14 +150,17 @@ def _build_failure(
         NotificationStage.PEOPLE if alarm is not None and alarm.why == FROZEN else _stage(incident)
     )
     joined = joined_subjects(incident, council)
-    more = f" and {len(joined)} more" if joined else ""
+    more = f" (and {len(joined)} more service{'s' if len(joined) > 1 else ''})" if joined else ""
     facts = [
         *_impact(incident, council, account),
-        *((NotificationField("Also in trouble", ", ".join(joined)),) if joined else ()),
+        *((NotificationField(FieldLabel.ALSO_AFFECTED, ", ".join(joined)),) if joined else ()),
         *failed_checks(incident, account, window),
         *_cause(account),
         *_log_line(incident, account, window, now_ms),
-        *_swarm(incident, stage, alarm, council, no_plan),
+        NotificationField(
+            FieldLabel.STATUS,
+            f"Incident Commander {_activity(incident, stage, alarm, council, no_plan)}",
+        ),
         *_suggested_actions(incident, stage, alarm, council, resources),
     ]
     timed = incident.acknowledged
@@ -210,19 +221,21 @@ def _impact(
     if signs:
         # The title has the current failure rate. The agents' first measurement would contradict it.
         yield NotificationField(
-            "Broken",
+            FieldLabel.SYMPTOM,
             "; ".join(map(strip_measurements, signs) if describe_impact(account) else signs),
         )
     subject = council.manifest.objective.subject
     callers = council.manifest.callers_of(incident.subject)[:MAX_NAMED]
     if account.felt.subject or incident.subject == subject:
         yield NotificationField(
-            "For", "all users" if subject == EXTERNAL_CALLER else f"whoever uses {subject}"
+            FieldLabel.AFFECTED,
+            "all users" if subject == EXTERNAL_CALLER else f"users of {subject}",
         )
     elif callers:
         is_one = len(callers) == 1 and callers[0] != EXTERNAL_CALLER
         yield NotificationField(
-            "For", f"{', '.join(callers)}, which need{'s' if is_one else ''} it"
+            FieldLabel.AFFECTED,
+            f"{', '.join(callers)}, which depend{'s' if is_one else ''} on {incident.subject}",
         )
 
 
@@ -234,18 +247,18 @@ def _cause(account: IncidentSummary) -> Iterator[NotificationField]:
         yield NotificationField("Alert", ", ".join(it.name for it in account.alerts))
     if account.changes:
         yield NotificationField(
-            "Changed before", "; ".join(with_repeat_counts(map(describe_change, account.changes)))
+            FieldLabel.CHANGES, "; ".join(with_repeat_counts(map(describe_change, account.changes)))
         )
     if not account.suspects:
-        yield NotificationField("Why", "not known")
+        yield NotificationField(FieldLabel.CAUSE, "unknown")
         return
     best = account.suspects[0]
     named = [best] if best.is_sure else account.suspects
     yield NotificationField(
-        "Suspected", ", ".join(describe_suspect(it, over=False) for it in named)
+        FieldLabel.SUSPECTED, ", ".join(describe_suspect(it, over=False) for it in named)
     )
     if best.complaint:
-        yield NotificationField("Its orchestrator says", best.complaint)
+        yield NotificationField(FieldLabel.ORCHESTRATOR, best.complaint)
 
 
 def _log_line(
@@ -275,34 +288,42 @@ def _log_line(
 # --- Response -------------------------------------------------------------------------------------
 
 
-def _swarm(
+def _activity(
     incident: IncidentLifecycleState,
     stage: NotificationStage,
     alarm: EscalationAlarm | None,
     council: IncidentStateMachine,
     no_plan: str,
-) -> Iterator[NotificationField]:
-    worked_on = council.worked_on(incident)
-    if worked_on is not None:
-        yield NotificationField("The swarm", f"waits: people work on {worked_on}")
-    elif council.frozen:
-        yield NotificationField("The swarm", "does nothing: all automation is frozen")
-    elif incident.status is IncidentStatus.DIAGNOSED and no_plan:
-        yield NotificationField("The swarm", f"waits: {no_plan}")
-    elif stage is NotificationStage.MENDING:
-        held = blocking_reason(incident, council)
-        waits = incident.status in UNDER_WAY and held
-        at_work = "waits" if waits else _PROGRESS_TEXTS.get(incident.status, "works on it")
-        yield NotificationField("The swarm", f"{at_work}: {held}" if held else at_work)
-    elif incident.status is IncidentStatus.TAKEN_OVER:
-        yield NotificationField("The swarm", "only watches: an operator has taken it over")
-    elif alarm is not None:
-        why = alarm.why.removeprefix("the swarm ")
-        yield NotificationField(
-            "The swarm", why if why != alarm.why else f"does not mend it: {why}"
-        )
-    else:
-        yield NotificationField("The swarm", "waits for your word")
+) -> str:
+    """Return what Incident Commander is doing about ``incident``, or why it is not fixing it."""
+    if (service := council.worked_on(incident)) is not None:
+        return f"is waiting: {service} is in a maintenance window"
+    if council.frozen:
+        return "applies no fixes: all automation is frozen"
+    if incident.status is IncidentStatus.DIAGNOSED and no_plan:
+        return f"is waiting: {no_plan}"
+    if stage is NotificationStage.MENDING:
+        return _progress(incident, council)
+    if incident.status is IncidentStatus.TAKEN_OVER:
+        return "only observes: an operator has taken over the incident"
+    if alarm is not None and alarm.kind != "asks":
+        return f"has not fixed this: {alarm.why}"
+    return "is waiting for approval"
+
+
+def _progress(incident: IncidentLifecycleState, council: IncidentStateMachine) -> str:
+    """Return the current step of an automatic fix, with the chosen plan or what is blocking it."""
+    held = blocking_reason(incident, council)
+    if held and incident.status in UNDER_WAY:
+        return f"is waiting: {held}"
+    step = _PROGRESS_TEXTS.get(incident.status, "is working on it")
+    chosen = incident.attempt.live if incident.status in _PLAN_CHOSEN else None
+    detail = held or (_plan_steps(chosen) if chosen is not None else "")
+    return f"{step}: {detail}" if detail else step
+
+
+def _plan_steps(proposal: ProposalState) -> str:
+    return ", then ".join(describe_action(it, over=False) for it in proposal.plan.actions)
 
 
 def _is_awaiting_person(incident: IncidentLifecycleState, stage: NotificationStage) -> bool:
@@ -325,15 +346,15 @@ def _first_step(
         return ""
     proposal = proposal_to_show(incident, council)
     if proposal is not None and _is_awaiting_person(incident, stage):
-        plan = ", then ".join(describe_action(it, over=False) for it in proposal.plan.actions)
+        plan = _plan_steps(proposal)
         return (
-            f"Approve or refuse this: {plan}"
+            f"Approval required: {plan}"
             if stage is NotificationStage.ASKS
             else capitalize_first(plan)
         )
     if alarm is not None and alarm.remedy:
         return capitalize_first(alarm.remedy)
-    return f"Look at {account.suspects[0].service} first" if account.suspects else ""
+    return f"Check {account.suspects[0].service} first" if account.suspects else ""
 
 
 def _suggested_actions(
@@ -350,16 +371,17 @@ def _suggested_actions(
         yield from _plan(proposal, resources, council)
         if stage is NotificationStage.ASKS:
             yield NotificationField(
-                "You can", f"approve it with a, refuse it with r, in: {CONSOLE}"
+                FieldLabel.NEXT_STEP, f"run {CONSOLE}, then press a to approve or r to reject"
             )
         else:
             service = proposal.plan.actions[0].service
-            again = f"have the swarm ask you the next time: main.py trust {service} ask"
-            yield NotificationField("You can", f"do that yourself, or {again}")
+            again = f"To be asked for approval next time, run {COMMAND} policy trust {service} ask"
+            yield NotificationField(FieldLabel.NEXT_STEP, f"apply the plan manually. {again}")
         return
     remedy = alarm.remedy if alarm is not None else ""
     yield NotificationField(
-        "You can", f"{remedy}; all of it: {CONSOLE}" if remedy else f"look: {CONSOLE}"
+        FieldLabel.NEXT_STEP,
+        f"{remedy}. For details, run {CONSOLE}" if remedy else f"run {CONSOLE} for details",
     )
 
 
@@ -371,6 +393,6 @@ def _plan(
     more = f" and {plan.reached_unnamed} more" if plan.reached_unnamed else ""
     yield NotificationField("Plan", describe_plan_commands(plan, resources, council.manifest))
     yield NotificationField(
-        "Reaches", f"{', '.join(plan.reached[:MAX_NAMED]) or 'nothing else'}{more}"
+        FieldLabel.BLAST_RADIUS, f"{', '.join(plan.reached[:MAX_NAMED]) or 'nothing else'}{more}"
     )
-    yield NotificationField("Digest", plan_digest(plan).hex()[:12])
+    yield NotificationField(FieldLabel.DIGEST, plan_digest(plan).hex()[:12])

@@ -229,12 +229,14 @@ class Projection:
         """
         notices = []
         if self._ready_ms is not None and not swarm.ready:
-            notices.append(f"quorum lost: fewer than {swarm.quorum} of {swarm.n} agents are well")
+            notices.append(
+                f"quorum lost: fewer than {swarm.quorum} of {swarm.n} agents are healthy"
+            )
         notices += self._planned_work()
         notices += blind_spots(self._window, self.resources, now_ms)
         notices += silent_sources(self._source_rows(now_ms))
         if self._probe.is_silent(now_ms):
-            notices.append("the SLO probe is silent")
+            notices.append("no data from the SLO probe")
         if burning := self._probe.burning():
             notices.append(burning)
         notices += [
@@ -242,8 +244,11 @@ class Projection:
             for alarm in escalation_alarms(self._council, self._window, now_ms, self.resources)
             if alarm.line or alarm.remedy
         ]
-        notices += [f"{alarm.why}; people must look" for alarm in fault_limit_alarms(self._council)]
-        notices += [f"{agent} is convicted" for agent in sorted(self._council.proven)]
+        notices += [
+            f"{alarm.why}; an operator must investigate"
+            for alarm in fault_limit_alarms(self._council)
+        ]
+        notices += [f"{agent} is quarantined" for agent in sorted(self._council.proven)]
         notices += self._forecasts()
         return tuple(notices)
 

@@ -51,7 +51,7 @@ def agent_rows(
             primary=member.id == primary,
             view=word.vitals.view if word is not None else 0,
             executed=word.vitals.executed if word is not None else 0,
-            phase=word.vitals.phase if word is not None else "not heard",
+            phase=word.vitals.phase if word is not None else "no contact",
             vote=_vote(member.id, proposal),
             restarts=process.restarts if process is not None else 0,
             age_s=_age_s(word, now_ms),

@@ -247,7 +247,7 @@ class IncidentTimelines:
             raise Malformed(f"timelines: {error}") from None
         # Snapshots of format 3 lack the agents' times.
         if tuple(names) not in (_SNAPSHOT_FIELDS, _SNAPSHOT_FIELDS[:-2]):
-            raise Malformed("timelines have other parts in this release")
+            raise Malformed("the timeline snapshot was made by another release")
         self._epochs = Epochs(self._epochs.committees[0], head=head, kept=epochs)
         self._reports, self._applied = {}, {}
         for name, part in zip(names, parts, strict=True):
@@ -349,7 +349,7 @@ class IncidentTimelines:
             if operation is None or happening.author not in self._council.genesis.operators:
                 return None
             tag = str(operation.__struct_config__.tag)
-            return tag, who, f"without effect: {happening.note}"
+            return tag, who, f"had no effect: {happening.note}"
         if operation is not None:
             incident = self._council.incidents.get(key) if key is not None else None
             if isinstance(operation, IncidentRecovered | IncidentWorsened) and not _was_planned(
@@ -367,25 +367,31 @@ class IncidentTimelines:
             return happening.note
         match happening.kind:
             case "open":
-                return f"{len(incident.witnesses)} agents see it: it is an incident"
+                return f"confirmed by {len(incident.witnesses)} agents"
             case "awaiting approval":
                 return f"enough agents accept; {approval_reason(incident, self._council)}"
             case "decided":
                 return self._counted(incident)
             case "observed":
-                return f"{describe_proposed_fix(incident, self._council, self.resources)}; it may only observe"
+                return (
+                    f"{describe_proposed_fix(incident, self._council, self.resources)}; the "
+                    "policy is observe-only"
+                )
             case "certificate":
                 attempt, genesis = incident.attempt, self._council.genesis
                 name = self.certificates.get(incident.key, b"").hex()[:12]
                 return f"{name} signed by {len(attempt.signatures)} of {genesis.n}"
             case "joined":
-                return f"{happening.note} is in trouble too, and joins it: too many others are open"
+                return (
+                    f"{happening.note} is also affected, and was added to this incident "
+                    "because too many are open"
+                )
             case "attempt":
                 return f"attempt {incident.attempt.number}: {happening.note}"
             case "undoing":
-                return "the undo is fired"
+                return "the undo has started"
             case "handed over" if happening.note == _NO_PLAN:
-                return "no repair is known that would help: it is yours"
+                return "no known fix applies; a person must take over"
             case _:
                 return happening.note
 
@@ -407,13 +413,13 @@ def _was_planned(incident: IncidentLifecycleState | None) -> bool:
 def _moved(event: LaneEvent, by_ms: int) -> LaneEvent:
     if event.ledger is not None:
         return replace(event, ledger=replace(event.ledger, at_ms=event.ledger.at_ms + by_ms))
-    assert event.timeline is not None, "a story tells of batches and of incidents"
+    assert event.timeline is not None, "an event has a ledger row or a timeline row"
     return replace(event, timeline=replace(event.timeline, at_ms=event.timeline.at_ms + by_ms))
 
 
 def _sequence_number_of(event: LaneEvent) -> int:
     row = event.ledger or event.timeline
-    assert row is not None, "a story tells of batches and of incidents"
+    assert row is not None, "an event has a ledger row or a timeline row"
     return row.sequence_number
 
 

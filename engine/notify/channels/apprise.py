@@ -59,7 +59,7 @@ class AppriseChannel:
         teller = package.Apprise()
         urls = self._secrets.need("apprise-urls").splitlines()
         if not all(teller.add(url.strip()) for url in urls if url.strip()):
-            raise Malformed("apprise-urls: one of the lines is no address of Apprise")
+            raise Malformed("apprise-urls: one of the lines is not a valid Apprise URL")
         message = letter.message
         kinds = package.NotifyType
         kind = kinds.SUCCESS if letter.act is DeliveryAction.CLOSE else kinds.FAILURE
@@ -73,5 +73,8 @@ class AppriseChannel:
             body_format=package.NotifyFormat.TEXT,
         )
         if not taken:
-            raise DeliveryError("not every service took it", may_have_arrived=True)
+            raise DeliveryError(
+                "at least one Apprise service did not accept the notification",
+                may_have_arrived=True,
+            )
         return {}

@@ -15,5 +15,5 @@ STAGE_EMOJIS = {
 
 def buttons_of(message: NotificationMessage) -> list[tuple[str, str]]:
     """Return the action id and label of each button to show below ``message``."""
-    found = [(ACKNOWLEDGE, "I look after it")] if message.is_open_page else []
-    return found if message.is_over else [*found, (NOTE, "Note")]
+    found = [(ACKNOWLEDGE, "Acknowledge")] if message.is_open_page else []
+    return found if message.is_over else [*found, (NOTE, "Add note")]

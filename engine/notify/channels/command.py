@@ -38,7 +38,7 @@ async def run_with_stdin(argv: Sequence[str], message: bytes, within_s: float) -
             # The command has its own process group, so this also kills its children.
             os.killpg(process.pid, signal.SIGKILL)
             await process.wait()
-    return f"{argv[0]} ended with {process.returncode}" if process.returncode else ""
+    return f"{argv[0]} exited with status {process.returncode}" if process.returncode else ""
 
 
 async def deliver_to_command(argv: Sequence[str], within_s: float, body: bytes) -> None:
@@ -50,7 +50,7 @@ async def deliver_to_command(argv: Sequence[str], within_s: float, body: bytes) 
     try:
         why = await run_with_stdin(argv, body, within_s)
     except TimeoutError:
-        why = f"{argv[0]} took over {within_s:g} s"
+        why = f"{argv[0]} timed out after {within_s:g} s"
     except OSError as error:
         raise DeliveryError(f"{argv[0]}: {error.strerror}") from None
     if why:

@@ -30,9 +30,9 @@ NO_PREVIEWS, SILENT = 1 << 2, 1 << 12
 UNKNOWN_MESSAGE = 10_008
 MAX_NONCE = 25
 REMEDIES = {
-    10_003: "look at the channel's id",
-    50_001: "let the bot see that channel",
-    50_013: "let the bot write in that channel, and read its history",
+    10_003: "check the channel ID",
+    50_001: "give the bot permission to view the channel",
+    50_013: "give the bot permission to send messages in the channel and to read its history",
     0: "write a new token into the secret discord-bot-token",
 }
 MENTION_IGNORED = (
@@ -82,7 +82,7 @@ class DiscordApiError(DeliveryError):
         """Build the error message, with a suggested fix for known error codes."""
         remedy = REMEDIES.get(code, "") if status in (401, 403, 404) else ""
         unknown = status >= 500
-        why = f"it refuses: {code}" if code else f"it answered {status}"
+        why = f"Discord returned error {code}" if code else f"HTTP status {status}"
         super().__init__(
             why, remedy, may_have_arrived=unknown, only_this=not remedy and not unknown
         )
@@ -235,7 +235,7 @@ class DiscordChannel:
             # Edits of old messages have a separate rate limit.
             only_this = bool(found.get("code"))
             raise DeliveryError(
-                "it wants a pause", again_s=again_s or answer.again_s, only_this=only_this
+                "rate limited", again_s=again_s or answer.again_s, only_this=only_this
             )
         code = found.get("code", 0)
         raise DiscordApiError(answer.status, code if isinstance(code, int) else 0)

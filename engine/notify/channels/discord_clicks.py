@@ -57,7 +57,7 @@ class DiscordClicks(ChatResponseListener):
         if not limit.get("remaining", 1):
             # Connecting beyond the daily limit makes Discord revoke the token.
             again_s = limit.get("reset_after", 0) / 1_000
-            raise DeliveryError("it allows no further connection today", again_s=again_s)
+            raise DeliveryError("Discord's daily connection limit is reached", again_s=again_s)
         url = f"{str(found['url']).rstrip('/')}/?v=10&encoding=json"
         async with self._session.ws_connect(
             url, max_msg_size=MAX_MESSAGE_BYTES, proxy=proxy_of(url)
@@ -72,7 +72,7 @@ class DiscordClicks(ChatResponseListener):
                 envelope = await socket.receive(max(0.01, beat_at - now()))
             except TimeoutError:
                 if not heard:
-                    raise DeliveryError("the connection went dead") from None
+                    raise DeliveryError("the connection timed out") from None
                 await socket.send_json({"op": OP_HEARTBEAT, "d": newest})
                 beat_at, heard = now() + every_s, False
                 continue
@@ -92,7 +92,7 @@ class DiscordClicks(ChatResponseListener):
                 case 7, _:  # Reconnect
                     return
                 case 9, _:  # Invalid session. Each retry counts toward the daily connection limit.
-                    raise DeliveryError("it does not take the connection")
+                    raise DeliveryError("Discord rejected the session")
                 case 0, "READY":
                     self.why = ""
                 case 0, "INTERACTION_CREATE":
@@ -111,7 +111,7 @@ class DiscordClicks(ChatResponseListener):
             # Anyone who can see the channel may respond; the channel's permissions control access.
             user = it.get("member", {}).get("user", {})
             if str(it["channel_id"]) != self._discord.channel or not user or user.get("bot"):
-                words = "Answer in the incidents' channel."
+                words = "Please respond in the incident channel."
                 await self._reply(
                     it, RESPOND_WITH_MESSAGE, {"content": words, "flags": EPHEMERAL_FLAG}
                 )
@@ -146,8 +146,8 @@ class DiscordClicks(ChatResponseListener):
 def _close_error(code: int | None) -> DeliveryError | Malformed:
     """Return the exception for the gateway's close ``code``."""
     if code == WRONG_TOKEN:
-        return Malformed("discord-bot-token: Discord does not know it; write a new one")
-    return DeliveryError(f"Discord ends the connection ({code})")
+        return Malformed("discord-bot-token: Discord rejected the token; replace it with a new one")
+    return DeliveryError(f"Discord closed the connection ({code})")
 
 
 def _modal_text(data: dict[str, Any]) -> str:
@@ -161,7 +161,7 @@ def _note_modal(message: str) -> dict[str, object]:
         "type": 4,
         "custom_id": NOTE,
         "style": 2,
-        "label": "For the record; it changes no decision",
+        "label": "Added to the timeline; triggers no action",
         "min_length": 1,
         "max_length": MAX_TEXT,
     }

@@ -40,7 +40,7 @@ class _HandoverChannel:
 
     async def send(self, letter: Notification) -> dict[str, str]:
         message, alarm = letter.message, letter.message.alarm
-        assert alarm is not None, "who is told once is given alarms alone"
+        assert alarm is not None, "this channel receives only alarms"
         whose = {"fleet": message.fleet, "cluster": message.cluster[:12]}
         body = msgspec.json.encode({"alarm": alarm, **whose, "at_ms": self._clock.unix_ms()})
         try:
@@ -58,7 +58,7 @@ async def _post(url: str, within_s: float, body: bytes) -> None:
         post = partial(send_http_request, session, "POST", url, headers=headers, body=body)
         answer = await post(within_s=within_s, status_only=True, as_written=True)
     if not 200 <= answer.status < 300:
-        raise DeliveryError(f"it answered {answer.status}")
+        raise DeliveryError(f"HTTP status {answer.status}")
 
 
 class _Recorded(msgspec.Struct):

@@ -60,7 +60,9 @@ def build_email(
     mail["Auto-Submitted"] = "auto-generated"
     lines = [as_text(fact) for fact in lines_of(message, zone)]
     if letter.repeats:
-        lines.append("(This mail may have come before: it was not certain that it was taken.)")
+        lines.append(
+            "(This may be a duplicate: the mail server did not confirm the first attempt.)"
+        )
     mail.set_content("\n".join([message.headline(), "", *lines, ""]))
     return mail
 
@@ -140,30 +142,35 @@ class EmailChannel:
                 return ", ".join(refused)
         except ssl.SSLCertVerificationError as error:
             remedy = (
-                "have a certificate for this name, or name your authority: [tell.smtp] authority"
+                "install a certificate for this host name, or set authority in "
+                "[notify.smtp] to your CA's certificate"
             )
-            raise DeliveryError(f"its certificate: {error.verify_message}", remedy) from None
+            raise DeliveryError(
+                f"the mail server's certificate is not trusted: {error.verify_message}", remedy
+            ) from None
         except smtplib.SMTPAuthenticationError as error:
-            remedy = "write the right password into the secret smtp-password"
-            raise DeliveryError(f"it refuses the password ({error.smtp_code})", remedy) from None
+            remedy = "write the correct password into the secret smtp-password"
+            raise DeliveryError(
+                f"the mail server rejected the password ({error.smtp_code})", remedy
+            ) from None
         except smtplib.SMTPRecipientsRefused as error:
             code, reply = next(iter(error.recipients.values()), (0, b""))
-            why = f"it refuses every recipient ({_format_smtp_error(code, reply)})"
-            remedy = "look at the addresses in mail" if code in NO_SUCH_ADDRESS else ""
+            why = f"the mail server rejected all recipients ({_format_smtp_error(code, reply)})"
+            remedy = "check the addresses in the mail setting" if code in NO_SUCH_ADDRESS else ""
             raise DeliveryError(why, remedy, only_this=code < 500) from None
         except smtplib.SMTPNotSupportedError:
-            remedy = "another port, or tls in [tell.smtp]"
+            remedy = "use another port, or change tls in [notify.smtp]"
             raise DeliveryError(
-                "it offers neither STARTTLS nor what was asked for", remedy
+                "the mail server does not support STARTTLS or another required feature", remedy
             ) from None
         except smtplib.SMTPResponseException as error:
             raise DeliveryError(
-                f"it answered {_format_smtp_error(error.smtp_code, error.smtp_error)}"
+                f"the mail server returned {_format_smtp_error(error.smtp_code, error.smtp_error)}"
             ) from None
         except (smtplib.SMTPException, OSError) as error:
             # smtplib's exceptions are OSErrors too, but have no ``strerror``.
             why = getattr(error, "strerror", "") or type(error).__name__
-            words = f"it cannot be reached ({why})"
+            words = f"cannot reach the mail server ({why})"
             raise DeliveryError(words, may_have_arrived=sending) from None
 
     def _connect(self) -> smtplib.SMTP:

@@ -94,9 +94,9 @@ class PagerDutyChannel:
         )
         if answer.status == 202:
             return
-        why = f"it answered {answer.status}"
+        why = f"HTTP status {answer.status}"
         if answer.status == 400:
-            remedy = "look at the secret pagerduty-routing-key and at region"
+            remedy = "check the secret pagerduty-routing-key and the region setting"
             raise DeliveryError(why, remedy, again_s=300)
         unknown = answer.status >= 500
         raise DeliveryError(why, may_have_arrived=unknown, again_s=answer.again_s)

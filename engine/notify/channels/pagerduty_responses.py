@@ -142,6 +142,6 @@ class PagerDutyResponsePoller:
             self._session, "GET", self._api + path, headers=headers, query=query
         )
         if answer.status != 200:
-            remedy = "look at the secret pagerduty-api-token" if answer.status in (401, 403) else ""
-            raise DeliveryError(f"it answered {answer.status}", remedy, again_s=answer.again_s)
+            remedy = "check the secret pagerduty-api-token" if answer.status in (401, 403) else ""
+            raise DeliveryError(f"HTTP status {answer.status}", remedy, again_s=answer.again_s)
         return answer.body

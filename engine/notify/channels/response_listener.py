@@ -54,12 +54,12 @@ class ChatResponseListener:
                 self.why = str(error)
             except (aiohttp.ClientError, OSError, TimeoutError, ValueError) as error:
                 # The library's error message contains the full URL.
-                self.why = f"the connection broke off ({type(error).__name__})"
+                self.why = f"the connection was lost ({type(error).__name__})"
                 if isinstance(error, aiohttp.WSServerHandshakeError) and error.headers:
                     again_s = parse_retry_after(error.headers.get("Retry-After", ""))
             except (LookupError, TypeError, AttributeError) as error:
                 # This happens, for example, when a captive portal responds instead of the service.
-                self.why = f"{self.name} answers what nobody understands ({type(error).__name__})"
+                self.why = f"{self.name} sent an invalid response ({type(error).__name__})"
             if self.why:
                 failures = 1 if now() - began >= MIN_CONNECTION_S else failures + 1
                 log.warning("answers_not_heard", way=self.name, why=self.why)

@@ -30,14 +30,14 @@ PAGE_SIZE, MAX_PAGES = 100, 20
 Threads are listed oldest first, channels newest first.
 """
 REMEDIES = {
-    "not_in_channel": "in that channel: /invite @ and the name of your app",
-    "channel_not_found": "look at the channel's name; a private one needs: /invite @ and your app",
-    "is_archived": "name another channel",
+    "not_in_channel": "invite your app in that channel: /invite @APP",
+    "channel_not_found": "check the channel name; in a private channel, invite your app: /invite @APP",
+    "is_archived": "choose another channel",
     "invalid_auth": "write a new token into the secret slack-bot-token",
     "not_authed": "write a new token into the secret slack-bot-token",
     "token_revoked": "write a new token into the secret slack-bot-token",
     "token_expired": "write a new token into the secret slack-bot-token",
-    "account_inactive": "install the app anew",
+    "account_inactive": "reinstall the app",
 }
 UNCERTAIN_ERRORS = frozenset(
     {"internal_error", "fatal_error", "service_unavailable", "request_timeout"}
@@ -275,7 +275,7 @@ class SlackChannel:
         if name not in {
             it.name for it in msgspec.convert(answer.get("messages", []), list[_Posted])
         }:
-            raise DeliveryError("the test message is not found again")
+            raise DeliveryError("the test message was not found in the channel history")
 
     async def call(
         self,
@@ -349,9 +349,12 @@ class _SlackApiError(DeliveryError):
     def __init__(self, code: str, needed: str) -> None:
         remedy = REMEDIES.get(code, "")
         if code == "missing_scope":
-            remedy = f"add the scope {needed} under “OAuth & Permissions” of your app, and install it anew"
+            remedy = (
+                f"add the scope {needed} under “OAuth & Permissions” in your app's settings, "
+                "and reinstall the app"
+            )
         super().__init__(
-            f"it refuses: {code}",
+            f"Slack returned error {code}",
             remedy,
             may_have_arrived=code in UNCERTAIN_ERRORS,
             only_this=not remedy,
@@ -361,7 +364,7 @@ class _SlackApiError(DeliveryError):
 
 def _checked(answer: ChannelHttpResponse) -> dict[str, object]:
     if answer.status == 429:
-        raise DeliveryError("it wants a pause", again_s=answer.again_s)
+        raise DeliveryError("rate limited", again_s=answer.again_s)
     try:
         found = bounded_json.read(answer.body, dict[str, object], MAX_VALUES)
     except Malformed:
@@ -370,8 +373,8 @@ def _checked(answer: ChannelHttpResponse) -> dict[str, object]:
         return found
     code = str(found.get("error", ""))
     if answer.status != 200 or not re.fullmatch(r"[a-z0-9_]{1,64}", code):
-        raise DeliveryError(f"it answered {answer.status}", may_have_arrived=answer.status >= 500)
+        raise DeliveryError(f"HTTP status {answer.status}", may_have_arrived=answer.status >= 500)
     needed = str(found.get("needed", ""))
     raise _SlackApiError(
-        code, needed if re.fullmatch(r"[a-z:,._-]{1,100}", needed) else "that it names"
+        code, needed if re.fullmatch(r"[a-z:,._-]{1,100}", needed) else "that Slack requires"
     )

@@ -21,8 +21,8 @@ from engine.notify.responses import NotificationResponse
 RECONNECT_REASONS = frozenset({"warning", "refresh_requested"})
 """Disconnect reasons after which the socket should be reopened immediately."""
 DISCONNECT_REMEDIES = {
-    "too_many_websockets": "ten connections of this app are open already; give this fleet an app of its own",
-    "link_disabled": "switch Socket Mode on in the settings of your app",
+    "too_many_websockets": "this app already has ten open connections; create a separate Slack app for this fleet",
+    "link_disabled": "enable Socket Mode in your app's settings",
 }
 SILENT_S = 90.0
 """A socket that is silent for this long is dead, since Slack pings every few seconds."""
@@ -63,7 +63,7 @@ class SlackClicks(ChatResponseListener):
         began = now()
         ended = await self._attend(str(opened.get("url", "")))
         if ended not in RECONNECT_REASONS and (ended or now() - began < MIN_CONNECTION_S):
-            why = f"Slack ends the connection ({ended or 'without a reason'})"
+            why = f"Slack closed the connection ({ended or 'no reason given'})"
             raise DeliveryError(why, DISCONNECT_REMEDIES.get(ended, ""))
 
     async def _attend(self, url: str) -> str:
@@ -133,11 +133,11 @@ def _note_modal(message: str) -> dict[str, object]:
         "multiline": True,
         "max_length": MAX_TEXT,
     }
-    label = {"type": "plain_text", "text": "For the record; it changes no decision"}
+    label = {"type": "plain_text", "text": "Added to the timeline; triggers no action"}
     return {
         "type": "modal",
         "private_metadata": message,
         "title": {"type": "plain_text", "text": "Note"},
-        "submit": {"type": "plain_text", "text": "Write"},
+        "submit": {"type": "plain_text", "text": "Add"},
         "blocks": [{"type": "input", "block_id": NOTE, "element": field, "label": label}],
     }

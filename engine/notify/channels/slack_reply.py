@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
+from engine.core.installation import COMMAND
 from engine.notify.ask_subprocess import AskOutput, AskStatement
 from engine.notify.channels.slack import MAX_TEXT, escape
 from engine.notify.message import to_plain_line
@@ -9,7 +10,7 @@ from engine.telemetry.redaction import redact
 
 MAX_STATEMENT_CHARACTERS = 600
 """Maximum length of one statement."""
-EVIDENCE_HINT = "A name in brackets opens what it stands for: write it to me."
+EVIDENCE_HINT = "To see a piece of evidence, send me its ID from the brackets."
 _QUIET = {"parse": "none", "unfurl_links": False, "unfurl_media": False}
 
 Element = dict[str, object]
@@ -54,7 +55,7 @@ def render_answer_error(why: str) -> dict[str, object]:
 
 def _footer_lines(reply: AskOutput, left_out: int) -> Iterator[str]:
     if left_out:
-        yield f"\n{left_out} more: main.py ask, in a terminal."
+        yield f"\n{left_out} more not shown; run {COMMAND} ask in a terminal."
     if any(it.evidence for it in _all(reply)):
         yield f"\n{EVIDENCE_HINT}"
     if reply.written_by:

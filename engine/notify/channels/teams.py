@@ -30,7 +30,7 @@ def render_teams_card(
     """Render ``message`` as an Adaptive Card, using text runs so that nothing is parsed as markup."""
     lines = [_line((message.headline(), True), size="Medium")]
     if again:
-        lines.append(_line(("It may have come before.", False)))
+        lines.append(_line(("This may be a duplicate.", False)))
     for it in lines_of(message, zone):
         if it.words != message.url:
             first, *more = text_lines(it, MAX_LINE_CHARACTERS) or [""]
@@ -60,7 +60,7 @@ def _card(lines: list[dict[str, object]], url: str) -> bytes:
         "body": lines,
     }
     if url:
-        card["actions"] = [{"type": "Action.OpenUrl", "title": "Open its page", "url": url}]
+        card["actions"] = [{"type": "Action.OpenUrl", "title": "Open incident page", "url": url}]
     attachment = {"contentType": CARD, "contentUrl": None, "content": card}
     return msgspec.json.encode({"type": "message", "attachments": [attachment]})
 
@@ -96,10 +96,10 @@ class TeamsChannel:
         if 200 <= answer.status < 300:
             failure = _CONNECTOR_FAILURE.search(answer.body[:1_024])
             if failure is not None:
-                raise DeliveryError(f"its connector reports HTTP error {failure[1].decode()}")
+                raise DeliveryError(f"the Teams connector reports HTTP error {failure[1].decode()}")
             return {}
-        why = f"it answered {answer.status}"
+        why = f"HTTP status {answer.status}"
         if answer.status >= 500 or answer.status == 429:
             raise DeliveryError(why, may_have_arrived=answer.status >= 500, again_s=answer.again_s)
-        remedy = "look at the workflow in Teams, and write its address into teams-webhook-url"
+        remedy = "check the workflow in Teams, and write its URL into the secret teams-webhook-url"
         raise DeliveryError(why, remedy, only_this=answer.status == 413)

@@ -28,21 +28,24 @@ MAX_VALUES = 50_000
 """Maximum number of JSON values in a response. A list of 100 updates has a few thousand."""
 LINK = "link"
 """Style for a URL that Telegram should turn into a link."""
-DUPLICATE_NOTICE = "It may stand here twice: the first answer of Telegram was lost."
-_AUTO_LINKED = re.compile(r"(?<!\w)[@#$/]\w|\w@\w|\w\.[^\W\d_]|\+\d")
-"""Matches text that Telegram would turn into a link, a command or a mention."""
+DUPLICATE_NOTICE = "This may be a duplicate: Telegram did not confirm the first attempt."
+_AUTO_LINKED = re.compile(r"(?<!\w)(?!#\d+\b)[@#$/]\w|\w@\w|\w\.[^\W\d_]|\+\d")
+"""Matches text that Telegram would turn into a link, a command or a mention. ``#12`` is no hashtag."""
 _TOKEN = re.compile(r"[0-9]+:[A-Za-z0-9_-]+")
 _REMEDIES = (
-    ("chat not found", "add the bot to that chat, and look at its id"),
-    ("bot was kicked", "add the bot to that chat again"),
-    ("bot is not a member", "add the bot to that chat"),
+    ("chat not found", "add the bot to the chat, and check the chat ID"),
+    ("bot was kicked", "add the bot to the chat again"),
+    ("bot is not a member", "add the bot to the chat"),
     ("bot was blocked", "unblock the bot in Telegram"),
-    ("not enough rights", "let the bot write in that chat"),
-    ("have no rights", "let the bot write in that chat"),
+    ("not enough rights", "give the bot permission to send messages in the chat"),
+    ("have no rights", "give the bot permission to send messages in the chat"),
     ("unauthorized", "write a new token into the secret telegram-bot-token"),
     ("not found", "write a new token into the secret telegram-bot-token"),
-    ("webhook is active", "give this fleet a bot of its own"),
-    ("terminated by other", "give this fleet a bot of its own: another program reads its answers"),
+    ("webhook is active", "create a separate bot for this fleet"),
+    (
+        "terminated by other",
+        "create a separate bot for this fleet: another program is reading this bot's updates",
+    ),
 )
 MAKE_ADMIN = "Make the bot an administrator of the chat."
 SUPERGROUP_OFFSET = 10**12
@@ -117,7 +120,9 @@ class TelegramApiError(DeliveryError):
         remedy = next((it for sign, it in _REMEDIES if sign in words), "")
         unknown = status >= 500
         super().__init__(
-            f"it refuses: {to_plain_line(said, 120)}" if said else f"it answered {status}",
+            f"Telegram returned an error: {to_plain_line(said, 120)}"
+            if said
+            else f"HTTP status {status}",
             remedy,
             may_have_arrived=unknown,
             only_this=not remedy and not unknown,
@@ -227,7 +232,8 @@ class TelegramChannel:
         token = self._secrets.need("telegram-bot-token")
         if not _TOKEN.fullmatch(token):
             raise Malformed(
-                "telegram-bot-token: no token; @BotFather gives you one, as 123456:ABC…"
+                "telegram-bot-token: not a valid token; get one from @BotFather (it "
+                "looks like 123456:ABC…)"
             )
         answer = await send_http_request(
             self._session,
@@ -245,7 +251,7 @@ class TelegramChannel:
             return said.result if isinstance(said.result, dict) else {"result": said.result}
         if answer.status == 429:
             again_s = min(float(said.parameters.retry_after), 600.0) or answer.again_s
-            raise DeliveryError("it wants a pause", again_s=again_s)
+            raise DeliveryError("rate limited", again_s=again_s)
         moved = str(said.parameters.migrate_to_chat_id or "")
         if "chat not found" in said.description.lower() and body.get("chat_id") == self.chat:
             # Telegram Web K shows the id of a supergroup or channel without the prefix -100.

@@ -75,16 +75,18 @@ class TelegramResponseListener(ChatResponseListener):
         action, _, message = str(click["data"]).partition(":")
         may = await self._may(click["from"], click["message"]["chat"])
         if may is None:
-            said = f"Not counted: Telegram did not confirm your membership. Try again. {MAKE_ADMIN}"
+            said = (
+                f"Not recorded: Telegram did not confirm your membership. Try again. {MAKE_ADMIN}"
+            )
         elif not may:
-            said = "Only members of the incidents' chat may answer."
+            said = "Only members of the incident chat may respond."
         elif action == ACKNOWLEDGE:
             self._take(
                 NotificationResponse(f"tg {click['id']}", message, _name(click["from"]), "telegram")
             )
-            said = "Heard. The message says who looks after it."
+            said = "Acknowledged."
         elif action == NOTE:
-            said = "Reply to the message: what you write there is your note."
+            said = "To add a note, reply to the message."
         else:
             said = ""
         try:
@@ -147,8 +149,8 @@ class TelegramResponseListener(ChatResponseListener):
                 return is_admin
         log.warning("member_not_known", why=why)
         self.warning = (
-            f"Telegram: an answer was ignored because its sender's membership is unknown ({why}). "
-            f"{MAKE_ADMIN}"
+            "Telegram: a response was ignored because its sender's membership is unknown "
+            f"({why}). {MAKE_ADMIN}"
         )
         return None
 

@@ -33,8 +33,8 @@ def signature_of(secret: str, id_: str, timestamp: int, body: bytes) -> str:
         key = b""
     if not 24 <= len(key) <= 64:
         raise Malformed(
-            "webhook-secret: not whsec_ and 24 to 64 bytes in base64; "
-            "make one: echo whsec_$(openssl rand -base64 32)"
+            "webhook-secret: must be whsec_ followed by 24 to 64 bytes in base64; to "
+            "create one, run: echo whsec_$(openssl rand -base64 32)"
         )
     signed = f"{id_}.{timestamp}.".encode() + body
     return "v1," + base64.b64encode(hmac.digest(key, signed, hashlib.sha256)).decode()
@@ -78,11 +78,15 @@ class WebhookChannel:
         )
         if 200 <= answer.status < 300:
             return {}
-        why = f"it answered {answer.status}"
+        why = f"HTTP status {answer.status}"
         if answer.status == 410:
             raise DeliveryError(
-                why, "the receiver wants no more: remove webhook", again_s=PERMANENT_ERROR_RETRY_S
+                why,
+                "the endpoint no longer exists; remove the webhook setting",
+                again_s=PERMANENT_ERROR_RETRY_S,
             )
         if answer.status >= 500 or answer.status == 429:
             raise DeliveryError(why, may_have_arrived=answer.status >= 500, again_s=answer.again_s)
-        raise DeliveryError(why, "look at its address and its log", only_this=answer.status == 400)
+        raise DeliveryError(
+            why, "check the webhook URL and the receiver's log", only_this=answer.status == 400
+        )

@@ -63,7 +63,7 @@ def changes_before(
     known = {(it.service, it.old, it.new): it for it in commits}
     for it in before[-MAX_CHANGES:]:
         values = f" ({it.old or '?'} → {it.new})" if it.new else ""
-        text = f"{it.service} ended by itself"
+        text = f"{it.service} exited by itself"
         if it.what in CHANGE_PHRASES:
             text = f"{_ACTOR_NAMES[it.by]} {CHANGE_PHRASES[it.what].format(it.service)}{values}"
         is_release = it.what is ServiceChangeKind.RELEASED
@@ -72,11 +72,11 @@ def changes_before(
 
 
 _ACTOR_NAMES = {
-    ChangeInitiator.SWARM: "the swarm",
+    ChangeInitiator.SWARM: "Incident Commander",
     ChangeInitiator.PERSON: "somebody",
     ChangeInitiator.DEPLOYMENT: "a deployment",
-    ChangeInitiator.ORCHESTRATOR: "its orchestrator",
-    ChangeInitiator.UNKNOWN: "somebody or something",
+    ChangeInitiator.ORCHESTRATOR: "the orchestrator",
+    ChangeInitiator.UNKNOWN: "an unknown actor",
 }
 
 
@@ -134,9 +134,9 @@ def actions_taken(
     for attempt in incident.attempts:
         helped, why = judge_attempt(incident, attempt, council)
         if helped and (others or taken_over_by):
-            helped, why = None, "others did something, too"
+            helped, why = None, "other changes were made at the same time"
             if taken_over_by:
-                why = f"{taken_over_by} had taken it over"
+                why = f"{taken_over_by} had taken over the incident"
         for action in completed_actions(attempt):
             yield IncidentAction(
                 ChangeInitiator.SWARM,
@@ -162,15 +162,15 @@ def judge_attempt(
     """Return whether ``attempt`` resolved the incident (None if unknown), and the reason."""
     case = council.cases.get(incident.key) if council is not None else None
     if attempt.undo_outcomes:
-        return False, "it got worse, and that was undone"
+        return False, "the failure got worse, so the fix was undone"
     if attempt is not incident.attempt or _has_enough_votes(
         attempt.elapsed.get(IncidentStep.RECOVER, ()), council
     ):
-        return False, "it was no better in time"
+        return False, "the service did not recover in time"
     if case is not None and _has_enough_votes(case.eased.get(attempt.number, ()), council):
-        return None, "it was going away before"
+        return None, "the recovery had already begun"
     if incident.status is IncidentStatus.RECOVERED:
         if len(completed_actions(attempt)) < len(attempt.outcomes):
-            return None, "not all of it was done"
-        return True, "the agents saw everything back to normal after it"
+            return None, "the fix was only partly applied"
+        return True, "the agents observed a full recovery afterwards"
     return None, ""

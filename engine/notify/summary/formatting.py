@@ -25,24 +25,35 @@ from engine.notify.summary.phrases import (
     FAULT_PHRASES,
     in_tense,
     join_with_and,
+    resolution_name,
 )
 from engine.telemetry.known_causes import CAUSES
 
 MAX_QUOTED_NOTES = 2
-_PERCENT_PREFIX = re.compile(r"^\d+ % of (?=requests )")
+_PERCENT_PREFIX = re.compile(r"^\d+% of (?=requests )")
+_CAUSE_UNKNOWN = "cause unknown"
 _SPECIFIC_FAULT_KINDS = frozenset(
     {FaultKind.BAD_DEPLOY, FaultKind.BAD_SETTINGS, FaultKind.UNREACHABLE, FaultKind.OVERLOADED}
 )
 """Fault kinds that are more informative than the cause found in a log line."""
 _OPEN_STATUS_TEXTS = {
-    IncidentStatus.CLAIMED: "Only one agent has seen it so far.",
-    IncidentStatus.HANDED_OVER: "The swarm has no repair left to try and handed it to people; it is still open.",
-    IncidentStatus.TAKEN_OVER: "People have it in hand; it is still open.",
-    IncidentStatus.OBSERVED: "The swarm knows a repair and may only observe; it is still open.",
-    IncidentStatus.AWAITING_APPROVAL: "A repair waits for an operator's yes; it is still open.",
+    IncidentStatus.CLAIMED: "Only one agent has detected it so far.",
+    IncidentStatus.HANDED_OVER: (
+        "Incident Commander has no more fixes to try and escalated the incident, which is "
+        "still open."
+    ),
+    IncidentStatus.TAKEN_OVER: "An operator has taken over the incident, which is still open.",
+    IncidentStatus.OBSERVED: (
+        "Incident Commander has a fix, but the policy is observe-only. The incident is still open."
+    ),
+    IncidentStatus.AWAITING_APPROVAL: "A fix is waiting for approval. The incident is still open.",
 }
-_FROZEN = "The swarm repairs nothing while automation is frozen; it is still open."
-_ESCALATED_WITHOUT_FIX = "The swarm has repaired nothing and handed it to people; it is still open."
+_FROZEN = (
+    "Incident Commander applies no fixes while automation is frozen. The incident is still open."
+)
+_ESCALATED_WITHOUT_FIX = (
+    "Incident Commander applied no fix and escalated the incident, which is still open."
+)
 
 
 def capitalize_first(text: str) -> str:
@@ -61,43 +72,64 @@ def logged_cause_id(cause: SuspectedCause) -> str:
     return "" if cause.kind in _SPECIFIC_FAULT_KINDS else cause.told
 
 
-def broke(cause: SuspectedCause, *, over: bool) -> str:
-    """Describe a cause, such as ``payments cannot log in to its database``."""
+def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
+    """Describe a cause, such as ``payments cannot log in to its database``.
+
+    ``release`` is the version that is named if the cause is a bad deployment.
+    """
     phrase = CAUSE_PHRASES.get(logged_cause_id(cause), FAULT_PHRASES[cause.kind])
     if is_about_database(cause):
         phrase = DATABASE_LOGIN_PHRASE
-    text = in_tense(phrase, over=over).format(cause.service)
+    version = f" ({release})" if release and cause.kind is FaultKind.BAD_DEPLOY else ""
+    text = in_tense(phrase, over=over).format(f"{cause.service}{version}")
     return f"{text}: {cause.complaint}" if cause.complaint else text
 
 
 def describe_problem(account: IncidentSummary) -> str:
     """Describe the problem: the root cause if it is known, otherwise the symptom."""
-    over = account.is_over
     if account.cause is not None:
-        return broke(account.cause, over=over)
+        return _describe_cause(account, account.cause, over=account.is_over)
+    return _observed_symptom(account) or f"{_assumed_symptom(account)}; {_CAUSE_UNKNOWN}"
+
+
+def _describe_cause(account: IncidentSummary, cause: SuspectedCause, *, over: bool) -> str:
+    releases = [it.new for it in account.changes if it.is_release and it.service == cause.service]
+    return broke(cause, over=over, release=releases[-1] if releases else "")
+
+
+def _observed_symptom(account: IncidentSummary) -> str:
+    """Describe the incident's alerts or its first anomaly, or return "" if it has neither."""
     if account.alerts:
-        return describe_alerts(account.alerts, over=over)
-    if account.signs:
-        return account.signs[0].partition(" (usually ")[0]
-    return in_tense(f"something [is|was] wrong with {account.subject}", over=over)
+        return describe_alerts(account.alerts, over=account.is_over)
+    return account.signs[0].partition(" (usually ")[0] if account.signs else ""
+
+
+def _assumed_symptom(account: IncidentSummary) -> str:
+    """Describe an incident of which only the affected service is known."""
+    if account.subject == EXTERNAL_CALLER:
+        return describe_failure(account.subject, over=account.is_over)
+    return f"{account.subject} {'was' if account.is_over else 'is'} unhealthy"
 
 
 def describe_alerts(alerts: Sequence[ExternalAlert], *, over: bool) -> str:
-    """Describe external alerts, such as ``the alert “HighErrorRate” about payments fires``."""
+    """Describe external alerts, such as ``the alert “HighErrorRate” about payments is firing``."""
     first, *more = alerts
     others = f" and {len(more)} more" if more else ""
-    fires = in_tense(f"[{'fire' if more else 'fires'}|fired]", over=over)
+    fires = in_tense(f"[{'are' if more else 'is'} firing|fired]", over=over)
     # The alert name may contain brackets, so it must not go through ``in_tense``.
     return f"the alert “{first.name}” about {first.service}{others} {fires}"
 
 
 def format_user_share(permille: int) -> str:
-    """Format the share of affected users, such as ``4 in 10``."""
+    """Format a share of requests, such as ``40%``.
+
+    From 10% on it is rounded to tens, so that a notification is not edited on every measurement.
+    """
     if permille >= 950:
-        return "nearly everybody"
+        return "nearly 100%"
     if permille < 10:
-        return "fewer than 1 in 100"
-    return f"{round(permille / 100)} in 10" if permille >= 95 else f"{round(permille / 10)} in 100"
+        return "less than 1%"
+    return f"{10 * round(permille / 100) if permille >= 95 else round(permille / 10)}%"
 
 
 def slo_subject_name(subject: str) -> str:
@@ -105,27 +137,35 @@ def slo_subject_name(subject: str) -> str:
     return "requests" if subject == EXTERNAL_CALLER else subject
 
 
+def request_name(subject: str) -> str:
+    """Name the requests that the SLO covers: ``checkout requests``, or ``user requests``."""
+    return f"{'user' if subject in (EXTERNAL_CALLER, '') else subject} requests"
+
+
 def describe_failure(subject: str, *, over: bool) -> str:
-    """Return a phrase such as ``checkout fails`` or ``requests fail``."""
-    verb = "fail" if subject == EXTERNAL_CALLER else "fails"
-    return f"{slo_subject_name(subject)} {'failed' if over else verb}"
+    """Return a phrase such as ``checkout requests fail`` or ``user requests failed``."""
+    return f"{request_name(subject)} {'failed' if over else 'fail'}"
 
 
 def describe_impact(account: IncidentSummary) -> str:
-    """Describe the user impact, such as ``checkout fails for 4 in 10``; "" if none is known."""
+    """Describe the user impact, such as ``40% of checkout requests fail``; "" if none is known."""
     felt = account.felt
     if not felt.subject or felt.is_kept:
         return ""
-    if felt.well_since_ms and not account.is_over:
-        verb = "work" if felt.subject == EXTERNAL_CALLER else "works"
-        return f"{slo_subject_name(felt.subject)} {verb} again, still open"
-    how_many = (
-        f" for {format_user_share(felt.permille)}" if felt.permille >= MIN_IMPACT_PERMILLE else ""
+    if _has_recovered(account):
+        return f"{request_name(felt.subject)} succeed again"
+    share = (
+        f"{format_user_share(felt.permille)} of " if felt.permille >= MIN_IMPACT_PERMILLE else ""
     )
     lasted = (
-        f"for {format_time_span(felt.lasted_ms)} " if felt.lasted_ms and account.is_over else ""
+        f" for {format_time_span(felt.lasted_ms)}" if felt.lasted_ms and account.is_over else ""
     )
-    return f"{lasted}{describe_failure(felt.subject, over=account.is_over)}{how_many}"
+    return f"{share}{describe_failure(felt.subject, over=account.is_over)}{lasted}"
+
+
+def _has_recovered(account: IncidentSummary) -> bool:
+    """Check whether user requests succeed again although the incident is still open."""
+    return bool(account.felt.well_since_ms) and not account.is_over
 
 
 def strip_measurements(seen: str) -> str:
@@ -139,11 +179,19 @@ def strip_measurements(seen: str) -> str:
 def headline(account: IncidentSummary) -> str:
     """Return the incident's headline: the user impact, then the problem.
 
-    Example: ``Checkout fails for 4 in 10: payments cannot log in to its database``.
+    Example: ``40% of checkout requests fail: payments cannot log in to its database``.
     """
-    return capitalize_first(
-        ": ".join(filter(None, (describe_impact(account), describe_problem(account))))
-    )
+    impact, cause = describe_impact(account), account.cause
+    if impact and _has_recovered(account):
+        # The fault may be fixed already, so the headline must not state that it still exists.
+        if cause is None:
+            return capitalize_first(f"{impact}; the cause of the failure is unknown")
+        why = _describe_cause(account, cause, over=True)
+        return capitalize_first(f"{impact}; they failed because {why}")
+    if cause is not None:
+        return capitalize_first(": ".join(filter(None, (impact, describe_problem(account)))))
+    seen = ": ".join(filter(None, (impact, _observed_symptom(account))))
+    return capitalize_first(f"{seen or _assumed_symptom(account)}; {_CAUSE_UNKNOWN}")
 
 
 def summary_text(account: IncidentSummary, noticed: str = "") -> str:
@@ -165,16 +213,19 @@ def describe_losses(account: IncidentSummary) -> str:
         return describe_no_impact(felt)
     if felt.failed:
         of_all = f" of {format_approximate(felt.asked)}" if felt.asked else ""
-        return f"about {format_approximate(felt.failed)}{of_all} requests of users failed"
+        return f"about {format_approximate(felt.failed)}{of_all} user requests failed"
     if felt.subject and felt.lasted_ms:
         lasted = format_time_span(felt.lasted_ms)
-        return f"{slo_subject_name(felt.subject)} failed for users for {lasted}; nobody counted their requests"
+        return (
+            f"{request_name(felt.subject)} failed for {lasted}; the failed requests were not "
+            "counted"
+        )
     return ""
 
 
 def describe_suspect(cause: SuspectedCause, *, over: bool) -> str:
-    """Describe a suspected cause with its probability, such as ``payments crashed (41 %)``."""
-    return f"{broke(cause, over=over)} ({cause.permille / 10:.0f} %)"
+    """Describe a suspected cause with its probability, such as ``payments crashed (41%)``."""
+    return f"{broke(cause, over=over)} ({cause.permille / 10:.0f}%)"
 
 
 # --- actions and outcome --------------------------------------------------------------------------
@@ -195,7 +246,7 @@ def describe_response(account: IncidentSummary, noticed: str = "") -> str:
     ``noticed`` is the formatted time that the swarm took to detect the incident.
     """
     if account.status == IncidentStatus.UNFOUNDED:
-        return "Only one agent saw it, so it was dropped."
+        return "Only one agent detected it, so it was closed as a false alarm."
     own = [it for it in account.deeds if it.by is ChangeInitiator.SWARM]
     others = [it for it in account.deeds if it.by is not ChangeInitiator.SWARM]
     helped = _join_action_texts([it for it in own if it.helped])
@@ -204,30 +255,32 @@ def describe_response(account: IncidentSummary, noticed: str = "") -> str:
     said = [f"“{it.text}”" for it in account.said[-MAX_QUOTED_NOTES:]]
     found = []
     if account.frozen_ms and not account.is_frozen:
-        found.append(f"A freeze held the swarm back for {format_time_span(account.frozen_ms)}.")
+        found.append(f"A freeze blocked automatic fixes for {format_time_span(account.frozen_ms)}.")
     if in_vain:
         found.append(
-            f"The swarm {_join_action_texts(in_vain)}, which did not help: {in_vain[-1].why}."
+            f"Incident Commander {_join_action_texts(in_vain)}, which did not help: "
+            f"{in_vain[-1].why}."
         )
     if helped:
-        noticed = f"noticed it after {noticed} and " if noticed else ""
+        noticed = f"detected the failure after {noticed} and " if noticed else ""
         is_alone = not (in_vain or said or account.looked_after_by)
         found.append(
-            f"The swarm {noticed}{helped} {_describe_authorization(account, is_alone=is_alone)}."
+            f"Incident Commander {noticed}{helped} "
+            f"{_describe_authorization(account, is_alone=is_alone)}."
         )
     elif unclear:
         why = unclear[-1].why
-        doubt = f"; whether that helped is not known, as {why}" if why else ""
-        found.append(f"The swarm {_join_action_texts(unclear)}{doubt}.")
+        doubt = f"; it is unknown whether that helped, because {why}" if why else ""
+        found.append(f"Incident Commander {_join_action_texts(unclear)}{doubt}.")
     people = list(account.looked_after_by) if account.is_over and not helped else []
     if people:
-        found.append(f"{capitalize_first(join_with_and(people))} looked after it.")
+        found.append(f"{capitalize_first(join_with_and(people))} responded to the incident.")
     if others:
         found.append(
             f"{capitalize_first(join_with_and(with_repeat_counts(map(_action_with_actor, others))))}."
         )
     if said:
-        found.append(f"People wrote: {join_with_and(said)}.")
+        found.append(f"Notes: {join_with_and(said)}.")
     if not account.is_over:
         found.append(_describe_open_status(account, was_tried=bool(own)))
     else:
@@ -247,13 +300,13 @@ def describe_response(account: IncidentSummary, noticed: str = "") -> str:
 def _describe_authorization(account: IncidentSummary, *, is_alone: bool) -> str:
     """Return the words that say who approved the swarm's fix or unfroze automation for it.
 
-    If nobody had to, the words are "by itself".
+    If nobody had to, the words are "automatically".
     """
     if account.approved_by:
-        return f"once {account.approved_by} had approved"
+        return f"after {account.approved_by} approved"
     if account.thawed_by:
-        return f"once {account.thawed_by} had let automation go on"
-    return f"by itself{', so nobody had to act' if is_alone else ''}"
+        return f"after {account.thawed_by} unfroze automation"
+    return f"automatically{', so nobody had to act' if is_alone else ''}"
 
 
 def _describe_open_status(account: IncidentSummary, *, was_tried: bool) -> str:
@@ -263,7 +316,7 @@ def _describe_open_status(account: IncidentSummary, *, was_tried: bool) -> str:
         return _FROZEN
     if status is IncidentStatus.HANDED_OVER and not was_tried:
         return _ESCALATED_WITHOUT_FIX
-    return _OPEN_STATUS_TEXTS.get(status, "The swarm is working on it.")
+    return _OPEN_STATUS_TEXTS.get(status, "Incident Commander is working on it.")
 
 
 def format_approximate(count: int) -> str:
@@ -276,14 +329,16 @@ def _describe_ending(account: IncidentSummary, *, is_somebodys: bool, was_tried:
     lasted_ms = account.ended_ms - account.since_ms if account.since_ms else 0
     took = f" after {format_time_span(lasted_ms)}" if lasted_ms > 0 else ""
     if account.ended_as:
-        return f"People ended it as {account.ended_as}{took}."
+        return f"An operator closed the incident as {resolution_name(account.ended_as)}{took}."
     if is_somebodys:
-        return f"It was over{took}."
+        return f"The incident was resolved{took}."
     if account.was_handed_over:
-        return f"The swarm had handed it to people. It was over{took}."
+        return f"Incident Commander had escalated the incident. It was resolved{took}."
     if account.status == IncidentStatus.UNAIDED or was_tried:
-        return f"It ended{took} by itself or by people: nobody wrote what they did."
-    return f"It went away{took}; the swarm did nothing about it."
+        return (
+            f"The incident was resolved{took}, by itself or by a manual fix that nobody recorded."
+        )
+    return f"The failure stopped{took} without any action by Incident Commander."
 
 
 def follow_up_task(account: IncidentSummary) -> str:
@@ -308,21 +363,21 @@ def describe_external_actions(account: IncidentSummary) -> list[str]:
     others = [it for it in account.deeds if it.by is not ChangeInitiator.SWARM]
     return [
         *(capitalize_first(_action_with_actor(it)) for it in others),
-        *(f"People wrote: “{it.text}”" for it in account.said[-MAX_QUOTED_NOTES:]),
+        *(f"Note: “{it.text}”" for it in account.said[-MAX_QUOTED_NOTES:]),
     ]
 
 
 def describe_change(it: PrecedingChange, most: int = MAX_QUOTED_NOTES) -> str:
     """Describe a change, quoting at most ``most`` of its commits.
 
-    Example: ``a deployment brought another release of payments (1 → 2) with 3 commits: “4f3efd4 Use
+    Example: ``a deployment rolled out a new release of payments (1 → 2) with 3 commits: “4f3efd4 Use
     less memory” …``.
     """
     between = it.commits
     if between is None:
         return it.text
     if between.why_not:
-        return f"{it.text}; its commits are not known: {between.why_not}"
+        return f"{it.text}; the commits are unknown: {between.why_not}"
     if not between.count:
         return f"{it.text}, which is the same commit"
     named = [f"“{one}”" for one in between.newest[:most]]
@@ -335,10 +390,10 @@ def describe_change(it: PrecedingChange, most: int = MAX_QUOTED_NOTES) -> str:
 def describe_page(it: PagingEvent) -> str:
     """Describe a page or its acknowledgement.
 
-    Examples: ``called by pagerduty``, ``called ana by command``, ``ana answered by slack``.
+    Examples: ``paged via pagerduty``, ``paged ana via command``, ``ana acknowledged via slack``.
     """
-    way = f" by {it.way}" if it.way else ""
-    return f"{it.person} answered{way}" if it.answered else f"called {it.person}".rstrip() + way
+    way = f" via {it.way}" if it.way else ""
+    return f"{it.person} acknowledged{way}" if it.answered else f"paged {it.person}".rstrip() + way
 
 
 def with_repeat_counts(deeds: Iterable[str]) -> list[str]:

@@ -1,6 +1,6 @@
 """Phrase templates for incidents, in present and past tense. No I/O.
 
-In ``payments [does|did] not answer``, the first form is used while the incident is open and the
+In ``payments [is|was] down``, the first form is used while the incident is open and the
 second afterwards.
 """
 
@@ -13,6 +13,7 @@ from engine.core.types import (
     EndSession,
     FaultKind,
     FlushCache,
+    ManualResolution,
     RedeployRelease,
     Repair,
     RestartService,
@@ -27,49 +28,49 @@ _TENSE_CHOICE = re.compile(r"\[([^|\]]*)\|([^\]]*)\]")
 
 FAULT_PHRASES = {
     FaultKind.CRASH: "{} crashed",
-    FaultKind.HANG: "{} [does not answer|stopped answering]",
-    FaultKind.BAD_DEPLOY: "a new release of {} [fails|failed] its requests",
-    FaultKind.ERRORS: "{} [fails|failed] its requests",
-    FaultKind.SLOW: "{} [answers|answered] too slowly",
-    FaultKind.LEAK: "{} [is|was] using up something that it has only so much of",
-    FaultKind.BAD_SETTINGS: "new settings of {} [make|made] its requests fail",
-    FaultKind.LOCKED: "a lock in {} [keeps|kept] its callers waiting",
-    FaultKind.USED_UP: "{} [has|had] used up something that it has only so much of",
-    FaultKind.UNREACHABLE: "{} [cannot|could not] be reached",
-    FaultKind.REFUSED: "a password, key, certificate or license of {} [is|was] refused",
-    FaultKind.OVERLOADED: "{} [is|was] asked for more than it can do",
-    FaultKind.BACKLOG: "work [waits|waited] for {}, and only [gets|got] more",
-    FaultKind.FAILED: "{} ended without having done its work",
+    FaultKind.HANG: "{} [is not responding|stopped responding]",
+    FaultKind.BAD_DEPLOY: "the new release of {} [returns|returned] errors",
+    FaultKind.ERRORS: "{} [returns|returned] errors",
+    FaultKind.SLOW: "{} [responds|responded] slowly",
+    FaultKind.LEAK: "{} [is|was] leaking a resource",
+    FaultKind.BAD_SETTINGS: "a configuration change [makes|made] requests to {} fail",
+    FaultKind.LOCKED: "a lock in {} [blocks|blocked] its callers",
+    FaultKind.USED_UP: "{} [has|had] exhausted a resource",
+    FaultKind.UNREACHABLE: "{} [is|was] unreachable",
+    FaultKind.REFUSED: "a password, key, certificate or license of {} [is|was] rejected",
+    FaultKind.OVERLOADED: "{} [is|was] overloaded",
+    FaultKind.BACKLOG: "the backlog of {} [keeps|kept] growing",
+    FaultKind.FAILED: "{} exited before finishing its work",
 }
 CAUSE_PHRASES = {
     "disk-full": "the disk of {} [is|was] full",
-    "shared-memory-full": "the shared memory of {} [is|was] used up",
-    "database-full": "a database of {} [has|had] no room left",
-    "inodes-used-up": "the disk of {} [takes|took] no more files",
-    "kernel-limit": "{} [has|had] reached a limit of its machine's kernel",
+    "shared-memory-full": "the shared memory of {} [is|was] full",
+    "database-full": "a database of {} [is|was] full",
+    "inodes-used-up": "the disk of {} [is|was] out of inodes",
+    "kernel-limit": "{} [has|had] reached a kernel limit",
     "data-not-saved": "{} [cannot|could not] save its data",
-    "disk-broken": "the disk of {} [fails|failed]",
-    "read-only": "the disk of {} [takes|took] no writes",
-    "data-damaged": "stored data of {} [is|was] damaged",
+    "disk-broken": "the disk of {} [is failing|failed]",
+    "read-only": "the disk of {} [is|was] read-only",
+    "data-damaged": "stored data of {} [is|was] corrupt",
     "certificate-expired": "a certificate that {} needs [has|had] expired",
-    "certificate-out-of-time": "a certificate that {} needs [is|was] not valid by its dates",
+    "certificate-out-of-time": "a certificate that {} needs [is|was] expired or not yet valid",
     "tls-rejected": "clients [cannot|could not] establish TLS with {}",
     "license-expired": "a license of {} [has|had] expired",
-    "quota-used-up": "a quota of {} [is|was] used up",
-    "credential-refused": "{} [cannot|could not] log in: its password or key [is|was] refused",
+    "quota-used-up": "a quota of {} [is|was] exhausted",
+    "credential-refused": "{} [cannot|could not] log in: its password or key [is|was] rejected",
     "permission-denied": "{} [lacks|lacked] a permission",
     "rights-refused": "the account that {} uses [lacks|lacked] a permission",
-    "clock-wrong": "the clock of the machine of {} [is|was] wrong",
-    "name-not-resolved": "{} [calls|called] a host whose name [is|was] unknown",
-    "settings-refused": "{} [refuses|refused] its configuration",
+    "clock-wrong": "the clock on the host of {} [is|was] wrong",
+    "name-not-resolved": "{} [cannot|could not] resolve a host name",
+    "settings-refused": "{} [rejects|rejected] its configuration",
     "workers-used-up": "all workers of {} [are|were] busy",
-    "locked": "{} [waits|waited] for a lock that somebody [holds|held]",
-    "memory-used-up": "{} [has|had] no memory left",
-    "memory-limit": "{} [has|had] reached a limit on memory in its settings",
-    "threads-used-up": "{} [can|could] start no more threads",
+    "locked": "{} [is|was] waiting for a lock",
+    "memory-used-up": "{} [is|was] out of memory",
+    "memory-limit": "{} [has|had] reached its configured memory limit",
+    "threads-used-up": "{} [cannot|could not] start more threads",
     "files-used-up": "{} [has|had] too many files or connections open",
-    "connections-used-up": "all connections that {} may have [are|were] in use",
-    "dependency-fails": "a service that {} calls [answers|answered] with errors",
+    "connections-used-up": "{} [has|had] reached its connection limit",
+    "dependency-fails": "a dependency of {} [returns|returned] errors",
 }
 """Phrases by the cause id of a log line. They are more specific than those for the fault kind."""
 DATABASE_LOGIN_PHRASE = "{} [cannot|could not] log in to its database"
@@ -80,9 +81,9 @@ UNNAMED_ALERT = "an alert about "
 CHANGE_PHRASES = {
     ServiceChangeKind.STOPPED: "stopped {}",
     ServiceChangeKind.RESTARTED: "restarted {}",
-    ServiceChangeKind.RELEASED: "brought another release of {}",
-    ServiceChangeKind.SCALED: "changed the number of runs of {}",
-    ServiceChangeKind.CONFIGURED: "changed the settings of {}",
+    ServiceChangeKind.RELEASED: "rolled out a new release of {}",
+    ServiceChangeKind.SCALED: "scaled {}",
+    ServiceChangeKind.CONFIGURED: "changed the configuration of {}",
 }
 """Phrases for deliberate changes to a service.
 
@@ -93,6 +94,11 @@ Other lifecycle events are not attributed to an actor.
 def in_tense(phrase: str, *, over: bool) -> str:
     """Return ``phrase`` in the past tense if ``over`` is set, otherwise in the present tense."""
     return _TENSE_CHOICE.sub(lambda found: found[2 if over else 1], phrase)
+
+
+def resolution_name(how: str) -> str:
+    """Return the display name of the stored resolution with which an operator closed an incident."""
+    return "fixed" if how == ManualResolution.MENDED else how
 
 
 def join_with_and(words: Sequence[str]) -> str:
@@ -115,22 +121,23 @@ def _action_phrase(action: Repair) -> tuple[str, ...]:
         case RollBack(service, generation, to_release):
             return "[roll|rolled] {} back from {} to {}", service, generation.release, to_release
         case RedeployRelease(service, to_release):
-            return "[deploy|deployed] {} of {}", to_release, service
+            return "[deploy|deployed] release {} of {}", to_release, service
         case SetParameter(service, RuntimeParameterKind.ROUTE, _, new, about):
-            return "[have|had] {} reach {} by its {} way", about, service, new
+            return "[route|routed] {} to {} over the {} route", about, service, new
         case SetParameter(service, RuntimeParameterKind.REPLICAS, old, new):
-            return "[have|had] {} runs of {} and not {}", new, service, old
-        case SetParameter(service, RuntimeParameterKind.INSTANCE, _, new, about):
-            way = "[leave|left] out" if new == "out" else "[take|took] in again"
-            return f"{way} run {{}} of {{}}", about, service
+            return "[scale|scaled] {} from {} to {} replicas", service, old, new
+        case SetParameter(service, RuntimeParameterKind.INSTANCE, _, "out", about):
+            return "[take|took] instance {} of {} out of rotation", about, service
+        case SetParameter(service, RuntimeParameterKind.INSTANCE, _, _, about):
+            return "put instance {} of {} back into rotation", about, service
         case SetParameter(service, knob, old, new):
             return "set {} of {} from {} to {}", knob, service, old, new
         case EndSession(service, session) if not session.isdecimal():
-            return "[end|ended] all sessions of {} at {}", session, service
+            return "[end|ended] all sessions of {} on {}", session, service
         case EndSession(service):
-            return "[end|ended] the session of {} that others [wait|waited] for", service
+            return "[end|ended] the blocking session on {}", service
         case FlushCache(service):
-            return "[empty|emptied] the cache of {}", service
+            return "[flush|flushed] the cache of {}", service
         case _:
             assert_never(action)
 
@@ -146,28 +153,26 @@ def _anomaly_phrase(anomaly: Anomaly) -> str:
     where = f"{signal.caller}→{signal.service}" if signal.caller else signal.service
     match signal.kind:
         case SignalKind.RELEASE:
-            return f"a new release of {signal.service} [does|did] not start"
+            return f"the new release of {signal.service} [does|did] not start"
         case SignalKind.QUEUE if not seen:
-            return f"what {signal.service} has to do [waits|waited], and only [gets|got] more"
+            return f"the backlog of {signal.service} [keeps|kept] growing"
         case SignalKind.LIVENESS:
-            return f"{signal.service} [is|was] down or [does|did] not answer"
+            return f"{signal.service} [is|was] down or not responding"
         case SignalKind.LOGS:
-            return f"{signal.service} [says|said] in its log what [is|was] wrong"
+            return f"{signal.service} [is logging|logged] errors"
         case SignalKind.ALERT:
             return f"{UNNAMED_ALERT}{signal.service} [fires|fired]"
         case _ if not seen and not usual:
-            return f"{where} {signal.kind} [is|was] not as usual"  # There are no values to report.
+            return f"{where} {signal.kind} [is|was] outside the normal range"  # There are no values to report.
         case SignalKind.ERRORS:
-            return (
-                f"{seen / 10:.0f} % of requests {asked} [fail|failed] (usually {usual / 10:.0f} %)"
-            )
+            return f"{seen / 10:.0f}% of requests {asked} [fail|failed] (usually {usual / 10:.0f}%)"
         case SignalKind.LATENCY:
-            return f"{seen / 10:.0f} % of requests {asked} [are|were] slow (usually {usual / 10:.0f} %)"
-        case SignalKind.TRAFFIC:
             return (
-                f"requests {asked} [are|were] at {seen / max(1, usual):.0%} of their usual number"
+                f"{seen / 10:.0f}% of requests {asked} [are|were] slow (usually {usual / 10:.0f}%)"
             )
+        case SignalKind.TRAFFIC:
+            return f"traffic {asked} [is|was] at {seen / max(1, usual):.0%} of the usual rate"
         case kind if kind.is_bounded:
-            return f"{signal.service} [has|had] used {seen / 10:.0f} % of its {kind} (usually {usual / 10:.0f} %)"
+            return f"{signal.service} [has|had] used {seen / 10:.0f}% of its {kind} (usually {usual / 10:.0f}%)"
         case _:
-            return f"{where} {signal.kind} [is|was] not as usual"
+            return f"{where} {signal.kind} [is|was] outside the normal range"

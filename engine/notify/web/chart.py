@@ -37,7 +37,7 @@ def render_curve_svg(
         for permille in (0, highest):
             height = up(permille)
             yield f'<line class="grid" x1="0" x2="{WIDTH}" y1="{height}" y2="{height}"/>'
-        yield f'<text x="0" y="{TOP - 5}">{highest // 10} %</text>'
+        yield f'<text x="0" y="{TOP - 5}">{highest // 10}%</text>'
         for first, points in curve.stretches():
             begins = curve.begins_ms + first * curve.step_ms
             steps = [(across(begins + n * curve.step_ms), up(it)) for n, it in enumerate(points)]

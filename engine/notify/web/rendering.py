@@ -10,6 +10,7 @@ from datetime import tzinfo
 from html import escape
 from typing import NamedTuple
 
+from engine.core.installation import COMMAND
 from engine.core.types import MAX_TEXT
 from engine.notify.engine_status import NotificationField, NotificationStage
 from engine.notify.message import (
@@ -24,7 +25,7 @@ from engine.notify.summary.formatting import (
     capitalize_first,
     describe_page,
     format_user_share,
-    slo_subject_name,
+    request_name,
 )
 from engine.notify.web.chart import render_curve_svg
 from engine.notify.web.curve import UNKNOWN
@@ -86,7 +87,7 @@ def render_incident_page(
             _response_forms(message, reader, zone),
             _impact_figure(sheet, zone),
             _facts(message, zone),
-            _timed_list("Called", ((it.at_ms, describe_page(it)) for it in sheet.called), zone),
+            _timed_list("Paging", ((it.at_ms, describe_page(it)) for it in sheet.called), zone),
             _timed_list("Notes", ((it.at_ms, it.text) for it in sheet.said), zone),
             f"<footer>As of {format_time_of_day(now_ms, zone)}.</footer>",
         )
@@ -108,11 +109,11 @@ def render_incident_list(
     """
     rows = (
         f'<a class="{it.message.stage}" href="{escape(link)}">{escape_text(capitalize_first(it.message.title))}'
-        f"<small>{escape_text(it.message.status)}</small></a>"
+        f"<small>{escape_text(f'[{it.message.reference}] {it.message.status}')}</small></a>"
         for link, it in sheets
     )
     silence = _stale_warning(known_ms, now_ms, zone)
-    title = "Open incidents" if sheets or silence else "Nothing is open"
+    title = "Open incidents" if sheets or silence else "No open incidents"
     foot = f"<footer>{escape_text(person)}, {format_time_of_day(now_ms, zone)}</footer>"
     body = f'<h1>{title}</h1>{silence}<div class="list">{"".join(rows)}</div>{foot}'
     return render_document(title, body, "", REFRESH_INTERVAL_S)
@@ -139,14 +140,11 @@ def _top(message: NotificationMessage, now_ms: int, zone: tzinfo | None) -> str:
     lasted = format_seconds((now_ms - message.since_ms) // 1_000)
     is_timed = message.since_ms and not message.is_over
     since = f"since {format_time_of_day(message.since_ms, zone)}, {lasted}" if is_timed else ""
-    return f'<p class="top"><span>{escape_text(message.fleet)}</span><span>{since}</span></p>'
+    return f'<p class="top"><span>{escape_text(message.reference)}</span><span>{since}</span></p>'
 
 
 def _status_box(message: NotificationMessage) -> str:
-    # The person who acknowledged the incident still needs to see the next step.
-    todo = message.do if message.do and message.acknowledged and message.stage.is_urgent else ""
-    more = f"<small>{escape_text(todo)}</small>" if todo else ""
-    return f'<p class="now">{escape_text(message.status)}{more}</p>'
+    return f'<p class="now">{escape_text(message.status)}</p>'
 
 
 def _stale_warning(known_ms: int, now_ms: int, zone: tzinfo | None) -> str:
@@ -154,13 +152,16 @@ def _stale_warning(known_ms: int, now_ms: int, zone: tzinfo | None) -> str:
     if now_ms - known_ms < STALE_AFTER_MS:
         return ""
     since = f" since {format_time_of_day(known_ms, zone)}" if known_ms else ""
-    return f'<p class="warn">The engine has said nothing{since}: this may be out of date.</p>'
+    return f'<p class="warn">The engine has not reported{since}: this page may be out of date.</p>'
 
 
 def _response_forms(message: NotificationMessage, reader: PageViewer, zone: tzinfo | None) -> str:
     """Render the forms for acknowledging and adding a note. Plans cannot be approved here."""
     if message.is_over or not reader.person:
-        late = "This link can no longer answer. A new one: main.py tell --link NAME"
+        late = (
+            f"This link has expired and is now read-only. To get a new one, run {COMMAND} "
+            "notify link NAME"
+        )
         return f'<p class="warn">{late}</p>' if reader.is_late and not message.is_over else ""
     hidden = f'<input type="hidden" name="id" value="{escape(reader.fresh)}">'
     if reader.writes:
@@ -172,7 +173,7 @@ def _response_forms(message: NotificationMessage, reader: PageViewer, zone: tzin
         )
     look = ""
     if message.is_open_page:
-        button = '<button class="first" name="do" value="acknowledge">I look after it</button>'
+        button = '<button class="first" name="do" value="acknowledge">Acknowledge</button>'
         look = f'<form method="post">{hidden}{button}</form>'
     who = f'<p class="who">as {escape_text(reader.person)}</p>'
     return (
@@ -185,26 +186,24 @@ def _approval_hint(message: NotificationMessage, zone: tzinfo | None) -> str:
     if message.stage is not NotificationStage.ASKS:
         return ""
     button = (
-        "This button only ends the calling; it approves nothing. " if message.is_open_page else ""
-    )
-    until = (
-        f", until {format_time_of_day(message.waits_until_ms, zone)}"
-        if message.waits_until_ms
+        "Acknowledge only stops the paging; it does not approve the plan. "
+        if message.is_open_page
         else ""
     )
-    return f'<p class="who">{button}Approve or refuse the plan in: main.py console{until}.</p>'
+    until = (
+        f" by {format_time_of_day(message.waits_until_ms, zone)}" if message.waits_until_ms else ""
+    )
+    return f'<p class="who">{button}Approve or reject the plan{until} with {COMMAND} console.</p>'
 
 
 def _impact_figure(sheet: IncidentPageData, zone: tzinfo | None) -> str:
     curve, message = sheet.curve, sheet.message
     if len(curve.failing) < 2 or curve.worst == UNKNOWN:
         return ""
-    worst = (
-        f"failed for {format_user_share(curve.worst)} in the worst {format_seconds(curve.step_ms // 1_000)}"
-        if curve.worst
-        else "worked for everybody"
-    )
-    told = f"{to_plain_line(capitalize_first(slo_subject_name(sheet.subject)))} {worst}"
+    requests = request_name(sheet.subject)
+    step = format_seconds(curve.step_ms // 1_000)
+    caption = f"{format_user_share(curve.worst)} of {requests} failed in the worst {step}"
+    told = capitalize_first(to_plain_line(caption if curve.worst else f"no {requests} failed"))
     picture = render_curve_svg(curve, message.since_ms, message.ended_ms, told, zone)
     return f"<figure><figcaption>{escape_text(told)}</figcaption>{picture}</figure>"
 

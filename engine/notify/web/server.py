@@ -50,7 +50,7 @@ class PageServer:
                     await asyncio.Event().wait()
             except (OSError, UnicodeError) as error:
                 # A host name with an extra dot fails to encode before any DNS lookup.
-                why = error.strerror if isinstance(error, OSError) else "there is no such address"
+                why = error.strerror if isinstance(error, OSError) else "invalid address"
                 self.why = f"{self._host}:{self._port}: {why}"
                 log.warning("pages_not_open", why=self.why)
                 await asyncio.sleep(BIND_RETRY_S)

@@ -7,6 +7,7 @@ from urllib.parse import parse_qs
 
 from yarl import URL
 
+from engine.core.installation import COMMAND
 from engine.notify.responses import NotificationResponse
 from engine.notify.web.links import ALL, PageLinkSigner, VerifiedLink
 from engine.notify.web.page_data import IncidentPageStore
@@ -56,7 +57,7 @@ class IncidentPageResponse(NamedTuple):
     headers: Mapping[str, str] = {}
 
 
-NOT_FOUND_RESPONSE = IncidentPageResponse(404, render_notice_page("Nothing is here"))
+NOT_FOUND_RESPONSE = IncidentPageResponse(404, render_notice_page("Not found"))
 """The response to an invalid link. It does not reveal what this server is."""
 
 
@@ -102,7 +103,7 @@ class Site:
             )
         bucket = self._answers if asked.method == "POST" else self._readers
         if not bucket.take(monotonic_s):
-            html = render_notice_page("Too much at once", "Try again in a few seconds.")
+            html = render_notice_page("Too many requests", "Try again in a few seconds.")
             return IncidentPageResponse(429, html, {"Retry-After": "5"})
         if asked.method == "POST":
             return self._answer(opened, asked, now_ms)
@@ -115,8 +116,13 @@ class Site:
             return self._all(opened, now_ms)
         sheet = self._sheets.find(opened.message)
         if sheet is None or 0 < sheet.message.ended_ms < now_ms - PAGE_RETENTION_MS:
-            why = "It was too long ago, or another engine told of it. Past incidents: main.py incident list"
-            return IncidentPageResponse(410, render_notice_page("This page is gone", why))
+            why = (
+                "The incident is too old, or another engine reported it. To list past "
+                f"incidents, run {COMMAND} incident list"
+            )
+            return IncidentPageResponse(
+                410, render_notice_page("This page is no longer available", why)
+            )
         fresh = self._fresh() if opened.person else ""
         writes = writes and bool(opened.person) and not sheet.message.is_over
         reader = PageViewer(opened.person, opened.is_late, fresh, writes)
@@ -126,7 +132,9 @@ class Site:
         if not opened.person:
             return IncidentPageResponse(
                 410,
-                render_notice_page("This link is too old", "A new one: main.py tell --link NAME"),
+                render_notice_page(
+                    "This link has expired", f"To get a new one, run {COMMAND} notify link NAME"
+                ),
             )
         sheets = [
             (self._links.personal(it.message.name, opened.person, opened.until_ms), it)
@@ -145,15 +153,18 @@ class Site:
         self, opened: VerifiedLink, asked: IncidentPageRequest, now_ms: int
     ) -> IncidentPageResponse:
         if not opened.person or opened.message == ALL:
-            why = "This link only shows. One that answers: main.py tell --link NAME"
+            why = (
+                f"This link is read-only. To get a link that can acknowledge, run {COMMAND} "
+                "notify link NAME"
+            )
             return IncidentPageResponse(403, render_notice_page("Nothing was changed", why))
         if asked.origin.lower() != self._origin:
-            why = f"Answer on the page itself, at {self._origin}"
+            why = f"Respond on the incident page itself, at {self._origin}"
             return IncidentPageResponse(403, render_notice_page("Nothing was changed", why))
         sheet = self._sheets.find(opened.message)
         if sheet is None or sheet.message.is_over:
             return IncidentPageResponse(
-                409, render_notice_page("Nothing was changed", "It is over.")
+                409, render_notice_page("Nothing was changed", "The incident is already resolved.")
             )
         answer = _parse_response_form(asked.form, opened)
         if answer is None:

@@ -16,7 +16,6 @@ h1{margin:.5rem 0 .8rem;font-size:1.3rem;line-height:1.3;font-weight:650}
 h2{margin:1.5rem 0 .4rem;font-size:.85rem;font-weight:600;color:var(--soft)}
 .now{margin:0 0 .8rem;padding:.7rem .85rem;border-left:4px solid var(--stage);border-radius:0 .4rem .4rem 0;
 background:var(--card);font-weight:600}
-.now small{display:block;margin-top:.2rem;font-weight:400;font-size:1rem}
 .warn{margin:0 0 .8rem;padding:.6rem .85rem;border:1px solid var(--asks);border-radius:.4rem;color:var(--asks)}
 form{margin:0 0 .8rem}
 button,.button{display:block;width:100%;min-height:3rem;padding:.7rem 1rem;border:1px solid var(--line);border-radius:.5rem;

@@ -143,14 +143,16 @@ class BackupReader:
         self._archive = archive
         first = archive.next()
         if first is None or first.name != HEADER_FILE or not 0 <= first.size <= CHUNK_BYTES:
-            raise Malformed(f"{path}: this is no backup of a run")
+            raise Malformed(f"{path}: not an Incident Commander backup")
         packed.expect(first.size)
         try:
             self.heading = msgspec.json.decode(self._data(first), type=BackupHeader)
         except msgspec.DecodeError:
-            raise Malformed(f"{path}: this is no backup of a run") from None
+            raise Malformed(f"{path}: not an Incident Commander backup") from None
         if self.heading.format > FORMAT:
-            raise Malformed(f"{path}: made by a newer release; restore it with that one")
+            raise Malformed(
+                f"{path}: this backup was made by a newer release; restore it with that release"
+            )
 
     def _data(self, member: tarfile.TarInfo) -> bytes:
         file = self._archive.extractfile(member)
@@ -205,18 +207,22 @@ def _checked(path: Path, member: tarfile.TarInfo) -> PurePosixPath:
         or not name.parts
         or ".." in name.parts
     ):
-        raise Malformed(f"{path}: {member.name!r} belongs in no run's folder; nothing was restored")
+        raise Malformed(
+            f"{path}: {member.name!r} is not a valid file for a data directory; nothing was "
+            "restored"
+        )
     return name
 
 
 def _overlong(path: Path) -> Malformed:
     return Malformed(
-        f"{path}: this backup holds more than it announces; nothing was restored, take another one"
+        f"{path}: this backup is larger than its header declares; nothing was restored, "
+        "use another backup"
     )
 
 
 def _damaged(path: Path) -> Malformed:
-    return Malformed(f"{path}: this backup is damaged; nothing was restored, take another one")
+    return Malformed(f"{path}: this backup is damaged; nothing was restored, use another backup")
 
 
 @contextmanager
@@ -228,7 +234,7 @@ def open_backup_reader(path: Path) -> Generator[BackupReader]:
     """
     with path.open("rb") as file:
         if file.read(2) != b"\x1f\x8b":
-            raise Malformed(f"{path}: this is no backup of a run")
+            raise Malformed(f"{path}: not an Incident Commander backup")
         file.seek(0)
         try:
             with gzip.GzipFile(fileobj=file) as packed:

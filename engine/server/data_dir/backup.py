@@ -12,6 +12,7 @@ from tempfile import TemporaryDirectory
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.ledger.integrity import ledger_damage
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.files import PRIVATE
 from engine.core.paths import DataPaths
 from engine.server.data_dir.archive import (
@@ -78,8 +79,8 @@ def back_up(paths: DataPaths, target: Path, now_ms: int, told: Progress) -> Back
             if damage := _damage_in(scratch, genesis):
                 kept = "The older backup is unchanged" if target.exists() else "Nothing was saved"
                 raise Malformed(
-                    f"{target}: the new backup does not verify: {damage}. {kept}. "
-                    f"Run main.py doctor --run-dir {shlex.quote(str(paths.root))}"
+                    f"{target}: the new backup failed verification: {damage}. {kept}. Run "
+                    f"{COMMAND} doctor --data-dir {shlex.quote(str(paths.root))}"
                 )
             scratch.replace(target)
         except sqlite3.Error as error:
@@ -130,19 +131,19 @@ def _mode_of(path: Path) -> int:
 def _check_target(root: Path, target: Path) -> None:
     folder = target.resolve().parent
     if not folder.is_dir():
-        raise Malformed(f"{target}: there is no such folder; make it first")
+        raise Malformed(f"{target}: the directory does not exist; create it first")
     if target.is_dir():
-        raise Malformed(f"{target}: this is a folder; name a file in it")
+        raise Malformed(f"{target} is a directory; specify a file in it")
     if folder.is_relative_to(root.resolve()):
-        raise Malformed(f"{target}: lies in the run itself; name a file outside, on another disk")
+        raise Malformed(
+            f"{target} is inside the data directory; specify a file outside it, on another disk"
+        )
     if target.exists():
         try:
             with open_backup_reader(target):
                 pass
         except Malformed:
-            raise Malformed(
-                f"{target}: there is another file, and no backup; name a new one"
-            ) from None
+            raise Malformed(f"{target} exists and is not a backup; specify a new file") from None
 
 
 def check_free_space(folder: Path, needed: int) -> None:
@@ -154,8 +155,9 @@ def check_free_space(folder: Path, needed: int) -> None:
     free = shutil.disk_usage(folder).free
     if free < needed + SPARE_BYTES:
         raise Malformed(
-            f"{folder}: {free // MIB} MiB are free, and up to {(needed + SPARE_BYTES) // MIB} MiB are "
-            "needed; make room, or name a place on another disk"
+            f"{folder}: {free // MIB} MiB are free, but up to "
+            f"{(needed + SPARE_BYTES) // MIB} MiB are needed; free up space, or use "
+            "another disk"
         )
 
 

@@ -3,6 +3,7 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from engine.core.installation import COMMAND
 from engine.core.io.files import MIN_FREE_BYTES
 from engine.server.data_dir.contents import GIB, KIB, MIB, FileUsage
 
@@ -44,17 +45,25 @@ def describe_low_disk(space: DiskCapacity, root: str) -> str:
     """Describe the effect of low disk space on the instance in ``root``. Return "" if there is enough."""
     # True wherever the agents run: those on other nodes do not use this disk.
     effect = (
-        "agents on this node vote on nothing, and repairs stop unless other nodes have a quorum"
+        "agents on this node stop voting, and automatic fixes stop unless other nodes have a quorum"
     )
     if space.free < MIN_FREE_BYTES:
         return f"the disk of {root} is full: {effect}"
     if bound := low_space_threshold(space):
-        return f"the disk of {root} has under {format_bytes(bound)} left: when it is full, {effect}"
+        return (
+            f"the disk of {root} has less than {format_bytes(bound)} free: when it is full, "
+            f"{effect}"
+        )
     return ""
 
 
 def describe_disk_remedy(uses: Sequence[FileUsage], root: str) -> str:
     """Return advice for freeing disk space. ``uses`` must be sorted with the largest file first."""
     total = sum(it.size for it in uses)
-    largest = f", most of it {uses[0].name} ({format_bytes(uses[0].size)})" if uses else ""
-    return f"make room there; the run itself has {format_bytes(total)}{largest}: main.py doctor --run-dir {root}"
+    largest = (
+        f", and the largest part is {uses[0].name} ({format_bytes(uses[0].size)})" if uses else ""
+    )
+    return (
+        f"free up space on that disk; the data directory uses {format_bytes(total)}{largest}; "
+        f"see {COMMAND} doctor --data-dir {root}"
+    )

@@ -13,7 +13,7 @@ from engine.core.types import Certificate, OutcomeKind
 from engine.remediation.actuator.authorization import ActionRequest, steps_of
 from engine.remediation.actuator.journal import ActionJournal
 
-UNKNOWN_REASON = "it may have been done after the backup from which this run was restored"
+UNKNOWN_REASON = "the fix may have run after the backup from which this instance was restored"
 
 
 def note_lost_actions(council: IncidentStateMachine, journal: ActionJournal, now_ms: int) -> int:

@@ -51,14 +51,16 @@ def restore(
     """
     if run.exists() and (not run.is_dir() or any(run.iterdir())):
         raise Malformed(
-            f"{run}: is not empty; name a new folder, a run is never restored over another"
+            f"{run} is not empty; specify a new directory, because a restore never overwrites data"
         )
     with open_backup_reader(archive) as backup:
         heading = backup.heading
         if now_ms <= heading.made_ms:
             raise Malformed(
-                f"{archive}: made {(heading.made_ms - now_ms) // 1000 + 1} s after what this machine's "
-                "clock says now; set the clock first, or agents would count anew what they signed"
+                f"{archive}: the backup's time is "
+                f"{(heading.made_ms - now_ms) // 1000 + 1} s ahead of this machine's "
+                "clock; set the clock first, or the agents would reuse the counters of "
+                "messages that they have signed"
             )
         run.parent.mkdir(parents=True, exist_ok=True)
         check_free_space(run.parent, heading.size)

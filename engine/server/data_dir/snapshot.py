@@ -76,7 +76,9 @@ def open_snapshot(root: Path) -> Generator[DataDirSnapshot]:
             if not _votes_ahead_of_ledger(moment):
                 yield moment
                 return
-    raise Malformed(f"{root}: its agents are too busy to be backed up; try again in a minute")
+    raise Malformed(
+        f"{root}: the agents are too busy for a consistent backup; try again in a minute"
+    )
 
 
 def _ledgers_first(root: Path) -> Iterator[str]:
@@ -123,7 +125,7 @@ def _open_read_transaction(path: Path) -> sqlite3.Connection:
         database.execute("BEGIN")
         database.execute("SELECT count(*) FROM sqlite_schema").fetchone()
     except sqlite3.DatabaseError as error:
-        raise Malformed(f"{path}: {error}; a backup would hold a damaged file") from None
+        raise Malformed(f"{path}: {error}; the backup would contain a damaged file") from None
     return database
 
 

@@ -6,9 +6,11 @@ acknowledged the swarm's failure is paged again if the site goes down too.
 
 import re
 
+from engine.core.installation import COMMAND
 from engine.notify.engine_status import (
     EngineStatusReport,
     EscalationAlarm,
+    FieldLabel,
     IncidentResolution,
     NotificationField,
     NotificationStage,
@@ -21,11 +23,12 @@ __all__ = ["short_failure_reason", "situation_of"]
 
 SUBJECT = "seen from outside"
 SITE, SWARM = "site", "swarm"
-CHECK_NETWORK_PATH = (
-    "Look at what lies between them: name service, certificate, load balancer, uplink"
+CHECK_NETWORK_PATH = "Check the network path to the site: DNS, certificate, load balancer, uplink"
+CHECK_MACHINES = "Check that the hosts have power and network: no automatic fix is possible"
+CHECK_SWARM = (
+    f"Run {COMMAND} doctor on the engine's host. Do not rely on automatic fixes until it is "
+    "reachable"
 )
-CHECK_MACHINES = "Look whether its machines have power and network: nothing there can repair itself"
-CHECK_SWARM = "Look at its machine: main.py doctor. Until it is heard, count on no repair"
 _LIBRARY = re.compile(r" ssl:.*?\[(.*)\]$")
 """Extracts the operating system's error text, which follows the host and port."""
 _CERTIFICATE = re.compile(r"certificate verify failed: [^('\"]*[^('\" ]")
@@ -37,7 +40,7 @@ def short_failure_reason(why: str, url: str) -> str:
     text = found[1] if found else why.removeprefix(f"{url}: ")
     if certificate := _CERTIFICATE.search(text):
         return certificate[0]
-    return "nobody takes the connection" if "Connect call failed" in text else text
+    return "the connection was not accepted" if "Connect call failed" in text else text
 
 
 def situation_of(
@@ -64,7 +67,7 @@ def _key(outage: Outage, what: str) -> str:
 
 def _failure_of(outage: Outage, what: str) -> OpenProblem:
     facts = (
-        (NotificationField("Its answer", to_plain_line(outage.why)),)
+        (NotificationField(FieldLabel.PROBE_RESULT, to_plain_line(outage.why)),)
         if outage.site and outage.why
         else ()
     )
@@ -73,7 +76,12 @@ def _failure_of(outage: Outage, what: str) -> OpenProblem:
         SUBJECT,
         _current_title(outage),
         NotificationStage.PEOPLE,
-        (NotificationField("Seen", "from another network, which works"), *facts),
+        (
+            NotificationField(
+                FieldLabel.DETECTED, "by the external monitor, whose own network works"
+            ),
+            *facts,
+        ),
         outage.since_ms,
         # Do not page if the swarm is already paging.
         is_planned=bool(outage.is_told),
@@ -86,16 +94,16 @@ def _failure_of(outage: Outage, what: str) -> OpenProblem:
 def _current_title(outage: Outage) -> str:
     """Return a title that describes the outage's current state."""
     if outage.site and outage.swarm:
-        return "Neither the site nor its swarm answers"
+        return "The site and Incident Commander are both unreachable"
     if outage.site and outage.is_told:
-        return "The site does not answer from outside"
+        return "The site is unreachable from outside"
     if outage.site and outage.is_told is None:
-        return "The site does not answer from outside; its swarm is heard"
+        return "The site is unreachable from outside; Incident Commander is reachable"
     if outage.site:
-        return "The site does not answer from outside, and its swarm sees nothing wrong"
+        return "The site is unreachable from outside, but Incident Commander detects no failure"
     if outage.had_site:
-        return "The site answers again; its swarm is not heard"
-    return "The swarm is not heard; the site answers"
+        return "The site is reachable again; Incident Commander is unreachable"
+    return "Incident Commander is unreachable; the site is up"
 
 
 def _remedy(outage: Outage) -> str:
@@ -118,9 +126,13 @@ def _alarm_of(outage: Outage) -> EscalationAlarm:
 
 
 def _end_of(outage: Outage, what: str) -> IncidentResolution:
-    how = "The site answers from outside" if outage.had_site else "The swarm is heard again"
+    how = (
+        "The site is reachable from outside"
+        if outage.had_site
+        else "Incident Commander is reachable again"
+    )
     if outage.had_site and outage.had_swarm:
-        how = "The site answers from outside again, and its swarm is heard"
+        how = "The site and Incident Commander are reachable from outside again"
     elif outage.had_site:
         how += " again"
     return IncidentResolution(
@@ -130,5 +142,9 @@ def _end_of(outage: Outage, what: str) -> IncidentResolution:
 
 def _resolved_title(outage: Outage) -> str:
     if outage.had_site and outage.had_swarm:
-        return "Neither the site nor its swarm answered"
-    return "The site did not answer from outside" if outage.had_site else "The swarm was not heard"
+        return "The site and Incident Commander were both unreachable"
+    return (
+        "The site was unreachable from outside"
+        if outage.had_site
+        else "Incident Commander was unreachable"
+    )

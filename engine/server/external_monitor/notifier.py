@@ -34,7 +34,7 @@ def read_notify_settings(path: Path) -> NotifierProcessConfig:
     try:
         handover = msgspec.convert(read_toml(path).get("handover", {}), EscalationConfig)
     except OSError as error:
-        raise Malformed(f"{path}: cannot read it: {error.strerror}") from None
+        raise Malformed(f"{path}: cannot read the file: {error.strerror}") from None
     except msgspec.ValidationError as error:
         raise Malformed(f"{path}: handover: {error}") from None
     return NotifierProcessConfig(tell, handover)

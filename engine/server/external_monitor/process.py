@@ -44,13 +44,13 @@ def check_monitor_target(watched: MonitorTarget) -> None:
     """
     if not has_channel(watched.ways):
         raise Malformed(
-            "nobody is told of anything: write [notify] or [handover] into the settings of this machine "
-            "(docs/how-to/external-monitor.md)"
+            "no notification channel is configured: add [notify] or [handover] to this "
+            "machine's settings (docs/how-to/external-monitor.md)"
         )
     if not connectivity_targets(watched):
         raise Malformed(
-            "nothing says whether this machine is cut off itself: name an address elsewhere that always answers: "
-            "--also https://…"
+            "the monitor cannot check its own connectivity: add a third-party URL that "
+            "is always up, with --also https://…"
         )
 
 
@@ -64,7 +64,7 @@ async def run_external_monitor(watched: MonitorTarget, link: SwarmLink, clock: C
     others = connectivity_targets(watched)
     if urlsplit(watched.url).hostname in LOOPBACK:
         # Either a demo, or the engine's settings name a URL that works only on the engine's host.
-        log.warning("asks_this_machine", remedy="name the address that customers use")
+        log.warning("asks_this_machine", remedy="use the URL that customers use")
     watched.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     watcher = _ExternalMonitor(watched, link, clock, others)
     async with asyncio.TaskGroup() as tasks:
@@ -146,7 +146,7 @@ class _ExternalMonitor:
             self._before.add(self._watched.url)
         elif not self._judge.knows_site and not self._is_warned:
             self._is_warned = True
-            log.warning("site_never_answered", why=answer.why, remedy="look at its address")
+            log.warning("site_never_answered", why=answer.why, remedy="check the site's URL")
         if answer.is_heard:
             self._note_connection(is_cut_off=False)
         self._judge.answered(answer)

@@ -66,5 +66,5 @@ class NodeAbsenceTracker:
             did = ", ".join(f"{it.repair} {it.service} ({it.outcome})" for it in deeds)
             # A missing report does not prove that no action was taken: it needs a quorum and may be
             # delayed.
-            what = f"; while cut off it used a permit: {did}" if did else ""
+            what = f"; while disconnected, it used a permit: {did}" if did else ""
             yield f"{place} is reachable again after {format_time_span(away_ms)}{what}"

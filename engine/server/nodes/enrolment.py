@@ -22,6 +22,7 @@ from engine.consensus.cluster.join_tokens import name_key, names_in_use
 from engine.consensus.ledger.replay import Replay
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_bytes, read_bounded_text
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.paths import DataPaths
@@ -71,7 +72,7 @@ __all__ = [
 MAX_CONFIG_FILE_BYTES = 16 << 20
 """Maximum size of a configuration file sent to a node. The epoch configurations grow with each change."""
 _FREEZE_FILE = "freeze"
-_RETRY_HINT = "give the command for it anew"
+_RETRY_HINT = "run the command again"
 
 
 class Enrolment:
@@ -146,7 +147,8 @@ class Enrolment:
             and awaited.issuer not in self._replay.council.changes.operators
         ):
             raise Malformed(
-                f"this line is void: its issuer {awaited.issuer} was revoked. Ask an admin for a new one"
+                f"this invitation is no longer valid: its issuer {awaited.issuer} was "
+                "revoked. Ask an admin for a new one"
             )
         welcome = self._welcome_new(request)
         if not welcome.key_retired:
@@ -164,8 +166,8 @@ class Enrolment:
             raise Malformed(token_refusal(token))
         if not changes.is_name_free(name):
             reinstalled = (
-                f". If this host is {name} and has lost its keys, first run on the engine's host: "
-                f"main.py place remove {name}"
+                f". If this host is {name} and has lost its keys, first run on the "
+                f"engine's host: {COMMAND} node remove {name}"
             )
             raise Malformed(
                 f"the name {name} is already in use. Choose another one with --name NAME"
@@ -232,7 +234,7 @@ class Enrolment:
         paths, hosts = self._paths, hosted_at(self._paths, request.name)
         if request.server is not None:
             if post is not EnrolledRole.HANDS:
-                raise Malformed("who only watches from outside has no server of the bus")
+                raise Malformed("an external monitor cannot run a bus server")
             _require_server(request.server)
         _store_bus_key(paths, request.name, request.bus_key)
         for it in request.hosted:
@@ -288,7 +290,10 @@ def _store_bus_key(paths: DataPaths, user: str, key: str) -> None:
     validate_bus_key(key, user)
     others = (it for it in file.parent.glob(f"*{file.suffix}") if it != file)
     if any(it.read_text().strip() == key for it in others):
-        raise Malformed(f"{user}: somebody else has this key to the bus; leave, and join anew")
+        raise Malformed(
+            f"{user}: another client already uses this bus key; run {COMMAND} node leave, "
+            "then join again"
+        )
     _write_if_changed(file, key)
 
 
@@ -297,19 +302,19 @@ def _require_server(server: RemoteBusServer) -> None:
     for address in (server.callers, server.servers):
         if address_of(address) != address:
             raise Malformed(
-                f"{address!r} is no address of a server; join anew with --bus HOST:PORT"
+                f"{address!r} is not a valid server address; join again with --bus HOST:PORT"
             )
     try:
         found = x509.load_pem_x509_certificate(server.certificate.encode())
     except ValueError as error:
-        raise Malformed(f"{server.callers}: no certificate: {error}") from None
+        raise Malformed(f"{server.callers}: invalid certificate: {error}") from None
     if found.public_bytes(Encoding.PEM).decode() != server.certificate:
         raise Malformed(f"{server.callers}: more than one certificate")
 
 
 def _read_config_file(file: Path) -> str:
     return (
-        read_bounded_text(file, MAX_CONFIG_FILE_BYTES, "start the engine anew")
+        read_bounded_text(file, MAX_CONFIG_FILE_BYTES, "restart the engine")
         if file.exists()
         else ""
     )

@@ -14,6 +14,7 @@ from engine.consensus.bus.nkey import BusKey
 from engine.consensus.bus.remote import RemoteBusServer, read_remote_bus, write_remote_bus
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.paths import DataPaths
 from engine.core.process.cpu_time import cpu_seconds
@@ -64,14 +65,14 @@ class HostedProcesses:
     def _claim(self, agent: AgentId) -> bytes:
         file = self._paths.claim(agent, self._agents[agent])
         try:
-            return read_bounded_bytes(file, MAX_CLAIM_BYTES, "start the place anew")
+            return read_bounded_bytes(file, MAX_CLAIM_BYTES, "restart the node")
         except (OSError, Malformed):
             return b""
 
     async def follow(self, welcome: NodeResponse) -> None:
         """Start and stop this node's agents and bus server to match the engine's response ``welcome``."""
         if welcome.bus_denied and not self._bus_denied:
-            fix = f"on the engine's host: main.py place bus {self._papers.known.person}"
+            fix = f"on the engine's host: {COMMAND} node bus {self._papers.known.person}"
             log.warning("bus_server_not_allowed", fix=fix)
         self._bus_denied = welcome.bus_denied
         if welcome.bus_denied and any(it.name == BUS for it in self._supervisor.states):

@@ -13,6 +13,7 @@ import msgspec
 from engine.consensus.bus.remote import RemoteBusConfig, RemoteBusServer
 from engine.consensus.cluster.fleet_manifest import MAX_SERVICES, CallSpec, ServiceSpec
 from engine.core.codec import Malformed, decode, encode
+from engine.core.installation import COMMAND
 from engine.core.signing import Domain, Signer, Verifier
 from engine.core.types import MAX_TEXT, AgentId, AuthorId, Digest, ServiceName, Signed
 from engine.stream.saved_engines import is_name
@@ -101,9 +102,9 @@ class NodeRequest(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_f
         try:
             data = unpacking.decompress(self.found, MAX_FOUND_BYTES)
         except zlib.error as error:
-            raise Malformed(f"not what runs on a machine: {error}") from None
+            raise Malformed(f"invalid service list: {error}") from None
         if unpacking.unconsumed_tail:
-            raise Malformed(f"more than {MAX_FOUND_BYTES} bytes about one machine")
+            raise Malformed(f"the node's service list is larger than {MAX_FOUND_BYTES} bytes")
         return decode(data, NodeInventory)
 
 
@@ -176,8 +177,8 @@ def signed_request(request: NodeRequest | AgentProgress, signer: Signer) -> byte
 def token_refusal(token: str) -> str:
     """Return the error for a join token that is no longer valid."""
     return (
-        f"the join token {token} is revoked or has expired. An admin creates a new one with: "
-        "main.py place token create"
+        f"the join token {token} is revoked or has expired. An admin can create a new one "
+        f"with: {COMMAND} node token create"
     )
 
 
@@ -217,9 +218,9 @@ def read_request(
         raise Malformed("signed for another cluster")
     if abs(now_ms - request.at_ms) > FRESH_MS:
         apart_s = abs(now_ms - request.at_ms) // 1_000
-        raise Malformed(f"the clocks of that machine and the engine's differ by {apart_s} s")
+        raise Malformed(f"the node's clock and the engine's clock differ by {apart_s} s")
     if not is_name(request.name):
-        raise Malformed(f"{request.name[:MAX_TEXT]!r} is no name of a machine")
+        raise Malformed(f"{request.name[:MAX_TEXT]!r} is not a valid node name")
     return request
 
 

@@ -3,6 +3,7 @@
 import re
 
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.net.access import MAX_NAME
 from engine.stream.invitation import OperatorInvitation, read_invitation
 from engine.stream.saved_engines import is_name
@@ -31,7 +32,7 @@ def read_token(text: str) -> OperatorInvitation:
         Malformed: the token is incomplete or damaged.
     """
     word = _TOKEN.split(text, maxsplit=1)[-1].partition(" --")[0]
-    return read_invitation(word, "main.py place token create")
+    return read_invitation(word, f"{COMMAND} node token create")
 
 
 def node_name_of(host_name: str) -> str:
@@ -44,5 +45,7 @@ def node_name_of(host_name: str) -> str:
     label = host_name if is_address else host_name.partition(".")[0]
     name = re.sub(r"[^a-z0-9_-]+", "-", label.lower()).strip("-_")[:MAX_NAME]
     if name == "localhost" or not is_name(name):
-        raise Malformed(f"the host name {host_name!r} cannot name a node; add --name NAME")
+        raise Malformed(
+            f"the host name {host_name!r} is not usable as a node name; add --name NAME"
+        )
     return name

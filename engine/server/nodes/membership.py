@@ -12,6 +12,7 @@ from engine.consensus.bus.remote import RemoteBusConfig, RemoteBusServer
 from engine.consensus.cluster import genesis as genesis_file
 from engine.consensus.cluster.epoch_config import sign_key_claim
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.bounded_files import read_bounded_bytes
 from engine.core.io.files import PRIVATE, replace_file
 from engine.core.io.toml_files import toml_text
@@ -34,7 +35,7 @@ from engine.stream.wire import SignedCommand
 
 __all__ = ["BUS_NEEDS_PERMISSION", "NodeCredentials"]
 
-BUS_NEEDS_PERMISSION = "the bus server starts once an operator has allowed it, on the engine's host: main.py place bus {}"
+BUS_NEEDS_PERMISSION = f"the bus server starts once an operator allows it on the engine's host: {COMMAND} node bus {{}}"
 MAX_BYTES = 64 << 10
 MAX_RESPONSE_BYTES = 4 << 20
 
@@ -92,11 +93,11 @@ class NodeCredentials:
             Malformed: This machine has not joined a swarm.
         """
         try:
-            data = read_bounded_bytes(self._known, MAX_BYTES, "join anew")
+            data = read_bounded_bytes(self._known, MAX_BYTES, "join again")
             return msgspec.json.decode(data, type=SavedEngine)
         except (OSError, msgspec.DecodeError) as error:
             raise Malformed(
-                f"{self._known}: this machine is no place of a swarm: {error}"
+                f"{self._known}: this machine is not a node of a swarm: {error}"
             ) from None
 
     @property
@@ -183,7 +184,7 @@ class NodeCredentials:
         try:
             return msgspec.json.decode(reply.reason, type=NodeResponse)
         except msgspec.DecodeError as error:
-            raise Malformed(f"{known.url}: no answer for a place: {error}") from None
+            raise Malformed(f"{known.url}: invalid response from the engine: {error}") from None
 
     async def report(self, progress: AgentProgress) -> None:
         """Send ``progress`` to the engine. An engine of an older release rejects it, which does no harm.
@@ -207,7 +208,9 @@ class NodeCredentials:
             replace_file(scratch, welcome.genesis)
             try:
                 if genesis_file.read(scratch).cluster != known.cluster:
-                    raise Malformed(f"{known.url}: the engine gives the papers of another cluster")
+                    raise Malformed(
+                        f"{known.url}: the engine sent the configuration of another cluster"
+                    )
                 replace_file(paths.policy, welcome.policy)
                 replace_file(paths.manifest, welcome.fleet)
                 scratch.replace(paths.genesis)
@@ -243,7 +246,7 @@ class NodeCredentials:
     def last_welcome(self) -> NodeResponse:
         """The engine's last stored response. The node starts from it if the engine is unreachable."""
         try:
-            data = read_bounded_bytes(self._welcome, MAX_RESPONSE_BYTES, "join anew")
+            data = read_bounded_bytes(self._welcome, MAX_RESPONSE_BYTES, "join again")
             return msgspec.json.decode(data, type=NodeResponse)
         except (OSError, Malformed, msgspec.DecodeError):
             return NodeResponse()

@@ -79,12 +79,12 @@ def read_monitor_settings(paths: DataPaths) -> MonitorSettings | None:
         Malformed: The file is damaged.
     """
     try:
-        data = read_bounded_bytes(_file(paths), MAX_BYTES, "join anew")
+        data = read_bounded_bytes(_file(paths), MAX_BYTES, "join again")
         return msgspec.json.decode(data, type=MonitorSettings)
     except FileNotFoundError:
         return None
     except (OSError, msgspec.DecodeError) as error:
-        raise Malformed(f"{_file(paths)}: {error}; join anew") from None
+        raise Malformed(f"{_file(paths)}: {error}; join again") from None
 
 
 def _file(paths: DataPaths) -> Path:

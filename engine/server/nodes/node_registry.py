@@ -11,6 +11,7 @@ from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.consensus.cluster.genesis import ACTUATOR, Genesis
 from engine.consensus.cluster.node_status import FreezeStatus, NodeInfo, actuator_keys, node_name
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.types import AuthorId, EnrolledRole, ServiceName
 from engine.notify.engine_status import EscalationAlarm, NotificationStage, OpenProblem
 from engine.remediation.resources.bindings import Binding, Kubernetes, LocalBinding
@@ -188,13 +189,17 @@ class NodeRegistry:
         if (freeze := self.active_freeze(now_ms)) is not None:
             with suppress(Malformed):
                 if (author := submission_in(freeze.freeze).author) in self._actuators:
-                    found.append(f"frozen from node {node_name(author)}; to resume: main.py thaw")
+                    found.append(
+                        f"frozen from node {node_name(author)}; to resume, run {COMMAND} unfreeze"
+                    )
         for row in rows.values():
             if row.frozen in (None, frozen) or not row.reachable:
                 self._agreed_ms[row.name] = now_ms
             elif now_ms - self._agreed_ms.setdefault(row.name, now_ms) > DIFFERS_AFTER_MS:
                 state = "still frozen" if row.frozen else "not frozen"
-                found.append(f"{row.name} is {state}, unlike the fleet; see main.py doctor")
+                found.append(
+                    f"{row.name} is {state}, unlike the rest of the fleet; run {COMMAND} doctor"
+                )
         return [*found, *(f"{it.title}; {it.do}" for it in self._duplicate_troubles())]
 
     def troubles(self, now_ms: int) -> tuple[OpenProblem, ...]:

@@ -105,7 +105,9 @@ class PartitionedResponder:
 
     async def _act(self, action: RestartService, now_ms: int) -> None:
         key = ActionKey(digest_of("alone", action.service.encode(), str(now_ms).encode()), 0)
-        log.warning("acts_alone", service=action.service, why="cut off, and permitted by the fleet")
+        log.warning(
+            "acts_alone", service=action.service, why="the node is disconnected and has a permit"
+        )
         deed = ActedWhilePartitioned(action.service, tag_of(action), now_ms, OutcomeKind.UNKNOWN)
         # Record the action first, so that it counts against the permit even if this process dies.
         self._keep([*self._done, deed])

@@ -121,4 +121,4 @@ class ReportIntake:
             lost = report.dropped - self._dropped.get(report.author, 0)
             self._dropped[report.author] = report.dropped
             if lost > 0:
-                source.drop(now_ms, lost, "more was seen there than can be told")
+                source.drop(now_ms, lost, "the node has more telemetry than its reports can hold")

@@ -95,17 +95,17 @@ def read_report(raw: bytes, constitution: Genesis, verifier: Verifier) -> NodeTe
         Malformed: The report is invalid. The message gives the reason.
     """
     if len(raw) > MAX_FRAME_BYTES:
-        raise Malformed(f"a report of {len(raw)} bytes")
+        raise Malformed(f"the report is too large: {len(raw)} bytes")
     signed = decode(raw, Signed)
     try:
         report = msgspec.msgpack.decode(signed.payload, type=NodeTelemetryReport)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
-        raise Malformed(f"no report: {error}") from None
+        raise Malformed(f"invalid report: {error}") from None
     post = amendments_of(constitution).posts.get(report.author)
     if post is None or report.cluster != constitution.cluster:
-        raise Malformed(f"{report.author[:64]!r} is no place of this cluster")
+        raise Malformed(f"{report.author[:64]!r} is not a node of this cluster")
     if not verifier.verify(post.public_key, Domain.REPORT, signed.payload, signed.signature):
-        raise Malformed("the signature does not verify")
+        raise Malformed("the signature is invalid")
     return report
 
 
@@ -207,7 +207,7 @@ def _observations(frames: Sequence[tuple[int, bytes]]) -> Iterator[Observation]:
             try:
                 yield _readers[number](data)
             except (msgspec.DecodeError, RecursionError, UnicodeDecodeError) as error:
-                raise Malformed(f"no observation: {error}") from None
+                raise Malformed(f"invalid observation: {error}") from None
 
 
 def _if_local(seen: Observation, here: set[str], at_ms: int) -> Observation | None:
