@@ -87,12 +87,12 @@ async def _upgrade(paths: DataPaths, *, back: bool, force: bool, within_s: float
     # An engine of an older release does not report its action catalogue.
     named = [before.catalogue] if before.catalogue else []
     now = [decode_catalogue(it) for it in named] or [
-        it for it in RELEASED if it.fold == before.fold
+        it for it in RELEASED if it.version == (before.fold, 0)
     ]
     wanted = now[-1] if back else NEWEST
-    if before.fold == wanted.fold and not (back and before.boundary):
+    if now[-1].digest == wanted.digest and not (back and before.boundary):
         print(
-            f"this instance already uses format {before.fold}, the newest that this release "
+            f"this instance already uses format {wanted.label}, the newest that this release "
             "supports"
         )
         return
@@ -107,17 +107,17 @@ async def _upgrade(paths: DataPaths, *, back: bool, force: bool, within_s: float
 
     ordered = await submit_and_wait(asking, order, within_s)
     if back:
-        print(f"upgrade cancelled: this instance keeps format {before.fold}")
+        print(f"upgrade cancelled: this instance keeps format {wanted.label}")
         return
     print(
-        f"format {wanted.fold} takes effect after ledger entry {ordered.boundary}; until "
+        f"format {wanted.label} takes effect after ledger entry {ordered.boundary}; until "
         "then, admin upgrade --cancel cancels the upgrade",
         flush=True,
     )
     after = await wait_for_next_epoch(
         asking, ordered, lambda line: print(line, flush=True), within_s
     )
-    print(f"format {after.fold} is in effect from epoch {after.epoch}")
+    print(f"format {wanted.label} is in effect from epoch {after.epoch}")
 
 
 async def _restart_with_this_release(asking: OperatorClient, within_s: float) -> None:
@@ -162,7 +162,7 @@ async def _require_current_agents(asking: OperatorClient, within_s: float) -> No
 
 
 async def _require_current_nodes(paths: DataPaths, nodes: Set[AuthorId], within_s: float) -> None:
-    """Wait until every node has reported its software version, and raise ``CommandError`` on timeout.
+    """Wait until every node reports the engine's software version, and raise ``CommandError`` on timeout.
 
     A node that is too old for ledger format 4 never reports one.
     """
@@ -170,12 +170,13 @@ async def _require_current_nodes(paths: DataPaths, nodes: Set[AuthorId], within_
     while nodes:
         state, _ = await read_state(EngineLocator(paths.root))
         rows = state.nodes.values() if state is not None else ()
-        nodes = nodes - {AuthorId(it.name) for it in rows if it.version}
+        current = {it.version for it in rows if it.name == ENGINE}
+        nodes = nodes - {AuthorId(it.name) for it in rows if it.version in current}
         if nodes and time.monotonic() >= deadline:
             raise CommandError(
                 "these nodes are unreachable or run an older release: "
                 f"{', '.join(sorted(nodes))}. An older release cannot read format "
-                f"{NEWEST.fold} and would stop fixing services, so the format is "
+                f"{NEWEST.label} and would stop fixing services, so the format is "
                 "unchanged. Install this release there and restart node join, then "
                 "repeat this command. To upgrade anyway, add --force"
             )

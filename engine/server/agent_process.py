@@ -28,7 +28,7 @@ from engine.consensus.cluster.bootstrap import (
     wait_for_genesis,
     wait_s,
 )
-from engine.consensus.cluster.catalogues import NEWEST
+from engine.consensus.cluster.catalogues import RELEASED
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import Manifest, read_endpoints
 from engine.consensus.cluster.genesis import Genesis
@@ -53,7 +53,7 @@ from engine.core.process.until import run_until_event
 from engine.core.process.wall_clock import watch_wall_clock
 from engine.core.signing import Ed25519Signer, Ed25519Verifier, Signer
 from engine.core.types import (
-    AgentFormatSupport,
+    AgentCatalogueSupport,
     AgentId,
     AgentProbeReport,
     AuthorId,
@@ -422,9 +422,8 @@ class Agent:
             is_due = now_ms - told_ms >= STATUS_REPEAT_MS
             if is_due:
                 told_ms = now_ms
-                await self._bus.publish(
-                    f"status.{self._id}", encode(AgentFormatSupport(self._id, NEWEST.fold))
-                )
+                supported = AgentCatalogueSupport(self._id, tuple(it.digest for it in RELEASED))
+                await self._bus.publish(f"status.{self._id}", encode(supported))
             as_user = latest_probe_results(self._id, self._window, now_ms)
             if is_due or as_user != told:
                 told = as_user

@@ -49,12 +49,14 @@ from engine.core.process.wall_clock import watch_wall_clock
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import (
     ActedWhilePartitioned,
+    AgentCatalogueSupport,
     AgentFormatSupport,
     AgentId,
     AgentProbeReport,
     AuthorId,
     AutomationFrozen,
     AutomationUnfrozen,
+    Digest,
     EquivocationProven,
     LedgerEntry,
     TraceEvent,
@@ -196,7 +198,7 @@ class Engine:
         self._listen = listen
         self._deployer = deployer
         self._drills = drills
-        self._formats: dict[AgentId, int] = {}
+        self._catalogues: dict[AgentId, tuple[Digest, ...]] = {}
         """The newest ledger format that each agent's release supports."""
         self._told: list[LaneEvent] = []
         """The trace events to send with the next UI state."""
@@ -428,16 +430,19 @@ class Engine:
             self._projection.heard(vitals, self._clock.unix_ms())
 
     def _heard_release(self, subject: str, payload: bytes) -> bool:
-        """Record the newest ledger format that an agent supports, from its status message ``payload``.
+        """Record the catalogues that an agent supports, from its status message ``payload``.
 
         Return False if ``payload`` is a different kind of message.
         """
         try:
-            knows = decode(payload, AgentFormatSupport)
+            knows = decode(payload, AgentCatalogueSupport)
         except Malformed:
-            return False
+            try:  # Agents of older releases report only a format number.
+                knows = AgentCatalogueSupport(decode(payload, AgentFormatSupport).agent, ())
+            except Malformed:
+                return False
         if subject == f"status.{knows.agent}":
-            self._formats[knows.agent] = knows.fold
+            self._catalogues[knows.agent] = knows.catalogues
         return True
 
     def _heard_user(self, subject: str, payload: bytes) -> bool:
@@ -454,9 +459,9 @@ class Engine:
         return True
 
     def _older(self) -> list[AgentId]:
-        """Return the agents that have not reported support for the newest ledger format."""
+        """Return the agents that have not reported support for the newest catalogue."""
         agents = self._council.genesis.agent_keys()
-        return [agent for agent in agents if self._formats.get(agent, 1) < NEWEST.fold]
+        return [it for it in agents if NEWEST.digest not in self._catalogues.get(it, ())]
 
     def _traced(self, subject: str, payload: bytes) -> None:
         try:

@@ -92,7 +92,7 @@ def _upgrade(cluster: GoingOn, program: Path) -> None:
     ledger, genesis = f"{place}/engine/ledger.sqlite", f"{place}/genesis.json"
     proof = run(cluster.folder, "verify", "--unsealed", "--trust", genesis, ledger)
     assert "engine and agents start anew with this release" in said
-    assert f"format {NEWEST.fold} counts from epoch " in said
-    assert f"format {NEWEST.fold}, the newest" in again
-    assert f"repairs and rules of format {NEWEST.fold}" in proof
+    assert f"format {NEWEST.label} counts from epoch " in said
+    assert f"format {NEWEST.label}, the newest" in again
+    assert f"repairs and rules of format {NEWEST.label}" in proof
     assert "chain and signatures hold" in proof

@@ -8,7 +8,7 @@ therefore always replayed under the rules that were in effect when it was writte
 import msgspec
 
 from engine.core.codec import Malformed, decode, digest_of, encode
-from engine.core.types import Digest, RiskLevel
+from engine.core.types import Digest, RiskLevel, Value
 
 
 class ActionRule(msgspec.Struct, frozen=True):
@@ -36,6 +36,25 @@ class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
     rules: tuple[ActionRule, ...]
     most_actions: int = 4
     """Maximum number of actions in one plan."""
+    revision: int = 0
+    """The revision of the format. Each one adds types or changes how the state machine applies them.
+
+    Revision 1 of format 4: the findings of direct checks, and the causes that they confirm.
+    """
+
+    @property
+    def version(self) -> tuple[int, int]:
+        """The format and its revision, which order catalogues by the operations that they allow."""
+        return (self.fold, self.revision)
+
+    @property
+    def label(self) -> str:
+        """The version as people see it, such as ``3`` or ``4.1``."""
+        return f"{self.fold}.{self.revision}" if self.revision else str(self.fold)
+
+    def allows(self, kind: type[Value]) -> bool:
+        """Check whether a ledger with this catalogue may contain values of the type ``kind``."""
+        return self.version >= (kind.SINCE, kind.REVISION)
 
     @property
     def digest(self) -> Digest:
@@ -80,6 +99,7 @@ RELEASED = (
     Catalogue(2, (*RULES, *PARAMETER_RULES)),
     Catalogue(3, (*RULES, *PARAMETER_RULES)),
     Catalogue(4, (*RULES, *PARAMETER_RULES)),
+    Catalogue(4, (*RULES, *PARAMETER_RULES), revision=1),
 )
 """All catalogues that were ever released. Never change or remove one: clusters pin them."""
 FIRST, SECOND, NEWEST = RELEASED[0], RELEASED[2], RELEASED[-1]
@@ -126,7 +146,12 @@ def require_supported_format(catalogue: Catalogue) -> None:
     Raises:
         Malformed: The format belongs to a newer release.
     """
-    if not 1 <= catalogue.fold <= NEWEST.fold:
+    known = [it.revision for it in RELEASED if it.fold == catalogue.fold]
+    if known and catalogue.revision not in known:
+        raise Malformed(
+            f"this release does not support ledger format {catalogue.label}. Install a later release"
+        )
+    if not known:
         raise Malformed(
             f"the cluster uses format {catalogue.fold}, but this release supports only "
             f"formats up to {NEWEST.fold}. Restart with a newer release, which will "

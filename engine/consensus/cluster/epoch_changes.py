@@ -247,8 +247,8 @@ class EpochChanges(PendingEpoch):
     def _objection_to_catalogue(self, change: CatalogueUpgraded) -> str:
         wanted = decode_catalogue(change.catalogue)
         require_supported_format(wanted)
-        if wanted.fold < self.catalogue.fold:
-            return f"the cluster uses format {self.catalogue.fold} and cannot be downgraded"
+        if wanted.version < self.catalogue.version:
+            return f"the cluster uses format {self.catalogue.label} and cannot be downgraded"
         due = self.due.catalogue or self.catalogue
         return "this action catalogue is already in effect or pending" if wanted == due else ""
 

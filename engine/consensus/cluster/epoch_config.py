@@ -162,7 +162,7 @@ def _describe_amendments(old: Amendments, new: Amendments) -> Sequence[str]:
     joined = [str(spec.name) for spec in new.joined if spec.name not in known]
     words += [f"{', '.join(joined)} added to the fleet"] if joined else []
     if new.catalogue != old.catalogue and new.catalogue is not None:
-        words.append(f"upgraded to format {new.catalogue.fold}")
+        words.append(f"upgraded to format {new.catalogue.label}")
     return words
 
 

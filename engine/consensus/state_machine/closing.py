@@ -136,4 +136,5 @@ def close(docket: MachineState, incident: IncidentLifecycleState, status: Incide
     for key in kept[: max(0, len(kept) - MAX_CLOSED_INCIDENTS)]:
         del docket.incidents[key]
         docket.cases.pop(key, None)
+        docket.causes.pop(key, None)
     docket.tell("closed", incident.key, note=str(status))

@@ -18,6 +18,7 @@ from engine.core.types import (
     MAX_ITEMS,
     EntryTime,
     EntryTimes,
+    ImpactMeasured,
     LedgerEntry,
     ProbeSummary,
     StateDigestReported,
@@ -32,7 +33,7 @@ RECEIPT_NOTE = (
     "no times (formats 1 to 3 have none); they are wrong if the engine was down, fetched "
     "the ledger again or had a wrong clock"
 )
-BOOKKEEPING = (EntryTimes, ProbeSummary, StateDigestReported)
+BOOKKEEPING = (EntryTimes, ImpactMeasured, ProbeSummary, StateDigestReported)
 """An entry with only these operations gets no time reports, or reports would trigger reports forever."""
 _TAG = str(EntryTimes.__struct_config__.tag).encode()
 

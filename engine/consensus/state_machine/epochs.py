@@ -17,6 +17,7 @@ from engine.consensus.cluster.epoch_changes import (
 )
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.policy import Automation, PlanLifetimes
+from engine.consensus.state_machine.check_findings import forget_agents
 from engine.consensus.state_machine.closing import escalate_incident, next_attempt
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
@@ -129,6 +130,7 @@ def _forget_reports(docket: MachineState, successors: Sequence[AgentId]) -> None
             voices.difference_update(successors)
     for voices in docket.altering.values():
         voices.difference_update(successors)
+    forget_agents(docket, successors)
 
 
 def _may_act_now(docket: MachineState, incident: IncidentLifecycleState) -> bool:

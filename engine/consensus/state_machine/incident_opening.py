@@ -2,9 +2,17 @@
 
 from collections.abc import Sequence
 
+from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.finding_refs import machine_subject
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, IncidentStatus
-from engine.core.types import ForecastWarning, IncidentCorroborated, IncidentKey, IncidentOpened
+from engine.core.types import (
+    Finding,
+    ForecastWarning,
+    IncidentCorroborated,
+    IncidentKey,
+    IncidentOpened,
+)
 
 MAX_OPEN_INCIDENTS = 16
 """Maximum number of open incidents. Further failures are added to the newest, so none goes unreported."""
@@ -125,9 +133,23 @@ def subject_of(docket: MachineState, key: IncidentKey) -> str:
     subject = key.removeprefix(f"{docket.manifest.name}/").rpartition("#")[0]
     if key != docket.next_key(subject):
         raise OperationIgnored("the incident number is not the next in sequence")
-    if subject != docket.manifest.objective.subject and docket.manifest.spec(subject) is None:
+    is_known = subject == docket.manifest.objective.subject or subject in machine_subjects(docket)
+    if not is_known and docket.manifest.spec(subject) is None:
         raise OperationIgnored("the incident is about neither the SLO nor a monitored service")
     return subject
+
+
+def machine_subjects(docket: MachineState) -> dict[str, str]:
+    """Return the node for each incident subject that stands for a machine and not for a service.
+
+    The engine's own machine is the node ``""``. There are none before revision 1 of format 4.
+    """
+    if not docket.law.catalogue.allows(Finding):
+        return {}
+    manifest = docket.manifest
+    nodes = {"", *amendments_of(docket.genesis).places.values()}
+    taken = {manifest.objective.subject, *(spec.name for spec in manifest.service)}
+    return {machine_subject(it): it for it in sorted(nodes) if machine_subject(it) not in taken}
 
 
 def _is_lone_claim(docket: MachineState, incident: IncidentLifecycleState) -> bool:

@@ -16,6 +16,7 @@ from engine.consensus.state_machine import (
     action_results,
     agent_quarantine,
     authority,
+    check_findings,
     closing,
     epochs,
     incident_commands,
@@ -46,15 +47,20 @@ from engine.core.types import (
     AutomationFrozen,
     AutomationUnfrozen,
     CatalogueUpgraded,
+    CauseIdentified,
     CertificateSigned,
     CommandExpired,
     EntryTimes,
     EquivocationProven,
+    EvidenceSaved,
     ExternalNoteAdded,
     FactsRecorded,
+    FindingsCleared,
+    FindingsRaised,
     FleetEdited,
     FleetReplaced,
     ForecastWarning,
+    ImpactMeasured,
     IncidentAcknowledged,
     IncidentClosedManually,
     IncidentCorroborated,
@@ -183,9 +189,8 @@ class IncidentStateMachine(MachineState):
             )
         if not authority.may_sign(operation, submission.author, genesis):
             raise OperationIgnored("the signer is not authorized for this operation")
-        if self.law.fold < NEWEST.fold and operation_sizes.needs_newer_format(
-            operation, self.law.fold
-        ):
+        version = self.law.catalogue.version
+        if version < NEWEST.version and operation_sizes.version_of(operation) > version:
             raise OperationIgnored("the operation needs a newer format than this cluster uses")
         duty = authority.required_operator_role(operation)
         if duty is not None and not self.law.lets(submission.author, duty):
@@ -272,6 +277,16 @@ class IncidentStateMachine(MachineState):
                 observations.check_entry_times(self, operation)
             case ProbeSummary():
                 observations.check_probe_summary(self, operation)
+            case FindingsRaised():
+                check_findings.apply_raised_findings(self, operation)
+            case FindingsCleared():
+                check_findings.apply_cleared_findings(self, operation)
+            case CauseIdentified():
+                check_findings.apply_identified_cause(self, operation)
+            case ImpactMeasured():
+                observations.check_impact(self, operation)
+            case EvidenceSaved():
+                observations.check_saved_evidence(self, operation)
             case FactsRecorded():
                 pass  # It is recorded in the log but changes no state.
             case _:

@@ -17,6 +17,8 @@ from engine.consensus.state_machine.earned_trust import has_earned_trust
 from engine.consensus.state_machine.state import (
     ActionTrackRecord,
     Attempt,
+    CauseState,
+    FindingState,
     IncidentExtension,
     IncidentLifecycleState,
     IncidentSignature,
@@ -45,6 +47,15 @@ from engine.core.types import (
 
 EvidenceChecker = Callable[[EquivocationProven, Sequence[Genesis]], bool]
 """Consensus's check of the evidence in a ``EquivocationProven`` operation, given all epoch configurations."""
+
+LATER_FIELDS = {
+    "cases": (3, 0),
+    "lives": (3, 0),
+    "altering": (3, 0),
+    "findings": (4, 1),
+    "causes": (4, 1),
+}
+"""The format and revision from which each later field is in digests and snapshots. Only append."""
 
 
 class OperationIgnored(Exception):
@@ -111,6 +122,10 @@ class MachineState:
         """Each service's recent lifecycle events, newest last, in format 3 and later."""
         self.altering: dict[ServiceChangeObserved, set[AuthorId]] = {}
         """Lifecycle events that too few agents have reported so far, oldest first."""
+        self.findings: dict[Digest, FindingState] = {}
+        """The findings that any agent reports, by the digest of their identity."""
+        self.causes: dict[IncidentKey, CauseState] = {}
+        """The reported and confirmed causes of incidents."""
         self.author = AuthorId("")
         """The author of the operation that is being applied."""
         self.signed = b""
@@ -161,7 +176,8 @@ class MachineState:
 
     def digest(self) -> Digest:
         """Return a digest of the whole state. It is equal in all agents that applied the same log."""
-        later = (self.cases, self.lives, self.altering) if self.law.fold > 2 else ()
+        version = self.law.catalogue.version
+        later = [getattr(self, name) for name, since in LATER_FIELDS.items() if since <= version]
         return digest_of(
             "council",
             encode((self.sequence_number, self.frozen, self.opened, self.closed)),

@@ -1,11 +1,12 @@
-"""Validation of the agents' records of times and probe results. No I/O.
+"""Validation of the agents' records of times and user impact, and of saved evidence. No I/O.
 
 These operations change no state. Readers combine them: ``engine.consensus.state_machine.entry_times`` and
 ``engine.incidents.postmortem.probe_evidence``.
 """
 
+from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
-from engine.core.types import EntryTimes, ProbeSummary
+from engine.core.types import EntryTimes, EvidenceSaved, ImpactMeasured, ProbeSummary
 
 
 def check_entry_times(docket: MachineState, operation: EntryTimes) -> None:
@@ -28,3 +29,24 @@ def check_probe_summary(docket: MachineState, operation: ProbeSummary) -> None:
         raise OperationIgnored(
             "the summary has a period without probes, or one that ends before it begins"
         )
+
+
+def check_impact(state: MachineState, operation: ImpactMeasured) -> None:
+    """Validate an agent's count of the users' requests during a closed incident."""
+    incident = state.incidents.get(operation.incident)
+    if incident is None or not incident.status.is_closed:
+        raise OperationIgnored("no such closed incident")
+    if not 0 <= operation.failed <= operation.requests:
+        raise OperationIgnored("the number of failed requests is negative or exceeds the total")
+    if not 0 <= operation.last_age_ms <= operation.first_age_ms:
+        raise OperationIgnored("the last failure precedes the first")
+
+
+def check_saved_evidence(state: MachineState, operation: EvidenceSaved) -> None:
+    """Validate an executor's record of a snapshot. An executor may name only its own node."""
+    if operation.incident not in state.incidents:
+        raise OperationIgnored("no such incident")
+    if operation.node != amendments_of(state.genesis).places.get(state.author, ""):
+        raise OperationIgnored("the snapshot is from another node than its author")
+    if len(operation.digest) != 32 or operation.size_bytes < 0:
+        raise OperationIgnored("the snapshot's digest or size is invalid")

@@ -2,7 +2,15 @@
 
 import msgspec
 
-from engine.core.types import MAX_ITEMS, MAX_TEXT, CatalogueUpgraded, FaultKind, SignalKind, Value
+from engine.core.types import (
+    MAX_ITEMS,
+    MAX_TEXT,
+    CatalogueUpgraded,
+    FaultKind,
+    SignalKind,
+    SourceKind,
+    Value,
+)
 
 MAX_BYTES = 1 << 16
 """Maximum length of a byte string. The only long ones are the two messages of an evidence."""
@@ -44,20 +52,27 @@ _SINCE: dict[object, int] = {
 """The format version that introduced each fault or signal kind that format 1 did not have."""
 
 
-def format_of(value: object) -> int:
-    """Return the oldest format version that can represent an operation or a part of one."""
+def version_of(value: object) -> tuple[int, int]:
+    """Return the oldest format and revision that can represent an operation or a part of one."""
     match value:
         case CatalogueUpgraded():
-            return 1
+            return (1, 0)
         case FaultKind() | SignalKind():
-            return _SINCE.get(value, 1)
+            return (_SINCE.get(value, 1), 0)
+        case SourceKind.CHECK if isinstance(value, SourceKind):
+            return (4, 1)
         case tuple():
-            return max(map(format_of, value), default=1)
+            return max(map(version_of, value), default=(1, 0))
         case Value():
             parts = (getattr(value, name) for name in value.__struct_fields__)
-            return max(value.SINCE, *map(format_of, parts))
+            return max((value.SINCE, value.REVISION), *map(version_of, parts))
         case _:
-            return 1
+            return (1, 0)
+
+
+def format_of(value: object) -> int:
+    """Return the oldest format version that can represent an operation or a part of one."""
+    return version_of(value)[0]
 
 
 def needs_newer_format(value: object, fold: int = 1) -> bool:

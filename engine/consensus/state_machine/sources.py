@@ -10,6 +10,7 @@ from engine.consensus.state_machine.state import IncidentLifecycleState, Inciden
 from engine.core.types import (
     MAX_ITEMS,
     RecoveryPrecededAction,
+    SourceKind,
     SymptomSourcesCited,
     SymptomSourcesCleared,
 )
@@ -38,7 +39,9 @@ def apply_failing_sources(docket: MachineState, operation: SymptomSourcesCited) 
     new = [
         it
         for it in operation.sources
-        if docket.author not in known.get(it, ()) and docket.manifest.spec(it.service) is not None
+        if docket.author not in known.get(it, ())
+        # A finding may concern a machine instead of a service.
+        and (it.kind is SourceKind.CHECK or docket.manifest.spec(it.service) is not None)
     ]
     if not new:
         raise OperationIgnored("the report lists no new alert or check of a monitored service")

@@ -10,10 +10,12 @@ from engine.core.types import (
     Anomaly,
     AssessmentVerdict,
     AuthorId,
+    CauseIdentified,
     Certificate,
     CertificateBody,
     Digest,
     FaultKind,
+    Finding,
     IncidentAcknowledged,
     IncidentClosedManually,
     IncidentDiagnosed,
@@ -172,6 +174,12 @@ class IncidentLifecycleState(msgspec.Struct):
         return None
 
     @property
+    def last_conclusive_diagnosis(self) -> IncidentDiagnosed | None:
+        """The newest diagnosis that names a suspect. A later inconclusive one does not replace it."""
+        diagnoses = [it for attempt in self.attempts for it in attempt.diagnoses.values()]
+        return next((it for it in reversed(diagnoses) if it.hypotheses), None)
+
+    @property
     def told_diagnosis(self) -> IncidentDiagnosed | None:
         """The diagnosis to show in reports, which is normally the newest one.
 
@@ -215,6 +223,33 @@ class IncidentExtension(msgspec.Struct):
     """By proposal, the agents that reported it as outdated."""
     renewed: int = 0
     """Number of attempts that ended because their plan was outdated, without running any action."""
+
+
+class FindingState(msgspec.Struct):
+    """The agents' reports of one finding of a direct check."""
+
+    reports: dict[AuthorId, Finding] = {}
+    agreed: Finding | None = None
+    """The finding as f+1 agents report it. None while it is not active."""
+    active_at: int = 0
+    """The sequence number at which the finding reached its agreed severity."""
+
+
+class ConfirmedCause(msgspec.Struct, frozen=True):
+    """A cause that f+1 agents have identified."""
+
+    report: CauseIdentified
+    finding: Finding | None
+    """A copy of the finding, which remains after the finding is cleared."""
+    confirmed_at: int
+    """The sequence number at which the cause was confirmed."""
+
+
+class CauseState(msgspec.Struct):
+    """The agents' reports of the cause of one incident."""
+
+    reports: dict[AuthorId, CauseIdentified] = {}
+    confirmed: ConfirmedCause | None = None
 
 
 class TimedCommand(msgspec.Struct):

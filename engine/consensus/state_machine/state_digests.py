@@ -9,7 +9,11 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from engine.consensus.cluster.epoch_changes import EpochConfig, effective_policy_of
-from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
+from engine.consensus.state_machine.machine_state import (
+    LATER_FIELDS,
+    MachineState,
+    OperationIgnored,
+)
 from engine.core.codec import Malformed
 from engine.core.types import AgentId, StateDigestReported
 
@@ -17,8 +21,6 @@ _DERIVED_FIELDS = frozenset(
     {"cluster", "constitutions", "changes", "founding", "law", "verifier", "convict"}
 )
 """The fields that are derived from the bootstrap files and the epoch configurations."""
-_FORMAT_3_FIELDS = frozenset({"cases", "lives", "altering"})
-"""The fields that are exported only in format 3 and later, so that older states are unchanged."""
 _TRANSIENT_FIELDS = frozenset({"author", "signed", "_happenings"})
 """The fields that are used only while an operation is being applied."""
 
@@ -42,14 +44,14 @@ def has_digest_quorum(docket: MachineState, number: int) -> bool:
 
 def export_state(docket: MachineState) -> dict[str, Any]:
     """Return the state machine's fields by name, for a snapshot. Call this only between submissions."""
-    kept = sorted(_names_in(docket, docket.law.fold))
+    kept = sorted(_names_in(docket, docket.law.catalogue.version))
     changes = docket.changes
     ordered = (changes.ordered, changes.first, changes.used)
     return {"changes": ordered, **{name: getattr(docket, name) for name in kept}}
 
 
-def _names_in(docket: MachineState, fold: int) -> frozenset[str]:
-    later = _FORMAT_3_FIELDS if fold < 3 else frozenset[str]()
+def _names_in(docket: MachineState, version: tuple[int, int]) -> frozenset[str]:
+    later = {name for name, since in LATER_FIELDS.items() if since > version}
     return frozenset(vars(docket)) - _DERIVED_FIELDS - _TRANSIENT_FIELDS - later
 
 
@@ -67,7 +69,7 @@ def restore_state(
     for charter in charters:
         law, changes = effective_policy_of(charter, docket.founding), changes.following(charter)
         constitutions.append(charter)
-    if set(standing) != {"changes", *_names_in(docket, law.fold)}:
+    if set(standing) != {"changes", *_names_in(docket, law.catalogue.version)}:
         # There is no safe default for a field that the snapshot lacks.
         raise Malformed("the state machine has different fields in this release")
     changes.resume(*standing["changes"])

@@ -10,6 +10,15 @@ that the state machine never depends on floating point. Types added after the fi
 marked as such, and do not appear in a cluster's log until the cluster is upgraded.
 """
 
+from engine.core.types.check_findings import (
+    CauseIdentified,
+    EvidenceSaved,
+    Finding,
+    FindingsCleared,
+    FindingsRaised,
+    ImpactMeasured,
+    ObjectRef,
+)
 from engine.core.types.evidence import (
     Anomaly,
     Hypothesis,
@@ -124,6 +133,7 @@ from engine.core.types.repairs import (
     TruncatedBlastRadius,
 )
 from engine.core.types.swarm import (
+    AgentCatalogueSupport,
     AgentFormatSupport,
     AgentProbeReport,
     TraceEvent,
@@ -135,6 +145,7 @@ __all__ = [
     "MAX_TEXT",
     "ActedWhilePartitioned",
     "Action",
+    "AgentCatalogueSupport",
     "AgentFormatSupport",
     "AgentId",
     "AgentKeyReplaced",
@@ -146,6 +157,7 @@ __all__ = [
     "AutomationFrozen",
     "AutomationUnfrozen",
     "CatalogueUpgraded",
+    "CauseIdentified",
     "Certificate",
     "CertificateBody",
     "CertificateSigned",
@@ -158,9 +170,13 @@ __all__ = [
     "EntryTime",
     "EntryTimes",
     "EquivocationProven",
+    "EvidenceSaved",
     "ExternalNoteAdded",
     "FactsRecorded",
     "FaultKind",
+    "Finding",
+    "FindingsCleared",
+    "FindingsRaised",
     "FleetEdited",
     "FleetReplaced",
     "FlushCache",
@@ -168,6 +184,7 @@ __all__ = [
     "Grown",
     "Hypothesis",
     "HypothesisEvidence",
+    "ImpactMeasured",
     "IncidentAcknowledged",
     "IncidentClosedManually",
     "IncidentCorroborated",
@@ -191,6 +208,7 @@ __all__ = [
     "MemberMoved",
     "NodeJoined",
     "NoteAdded",
+    "ObjectRef",
     "Operation",
     "OperatorInvited",
     "OperatorRole",

@@ -206,6 +206,8 @@ class SourceKind(StrEnum):
     """Real requests from the service's callers."""
     LOGS = "logs"
     METRICS = "metrics"
+    CHECK = "check"
+    """A finding of a direct check, named by its digest. Valid since revision 1 of format 4."""
 
 
 class ServiceChangeKind(StrEnum):

@@ -4,6 +4,13 @@ from typing import Annotated
 
 import msgspec
 
+from engine.core.types.check_findings import (
+    CauseIdentified,
+    EvidenceSaved,
+    FindingsCleared,
+    FindingsRaised,
+    ImpactMeasured,
+)
 from engine.core.types.findings import (
     ActedWhilePartitioned,
     CertificateSigned,
@@ -116,6 +123,11 @@ Operation = (
     | JoinTokenCreated
     | NodeJoined
     | InvitationAccepted
+    | CauseIdentified
+    | EvidenceSaved
+    | FindingsCleared
+    | FindingsRaised
+    | ImpactMeasured
 )
 
 

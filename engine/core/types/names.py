@@ -27,6 +27,8 @@ class Value(msgspec.Struct, frozen=True, gc=False, forbid_unknown_fields=True):
 
     SINCE = 1
     """The first log format in which this type is allowed."""
+    REVISION = 0
+    """The first revision of the format ``SINCE`` in which this type is allowed."""
 
 
 class Grown(Value, frozen=True, omit_defaults=True):

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from engine.core.types.names import AgentId, ServiceName
+from engine.core.types.names import AgentId, Digest, ServiceName
 
 
 class TraceEvent(msgspec.Struct, frozen=True, gc=False, array_like=True):
@@ -46,6 +46,13 @@ class AgentFormatSupport(msgspec.Struct, frozen=True, array_like=True):
     agent: AgentId
     fold: int
     """The newest log format that the agent supports."""
+
+
+class AgentCatalogueSupport(msgspec.Struct, frozen=True, array_like=True):
+    """An agent's periodic report of the catalogues that its software version supports, by digest."""
+
+    agent: AgentId
+    catalogues: tuple[Digest, ...]
 
 
 class AgentProbeReport(msgspec.Struct, frozen=True, array_like=True):

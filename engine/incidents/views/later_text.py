@@ -13,13 +13,18 @@ from engine.core.codec import Malformed
 from engine.core.types import (
     ActedWhilePartitioned,
     CatalogueUpgraded,
+    CauseIdentified,
     CommandExpired,
     EnrolledRole,
     EntryTimes,
+    EvidenceSaved,
     ExternalNoteAdded,
     FactsRecorded,
+    FindingsCleared,
+    FindingsRaised,
     FleetEdited,
     FleetReplaced,
+    ImpactMeasured,
     IncidentAcknowledged,
     IncidentClosedManually,
     InvitationAccepted,
@@ -88,6 +93,11 @@ NewestOperation = (
     | PlanOutdated
     | ProbeSummary
     | FactsRecorded
+    | CauseIdentified
+    | EvidenceSaved
+    | FindingsCleared
+    | FindingsRaised
+    | ImpactMeasured
 )
 
 
@@ -151,6 +161,20 @@ def _describe_newest(operation: NewestOperation) -> str:  # noqa: C901 -- one li
             return f"records the times of {len(operation.times)} entries"
         case ProbeSummary():
             return f"records the results of {sum(it.count for it in operation.runs)} probes"
+        case FindingsRaised():
+            checks = sorted({it.check for it in operation.findings})
+            return f"reports findings of {', '.join(checks[:MAX_NAMED])}"
+        case FindingsCleared():
+            why = ", because the checks cannot run" if operation.unverified else ""
+            return f"withdraws {len(operation.findings)} of its findings{why}"
+        case CauseIdentified():
+            return f"has direct evidence of the cause: {operation.service or 'host'}, {operation.fault}"
+        case ImpactMeasured():
+            return (
+                f"{operation.failed} of {operation.requests} requests to {operation.service} failed"
+            )
+        case EvidenceSaved():
+            return f"saved {operation.size_bytes} bytes of evidence ({operation.digest.hex()[:12]})"
         case RecoveryPrecededAction():
             return f"the recovery began before the fix was applied (attempt {operation.attempt})"
         case PlanOutdated():
@@ -235,7 +259,7 @@ def _fleet_in_words(arranged: FleetReplaced) -> str:
 
 def _format_in_words(upgraded: CatalogueUpgraded) -> str:
     try:
-        return f"format {decode_catalogue(upgraded.catalogue).fold}"
+        return f"format {decode_catalogue(upgraded.catalogue).label}"
     except Malformed as error:
         return f"invalid format ({error})"
 

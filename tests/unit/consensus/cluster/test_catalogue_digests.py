@@ -16,6 +16,7 @@ PINNED = [
     (2, "c09d4869ee74218c9c969072"),
     (3, "5c523522da667dd873ad2268"),
     (4, "5aa6d64cbb8835c20dbc6afc"),
+    (4, "11ac965d2ca640ef7efc1fca"),
 ]
 """Format and digest prefix of each catalogue. Append a row for a new catalogue; never edit a row."""
 

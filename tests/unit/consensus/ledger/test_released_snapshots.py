@@ -34,6 +34,11 @@ ARCHIVE = Path(__file__).parents[3] / "formats" / "snapshot-7098983c.tar.xz"
 AGENT_LEDGER = "agents/detection-1/ledger.sqlite"
 ENGINE_LEDGER = "engine/ledger.sqlite"
 ADDED_LATER = {
+    "engine.consensus.state_machine.state:CauseState",
+    "engine.consensus.state_machine.state:ConfirmedCause",
+    "engine.consensus.state_machine.state:FindingState",
+    "engine.core.types.check_findings:CauseIdentified",
+    "engine.core.types.check_findings:Finding",
     "engine.cluster.people:KeyIssuer",
     "engine.council.entry_times:Timestamp",
     "engine.vocabulary.node_joins:JoinTokenCreated",

@@ -8,6 +8,7 @@ import pytest
 
 from engine.consensus.cluster.catalogues import NEWEST
 from engine.consensus.cluster.certificate import plan_digest
+from engine.consensus.cluster.finding_refs import finding_digest
 from engine.consensus.cluster.fleet_manifest import Permit
 from engine.consensus.cluster.genesis import ACTUATOR, PROBE
 from engine.consensus.cluster.join_tokens import NodeServices
@@ -23,6 +24,7 @@ from engine.core.types import (
     AutomationFrozen,
     AutomationUnfrozen,
     CatalogueUpgraded,
+    CauseIdentified,
     CertificateSigned,
     ChangeInitiator,
     CommandExpired,
@@ -32,11 +34,17 @@ from engine.core.types import (
     EntryTime,
     EntryTimes,
     EquivocationProven,
+    EvidenceSaved,
     ExternalNoteAdded,
     FactsRecorded,
+    FaultKind,
+    Finding,
+    FindingsCleared,
+    FindingsRaised,
     FleetEdited,
     FleetReplaced,
     ForecastWarning,
+    ImpactMeasured,
     IncidentAcknowledged,
     IncidentClosedManually,
     IncidentCorroborated,
@@ -58,6 +66,7 @@ from engine.core.types import (
     MemberMoved,
     NodeJoined,
     NoteAdded,
+    ObjectRef,
     Operation,
     OperatorInvited,
     OperatorRole,
@@ -183,6 +192,22 @@ def is_apart(court: Court) -> None:
         OPERATOR, OperatorInvited(court.command(), ANA, *court.key_of(ANA), OperatorRole.RESPOND, 9)
     )
     court.begin_epoch()
+
+
+FINDING = Finding("disk.space", PAYMENTS, ObjectRef("mount", "/data"), 2)
+
+
+def has_finding(court: Court) -> None:
+    court.all_say(AGENTS, FindingsRaised((FINDING,)))
+
+
+def is_open_and_apart(court: Court) -> None:
+    is_apart(court)
+    court.open()
+
+
+def evidence_saved(_: Court, author: AuthorId) -> Operation:
+    return EvidenceSaved(CHECKOUT, "north" if author == NORTH else "", Digest(bytes(32)), 9)
 
 
 TOKEN = AuthorId("token")
@@ -335,6 +360,15 @@ TABLE: dict[type[Operation], Row] = {
     ),
     EntryTimes: Row(is_open, lambda c, a: EntryTimes((EntryTime(1, 7),)), AGENTS),
     ProbeSummary: Row(is_closed, lambda c, a: ProbeSummary(CHECKOUT, ()), AGENTS),
+    FindingsRaised: Row(nothing, lambda c, a: FindingsRaised((FINDING,)), AGENTS),
+    FindingsCleared: Row(
+        has_finding, lambda c, a: FindingsCleared((finding_digest(FINDING),)), AGENTS
+    ),
+    CauseIdentified: Row(
+        is_open, lambda c, a: CauseIdentified(CHECKOUT, PAYMENTS, FaultKind.CRASH), AGENTS
+    ),
+    ImpactMeasured: Row(is_closed, lambda c, a: ImpactMeasured(CHECKOUT, PAYMENTS, 9, 0), AGENTS),
+    EvidenceSaved: Row(is_open_and_apart, evidence_saved, (ACTUATOR, NORTH)),
     RecoveryPrecededAction: Row(is_open, lambda c, a: RecoveryPrecededAction(CHECKOUT, 1), AGENTS),
     PlanOutdated: Row(is_proposed, lambda c, a: PlanOutdated(CHECKOUT, c.proposal.digest), AGENTS),
     ServiceChangeObserved: Row(
@@ -429,7 +463,11 @@ def test_a_quarantined_agent_is_ignored(kind: type[Operation]) -> None:
 
 @pytest.mark.parametrize(
     "kind",
-    [it for it in TABLE if it not in (FactsRecorded, EntryTimes, ProbeSummary)],
+    [
+        it
+        for it in TABLE
+        if it not in (FactsRecorded, EntryTimes, ProbeSummary, ImpactMeasured, EvidenceSaved)
+    ],
     ids=lambda kind: kind.__name__,
 )
 def test_second_identical_operation_is_ignored(kind: type[Operation]) -> None:

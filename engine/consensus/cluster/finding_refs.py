@@ -1,0 +1,74 @@
+"""Converts the findings of checks to their ledger form, and names the incidents of machines. No I/O."""
+
+import re
+
+from engine.checks.model import CheckFinding, FindingSeverity
+from engine.core.codec import digest_of, encode
+from engine.core.types import Digest, Finding, ObjectRef, ServiceName
+
+MACHINE_SUBJECT = "host"
+"""The subject of an incident about the engine's own machine."""
+MAX_NUMBER = (1 << 63) - 1
+MAX_UNIX_MS = 1 << 45
+"""In the year 3084. A larger time could not be printed as a date."""
+_PLAIN_NAME = re.compile(r"[A-Za-z0-9_.:/@-]{0,120}")
+_PRIVATE_KINDS = frozenset({"route", "client", "query", "url"})
+"""Kinds of object whose names are request paths, client addresses or query texts."""
+
+
+def ledger_finding(finding: CheckFinding, node: str = "") -> Finding:
+    """Return the ledger form of a finding from the report of ``node``, without any of its texts."""
+    found = finding.object
+    name = _digest_name(found.name) if found.kind in _PRIVATE_KINDS else _plain(found.name)
+    return Finding(
+        check=_plain(finding.check),
+        service=ServiceName(_plain(finding.service)),
+        object=ObjectRef(_plain(found.kind), name, _plain(node), _time(found.started_ms)),
+        severity=int(finding.severity),
+        value=_number(finding.value),
+        limit=_number(finding.limit),
+        since_ms=_time(finding.since_ms),
+        preexisting=finding.preexisting,
+    )
+
+
+def finding_digest(finding: Finding) -> Digest:
+    """Return the digest of the finding's identity, which stays the same while the problem lasts."""
+    return digest_of("finding", encode((finding.check, finding.service, finding.object)))
+
+
+def check_finding_digest(finding: CheckFinding, node: str = "") -> Digest:
+    """Return the digest by which the ledger refers to a finding from the report of ``node``."""
+    return finding_digest(ledger_finding(finding, node))
+
+
+def is_valid_finding(finding: Finding) -> bool:
+    """Check whether the ledger may contain ``finding``: plain names, printable times, not INFO."""
+    found = finding.object
+    names = (finding.check, finding.service, found.kind, found.name, found.node)
+    return (
+        finding.severity in (FindingSeverity.WARNING, FindingSeverity.CRITICAL)
+        and all(map(_PLAIN_NAME.fullmatch, names))
+        and all(0 <= it <= MAX_UNIX_MS for it in (finding.since_ms, found.started_ms))
+    )
+
+
+def machine_subject(node: str) -> str:
+    """Return the subject of an incident about the machine ``node``, which is empty for the engine's."""
+    return f"{MACHINE_SUBJECT}-{node}" if node else MACHINE_SUBJECT
+
+
+def _plain(name: str) -> str:
+    return name if _PLAIN_NAME.fullmatch(name) else _digest_name(name)
+
+
+def _digest_name(name: str) -> str:
+    return f"sha256:{digest_of('object', name.encode(errors='replace')).hex()[:32]}"
+
+
+def _number(value: int) -> int:
+    return max(-MAX_NUMBER, min(value, MAX_NUMBER))
+
+
+def _time(at_ms: int) -> int:
+    return max(0, min(at_ms, MAX_UNIX_MS))

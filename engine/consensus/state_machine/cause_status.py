@@ -1,0 +1,47 @@
+"""How certain the cause of an incident is: confirmed, suspected or unknown. No I/O."""
+
+from enum import StrEnum
+from typing import NamedTuple
+
+from engine.consensus.state_machine.machine_state import MachineState
+from engine.consensus.state_machine.state import IncidentLifecycleState
+from engine.core.types import FaultKind, Finding, Hypothesis, ServiceName
+
+
+class CauseStatus(StrEnum):
+    """How the cause of an incident is known."""
+
+    CONFIRMED = "confirmed"
+    """A check or the orchestrator shows the cause directly."""
+    SUSPECTED = "suspected"
+    """The cause is inferred from symptoms, logs or changes."""
+    UNKNOWN = "unknown"
+
+
+class IncidentCause(NamedTuple):
+    """The cause of an incident, as people should see it."""
+
+    status: CauseStatus
+    service: ServiceName = ServiceName("")
+    """The service that has the fault. Empty if a machine has it or if the cause is unknown."""
+    fault: FaultKind | None = None
+    finding: Finding | None = None
+    """The finding that confirms the cause. None if the orchestrator's report confirms it."""
+    hypothesis: Hypothesis | None = None
+    """The diagnosis of ``service`` with its evidence, if there is one."""
+
+
+def incident_cause(state: MachineState, incident: IncidentLifecycleState) -> IncidentCause:
+    """Return the confirmed cause of ``incident``, or else the suspect of its last conclusive diagnosis."""
+    diagnosed = incident.last_conclusive_diagnosis
+    top = diagnosed.hypotheses[0] if diagnosed is not None else None
+    cause = state.causes.get(incident.key)
+    if cause is not None and cause.confirmed is not None:
+        report = cause.confirmed.report
+        same = top if top is not None and top.service == report.service else None
+        return IncidentCause(
+            CauseStatus.CONFIRMED, report.service, report.fault, cause.confirmed.finding, same
+        )
+    if top is None:
+        return IncidentCause(CauseStatus.UNKNOWN)
+    return IncidentCause(CauseStatus.SUSPECTED, top.service, top.kind, hypothesis=top)
