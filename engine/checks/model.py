@@ -54,6 +54,11 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
     """The id of the same cause in ``engine.telemetry.known_causes``, if logs can show it too."""
     restart_helps: bool = False
     """Whether restarting the finding's service is a reasonable fix."""
+    follows: tuple[str, ...] = ()
+    """The ids of the checks whose problems can lead to this one, as a lock uses up connections.
+
+    A finding does not confirm a cause while one of these checks has a related, recent finding.
+    """
 
 
 class CheckedObject(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -109,6 +114,8 @@ class RequestTotals(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tru
     requests: int = 0
     failed: int = 0
     """Requests that got a 5xx response or that the client abandoned."""
+    internal_errors: int = 0
+    """The failed requests that got HTTP 500, which shows that the application is running."""
     slow: int = 0
     """Requests that succeeded, but took longer than the SLO allows."""
     duration_ms: int = 0
