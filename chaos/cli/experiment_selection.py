@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from chaos.drill.experiments import ALIASES, find_experiment, list_experiments
 from chaos.drill.requirements import missing_requirements
 from engine.cli import CommandError
+from engine.core.installation import COMMAND
 
 
 def print_experiments() -> int:
@@ -39,5 +40,7 @@ def supported_experiments(asked: Sequence[str], *, every: bool) -> list[str]:
             print(f"{name}: not supported here: needs {lacking[name]}", file=sys.stderr)
     left = [name for name in names if name not in lacking]
     if names and not left:
-        raise CommandError("nothing of it is supported on this machine; see drill --list")
+        raise CommandError(
+            f"this machine supports none of these experiments; see {COMMAND} lab drill --list"
+        )
     return left

@@ -26,6 +26,7 @@ from engine.cli.program import INSTALLED
 from engine.cli.renamed_arguments import add_renamed_flag
 from engine.consensus.cluster.policy import DRILL_RULES, DRY_RUN_RULES, Rules
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.process.parent_watch import die_with_parent_hook
 from engine.core.process.supervisor import end
 from engine.core.process.terminal import TerminalHangupGuard
@@ -137,7 +138,7 @@ def _require_window_support(*, install: bool) -> None:
     """Check now that the 3D window can open, instead of failing after half a minute."""
     if not (os.environ.get("DISPLAY") or os.environ.get("WAYLAND_DISPLAY")):
         raise CommandError(
-            "--window: there is no screen here (neither DISPLAY nor WAYLAND_DISPLAY is set)",
+            "--window: no display found (neither DISPLAY nor WAYLAND_DISPLAY is set)",
             exit_code=2,
         )
     ensure(("window",), EXTRAS["window"][1], install=install)
@@ -147,15 +148,15 @@ def _validate_config_files(args: argparse.Namespace) -> None:
     """Reject notification and LLM settings files that lack the required section."""
     if args.tell is not None and read_notify_config(Path(args.tell)) is None:
         raise CommandError(
-            f"{args.tell}: no [notify] there; see docs/how-to/notifications.md", exit_code=2
+            f"{args.tell}: no [notify] section; see docs/how-to/notifications.md", exit_code=2
         )
     if args.models is not None and read_llm_config(Path(args.models)) is None:
-        raise CommandError(f"{args.models}: no [llm] there; see docs/how-to/llm.md", exit_code=2)
+        raise CommandError(f"{args.models}: no [llm] section; see docs/how-to/llm.md", exit_code=2)
 
 
 async def _up(args: argparse.Namespace, *, plain: bool) -> int:
     if args.against_swarm and not args.drill:
-        raise CommandError("--against-swarm harms a drill: name one with --drill", exit_code=2)
+        raise CommandError("--agent-fault needs a drill; name one with --drill", exit_code=2)
     drills = supported_experiments([args.drill] if args.drill else [], every=False)
     experiment = plan_experiment(drills[0], args.seed) if drills else None
     why = "a drill" if experiment else "no terminal" if plain else ""
@@ -171,7 +172,9 @@ async def _up(args: argparse.Namespace, *, plain: bool) -> int:
         loop.add_signal_handler(number, stop.set)
     _print_line(f"starting fleet {args.fleet} and its swarm in {paths.root}")
     if not plain:
-        _print_line("it ends with this terminal; q, then l, leaves it running")
+        _print_line(
+            "the demo stops when this terminal closes; to leave it running, press q and then l"
+        )
     summary: list[str] = []
     harm = args.against_swarm or (experiment.against_swarm if experiment is not None else None)
     size = swarm_size_for(args.agents, harm)
@@ -206,7 +209,7 @@ async def _up(args: argparse.Namespace, *, plain: bool) -> int:
         _print_line(line)
     if ended_by == "fleet":
         raise EnvironmentFailure(
-            "the fleet ended by itself; run again with --plain and look at its log"
+            "the demo shop exited unexpectedly; run again with --plain and read its log"
         )
     return 0
 
@@ -217,7 +220,9 @@ def _automation_rules(why: str, *, dry_run: bool) -> Rules:
     A non-empty ``why`` turns approvals off, and is printed as the reason.
     """
     if dry_run:
-        _print_line("dry run: the swarm changes nothing, and says what it would do")
+        _print_line(
+            "dry run: the agents change nothing and only report the fixes that they would run"
+        )
         return DRY_RUN_RULES
     if why:
         _print_line(f"automation: {DRILL_RULES.in_words()} (auto for all risks: {why})")
@@ -240,8 +245,8 @@ async def _wait_for_shutdown(
         if left in done and screen.returncode == LEAVE_RUNNING:
             TerminalHangupGuard()  # The user may close the terminal too.
             _print_line(
-                "the run goes on, without this terminal too: main.py console shows it again, "
-                f"Ctrl-C here or kill {os.getpid()} ends it"
+                "the demo keeps running, even if you close this terminal. Reopen it with "
+                f"{COMMAND} console; stop it with Ctrl-C here or kill {os.getpid()}"
             )
             done, _ = await asyncio.wait({signalled, fleet}, return_when=asyncio.FIRST_COMPLETED)
         return done.pop().get_name()
@@ -292,7 +297,7 @@ async def _run_drill(drill: Drill, summary: list[str], *, plain: bool) -> None:
         record = await drill.run()
         await drill.let_customers_return()
     except DrillFailed as error:
-        line = f"drill not carried out: {error}"
+        line = f"the drill could not run: {error}"
         if plain:
             _print_line(line)
         else:
@@ -300,12 +305,12 @@ async def _run_drill(drill: Drill, summary: list[str], *, plain: bool) -> None:
         return
     finally:
         await drill.close()
-    said = [f"drill over: {run_line(record)}"]
+    said = [f"drill finished: {run_line(record)}"]
     if record.ledger is not None:
-        said.append(f"its ledger is kept; check it with: main.py verify {record.ledger}")
-        said.append(f"its story: main.py incident show --ledger {record.ledger}")
+        said.append(f"verify the drill's ledger: {COMMAND} admin verify {record.ledger}")
+        said.append(f"read the incident report: {COMMAND} incident show --ledger {record.ledger}")
     if plain:
-        for line in (*said, "the fleet goes on; Ctrl-C ends everything"):
+        for line in (*said, "the demo keeps running; press Ctrl-C to stop everything"):
             _print_line(line)
     else:
         summary += said

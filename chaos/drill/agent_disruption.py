@@ -85,7 +85,9 @@ class AgentDisruptor:
         """
         swarm, agents = self._screen.state.swarm, self._screen.state.agents
         if swarm is None or swarm.primary not in agents:
-            raise TargetAgentUnavailable("the swarm is not to be seen, so nobody can be hindered")
+            raise TargetAgentUnavailable(
+                "the state of the agents is unavailable, so none can be disrupted"
+            )
         victims = [swarm.primary]
         self._kind = kind
         if kind in (STARVE_PRIMARY, NO_MEMORY_PRIMARY):
@@ -142,7 +144,7 @@ class AgentDisruptor:
     def _pid(self, name: str) -> int:
         state = read_states(self._paths.processes).get(name)
         if state is None or not state.pid:
-            raise TargetAgentUnavailable(f"{name} is down before it could be hindered")
+            raise TargetAgentUnavailable(f"{name} went down before it could be disrupted")
         return state.pid
 
 

@@ -76,7 +76,9 @@ class AgentKiller:
         """
         swarm = self._screen.state.swarm
         if swarm is None:
-            raise TargetAgentUnavailable("the swarm is not to be seen, so nobody can be killed")
+            raise TargetAgentUnavailable(
+                "the state of the agents is unavailable, so none can be killed"
+            )
         states = read_states(self._paths.processes)
         agents = self._screen.state.agents
         chosen = choose_victims(kind, sorted(agents), swarm.primary, seed)
@@ -119,5 +121,5 @@ def has_recovered(row: AgentRow, restarts: int, view: int) -> bool:
 def _pid(states: Mapping[str, ProcessState], name: str) -> int:
     state = states.get(name)
     if state is None or not state.pid:
-        raise TargetAgentUnavailable(f"{name} is down before it could be killed")
+        raise TargetAgentUnavailable(f"{name} went down before it could be killed")
     return state.pid

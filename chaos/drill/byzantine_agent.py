@@ -96,7 +96,9 @@ class ByzantineBehavior:
             ValueError: ``kind`` is unknown.
         """
         if kind not in KINDS:
-            raise ValueError(f"no kind of traitor {kind!r}: {', '.join(KINDS)}")
+            raise ValueError(
+                f"unknown Byzantine behaviour {kind!r}; choose one of: {', '.join(KINDS)}"
+            )
         self._kind = kind
         self._me = me
         self._signer = signer

@@ -23,7 +23,7 @@ from engine.core.paths import DataPaths
 from engine.core.process.parent_watch import shutdown_event
 
 FAILED = 1
-STOPPED = "stopped before its end; the fault is out"
+STOPPED = "stopped early; the fault was reverted"
 
 
 class DrillProcessRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -49,7 +49,7 @@ async def run_requested_drill(paths: DataPaths, plan: ExperimentPlan) -> tuple[s
         record = working.result()
         await drill.let_customers_return()
     except DrillFailed as error:
-        return f"{plan.name}: not carried out: {error}", False
+        return f"{plan.name}: could not run: {error}", False
     finally:
         stopped.cancel()
         await drill.close()
@@ -67,7 +67,7 @@ def main() -> None:
         request = msgspec.json.decode(read_first_line(), type=DrillProcessRequest)
         plan = plan_experiment(request.experiment, request.seed)
     except (msgspec.DecodeError, UnknownExperiment) as error:
-        parser.exit(2, f"not an order: {error}\n")
+        parser.exit(2, f"invalid request: {error}\n")
     said, passed = asyncio.run(run_requested_drill(DataPaths(given.run_dir.resolve()), plan))
     with suppress(OSError):
         os.write(sys.stdout.fileno(), said.encode() + b"\n")

@@ -16,6 +16,7 @@ from chaos.drill.active_marker import is_drill_active
 from chaos.drill.experiments import list_experiments
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.core.process.fork_server import CODE_ROOT, python
 from engine.core.process.parent_watch import die_with_parent_hook
@@ -24,7 +25,7 @@ from engine.stream.state import DrillRow
 
 __all__ = ["MAX_SEED", "DrillLauncher"]
 
-DRILL_BANNER = "against this fleet: a real fault is put in, and taken out again"
+DRILL_BANNER = "on this fleet: a real fault is injected and then reverted"
 FEATURED_EXPERIMENTS = (
     *("kill-payments", "bad-deploy", "leak", "quiet", "hang"),
     *("two-at-once", "poisoned-log", "silent-link", "harmless-release"),
@@ -69,18 +70,23 @@ class DrillLauncher:
         Return the reason for a refusal, or ``""``.
         """
         if not self._offered():
-            return "this fleet may not be drilled: its manifest does not say drillable = true"
+            return (
+                "drills are not allowed on this fleet: its manifest does not set drillable = true"
+            )
         known = {it.name: it for it in list_experiments()}.get(order.experiment)
         if known is None:
             return f"no experiment {order.experiment!r}"
         if known.lacks:
             return f"{known.name} is not supported here: it needs {known.lacks}"
         if known.apart:
-            return f"{known.name} harms the swarm too: main.py drill {known.name} gives it one of its own"
+            return (
+                f"{known.name} also disrupts the agents; run it on a separate swarm with "
+                f"{COMMAND} lab drill {known.name}"
+            )
         if not 0 <= order.seed < MAX_SEED:
-            return f"a seed is a number from 0 to {MAX_SEED - 1}"
+            return f"the seed must be a number from 0 to {MAX_SEED - 1}"
         if self._busy:
-            return "a drill runs already"
+            return "a drill is already running"
         try:
             await self._start(order)
         except OSError as error:
@@ -165,6 +171,6 @@ class DrillLauncher:
             while line := await process.stdout.readline():
                 said = line.decode(errors="replace").strip()
         await process.wait()
-        self._last = said or "the drill ended without a word"
+        self._last = said or "the drill exited without a result"
         self._passed = process.returncode == 0
         log.info("drill_over", code=process.returncode)

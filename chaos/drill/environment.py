@@ -124,7 +124,9 @@ class DrillEnvironment:
         """
         pid = next((it.pid for it in self.supervisor.states if it.name == "traitor"), 0)
         if not pid:
-            raise ProcessLookupError("the traitor is down before it could begin")
+            raise ProcessLookupError(
+                "the Byzantine agent went down before it could start misbehaving"
+            )
         os.kill(pid, signal.SIGUSR1)
 
     async def end_traitor(self) -> None:
@@ -179,7 +181,8 @@ class DrillEnvironment:
                 raise EnvironmentFailure(f"the fleet did not start: {_last_line(self.paths)}")
             if asyncio.get_running_loop().time() > deadline:
                 raise EnvironmentFailure(
-                    f"the fleet took over {START_TIMEOUT_S:.0f} s: {_last_line(self.paths)}"
+                    f"the fleet did not start within {START_TIMEOUT_S:.0f} s: "
+                    f"{_last_line(self.paths)}"
                 )
 
     async def stop(self) -> None:
@@ -226,4 +229,4 @@ def _last_line(paths: DataPaths) -> str:
         lines = (paths.root / "fleet.err").read_text(errors="replace").strip().splitlines()
     except OSError:
         lines = []
-    return lines[-1] if lines else "it said nothing"
+    return lines[-1] if lines else "no error output"

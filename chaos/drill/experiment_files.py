@@ -123,7 +123,7 @@ def parse(text: bytes, name: str) -> ExperimentFile:
     import yaml  # Imported here so that only drills load it.
 
     if len(text) > MAX_FILE_BYTES:
-        raise Malformed(f"experiment {name}: over {MAX_FILE_BYTES} bytes")
+        raise Malformed(f"experiment {name}: larger than {MAX_FILE_BYTES} bytes")
     try:
         content = _load_yaml(text)
         read = msgspec.convert(content, _ToolkitDocument)
@@ -136,10 +136,12 @@ def parse(text: bytes, name: str) -> ExperimentFile:
     unknown = sorted(set(extension.needs) - set(REQUIREMENTS))
     if unknown:
         known = ", ".join(REQUIREMENTS)
-        raise Malformed(f"experiment {name}: needs: no {unknown[0]!r}; choose of: {known}")
+        raise Malformed(
+            f"experiment {name}: needs: unknown requirement {unknown[0]!r}; choose from: {known}"
+        )
     faults = [step.provider.arguments.get("fault") for step in read.method if step.puts_in]
     if len(faults) > 1:
-        raise Malformed(f"experiment {name}: method: {INJECT_FUNCTION} stands there more than once")
+        raise Malformed(f"experiment {name}: method: {INJECT_FUNCTION} occurs more than once")
     fault = faults[0] if faults else None
     return ExperimentFile(name, read.title, read.configuration, fault, extension)
 
@@ -157,14 +159,16 @@ def _load_yaml(text: bytes) -> Any:  # noqa: ANN401 -- any value of a YAML file
     for it in yaml.parse(text, Loader=safe):
         depth += isinstance(it, yaml.CollectionStartEvent) - isinstance(it, yaml.CollectionEndEvent)
         if depth > MAX_DEPTH:  # Deeper nesting could crash the process inside libyaml.
-            raise ValueError(f"it is nested deeper than {MAX_DEPTH}")
+            raise ValueError(f"the YAML is nested deeper than {MAX_DEPTH} levels")
     loader = safe(text)
     try:
         node = loader.get_single_node()
         if node is None:
             return None
         if _count_values(node, {}) > MAX_YAML_VALUES:
-            raise ValueError(f"its aliases stand for over {MAX_YAML_VALUES} values; write them out")
+            raise ValueError(
+                f"the YAML aliases expand to more than {MAX_YAML_VALUES} values; write them out"
+            )
         return loader.construct_document(node)
     finally:
         loader.dispose()
@@ -187,7 +191,10 @@ def read_experiment(path: Path) -> ExperimentFile:
         Malformed: The file is unreadable or is not a valid experiment.
     """
     try:
-        return parse(read_bounded_bytes(path, MAX_FILE_BYTES, "no experiment is"), path.stem)
+        return parse(
+            read_bounded_bytes(path, MAX_FILE_BYTES, "check that it is an experiment file"),
+            path.stem,
+        )
     except OSError as error:
         raise Malformed(f"{path}: {error.strerror}") from None
 

@@ -74,7 +74,7 @@ class FaultRunnerClient:
             injecting(began.monotonic_ns)
         event = await self._wait_for(RunnerEventKind.INJECTED)
         if event.effect is None:
-            raise FaultRunnerFailed("the runner did not say what effect the fault had")
+            raise FaultRunnerFailed("the fault runner did not report the fault's effect")
         return began.monotonic_ns, event.effect
 
     async def present(self) -> FaultEffect | None:
@@ -109,7 +109,7 @@ class FaultRunnerClient:
             self._process.stdin.write(line + b"\n")
             await self._process.stdin.drain()
         except OSError:
-            raise FaultRunnerFailed("the drill runner is gone") from None
+            raise FaultRunnerFailed("the fault runner has exited") from None
 
     async def _wait_for(
         self, wanted: RunnerEventKind, within_s: float = REPLY_TIMEOUT_S
@@ -126,4 +126,4 @@ class FaultRunnerClient:
                 return event
             if event.event is RunnerEventKind.FAILED:
                 raise FaultRunnerFailed(event.reason)
-        raise FaultRunnerFailed(f"the drill runner ended before it was {wanted}")
+        raise FaultRunnerFailed(f"the fault runner exited before it reported {wanted}")

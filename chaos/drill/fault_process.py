@@ -110,7 +110,7 @@ class FaultRunner:
         if self._injected:
             answer = await self._faults.say(UndoFault(self._id))
             if answer.effect is not None and answer.effect.present:
-                raise ConnectionError("the fault is still there after its undo")
+                raise ConnectionError("the fault is still active after it was reverted")
         _emit(RunnerEventKind.UNDONE, await self._effect())
 
     async def _until_onset(self) -> bool:
@@ -158,7 +158,7 @@ async def _read_commands(runner: FaultRunner) -> None:
         try:
             await runner.asked.put(msgspec.json.decode(line, type=RunnerCommand))
         except msgspec.DecodeError as error:
-            _emit(RunnerEventKind.FAILED, reason=f"not a question: {error}")
+            _emit(RunnerEventKind.FAILED, reason=f"invalid command: {error}")
     await runner.asked.put(RunnerCommand.OVER)
 
 
@@ -198,7 +198,7 @@ def main() -> None:
         order = msgspec.json.decode(read_first_line(), type=InjectionRequest)
         asyncio.run(run_with_watchdog(given.run_dir.resolve(), order))
     except msgspec.DecodeError as error:
-        parser.exit(2, f"not an order: {error}\n")
+        parser.exit(2, f"invalid request: {error}\n")
     except OSError as error:
         _emit(RunnerEventKind.FAILED, reason=str(error))
         sys.exit(1)

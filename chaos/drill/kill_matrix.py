@@ -107,7 +107,7 @@ class KillMatrixRunner:
         try:
             await self.calm()
         except CellFailed as error:
-            return await self._record(cell, False, None, None, intents, f"at first {error}")
+            return await self._record(cell, False, None, None, intents, f"before the test: {error}")
         plan = plan_experiment("kill-payments", 1)
         # In the steady-state phase the kill precedes the fault. In all other phases it follows the
         # fault.
@@ -149,7 +149,7 @@ class KillMatrixRunner:
                 PHASE_TIMEOUT_S,
             )
             if seen is None:
-                raise CellFailed(f"the moment {moment.name.lower()} did not come")
+                raise CellFailed(f"the phase {moment.name.lower()} was not reached")
             return
         await self._until_journal(moment, injected_ns)
 
@@ -164,7 +164,7 @@ class KillMatrixRunner:
                 if count:
                     return
                 await asyncio.sleep(FINE_POLL_S)
-        raise CellFailed(f"the moment {moment.name.lower()} did not come")
+        raise CellFailed(f"the phase {moment.name.lower()} was not reached")
 
     # --- killing ----------------------------------------------------------------------------------
 
@@ -203,7 +203,7 @@ class KillMatrixRunner:
                     return round(time.monotonic() - since_s, 2)
             await asyncio.sleep(FINE_POLL_S)
         raise CellFailed(
-            f"the runner's fault was still there {WATCHDOG_TIMEOUT_S:.0f} s after its death"
+            f"the fault was still active {WATCHDOG_TIMEOUT_S:.0f} s after its runner was killed"
         )
 
     # --- returning to the steady state ------------------------------------------------------------
@@ -221,7 +221,7 @@ class KillMatrixRunner:
             if not missing:
                 return
             await asyncio.sleep(POLL_S)
-        raise CellFailed(f"not calm after {STEADY_STATE_TIMEOUT_S:.0f} s: {missing}")
+        raise CellFailed(f"no steady state after {STEADY_STATE_TIMEOUT_S:.0f} s: {missing}")
 
     async def _missing(self) -> str:
         self._watch.poll()
@@ -231,7 +231,7 @@ class KillMatrixRunner:
         try:
             status = (await self._faults.say(FleetStateQuery())).status
         except OSError as error:
-            return f"the orchestrator does not answer: {error}"
+            return f"the orchestrator does not respond: {error}"
         dead = [str(s.name) for s in status.services if not s.alive] if status else ["all"]
         if dead:
             return f"{', '.join(dead)} is down"
@@ -280,7 +280,7 @@ class KillMatrixRunner:
         integrity = await self._integrity()
         twice = count_repeated(intents)
         if not failure and twice:
-            failure = f"{twice} actions were begun twice"
+            failure = f"{twice} actions were started twice"
         if not failure and integrity is None:
             failure = "the orders could not be checked"
         if not failure and integrity is not None and not integrity.sound:
@@ -324,7 +324,10 @@ class KillMatrixRunner:
             await asyncio.sleep(POLL_S)
         if integrity is None or not integrity.quiet:
             left = "unknown how many" if integrity is None else f"{integrity.under_way}"
-            return f"orders were still under way at the end, no fewer for {SETTLE_S:.0f} s: {left}"
+            return (
+                f"orders were still pending at the end, with no progress for {SETTLE_S:.0f} "
+                f"s: {left}"
+            )
         return "" if integrity.equal else f"orders differ: {integrity}"
 
 
@@ -332,11 +335,11 @@ def cell_line(record: CellRecord) -> str:
     """Format the result of one kill matrix test case as one line."""
     glyph, word = ("✓", "held") if not record.failure else ("✖", "FAILED")
     parts = [f"{glyph} {word:6} {record.number} {record.moment:9} × {record.victim}"]
-    parts.append("killed" if record.killed else "was down already")
+    parts.append("killed" if record.killed else "was already down")
     if record.fault_gone_s is not None:
         parts.append(f"fault gone after {record.fault_gone_s:.2f} s")
     if record.calm_s is not None:
-        parts.append(f"calm after {record.calm_s:.1f} s")
+        parts.append(f"steady after {record.calm_s:.1f} s")
     parts.append(f"actions {record.actions}, repeated {record.repeated}")
     parts.append(f"orders lost {record.orders_lost}")
     if record.failure:

@@ -27,14 +27,14 @@ HEADINGS = (
 def run_line(record: RunRecord) -> str:
     """Format the result of one drill run as one line."""
     glyph, word = ("✓", "passed") if not record.failure else ("✖", "FAILED")
-    swarm = f", against swarm {record.against_swarm}" if record.against_swarm else ""
+    swarm = f", agent fault {record.against_swarm}" if record.against_swarm else ""
     parts = [f"{glyph} {word}  {record.experiment} ({record.policy}{swarm}, seed {record.seed})"]
     parts.append(f"target {record.target or 'none'}")
     for name in ("impact", "detect", "diagnose", "decide", "act", "recover"):
         seconds = getattr(record, f"{name}_s")
         parts.append(f"{name} {_seconds(seconds)}")
     if record.prevented:
-        parts.append("prevented: nobody noticed")
+        parts.append("prevented: no user impact")
     if record.killed:
         done = "killed" if (record.against_swarm or "").startswith("kill") else "hindered"
         parts.append(f"{done} {pluralize(len(record.killed), 'agent')}")
@@ -44,7 +44,7 @@ def run_line(record: RunRecord) -> str:
     if record.fault_budget is not None:
         parts.append(f"fault budget {record.fault_budget}")
     if record.handed_over:
-        parts.append("handed over")
+        parts.append("escalated")
     parts.append(f"orders {record.orders_acknowledged}, lost {record.orders_lost}")
     if record.failure:
         parts.append(record.failure)

@@ -23,12 +23,12 @@ def _can_mount() -> bool:
 
 REQUIREMENTS: Mapping[str, tuple[str, Callable[[], bool]]] = MappingProxyType(
     {
-        "root": ("to be run as root", lambda: os.geteuid() == 0),
+        "root": ("root privileges", lambda: os.geteuid() == 0),
         "memory-bound": (
-            "a control group that bounds memory (root)",
+            "a cgroup memory controller (root)",
             lambda: find_memory_controller() is not None,
         ),
-        "mount": ("the right to mount a file system (CAP_SYS_ADMIN)", _can_mount),
+        "mount": ("permission to mount a file system (CAP_SYS_ADMIN)", _can_mount),
     }
 )
 """The description and the check function of each requirement, by name."""

@@ -442,7 +442,7 @@ class Drill:
         )
         failure = failure_of(record, integrity) or quarantine_failure(record, self._world.traitor)
         if not failure and not found.evidence_holds:
-            failure = "the evidence of a conviction does not verify"
+            failure = "the evidence for a quarantine does not verify"
         whole = self._watch.council.genesis.f if self._watch.council is not None else 0
         failure = (
             failure

@@ -43,7 +43,7 @@ def put_in(fault: dict[str, Any]) -> str:
     faults = FaultSocketClient(EngineLocator().paths())
     answer = faults.say_now(InjectFault(secrets.token_hex(8), msgspec.convert(fault, Fault)))
     if answer.effect is None or not answer.effect.took_effect:
-        raise RuntimeError("the fault took no effect")
+        raise RuntimeError("the fault did not take effect")
     return answer.effect.measured
 
 
@@ -55,4 +55,4 @@ def take_out() -> str:
         OSError: The shop is unreachable or rejects the request.
     """
     FaultSocketClient(EngineLocator().paths()).say_now(UndoAllFaults())
-    return "nothing is in any more"
+    return "all faults are reverted"

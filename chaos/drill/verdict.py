@@ -12,9 +12,9 @@ def failure_of(record: RunRecord, integrity: OrderIntegrity | None) -> str:
     if not record.took_effect:
         return "the fault did not take effect"
     if not record.undone:
-        return "the fault is still in"
+        return "the fault is still active"
     if integrity is None or not integrity.quiet:
-        return "orders were still under way at the end"
+        return "orders were still pending at the end"
     if not integrity.equal:
         return "acknowledged orders, orders in the database and stock taken differ"
     return _swarm_failure(record) if record.policy == "swarm" else ""
@@ -28,14 +28,14 @@ def _swarm_failure(record: RunRecord) -> str:
         return ""
     if record.to_hand_over and not record.recovered:
         if not record.handed_over:
-            return "neither recovered nor handed over"
-        return "" if record.diagnosis_right else "handed over without its cause"
+            return "neither recovered nor escalated"
+        return "" if record.diagnosis_right else "escalated without the correct cause"
     if not record.recovered:
         return "not recovered"
     if not record.diagnosis_right:
         return "the cause was not found"
     if record.fault_present_at_recovery:
-        return "recovered with the fault still in"
+        return "recovered while the fault was still active"
     if not record.certificate_verified:
         return "the ledger that holds the certificate does not verify to its end"
     return ""
@@ -51,10 +51,10 @@ def quarantine_failure(record: RunRecord, traitor: ByzantineAgentSpec | None) ->
     right = {traitor.agent} if traitor is not None and traitor.kind in PROVABLE_KINDS else set()
     honest = set(record.convicted) - ({traitor.agent} if traitor is not None else set())
     if honest:
-        return f"honest agents were convicted: {', '.join(sorted(honest))}"
+        return f"honest agents were quarantined: {', '.join(sorted(honest))}"
     if set(record.convicted) - right:
-        return f"{', '.join(record.convicted)} was convicted without proof"
-    return f"{', '.join(right)} was not convicted" if right - set(record.convicted) else ""
+        return f"{', '.join(record.convicted)} was quarantined without proof"
+    return f"{', '.join(right)} was not quarantined" if right - set(record.convicted) else ""
 
 
 def swarm_recovery_failure(budget: int | None, whole: int, harmed: AgentFaultResult | None) -> str:

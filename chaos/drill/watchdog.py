@@ -61,7 +61,7 @@ def main() -> None:
     done = watch_runner(FaultSocketClient(DataPaths(given.run_dir)))
     with contextlib.suppress(OSError):
         if not done:
-            sys.stderr.write("the orchestrator did not undo what is in; end the fleet\n")
+            sys.stderr.write("the orchestrator did not revert the active faults; stop the fleet\n")
     sys.exit(0 if done else 1)
 
 

@@ -42,7 +42,11 @@ class LinkFaultInjector:
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether responses got worse and whether the network fault is still on the link."""
         took_effect = mark.took_effect_ns > 0
-        measured = "late or no answers over the link" if took_effect else "the link is as before"
+        measured = (
+            "responses over the link are slow or missing"
+            if took_effect
+            else "the link is unaffected"
+        )
         on = await ground.toxics(self._fault.caller, self._fault.service)
         return FaultEffect(took_effect, mark.took_effect_ns, mark.former in on, measured)
 

@@ -26,7 +26,11 @@ class ExpiredCredentialInjector:
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the database rejected the account and whether it still does."""
         took_effect = mark.took_effect_ns > 0
-        measured = "the database refuses its password" if took_effect else "it may log on"
+        measured = (
+            "the database rejects the service's password"
+            if took_effect
+            else "the service can log in"
+        )
         present = took_effect and await ground.expired(self._service)
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 

@@ -25,7 +25,7 @@ class FullCacheInjector:
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the cache became full and whether it still is."""
         took_effect = mark.took_effect_ns > 0
-        measured = "it refuses to keep anything more" if took_effect else "it has room"
+        measured = "the cache rejects writes" if took_effect else "the cache has free space"
         present = took_effect and await ground.cache_refuses()
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 

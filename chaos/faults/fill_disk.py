@@ -27,7 +27,7 @@ class FullDiskInjector:
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the disk became full and whether it still is."""
         took_effect = mark.took_effect_ns > 0
-        measured = "no space left on device" if took_effect else "there is room"
+        measured = "no space left on device" if took_effect else "the disk has free space"
         present = took_effect and await ground.disk_is_full()
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 

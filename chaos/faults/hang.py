@@ -30,7 +30,7 @@ class HangInjector:
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the service stopped responding and whether that instance is still suspended."""
         took_effect = mark.took_effect_ns > 0
-        measured = "stopped, no answer" if took_effect else "it goes on answering"
+        measured = "suspended and not responding" if took_effect else "the service still responds"
         return FaultEffect(
             took_effect, mark.took_effect_ns, self._same_and_halted(ground, mark), measured
         )

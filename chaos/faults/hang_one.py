@@ -44,7 +44,9 @@ class InstanceHangInjector:
         """Report whether an instance was suspended and whether it still receives requests."""
         took_effect = mark.took_effect_ns > 0
         measured = (
-            f"one of {INSTANCE_COUNT} runs stands still" if took_effect else "all runs answer"
+            f"one of {INSTANCE_COUNT} instances is suspended"
+            if took_effect
+            else "all instances respond"
         )
         present = took_effect and ground.halted_run(self._fault.service, HUNG_INSTANCE)
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)

@@ -40,7 +40,7 @@ class MemoryLeakInjector:
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the process was OOM-killed and whether the release is still live."""
         found = await self._deploy.effect(ground, mark)
-        measured = "killed for want of memory" if found.took_effect else "it has memory enough"
+        measured = "OOM-killed" if found.took_effect else "the service has enough memory"
         return FaultEffect(found.took_effect, found.took_effect_ns, found.present, measured)
 
     async def undo(self, ground: FaultTarget, mark: InjectionState) -> None:

@@ -47,7 +47,7 @@ class CpuStarvationInjector:
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the service responded slowly and whether it is still throttled."""
         took_effect = mark.took_effect_ns > 0
-        measured = "it answers late" if took_effect else "it answers in time"
+        measured = "the service responds slowly" if took_effect else "the service responds in time"
         present = ground.starved(self._fault.service)
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 

@@ -63,7 +63,9 @@ class RetryStormInjector:
         """Report whether requests kept failing after the brief slowdown ended, and whether they still do."""
         took_effect = mark.took_effect_ns > 0
         measured = (
-            "requests fail long after what set it off" if took_effect else "it came round by itself"
+            "requests still fail after the trigger has ended"
+            if took_effect
+            else "the service recovered by itself"
         )
         present = took_effect and await ground.answers_late(self._fault.service)
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)

@@ -39,7 +39,7 @@ class TrafficSurgeInjector:
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether requests queued up and whether they still do."""
         took_effect = mark.took_effect_ns > 0
-        measured = "requests pile up" if took_effect else "everybody is served"
+        measured = "requests pile up" if took_effect else "all requests are served"
         present = took_effect and await ground.answers_late(self._fault.service)
         return FaultEffect(took_effect, mark.took_effect_ns, present, measured)
 

@@ -72,20 +72,20 @@ class Toxic(msgspec.Struct, frozen=True):
         """
         known = KINDS.get(self.type)
         if known is None:
-            raise InvalidToxic(f"no toxic type {self.type!r}; there are {', '.join(KINDS)}")
+            raise InvalidToxic(f"unknown toxic type {self.type!r}; use one of: {', '.join(KINDS)}")
         unknown = sorted(set(self.attributes) - set(known))
         if unknown:
             raise InvalidToxic(
                 f"{self.type} has no attribute {unknown[0]!r}, only {', '.join(known)}"
             )
         if not all(0 <= value <= MAX_ATTRIBUTE_VALUE for value in self.attributes.values()):
-            raise InvalidToxic("an attribute is a whole number from 0 on")
+            raise InvalidToxic(f"an attribute must be an integer from 0 to {MAX_ATTRIBUTE_VALUE}")
         if not 0 <= self.toxicity <= 1:
-            raise InvalidToxic("toxicity is a share from 0 to 1")
+            raise InvalidToxic("toxicity must be between 0 and 1")
         name = self.name or f"{self.type}_{self.stream}"
         attributes = {**known, **self.attributes}
         if self.type == "http_status" and not 200 <= attributes["status"] <= 599:
-            raise InvalidToxic("a status is a number from 200 to 599")
+            raise InvalidToxic("status must be between 200 and 599")
         return msgspec.structs.replace(self, name=name, attributes=attributes)
 
 

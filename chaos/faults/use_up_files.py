@@ -37,7 +37,11 @@ class FileExhaustionInjector:
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
         """Report whether the service stopped responding and whether that instance is still limited."""
         took_effect = mark.took_effect_ns > 0
-        measured = "takes no connection" if took_effect else "it still takes connections"
+        measured = (
+            "the service accepts no connections"
+            if took_effect
+            else "the service still accepts connections"
+        )
         present = took_effect and ground.generation(self._service) == mark.generation
         return FaultEffect(
             took_effect,

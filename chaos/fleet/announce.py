@@ -86,7 +86,9 @@ async def connect_submitter(paths: DataPaths) -> ProbeSubmitter | None:
     genesis = genesis_file.read(paths.genesis)
     signer = Ed25519Signer.load(paths.probe_key)
     if genesis.probe != signer.public_key:
-        raise Malformed(f"{paths.probe_key}: genesis pins another probe; start the run anew")
+        raise Malformed(
+            f"{paths.probe_key}: the genesis names a different probe key; restart the demo"
+        )
     bus = await NatsBus.connect(credential)
     author, verifier, clock = genesis_file.PROBE, Ed25519Verifier(), SystemClock()
     submitter = Submitter(bus, signer, author, genesis, verifier, clock)

@@ -20,5 +20,5 @@ async def reject_browser_requests(request: web.Request, handler: Handler) -> web
     """Respond with 403 to requests that have an unknown ``Host`` or any ``Origin`` header."""
     hosts = request.headers.getall("Host", [])
     if len(hosts) != 1 or not ListenConfig().answers_to(hosts[0]) or "Origin" in request.headers:
-        return web.json_response({"error": "only programs of this machine may ask"}, status=403)
+        return web.json_response({"error": "only local programs may use this endpoint"}, status=403)
     return await handler(request)

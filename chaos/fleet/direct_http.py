@@ -23,12 +23,12 @@ async def get_status(port: int, target: str, *, request_id: str = "", within_s: 
             writer.write(head.encode())
             line = await reader.readline()
         except ValueError:
-            raise ConnectionError("a status line without end") from None
+            raise ConnectionError("the HTTP status line is too long") from None
         finally:
             writer.close()
     parts = line.split(b" ", 2)
     if len(parts) < 2 or not parts[0].startswith(b"HTTP/1.") or not parts[1].isdigit():
-        raise ConnectionError("not an answer")
+        raise ConnectionError("not an HTTP response")
     return int(parts[1])
 
 

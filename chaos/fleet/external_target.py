@@ -197,9 +197,11 @@ class ShopExternalFaultTarget:
             ):
                 said = await answer.read()
         except (ClientError, TimeoutError) as error:
-            raise ConnectionError(f"the proxies do not answer: {error}") from None
+            raise ConnectionError(f"the proxies do not respond: {error}") from None
         if answer.status >= 400 and not (method == "DELETE" and answer.status == 404):
-            raise ConnectionError(f"the proxies refuse: {said.decode(errors='replace')}")
+            raise ConnectionError(
+                f"the proxies rejected the request: {said.decode(errors='replace')}"
+            )
         return said
 
     # --- names, logs, traffic ---------------------------------------------------------------------

@@ -148,7 +148,7 @@ class FaultSocketClient:
             while not line.endswith(b"\n") and len(line) < MAX_LINE_BYTES:
                 data = connection.recv(65_536)
                 if not data:
-                    raise ConnectionError(f"{self._socket}: closed before it answered")
+                    raise ConnectionError(f"{self._socket}: closed without a reply")
                 line += data
         return self._answer(line)
 
@@ -156,7 +156,7 @@ class FaultSocketClient:
         try:
             answer = msgspec.json.decode(line, type=DrillReply)
         except msgspec.DecodeError as error:
-            raise ConnectionError(f"{self._socket}: not an answer: {error}") from None
+            raise ConnectionError(f"{self._socket}: invalid reply: {error}") from None
         if answer.refused:
             raise PermissionError(f"{self._socket}: refused: {answer.refused}")
         return answer

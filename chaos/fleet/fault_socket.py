@@ -69,7 +69,7 @@ class ShopFaultTarget(ShopInternalFaultTarget, ShopExternalFaultTarget):
 
     def _slot(self, service: str) -> ShopServiceSlot:
         slot = self._floor.slot(service)
-        assert slot is not None, "checked when the fault was asked for"
+        assert slot is not None, "checked when the fault was requested"
         return slot
 
     def generation(self, service: str) -> InstanceId | None:
@@ -233,7 +233,7 @@ class FaultHandler:
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             return msgspec.json.encode(DrillReply(refused=f"not a request: {error}"))
         if not door.admits(request.token):
-            return msgspec.json.encode(DrillReply(refused="not the token of this door"))
+            return msgspec.json.encode(DrillReply(refused="wrong token for this socket"))
         return msgspec.json.encode(await self._do(request.verb))
 
     async def _do(self, verb: DrillVerb) -> DrillReply:

@@ -38,7 +38,7 @@ class LineServer:
             raise Malformed(f"{token_file}: others can read it; run: chmod 600 {token_file}")
         self._token = token_file.read_text().strip()
         if len(self._token) < MIN_TOKEN_CHARACTERS:
-            raise Malformed(f"{token_file}: no token; delete the file and start the fleet anew")
+            raise Malformed(f"{token_file}: no valid token; delete the file and restart the fleet")
 
     def admits(self, token: str) -> bool:
         """Check whether ``token`` is this socket's token."""

@@ -73,7 +73,7 @@ class CgroupMemoryLimit:
         self.take_off()
         found = self._find()
         if found is None:
-            raise PermissionError("no control group for memory can be made here")
+            raise PermissionError("cannot create a memory cgroup on this machine")
         for left in found.folder.glob(f"{PREFIX}*"):
             if not Path(f"/proc/{left.name.removeprefix(PREFIX)}").exists():
                 with suppress(OSError):

@@ -183,7 +183,7 @@ class ShopOrchestrator:
             zip(("the load generator", "the SLO probe"), self._customers.runs, strict=True)
         )
         waiting = {
-            asyncio.ensure_future(run.ended()): f"{name} ended by itself ({run.pid})"
+            asyncio.ensure_future(run.ended()): f"{name} exited unexpectedly (pid {run.pid})"
             for name, run in parts.items()
             if run is not None
         }
@@ -261,8 +261,8 @@ def _stop_on_stdin_close(stopping: asyncio.Event) -> None:
         loop.add_reader(descriptor, readable)
     except PermissionError:
         raise Malformed(
-            "standard input is no pipe, so it cannot be a lifeline; give it one, "
-            "or use --no-lifeline"
+            "standard input is not a pipe, so the parent's exit cannot be detected; "
+            "connect a pipe, or use --no-lifeline"
         ) from None
 
 

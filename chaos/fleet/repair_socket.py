@@ -140,7 +140,7 @@ async def handle_repair_request(door: LineServer, repairs: ShopRepairService, li
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
         return msgspec.json.encode(RepairAnswer(refused=f"not a request: {error}"))
     if not door.admits(request.token):
-        return msgspec.json.encode(RepairAnswer(refused="not the token of this door"))
+        return msgspec.json.encode(RepairAnswer(refused="wrong token for this socket"))
     if request.verb is RepairVerb.PERFORM:
         report = await repairs.perform(request.key, request.action)
     else:

@@ -115,4 +115,4 @@ def read_runtime_settings(fleet: Path, service: str) -> ShopRuntimeSettings:
     except FileNotFoundError:
         return ShopRuntimeSettings()
     except msgspec.DecodeError as error:
-        raise Malformed(f"{path}: {error}; start the fleet anew") from None
+        raise Malformed(f"{path}: {error}; restart the fleet") from None

@@ -92,8 +92,9 @@ class ShopPostgres:
         closed = inaccessible_parent(self._data)
         if closed is not None:
             raise Malformed(
-                f"{closed}: as root, PostgreSQL runs as {UNPRIVILEGED_USER}, who may not enter "
-                f"this folder; use a run folder elsewhere, or chmod o+x {closed}"
+                f"{closed}: under root, PostgreSQL runs as {UNPRIVILEGED_USER}, and that "
+                "user cannot enter this directory; use another data directory, or run "
+                f"chmod o+x {closed}"
             )
         self._binaries = accessible_binaries(folder, fleet)
 

@@ -129,9 +129,12 @@ def read_wiring(path: Path) -> Wiring:
     try:
         return msgspec.json.decode(path.read_bytes(), type=Wiring)
     except OSError as error:
-        raise Malformed(f"{path}: no wiring: {error.strerror}; is the fleet up?") from None
+        raise Malformed(
+            f"cannot read the port assignments in {path}: {error.strerror}; check that the "
+            "fleet is running"
+        ) from None
     except msgspec.DecodeError as error:
-        raise Malformed(f"{path}: {error}; start the fleet anew") from None
+        raise Malformed(f"{path}: {error}; restart the fleet") from None
 
 
 write_secret = partial(replace_file, mode=PRIVATE)

@@ -70,7 +70,7 @@ class HttpExchangeTracker:
         for event in self._requests.feed(data):
             if isinstance(event, HttpMessageStart):
                 if len(self._outstanding) >= MAX_OUTSTANDING:
-                    raise InvalidHttp(f"more than {MAX_OUTSTANDING} requests sent ahead")
+                    raise InvalidHttp(f"more than {MAX_OUTSTANDING} pipelined requests")
                 self._outstanding.append(PendingLinkRequest(now_ns))
                 self._methods.append(event.method)
 
@@ -82,10 +82,10 @@ class HttpExchangeTracker:
         """
         findings = []
         if not self._outstanding and data:
-            raise InvalidHttp("an answer to no request")
+            raise InvalidHttp("a response without a request")
         for event in self._answers.feed(data):
             if not self._outstanding:
-                raise InvalidHttp("an answer to no request")
+                raise InvalidHttp("a response without a request")
             if isinstance(event, HttpMessageStart):
                 self._outstanding[0].status = event.status
             else:

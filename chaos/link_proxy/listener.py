@@ -84,7 +84,7 @@ class ProxyListener:
             InvalidToxic: The proxy already has the maximum number of faults.
         """
         if toxic.name not in self.toxics and len(self.toxics) >= MAX_TOXICS:
-            raise InvalidToxic(f"a proxy has {MAX_TOXICS} toxics at most")
+            raise InvalidToxic(f"a proxy can have at most {MAX_TOXICS} toxics")
         self._without(toxic.name)
         self._toxics[toxic.stream][toxic.name] = toxic
         self._tell()

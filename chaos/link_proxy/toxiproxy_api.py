@@ -86,7 +86,7 @@ def parse_local_port(address: str) -> int:
     """
     host, colon, port = address.rpartition(":")
     if not colon or not port.isascii() or not port.isdigit() or int(port) > 65_535:
-        raise ToxiproxyApiError(HTTPStatus.BAD_REQUEST, f"{address!r} is no host:port")
+        raise ToxiproxyApiError(HTTPStatus.BAD_REQUEST, f"{address!r} is not a host:port address")
     if host not in LOCAL_HOSTS:
         raise ToxiproxyApiError(
             HTTPStatus.BAD_REQUEST, f"{address!r}: only {LOOPBACK} is proxied here"
@@ -163,7 +163,9 @@ class ToxiproxyApi:
         if not 0 < len(wanted.name) <= MAX_NAME_LENGTH:
             raise ToxiproxyApiError(HTTPStatus.BAD_REQUEST, "a proxy needs a name")
         if len(self._fronts) >= MAX_PROXIES:
-            raise ToxiproxyApiError(HTTPStatus.BAD_REQUEST, f"{MAX_PROXIES} proxies are the most")
+            raise ToxiproxyApiError(
+                HTTPStatus.BAD_REQUEST, f"at most {MAX_PROXIES} proxies are allowed"
+            )
         link = ProxiedLink("", wanted.name, parse_local_port(wanted.upstream), http=False)
         front = ProxyListener(wanted.name, link, parse_local_port(wanted.listen))
         if wanted.enabled:

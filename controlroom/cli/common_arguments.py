@@ -53,7 +53,9 @@ def engine_from_arguments(args: argparse.Namespace) -> EngineLocator | RemoteEng
     """
     connect: str = args.connect or ""
     if connect and "://" not in connect and args.token_file is not None:
-        raise ValueError(f"{connect}: that engine knows you by your key: leave out --token-file")
+        raise ValueError(
+            f"{connect}: this engine authenticates you by your key; remove --token-file"
+        )
     is_here = any(it is not None for it in (args.token_file, args.run_dir, args.replay))
     afar = find_remote_engine(connect, is_here=is_here)
     if afar is not None:

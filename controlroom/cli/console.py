@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 from controlroom.cli.common_arguments import add_engine_arguments, engine_from_arguments
 from controlroom.shared.recording_player import RecordingSource, StreamSource
+from engine.core.installation import COMMAND
 from engine.stream.local_instances import EngineLocator
 from engine.stream.remote import RemoteEngine
 
@@ -48,7 +49,9 @@ def run(args: argparse.Namespace) -> int:
     place: StreamSource
     names_one = any((args.connect, args.run_dir, args.replay, args.token_file, args.with_run))
     if args.all and names_one:
-        return _usage_error("--all shows every fleet: leave out what names one")
+        return _usage_error(
+            "--all shows every fleet; do not combine it with an option that selects one fleet"
+        )
     if args.all or not (names_one or args.plain):
         from controlroom.shared.known_fleets import KnownFleets
 
@@ -103,7 +106,7 @@ def _terminal_error() -> str:
     """Return an error message if the output is not a terminal, otherwise an empty string."""
     # Textual draws on standard error.
     is_one = sys.stdout.isatty() and sys.stderr.isatty()
-    return "" if is_one else "this is no terminal: use --plain for a pipe"
+    return "" if is_one else "the output is not a terminal; use --plain for a pipe"
 
 
 def _console_target(args: argparse.Namespace, place: StreamSource) -> "ConsoleTarget":
@@ -145,9 +148,9 @@ def _ledger_source(args: argparse.Namespace, place: StreamSource) -> Path:
         return Path(args.replay)
     if isinstance(place, RemoteEngine) or (args.connect and args.run_dir is None):
         raise ValueError(
-            "the ledger is on the engine's machine: open a console there for its history"
+            "the ledger is on the engine's machine; open a console there to see the history"
         )
-    assert isinstance(place, EngineLocator), "what is no recording is an engine"
+    assert isinstance(place, EngineLocator), "a source is a recording or an engine"
     return place.paths().private
 
 
@@ -201,5 +204,5 @@ async def run_until_exit(console: "ConsoleApp") -> "ExitChoice | None":
 
 
 def _usage_error(why: str) -> int:
-    sys.stderr.write(f"main.py console: {why}\n")
+    sys.stderr.write(f"{COMMAND} console: {why}\n")
     return 2

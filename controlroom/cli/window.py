@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 
 from controlroom.cli.common_arguments import add_engine_arguments, engine_from_arguments
+from engine.core.installation import COMMAND
 from engine.stream.local_instances import EngineLocator
 from engine.stream.recording import StreamRecording
 
@@ -61,15 +62,16 @@ def run(args: argparse.Namespace) -> int:
     except ValueError as error:
         return _usage_error(str(error))
     if args.all and any((args.connect, args.run_dir, args.replay, args.token_file, args.record)):
-        return _usage_error("--all shows every fleet: leave out what names one")
+        return _usage_error(
+            "--all shows every fleet; do not combine it with an option that selects one fleet"
+        )
     if args.record is not None:
         return _record(args, recording)
     if sys.platform == "linux" and not (
         os.environ.get("DISPLAY") or os.environ.get("WAYLAND_DISPLAY")
     ):
         return _usage_error(
-            "there is no screen here (neither DISPLAY nor WAYLAND_DISPLAY is set): "
-            "use main.py console"
+            f"no display found (neither DISPLAY nor WAYLAND_DISPLAY is set); use {COMMAND} console"
         )
     if args.all:
         return _show_all(args)
@@ -110,7 +112,7 @@ def _show_all(args: argparse.Namespace) -> int:
 def _record(args: argparse.Namespace, recording: StreamRecording | None) -> int:
     """Render a recording to a video file, and return the exit code."""
     if recording is None:
-        return _usage_error("--record makes a film of a recording: add --replay LEDGER")
+        return _usage_error("--record makes a video of a replay; add --replay LEDGER")
     from controlroom.window.qt.video import CannotRecord, VideoOptions, record
 
     film = VideoOptions(args.record, presenting=args.presentation, still=args.reduced_motion)
@@ -141,5 +143,5 @@ def _progress(line: str) -> None:
 
 
 def _usage_error(why: str) -> int:
-    sys.stderr.write(f"main.py window: {why}\n")
+    sys.stderr.write(f"{COMMAND} window: {why}\n")
     return 2

@@ -9,6 +9,7 @@ from textual.app import App
 
 from controlroom.console.modals import ChoiceDialog, DialogChoice
 from controlroom.shared.store import ScreenStore
+from engine.core.installation import COMMAND
 from engine.stream.state import QuestionRow
 
 __all__ = ["AliasPrompt", "AliasSetter"]
@@ -107,7 +108,7 @@ class AliasPrompt:
             return None
         is_same = self._asked == (row.name, row.service) and self._since_ns is not None
         if not is_same or self.pressed_ns - (self._since_ns or 0) < MIN_VISIBLE_NS:
-            self._app.notify("the question has just changed: look again", severity="warning")
+            self._app.notify("the question has just changed; read it again", severity="warning")
             return None
         return row
 
@@ -116,14 +117,18 @@ class AliasPrompt:
         choices = [DialogChoice(key, it, it) for key, it in zip(KEYS, services, strict=False)]
         about = [f"{choice.key}  {choice.word}" for choice in choices]
         if len(services) > len(choices):
-            about.append(f"others: main.py fleet alias SERVICE {row.name}")
+            about.append(f"other services: {COMMAND} fleet alias SERVICE {row.name}")
 
         def chosen(service: str | None) -> None:
             if service:
                 self._answer(row, service)
 
         question = ChoiceDialog(
-            f"Which service sends as {row.name}?", about, choices, "", keys="its key   enter later"
+            f"Which service sends telemetry as {row.name}?",
+            about,
+            choices,
+            "",
+            keys="press the service's key   enter decide later",
         )
         self._app.push_screen(question, chosen)
 
@@ -133,7 +138,7 @@ class AliasPrompt:
             return
         store.answered.add(row.name)
         if service:
-            app.notify(f"{row.name} is {service}: it is being ordered", timeout=5)
+            app.notify(f"applying the alias {row.name} for {service}", timeout=5)
 
         def work() -> None:
             try:

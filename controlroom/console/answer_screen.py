@@ -13,6 +13,7 @@ from textual.worker import get_current_worker
 
 from controlroom.console.closing import ClosesOnce
 from controlroom.console.literal import literal
+from engine.core.installation import COMMAND
 
 FeedbackCallback = Callable[[bool], None]
 AnswerCallback = Callable[[str, int], Iterator[str]]
@@ -21,7 +22,7 @@ AnswerCallback = Callable[[str, int], Iterator[str]]
 Each yielded text replaces the previous one. The callback raises ``ValueError`` with the reason if
 it cannot answer. A generator may return a function that records whether the answer was helpful.
 """
-KEYS = "y copies   escape closes"
+KEYS = "y copy   escape close"
 MAX_QUESTION_CHARS = 500
 MAX_ANSWER_WIDTH = 100
 _INSET = 12
@@ -35,9 +36,11 @@ class QuestionInput(ClosesOnce[str | None], ModalScreen[str | None]):
 
     def compose(self) -> ComposeResult:
         with Vertical(classes="box"):
-            yield Label("Ask about the fleet, an incident or the past", classes="box-title")
+            yield Label(
+                "Ask about your services or about an open or past incident", classes="box-title"
+            )
             yield Input(max_length=MAX_QUESTION_CHARS, placeholder="what is going on?")
-            yield Label("enter asks   escape cancels", classes="box-keys")
+            yield Label("enter ask   escape cancel", classes="box-keys")
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         """Close the dialog and return the entered question."""
@@ -53,8 +56,8 @@ class AnswerScreen(ClosesOnce[None], ModalScreen[None]):
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("escape,enter,q", "dismiss", "Close"),
         Binding("y", "copy", "Copy"),
-        Binding("plus", "judge(True)", "It helped"),
-        Binding("minus", "judge(False)", "It did not help"),
+        Binding("plus", "judge(True)", "Helpful"),
+        Binding("minus", "judge(False)", "Not helpful"),
     ]
 
     def __init__(self, question: str, answer: AnswerCallback) -> None:
@@ -95,13 +98,13 @@ class AnswerScreen(ClosesOnce[None], ModalScreen[None]):
 
     def _ask_whether_it_helped(self, judge: FeedbackCallback) -> None:
         self._judge = judge
-        self._keys.update(f"+ it helped   - it did not   {KEYS}")
+        self._keys.update(f"+ helpful   - not helpful   {KEYS}")
 
     def action_judge(self, helped: bool) -> None:
         """Record whether the user found the LLM's answer helpful."""
         if self._judge is not None:
             self._judge(helped)
-            self.app.notify("noted: main.py models counts it", timeout=2)
+            self.app.notify(f"feedback saved; see {COMMAND} admin llm-usage", timeout=2)
 
     def action_copy(self) -> None:
         """Copy the answer to the terminal's clipboard."""

@@ -181,7 +181,9 @@ class ConsoleApp(App[ExitChoice]):
         """Report an unexpected exception in the connection worker, and restart it after 1 s."""
         if event.worker.name == "link" and event.state is WorkerState.ERROR:
             self.log.error("link failed", error=repr(event.worker.error))
-            self.notify(f"the link failed: {event.worker.error!r}", severity="error")
+            self.notify(
+                f"the connection to the engine failed: {event.worker.error!r}", severity="error"
+            )
             self.set_timer(1.0, self._start_link)
 
     def _frame(self) -> None:
@@ -189,7 +191,7 @@ class ConsoleApp(App[ExitChoice]):
         for reply in self.store.replies():
             self._hand.tell(reply)
         for said in self.store.news():
-            words = f"drill over: {said.text}"
+            words = f"drill finished: {said.text}"
             self.notify(words, severity="information" if said.good else "error", timeout=10)
         allowed = self._what_is_allowed()
         if allowed != self._allowed:
@@ -282,7 +284,7 @@ class ConsoleApp(App[ExitChoice]):
     def action_refuse(self) -> None:
         """Reject the displayed plan."""
         self._hand.about_plan(
-            "Refuse this plan?", "refusal", lambda by, shown, now: by.refuse(shown, now)
+            "Reject this plan?", "refusal", lambda by, shown, now: by.refuse(shown, now)
         )
 
     def action_undo(self) -> None:
@@ -292,7 +294,7 @@ class ConsoleApp(App[ExitChoice]):
     def action_take_over(self) -> None:
         """Take manual control of the incident, so that the swarm only monitors it."""
         self._hand.about_plan(
-            "Take this incident over? The swarm then only watches.",
+            "Take over this incident? The agents will only monitor it.",
             "take-over",
             lambda by, shown, now: by.take_over(shown, now),
         )
@@ -301,7 +303,7 @@ class ConsoleApp(App[ExitChoice]):
         """Stop all automation."""
         self._hand.turn(
             "Freeze all automation?",
-            "Nothing will be done to the fleet until somebody thaws it. Watching goes on.",
+            "No fix will run until someone unfreezes automation. Monitoring continues.",
             "freeze",
             lambda by, now: by.freeze(now),
         )
@@ -309,8 +311,8 @@ class ConsoleApp(App[ExitChoice]):
     def action_thaw(self) -> None:
         """Unfreeze automation."""
         self._hand.turn(
-            "Thaw: let automation go on?",
-            "The swarm may act again, as far as the policy lets it.",
+            "Unfreeze automation?",
+            "The agents can run fixes again, as far as the policy allows.",
             "thaw",
             lambda by, now: by.thaw(now),
         )
@@ -403,10 +405,10 @@ class ConsoleApp(App[ExitChoice]):
         moving: list[str] = []
         for _, binding, enabled, _ in self.screen.active_bindings.values():
             if binding.description and not binding.system:
-                off = "" if enabled else "   (not now)"
+                off = "" if enabled else "   (unavailable)"
                 row = f"{self.get_key_display(binding):>12}  {binding.description.lower()}{off}"
                 (commanding if binding.id in remappable_key_ids() else moving).append(row)
-        legend = "● ok   ▲ warn   ✖ broken   ○ unknown   ♛ leads   ◂ suffers from"
+        legend = "● ok   ▲ warn   ✖ broken   ○ unknown   ♛ leader   ◂ affected by"
         self.push_screen(Details("keys", "\n".join([*commanding, "", *moving, "", legend])))
 
     def action_leave(self) -> None:
@@ -421,11 +423,16 @@ class ConsoleApp(App[ExitChoice]):
 
         self.push_screen(
             Leaving(
-                "Leave the console?",
-                ["What was started together with it ends too, or goes on without it."],
+                "Quit the console?",
+                [
+                    (
+                        "The services and agents that started with this console can stop or keep "
+                        "running."
+                    )
+                ],
                 (
-                    DialogChoice("s", "stop all of that (ctrl+c too)", ExitChoice.STOP.value),
-                    DialogChoice("l", "leave it running", ExitChoice.ALONE.value),
+                    DialogChoice("s", "stop everything (or ctrl+c)", ExitChoice.STOP.value),
+                    DialogChoice("l", "leave them running", ExitChoice.ALONE.value),
                 ),
                 "stay",
             ),

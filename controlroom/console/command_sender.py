@@ -84,7 +84,9 @@ class ConsoleCommandSender:
             CONFIRM_CHOICES,
             "no",
             lambda live: (
-                "" if command_rules.is_frozen(live) == before else "somebody else has just done so"
+                ""
+                if command_rules.is_frozen(live) == before
+                else "another operator has just done this"
             ),
         )
         self._app.push_screen(question, answered)

@@ -53,10 +53,10 @@ class DeployScreen(ClosesOnce[None]):
 
     AUTO_FOCUS = "#environments"
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("a", "order('apply')", "apply or approve", id="deploy.apply"),
+        Binding("a", "order('apply')", "Apply or approve", id="deploy.apply"),
         Binding("p", "order('plan')", "plan", id="deploy.plan"),
-        Binding("h", "order('check')", "check health", id="deploy.check"),
-        Binding("b", "order('roll_back')", "roll back", id="deploy.roll-back"),
+        Binding("h", "order('check')", "Check health", id="deploy.check"),
+        Binding("b", "order('roll_back')", "Roll back", id="deploy.roll-back"),
         Binding("x", "order('destroy')", "destroy", show=False, id="deploy.destroy"),
         Binding("escape,d", "leave", "incident", id="deploy.leave"),
     ]
@@ -92,7 +92,7 @@ class DeployScreen(ClosesOnce[None]):
 
     def on_mount(self) -> None:
         """Set the panel titles and select the local environment, which needs no cloud account."""
-        titles = {"run": "newest run", "checks": "health", "hazards": "plan", "runs": "history"}
+        titles = {"run": "latest run", "checks": "health", "hazards": "plan", "runs": "history"}
         for name, panel in self._panels.items():
             panel.border_title = titles.get(name, name)
         self._panels["environments"].chosen = LOCAL
@@ -116,7 +116,7 @@ class DeployScreen(ClosesOnce[None]):
         self._panels["checks"].border_title = f"health{checks_summary(row)}"
         for name, entries, nothing in (
             ("checks", row.checks if row else (), checks_placeholder(row)),
-            ("hazards", row.hazards if row else (), "no plan yet: p plans"),
+            ("hazards", row.hazards if row else (), "no plan yet; press p to plan"),
             ("runs", row.history if row else (), "no run yet"),
         ):
             self._panels[name].show(list_lines(entries, self._width(name), nothing))
@@ -172,7 +172,10 @@ class DeployScreen(ClosesOnce[None]):
         if typed and typed == row.environment:
             self._leave(row, verb, typed)
         elif typed:
-            self.app.notify(f"{verb.value} not sent: {typed!r} is another name", severity="warning")
+            self.app.notify(
+                f"{verb.value} not sent: {typed!r} is not the environment's name",
+                severity="warning",
+            )
 
     def _answered(self, row: DeployRow, verb: DeployVerb, answer: str | None) -> None:
         if answer == "yes":

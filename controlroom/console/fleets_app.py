@@ -53,7 +53,7 @@ class FleetsApp(ConsoleApp):
     def on_worker_state_changed(self, event: Worker.StateChanged) -> None:
         """Restart the fleet poller if it crashed. Textual also calls the handler of ``ConsoleApp``."""
         if event.worker.name == "fleets" and event.state is WorkerState.ERROR:
-            self.notify(f"looking for fleets failed: {event.worker.error!r}", severity="error")
+            self.notify(f"fleet discovery failed: {event.worker.error!r}", severity="error")
             self.set_timer(1.0, self._start_watch)
 
     def _frame(self) -> None:

@@ -15,6 +15,7 @@ from controlroom.console.closing import ClosesOnce
 from controlroom.console.draw.fleets import fleets_lines, fleets_top, other_fleets_line
 from controlroom.console.incident_screen import IncidentScreen
 from controlroom.console.panel import Panel
+from engine.core.installation import COMMAND
 
 if TYPE_CHECKING:
     from controlroom.console.draw.text import StyledLine
@@ -25,7 +26,10 @@ if TYPE_CHECKING:
 __all__ = ["FleetScreen", "FleetsScreen"]
 
 _INSET = 2
-CANNOT_REMOVE_MESSAGE = "only a run that has ended leaves the list; an engine elsewhere does by main.py operator forget NAME"
+CANNOT_REMOVE_MESSAGE = (
+    f"only a stopped instance can be removed here; to remove a remote engine, run {COMMAND} "
+    "access forget NAME"
+)
 
 
 class FleetsScreen(Screen[None]):
@@ -34,7 +38,7 @@ class FleetsScreen(Screen[None]):
     AUTO_FOCUS = "#fleets"
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("enter", "open", "open", id="fleets.open"),
-        Binding("x", "forget", "leave out what has ended", show=False, id="fleets.leave-out"),
+        Binding("x", "forget", "Remove stopped fleet", show=False, id="fleets.leave-out"),
     ]
 
     class Wanted(Message):
@@ -65,7 +69,7 @@ class FleetsScreen(Screen[None]):
 
     def on_mount(self) -> None:
         """Set the list's title."""
-        self._list.border_title = "the worst first; enter opens one"
+        self._list.border_title = "most urgent first; enter opens a fleet"
 
     def paint(self) -> None:
         """Draw the status of all fleets. Returns early if nothing has changed."""
@@ -101,7 +105,7 @@ class FleetScreen(ClosesOnce[None], IncidentScreen):
     """The incident screen of one fleet, with an extra line that summarizes the other fleets."""
 
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("escape,f", "leave", "all fleets", id="fleets.back"),
+        Binding("escape,f", "leave", "All fleets", id="fleets.back"),
     ]
 
     def __init__(self, key: str, name: str, watch: "FleetPoller", zone: tzinfo | None) -> None:

@@ -65,7 +65,7 @@ class HistoryScreen(ClosesOnce[None]):
         """Cache key of the timeline that was requested last."""
         self._listed: tuple[Sequence[PastIncident], int] = ((), 0)
         self._top = Panel(id="top", choosing=False)
-        self._search = Input(placeholder="words, a service, a kind of fault …", id="search")
+        self._search = Input(placeholder="search by keyword, service or fault kind …", id="search")
         self._list = Panel(id="past")
         self._story = Panel(id="story")
 

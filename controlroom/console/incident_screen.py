@@ -84,8 +84,8 @@ class IncidentScreen(Screen[None]):
         self.set_class(small, "small")
         if small:
             self._small.update(
-                f"this terminal has {width}×{height} cells;\n"
-                f"the incident screen needs {MIN_WIDTH}×{MIN_HEIGHT}"
+                f"this terminal is {width}×{height};\n"
+                f"the incident screen needs at least {MIN_WIDTH}×{MIN_HEIGHT}"
             )
             return
         self._paint_panels(state, width, height - 2 - len(banners))

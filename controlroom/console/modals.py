@@ -79,7 +79,7 @@ class ChoiceDialog(ClosesOnce[str], ModalScreen[str]):
         reason = self._is_void(live) if self._is_void is not None else ""
         if reason and not self.void_reason:
             self.void_reason = reason
-            self._said.update(literal(f"✖ VOID  {reason}. Any key closes this."))
+            self._said.update(literal(f"✖ OUTDATED  {reason}. Press any key to close."))
             self.add_class("void")
 
     def on_key(self, event: events.Key) -> None:
@@ -102,9 +102,9 @@ class NoteInput(ClosesOnce[str], ModalScreen[str]):
 
     def compose(self) -> ComposeResult:
         with Vertical(classes="box"):
-            yield Label("A note for the record; it decides nothing", classes="box-title")
+            yield Label("Add a note to the incident (it triggers no action)", classes="box-title")
             yield Input(max_length=MAX_TEXT, placeholder="what you know, saw or did")
-            yield Label("enter sends   escape cancels", classes="box-keys")
+            yield Label("enter send   escape cancel", classes="box-keys")
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         """Close the dialog and return the entered note."""
@@ -132,8 +132,8 @@ class NameInput(ClosesOnce[str], ModalScreen[str]):
             yield Label(literal(self._title), classes="box-title")
             for line in self._about:
                 yield Static(literal(line))
-            yield Input(max_length=32, placeholder="its name")
-            yield Label("enter does it   escape cancels", classes="box-keys")
+            yield Input(max_length=32, placeholder="environment name")
+            yield Label("enter confirm   escape cancel", classes="box-keys")
 
     def on_input_submitted(self, event: Input.Submitted) -> None:
         """Close the dialog and return the entered name."""
@@ -160,7 +160,7 @@ class Details(ClosesOnce[None], ModalScreen[None]):
         with VerticalScroll(classes="box"):
             yield Label(literal(self._title), classes="box-title")
             yield Static(literal(self._text))
-            yield Label("y copies   escape closes", classes="box-keys")
+            yield Label("y copy   escape close", classes="box-keys")
 
     def action_copy(self) -> None:
         """Copy the text to the terminal's clipboard."""

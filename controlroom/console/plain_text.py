@@ -106,21 +106,21 @@ def _about_swarm(old: ScreenState, new: ScreenState) -> list[tuple[str, str]]:
         was_ready = before is not None and before.ready
         if now.ready and not was_ready:
             facts.append(
-                ("swarm", f"ready: {now.n} agents, quorum {now.quorum}, {now.primary} leads")
+                ("swarm", f"ready: {now.n} agents, quorum {now.quorum}, leader {now.primary}")
             )
         elif was_ready and not now.ready:
             facts.append(("swarm", "not ready"))
         elif before is not None and now.view != before.view:
-            facts.append(("swarm", f"view {now.view}: {now.primary} leads"))
+            facts.append(("swarm", f"view {now.view}: leader {now.primary}"))
         if before is not None and now.epoch != before.epoch:
             facts.append(("swarm", f"epoch {now.epoch} begins; policy {now.policy}"))
         if now.frozen != (before is not None and before.frozen):
             facts.append(("frozen" if now.frozen else "thawed", "all automation"))
     running = new.drill is not None and new.drill.running
     if running and not (old.drill is not None and old.drill.running):
-        facts.append(("drill", f"runs {new.drill.text}".rstrip() if new.drill else "runs"))
+        facts.append(("drill", f"started {new.drill.text}".rstrip() if new.drill else "runs"))
     if said := finished_drill(old, new):
-        facts.append(("drill", f"over: {said.text}"))
+        facts.append(("drill", f"finished: {said.text}"))
     return facts
 
 
@@ -129,7 +129,12 @@ def _about_slo(old: ScreenState, new: ScreenState) -> list[tuple[str, str]]:
     if now is None or (before is not None and before.green == now.green):
         return []
     word = "green" if now.green else "red"
-    return [("slo", f"{now.subject} {word}; {100 * now.success:.0f} % good in the last 10 s")]
+    return [
+        (
+            "slo",
+            f"{now.subject} {word}; {100 * now.success:.0f}% of requests succeeded in the last 10 s",
+        )
+    ]
 
 
 def _about_users(old: ScreenState, new: ScreenState, zone: tzinfo | None) -> list[tuple[str, str]]:
@@ -152,7 +157,7 @@ def _about_incident(old: ScreenState, new: ScreenState) -> list[tuple[int, str, 
         facts.append((at_ms, "log", now.log_line))
         facts += [(at_ms, "trace", frame) for frame in now.log_trace or ()]
     if now.needs_approval and not (before is not None and before.needs_approval):
-        facts.append((new.at_ms, "approval", f"needed from an operator: {now.plan}"))
+        facts.append((new.at_ms, "approval", f"required from an operator: {now.plan}"))
     if now.closed_ms and not (before is not None and before.closed_ms):
         facts.append((now.closed_ms, "closed", _ended(now)))
     return facts
@@ -160,7 +165,7 @@ def _about_incident(old: ScreenState, new: ScreenState) -> list[tuple[int, str, 
 
 def _ended(incident: IncidentRow) -> str:
     seconds = (incident.closed_ms - incident.opened_ms) / 1000
-    return f"{incident.key}: {incident.status}, {seconds:.1f} s after it was opened"
+    return f"{incident.key}: {status_label(incident.status)}, {seconds:.1f} s after it was opened"
 
 
 class EventLineFormatter:

@@ -25,11 +25,11 @@ class PastScreen(ClosesOnce[None], IncidentScreen):
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("left_square_bracket", "move(-1)", "earlier", id="past.earlier"),
         Binding("right_square_bracket", "move(1)", "later", id="past.later"),
-        Binding("left_curly_bracket", "event(-1)", "event before", show=False, id="past.before"),
-        Binding("right_curly_bracket", "event(1)", "next event", show=False, id="past.next"),
+        Binding("left_curly_bracket", "event(-1)", "Previous event", show=False, id="past.before"),
+        Binding("right_curly_bracket", "event(1)", "Next event", show=False, id="past.next"),
         Binding("less_than_sign", f"move(-{FAR})", "beginning", show=False, id="past.first"),
         Binding("greater_than_sign", f"move({FAR})", "end", show=False, id="past.last"),
-        Binding("p", "play", "play or hold", id="past.play"),
+        Binding("p", "play", "Play or pause", id="past.play"),
         Binding("escape,h", "leave", "history", id="past.leave"),
     ]
 
@@ -50,7 +50,7 @@ class PastScreen(ClosesOnce[None], IncidentScreen):
 
     def banners(self, store: "ScreenStore", now_ns: int, width: int) -> "list[StyledLine]":
         """Return the playback bar and the status of the live incident, if any."""
-        assert self._live is not None, "painting tells what happens now"
+        assert self._live is not None, "paint sets the live store first"
         return scrub_lines(self.playback, self._live, width, self._zone)
 
     def chosen_text(self, state: "ScreenState") -> str:

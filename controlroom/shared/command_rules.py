@@ -70,11 +70,11 @@ def stale_reason(shown: DisplayedPlan, live: ScreenState) -> str:
     """
     incident = live.incident
     if incident is None or incident.key != shown.incident:
-        return "another incident is on the screen now"
+        return "a different incident is displayed now"
     if incident.plan_digest != shown.plan:
-        return "the plan is another one now"
+        return "the plan has changed"
     if incident.version != shown.version and incident.status not in VOTING_STATUSES:
-        return f"the incident moved on from version {shown.version} to {incident.version}"
+        return f"the incident changed from version {shown.version} to {incident.version}"
     return ""
 
 
@@ -97,6 +97,9 @@ def describe_plan(shown: IncidentRow) -> list[str]:
     return [
         f"incident   {shown.key}, version {shown.version}",
         f"plan       {shown.plan or 'none'}",
-        f"risk       {shown.risk or 'unknown'}; reaches {', '.join(shown.blast_radius) or 'nothing'}",
+        (
+            f"risk       {shown.risk or 'unknown'}; affects "
+            f"{', '.join(shown.blast_radius) or 'no other service'}"
+        ),
         f"digest     {shown.plan_digest[:32] or 'none'}",
     ]

@@ -66,5 +66,5 @@ class OperatorCommandSigner:
         """Return a message that describes ``reply``, and whether the command was accepted."""
         what, logged = self._unanswered.pop(reply.id, _PendingCommand("command", logged=True))
         if not reply.accepted:
-            return ReplySummary(f"{what} refused: {reply.reason}", good=False)
-        return ReplySummary(f"{what} is on its way{' into the log' if logged else ''}", good=True)
+            return ReplySummary(f"{what} not accepted: {reply.reason}", good=False)
+        return ReplySummary(f"{what} sent{' to the ledger' if logged else ''}", good=True)

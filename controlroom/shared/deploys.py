@@ -56,19 +56,23 @@ def deploy_blocker(row: DeployRow | None, verb: DeployVerb) -> str:
     if row is None:
         return "this engine cannot deploy"
     if row.busy and verb is not DeployVerb.HEALTH:
-        return f"run {row.run} is under way"
+        return f"run {row.run} is in progress"
     if verb is DeployVerb.APPROVE and not row.plan:
-        return "no plan waits for approval"
+        return "no plan needs approval"
     if verb in (DeployVerb.HEALTH, DeployVerb.ROLLBACK) and not row.good:
-        return "nothing was ever good here"
+        return "this environment has no successful deployment yet"
     return ""
 
 
 def checks_placeholder(row: DeployRow | None) -> str:
     """Return the text that explains why there are no health check results yet."""
     if row is not None and row.busy and row.phase == "health":
-        return "being asked"
-    return "not asked yet: h asks" if row is not None and row.good else "nothing is deployed"
+        return "checking"
+    return (
+        "not checked yet; press h to check"
+        if row is not None and row.good
+        else "nothing is deployed"
+    )
 
 
 def checks_summary(row: DeployRow | None) -> str:
@@ -76,7 +80,7 @@ def checks_summary(row: DeployRow | None) -> str:
     if row is None or not row.checks:
         return ""
     nothing = sum(split_health(check)[0] is Health.UNKNOWN for check in row.checks)
-    return f": {len(row.checks) - nothing} of {len(row.checks)} prove something"
+    return f": {len(row.checks) - nothing} of {len(row.checks)} conclusive"
 
 
 def needs_typed_name(row: DeployRow, verb: DeployVerb) -> bool:
@@ -103,7 +107,7 @@ def describe_deploy(row: DeployRow, verb: DeployVerb) -> list[str]:
     if verb is DeployVerb.ROLLBACK:
         lines += [f"deployed   run {row.run}, build {row.build}", f"back to    run {row.back}"]
     if verb is DeployVerb.DESTROY:
-        lines.append("everything in it is taken away, data too")
+        lines.append("this deletes all resources of the environment, including their data")
     return lines
 
 
@@ -116,5 +120,5 @@ def deploy_stale_reason(shown: DeployRow, verb: DeployVerb, live: ScreenState) -
     if reason := deploy_blocker(row, verb):
         return reason
     if row is not None and (row.run, row.plan) != (shown.run, shown.plan):
-        return f"run {row.run} has taken the place of run {shown.run}"
+        return f"run {row.run} has replaced run {shown.run}"
     return ""

@@ -16,7 +16,7 @@ __all__ = [
     "seed_of",
 ]
 
-CONFIRMATION_TITLE = "Put a real fault into this fleet?"
+CONFIRMATION_TITLE = "Inject a real fault into this fleet?"
 MAX_CHOICES = 9
 """Maximum number of drills listed, because each is selected with one digit."""
 SEEDS = 10_000
@@ -45,9 +45,9 @@ def available_drills(state: ScreenState) -> list[DrillChoice]:
 def drill_blocker(state: ScreenState) -> str:
     """Return why no drill can be started now, or an empty string if one can."""
     if not available_drills(state):
-        return "this fleet may not be drilled"
+        return "drills are not allowed on this fleet"
     if state.drill is not None and state.drill.running:
-        return "a drill runs already"
+        return "a drill is already running"
     if state.incident is not None and not state.incident.closed_ms:
         return f"incident {state.incident.key} is open"
     return ""
@@ -68,7 +68,7 @@ def describe_drill(offer: DrillChoice, seed: int, state: ScreenState) -> list[st
         f"drill      {offer.name}, seed {seed}",
         f"           {offer.summary}",
         f"automation {policy}",
-        "It is taken out again at the end, whoever mends it. The agents are not told.",
+        "The fault is always reverted at the end. The agents get no notice of the drill.",
     ]
 
 

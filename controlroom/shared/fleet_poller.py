@@ -144,4 +144,4 @@ class FleetPoller:
         try:
             await seen.fleet.place.link(take, SUBSCRIPTION).run()
         except Exception as error:  # A bug that affects one engine must not hide the others.
-            seen.why = f"the link failed: {error!r}"
+            seen.why = f"the connection to the engine failed: {error!r}"

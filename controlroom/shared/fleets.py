@@ -41,9 +41,9 @@ class FleetUrgency(IntEnum):
 
 
 URGENCY_LABELS = {
-    FleetUrgency.HURTS: "✖ users suffer",
-    FleetUrgency.ASKS: "■ waits for you",
-    FleetUrgency.UNREACHED: "○ not reached",
+    FleetUrgency.HURTS: "✖ user impact",
+    FleetUrgency.ASKS: "■ needs you",
+    FleetUrgency.UNREACHED: "○ unreachable",
     FleetUrgency.OPEN: "▲ incident",
     FleetUrgency.WARNED: "▲ unguarded",
     FleetUrgency.LOOKED_FOR: "○ connecting",
@@ -89,7 +89,7 @@ def fleet_row(key: str, name: str, state: ScreenState, reached: EngineReachabili
     return msgspec.structs.replace(
         row,
         standing=FleetUrgency.UNREACHED,
-        what=f"{reached.why}; before that: {known}" if known else reached.why,
+        what=f"{reached.why}; last known: {known}" if known else reached.why,
         asked="",
         since_ms=reached.since_ms,
         services=0,
@@ -130,7 +130,7 @@ def _with_state(row: FleetRow, state: ScreenState) -> FleetRow:
             more=len(found) - 1,
         )
     if suffer:
-        what = "users suffer, nothing claimed yet"
+        what = "users are affected; no incident yet"
         return msgspec.structs.replace(
             row, standing=FleetUrgency.HURTS, what=what, since_ms=since_ms
         )
@@ -165,7 +165,7 @@ def _unprotected_reason(state: ScreenState, health: Sequence[Health]) -> str:
     if swarm is not None and swarm.frozen:
         return "frozen: all automation is stopped"
     if swarm is None or not swarm.ready:
-        return next((it for it in state.notices if "quorum" in it), "its swarm is not ready")
+        return next((it for it in state.notices if "quorum" in it), "the agents are not ready")
     if health and all(it is Health.UNKNOWN for it in health):
-        return "nothing tells how its services are"
+        return "no telemetry from any service"
     return ""

@@ -44,10 +44,12 @@ def read_keymap(path: Path, known: Collection[str], table: str = "keys") -> dict
         with path.open("rb") as file:
             data = file.read(MAX_BYTES + 1)
         if len(data) > MAX_BYTES or data.count(b".") > MAX_DOTS:
-            raise BadKeymap(f"{path}: longer than any list of keys; remove what is none")
+            raise BadKeymap(
+                f"{path}: too long for a key bindings file; remove everything except key bindings"
+            )
         content = tomllib.loads(data.decode("utf-16" if data[:2] in UTF16_MARKS else "utf-8-sig"))
     except OSError as error:
-        raise BadKeymap(f"{path}: cannot read the keys: {error.strerror}") from None
+        raise BadKeymap(f"{path}: cannot read the key bindings: {error.strerror}") from None
     except BadKeymap:
         raise
     except (ValueError, RecursionError) as error:  # Invalid TOML or UTF-8, or a huge number.
@@ -55,13 +57,13 @@ def read_keymap(path: Path, known: Collection[str], table: str = "keys") -> dict
     keys = content.get(table, {})
     if not isinstance(keys, dict) or set(content) - set(TABLES):
         raise BadKeymap(
-            f"{path}: only two tables are known: [keys] for the console and [window] for the window, "
-            'with lines like approve = "A"'
+            f"{path}: only two tables are allowed: [keys] for the console and [window] "
+            'for the window, with lines like approve = "A"'
         )
     for name, value in keys.items():
         if name not in known:
             raise BadKeymap(
-                f"{path}: no key does {name!r}; these exist: {', '.join(sorted(known))}"
+                f"{path}: unknown action {name!r}; valid actions: {', '.join(sorted(known))}"
             )
         if not isinstance(value, str) or not value.strip():
             raise BadKeymap(f'{path}: {name} must be a key in quotes, like "A" or "ctrl+a"')

@@ -19,7 +19,7 @@ class Playback:
         If no frame shows it, start at the first timeline event.
         """
         frames = recording.frames
-        assert frames, "a recording has at least one moment"
+        assert frames, "a recording has at least one frame"
         self.store = ScreenStore(replayed=True, history=len(frames))
         """The store from which the UI draws the current frame."""
         self._times_ns = [frame.at_ns for frame in frames]

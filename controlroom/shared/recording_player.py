@@ -66,7 +66,7 @@ class RecordingSource:
         Raises:
             EngineUnavailable: Always.
         """
-        raise EngineUnavailable("this is a replay: nothing can be ordered here")
+        raise EngineUnavailable("this is a replay: commands are disabled")
 
     def link(self, on_event: Callable[[LinkEvent], None]) -> "ReplayLink":
         """Create a connection that plays the recording to ``on_event``."""

@@ -11,6 +11,7 @@ from enum import StrEnum
 import msgspec
 
 from controlroom.shared.drills import DrillResultMessage, finished_drill
+from engine.core.installation import COMMAND
 from engine.stream.connection import (
     Connected,
     EventsReceived,
@@ -29,7 +30,7 @@ STALE_NS = 3_000_000_000
 
 
 _NOTHING = ScreenState()
-TIMELINE_HINT = "its story so far: main.py incident show"
+TIMELINE_HINT = f"for its timeline, run {COMMAND} incident show"
 """Placeholder for the timeline of other open incidents, since the engine sends only one timeline."""
 
 

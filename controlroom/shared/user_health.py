@@ -54,6 +54,9 @@ def user_facing_health(state: ScreenState) -> UserFacingHealth | None:
         return None
     source = state.sources.get(PROBE_SOURCE)
     if source is None:
-        remedy = 'in your settings: [probe], and below it url = "http://…/", the page that they use'
+        remedy = (
+            'add a [probe] section to your settings, with url = "http://…/" for the page '
+            "that your users open"
+        )
         return UserFacingHealth(Health.UNKNOWN, "no [probe] is set", remedy=remedy)
-    return UserFacingHealth(Health.UNKNOWN, source.why or "not asked yet")
+    return UserFacingHealth(Health.UNKNOWN, source.why or "not probed yet")

@@ -13,6 +13,7 @@ from controlroom.window.cards import cut
 from controlroom.window.scene.incident_timing import CARRY_S, FALL_S, FLY_S, NOT_DONE, UNKNOWN
 from controlroom.window.scene.palette import BAD, GOLD, INK, KINDS, OK, WARN, Colour
 from controlroom.window.timeline import TimelineMark
+from engine.core.installation import COMMAND
 from engine.stream.state import ScreenState
 
 DWELL_S = 2.6
@@ -159,20 +160,20 @@ def pace(said: CaptionStatus, state: ScreenState, *, live: bool = False) -> floa
 def _idle(state: ScreenState) -> Caption:
     swarm, slo, incident = state.swarm, state.slo, state.incident
     if swarm is None:
-        return Caption("", "Waiting for an engine", "main.py up starts one", INK)
-    words = f"{swarm.n} agents watch {len(state.services)} services"
+        return Caption("", "Waiting for an engine", f"Start one with {COMMAND} demo", INK)
+    words = f"{swarm.n} agents monitor {len(state.services)} services"
     if incident is not None and not incident.closed_ms:
         return Caption(
             "INCIDENT", cut(incident.title, 60), f"{incident.status}; {words}", BAD, SERVICE
         )
-    good = f"{slo.subject}: {100 * slo.success:.0f} % of requests are good" if slo else ""
+    good = f"{slo.subject}: {100 * slo.success:.0f}% of requests succeed" if slo else ""
     if slo is not None and not slo.green:
-        return Caption("NOW", "Customers are failing", good, WARN)
+        return Caption("NOW", "Customer requests are failing", good, WARN)
     users = user_facing_health(state)
     if users is not None and users.is_bad:
-        return Caption("NOW", "Users suffer", f"{users.asked} is {users.word}", WARN)
+        return Caption("NOW", "Users are affected", f"{users.asked} is {users.word}", WARN)
     rule = f"{swarm.quorum} of {swarm.n} must agree before anything is changed"
-    return Caption("NOW", "All is well", f"{words}. {rule}.", OK)
+    return Caption("NOW", "All services are healthy", f"{words}. {rule}.", OK)
 
 
 def _caption(mark: TimelineMark, agreed: int, since_s: float) -> Caption | None:  # noqa: C901 -- one line a kind
@@ -180,53 +181,61 @@ def _caption(mark: TimelineMark, agreed: int, since_s: float) -> Caption | None:
     who, words = entry.who, cut(entry.text, 110)
     match entry.kind:
         case "opened":
-            return Caption("DETECTED", f"{who} sees something wrong", words, BAD, SERVICE)
+            return Caption("DETECTED", f"{who} detects a problem", words, BAD, SERVICE)
         case "open":
-            return Caption("CORROBORATED", "Others see it too: it is an incident", words, BAD)
+            return Caption("CORROBORATED", "Other agents confirm the incident", words, BAD)
         case "diagnosed":
             cause = entry.text.partition(" (")[0].partition(",")[0]
             return Caption("DIAGNOSED", f"The likely cause: {cut(cause, 48)}", words, BAD, SERVICE)
         case "proposed":
             plan = entry.text.partition(" (")[0].partition(";")[0]
-            return Caption("PROPOSED", f"A plan: {cut(plan, 48)}", words, INK, AGENTS)
+            return Caption("PROPOSED", f"Proposed fix: {cut(plan, 48)}", words, INK, AGENTS)
         case "assessed":
-            title = "Each agent judges for itself"
+            title = "Each agent votes independently"
             colour = KINDS["commit"].colour
             return Caption("ASSESSED", title, f"{who}: {words}", colour, AGENTS)
         case "asks":
-            return Caption("ASKED", "A person has to say yes", words, WARN)
+            return Caption("ASKED", "An operator must approve the plan", words, WARN)
         case "approved":
-            return Caption("APPROVED", f"{who} said yes", words, OK)
+            return Caption("APPROVED", f"{who} approved the plan", words, OK)
         case "refused":
-            return Caption("REFUSED", f"{who} said no", words, WARN)
+            return Caption("REFUSED", f"{who} rejected the plan", words, WARN)
         case "decided":
-            return Caption("DECIDED", f"The council has decided, {cut(entry.text, 60)}",
-                           f"{agreed} independent judgements are in the log", OK, AGENTS)  # fmt: skip
+            return Caption("DECIDED", f"The agents agree: {cut(entry.text, 60)}",
+                           f"{agreed} independent votes are in the ledger", OK, AGENTS)  # fmt: skip
         case "certificate":
-            return Caption("CERTIFIED", "A quorum signs: now it may be done",
-                           f"certificate {words}; without it the actuator does nothing", GOLD, AGENTS)  # fmt: skip
+            return Caption("CERTIFIED", "A quorum signs the plan, so it may run",
+                           f"certificate {words}; the actuator runs nothing without one", GOLD, AGENTS)  # fmt: skip
         case "acted" if entry.outcome == NOT_DONE:
-            return Caption("NOT DONE", "The actuator could not carry it out", words, BAD, SERVICE)
+            return Caption("NOT DONE", "The actuator could not run the fix", words, BAD, SERVICE)
         case "acted" if entry.outcome == UNKNOWN:
-            return Caption("UNKNOWN", "Nobody knows whether it was done", words, WARN, SERVICE)
+            return Caption("UNKNOWN", "It is unknown whether the fix ran", words, WARN, SERVICE)
         case "acted":
-            return Caption("ACTED", "The actuator carries it out", words, GOLD, SERVICE)
+            return Caption("ACTED", "The actuator runs the fix", words, GOLD, SERVICE)
         case "worse":
-            return Caption("WORSE", f"{who} sees it get worse", words, BAD, SERVICE)
+            return Caption(
+                "WORSE", f"{who} reports that the failure got worse", words, BAD, SERVICE
+            )
         case "undone":
             return Caption("UNDONE", "The action is undone", words, WARN, SERVICE)
         case "recovered":
-            return Caption("VERIFYING", "Those who saw it fail see it recover", words, OK, SERVICE)
+            return Caption("VERIFYING", "The agents confirm the recovery", words, OK, SERVICE)
         case "convicted":
-            return Caption("CONVICTED", f"{cut(culprit_of(entry), 32)} lied, and it is proven",
-                           f"{words}: its votes do not count any more", BAD, AGENTS)  # fmt: skip
+            return Caption("CONVICTED", f"{cut(culprit_of(entry), 32)} is proven faulty",
+                           f"{words}: its votes no longer count", BAD, AGENTS)  # fmt: skip
         case "closed":
             good = closed_as_resolved(entry)
-            title = "It is over" if good else f"It ends: {cut(entry.text, 40)}"
-            told = f"{words}, {since_s:.1f} s after the first agent saw it"
+            title = (
+                "The incident is resolved"
+                if good
+                else f"Closed: {cut(status_label(entry.text), 40)}"
+            )
+            told = f"{status_label(words)}, {since_s:.1f} s after the first agent detected it"
             return Caption("CLOSED", title, told, OK if good else WARN)
         case "observed":
-            return Caption("ONLY OBSERVED", "The swarm may not act here", words, WARN, AGENTS)
+            return Caption(
+                "ONLY OBSERVED", "The policy does not allow this fix", words, WARN, AGENTS
+            )
         case "frozen" | "thawed" | "taken-over" | "handed over":
             return Caption(entry.kind.upper(), f"{who}: {words}", "", WARN)
         case _:

@@ -126,10 +126,10 @@ def _no_incident_rows(state: ScreenState) -> list[Row]:
     if not state.services and not state.agents:
         return [text("○ no data yet", DIM, large=True)]
     if state.slo is not None and not state.slo.green:
-        return [text("! SLO is red", WARN, large=True), text("nothing claimed yet", DIM)]
+        return [text("! SLO is red", WARN, large=True), text("no incident yet", DIM)]
     users = user_facing_health(state)
     if users is not None and users.is_bad:
-        return [text("! users suffer", WARN, large=True), text("nothing claimed yet", DIM)]
+        return [text("! users are affected", WARN, large=True), text("no incident yet", DIM)]
     return [text("✓ No incident", OK, large=True)]
 
 
@@ -140,7 +140,7 @@ def _status(row: IncidentRow) -> tuple[str, Colour]:
     if row.status in ("handed over", "taken over", "only observed"):
         return f"■ {word}", WARN
     if row.needs_approval:
-        return "! waits for an operator", WARN
+        return "! approval required", WARN
     if row.status == "claimed":
         return f"? {word}", WARN
     # A fix is in progress. The cross is reserved for incidents that have no response yet.
@@ -217,12 +217,12 @@ def agents_card(frame: SceneFrame) -> Card:
     """
     swarm, tally = frame.state.swarm, frame.tally
     if swarm is None:
-        return Card("COUNCIL", (text("○ not heard yet", DIM),))
+        return Card("COUNCIL", (text("○ no data yet", DIM),))
     well = sum(frame.well.values())
     glyph, colour = ("✓", OK) if well == swarm.n else ("!", WARN) if swarm.ready else ("✖", BAD)
     budget = WARN if swarm.budget < swarm.f else INK
     rows: list[Row] = [
-        CardText((CardSpan(f"{glyph} {well} of {swarm.n} well", colour),),
+        CardText((CardSpan(f"{glyph} {well} of {swarm.n} healthy", colour),),
              (CardSpan(f"quorum {swarm.quorum}", INK, mono=True),)),
         CardText((CardSpan("primary ", DIM), CardSpan(f"♛ {cut(swarm.primary, 18)}")),
              (CardSpan(f"view {swarm.view}", DIM, mono=True),)),
@@ -233,7 +233,7 @@ def agents_card(frame: SceneFrame) -> Card:
         more = f" +{tally.more}" if tally.more else ""
         rows.append(
             CardText((CardSpan(f"round {tally.sequence_number}{more}", INK),),
-                 (CardSpan(f"{tally.took_ms:.1f} ms in truth", DIM, mono=True),))
+                 (CardSpan(f"{tally.took_ms:.1f} ms real time", DIM, mono=True),))
         )  # fmt: skip
         best = int(tally.prepares.max()), int(tally.commits.max())
         rows += [
@@ -241,7 +241,7 @@ def agents_card(frame: SceneFrame) -> Card:
             for label, value in zip(("prepare", "commit"), best, strict=True)
         ]
     if frame.turning:
-        rows.append(text("○ the view changes", WARN))
+        rows.append(text("○ changing the primary", WARN))
     edge = WARN if swarm.budget < swarm.f else None
     return Card("COUNCIL", tuple(rows), edge)
 
@@ -263,19 +263,15 @@ def legend_card(frame: SceneFrame) -> Card:
         CardText((CardSpan(f"{KINDS[kind].glyph} ", KINDS[kind].colour), CardSpan(words, DIM)))
         for kind, words in (
             ("pre-prepare", "pre-prepare: the primary proposes"),
-            ("prepare", "prepare: all repeat what they got"),
-            ("commit", "commit: all bind themselves"),
-            ("view-change", "view change: another one leads"),
+            ("prepare", "prepare: agents echo the proposal"),
+            ("commit", "commit: agents cast the final vote"),
+            ("view-change", "view change: a new primary takes over"),
         )
     ]
-    kinds.append(CardText((CardSpan("✖ ", BAD), CardSpan("refused by its receiver", DIM))))
-    kinds.append(
-        CardText((CardSpan("? ", DIM), CardSpan("others received it, this one did not", DIM)))
-    )
-    kinds.append(
-        CardText((CardSpan("◷ ", WARN), CardSpan("a quarter of a second or more under way", DIM)))
-    )
-    kinds.append(CardText((CardSpan("≠ ", WARN), CardSpan("two contradicting messages", DIM))))
+    kinds.append(CardText((CardSpan("✖ ", BAD), CardSpan("rejected by its receiver", DIM))))
+    kinds.append(CardText((CardSpan("? ", DIM), CardSpan("missed by this agent only", DIM))))
+    kinds.append(CardText((CardSpan("◷ ", WARN), CardSpan("in transit for 250 ms or more", DIM))))
+    kinds.append(CardText((CardSpan("≠ ", WARN), CardSpan("two conflicting messages", DIM))))
     kinds.append(text("  ".join(f"{it.glyph} {it.word}" for it in HEALTH.values()), DIM))
     return Card("WHAT IT MEANS", (*kinds, *aggregated_rows(frame)))
 
@@ -294,7 +290,7 @@ def notice_rows(state: ScreenState) -> tuple[Row, ...]:
     if state.swarm is not None and state.swarm.frozen:
         rows.append(text("‖ FROZEN  all automation is stopped", WARN))
     if state.drill is not None and state.drill.running:
-        rows.append(text(f"⚡ a drill runs  {state.drill.text}".rstrip(), KINDS["prepare"].colour))
+        rows.append(text(f"⚡ drill running  {state.drill.text}".rstrip(), KINDS["prepare"].colour))
     for notice in state.notices[:4]:
         rows += wrapped(f"! {notice}", WARN, most=2, wide=64)
     return tuple(rows)

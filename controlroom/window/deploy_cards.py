@@ -24,7 +24,7 @@ def environment_label(row: DeployRow) -> str:
 def deploy_card(row: DeployRow | None) -> Card:
     """Return the panel content that shows the deployment status of one environment."""
     if row is None:
-        said = "This engine deploys nothing: it was started without a deployer."
+        said = "Deployments are unavailable: this engine was started without a deployer."
         return Card("DEPLOY", tuple(wrapped(said, DIM)))
     status = HEALTH[row.health]
     rows: list[Row] = [
@@ -34,8 +34,8 @@ def deploy_card(row: DeployRow | None) -> Card:
         fact("drift", row.drift or "–", WARN if has_drifted(row) else INK),
         *_run(row),
         *_lines("stacks", row.stacks),
-        *_lines("health checks", row.checks, "not asked yet"),
-        *_lines("hazards of the plan", row.hazards, "no plan yet"),
+        *_lines("health checks", row.checks, "not checked yet"),
+        *_lines("risks of the plan", row.hazards, "no plan yet"),
         *_lines("runs", row.history[:_MAX_RUNS]),
     ]
     return Card("DEPLOY", tuple(rows), status.colour)
@@ -49,11 +49,11 @@ def _run(row: DeployRow) -> list[Row]:
     glyph, colour = ("✖", BAD) if failed else (glyph, colour)
     rows: list[Row] = [
         heading(f"run {row.run}, build {cut(row.build, 22) or '–'}"),
-        text(f"{glyph} {row.phase}{', at work' if row.busy else ''}", colour),
+        text(f"{glyph} {row.phase}{', in progress' if row.busy else ''}", colour),
     ]
     if row.plan:
-        named = ", typing its name" if row.needs_name else ""
-        rows.append(text(f"! plan {row.plan[:12]} waits for a yes{named}", WARN))
+        named = " (type the name)" if row.needs_name else ""
+        rows.append(text(f"! plan {row.plan[:12]} needs approval{named}", WARN))
     if row.reason:
         rows += wrapped(row.reason, BAD if failed else WARN, most=_PART_LINES)
     return rows

@@ -92,12 +92,12 @@ def _agent(name: str, frame: SceneFrame) -> Card | None:
         fact("phase", row.phase),
         fact("view, executed", f"{row.view}, {row.executed}"),
         fact("restarts", str(row.restarts)),
-        fact("public key", f"{row.key[:24]}…" if row.key else "not told"),
+        fact("public key", f"{row.key[:24]}…" if row.key else "not reported"),
     ]
     if row.primary:
         rows.append(fact("leads this view", "♛ primary"))
     if name in frame.seats.row_of and frame.outside[frame.seats.row_of[name]] > 0:
-        rows.append(text("✖ convicted: its votes do not count", BAD))
+        rows.append(text("✖ quarantined: its votes do not count", BAD))
     tally, swarm = frame.tally, state.swarm
     if tally is not None and swarm is not None and name in frame.seats.row_of:
         place = frame.seats.row_of[name]
@@ -107,7 +107,7 @@ def _agent(name: str, frame: SceneFrame) -> Card | None:
             rows.append(text(f"≠ has {int(tally.against[place])} votes for another digest", WARN))
     if row.vote:
         word, colour = _VOTES.get(row.vote, (row.vote, INK))
-        rows.append(fact("on the plan", word, colour))
+        rows.append(fact("vote on the plan", word, colour))
     return Card("AGENT", (*rows, *_agent_entries(name, state)), status.colour)
 
 
@@ -116,7 +116,10 @@ def _agent_entries(name: str, state: ScreenState) -> list[Row]:
     rows: list[Row] = []
     said = [entry for entry in state.timeline if entry.who == name]
     for entry in reversed(said[-_MAX_AGENT_ENTRIES:]):
-        rows += [heading(f"{entry.kind}  entry {entry.sequence_number}"), *wrapped(entry.text)]
+        rows += [
+            heading(f"{event_label(entry.kind)}  entry {entry.sequence_number}"),
+            *wrapped(entry.text),
+        ]
     return rows
 
 
@@ -154,9 +157,9 @@ def _traffic(row: ServiceRow | LinkRow) -> list[Row]:
     colour = BAD if row.errors >= 0.1 else WARN if row.errors >= 0.02 else INK
     took = row.mean_ms or row.p95_ms
     return [
-        fact("requests", f"{row.rate:.1f} a second"),
+        fact("requests", f"{row.rate:.1f} per second"),
         Bar("fail", row.errors, 1.0, 0.0, colour, f"{row.errors:.1%}"),
-        fact("takes" if row.mean_ms else "p95", f"{took:.0f} ms" if took else "not told"),
+        fact("takes" if row.mean_ms else "p95", f"{took:.0f} ms" if took else "not reported"),
     ]
 
 
@@ -165,7 +168,7 @@ def _link(row: LinkRow) -> Card:
     if row.health is not None:
         # This link is checked by a synthetic probe, so it has no request counts.
         look = HEALTH[row.health]
-        return Card("CALL", (title, fact("users get", f"{look.glyph} {row.note}", look.colour)))
+        return Card("CALL", (title, fact("probe result", f"{look.glyph} {row.note}", look.colour)))
     return Card("CALL", (title, *_traffic(row)), BAD if row.errors >= 0.1 else None)
 
 
@@ -179,17 +182,19 @@ def _message(sent: TimedMessage, frame: SceneFrame) -> Card:
         fact("to", event.receiver),
         fact("view, number", f"{event.view}, {event.sequence_number}"),
         fact("digest", event.digest.hex()),
-        fact("under way", f"{flight_ms:.2f} ms" if flight_ms > 0 else "not told"),
+        fact("transit time", f"{flight_ms:.2f} ms" if flight_ms > 0 else "not reported"),
         fact("fate", f"✖ {event.refused}", BAD) if event.refused else fact("fate", "✓ taken", OK),
     ]  # fmt: skip
     other = _contradicted(sent, frame)
     if other:
         rows += [
-            heading("two messages that contradict each other"),
+            heading("two conflicting messages"),
             CardText((CardSpan(other[0], WARN, mono=True),), (CardSpan(other[1], BAD, mono=True),)),
-            *wrapped("Both are signed by the same agent for the same round. That is a proof."),
+            *wrapped(
+                "The same agent signed both for the same round. This proves that it is faulty."
+            ),
         ]
-    rows += wrapped("From the trace: unverified, for screens. The ledger is the truth.", DIM)
+    rows += wrapped("From the unverified message trace. Only the ledger is authoritative.", DIM)
     return Card("MESSAGE", tuple(rows), BAD if event.refused or other else None)
 
 
@@ -204,10 +209,11 @@ def _missing_message(lack: MissingDelivery) -> Card:
         fact("to", lack.receiver),
         fact("view, number", f"{said.view}, {said.sequence_number}"),
         fact("digest", lack.first.event.digest.hex()),
-        fact("fate", "? not seen to arrive", WARN),
+        fact("fate", "? no record of arrival", WARN),
         *wrapped(
-            f"{lack.first.event.receiver} received it, and {lack.receiver} has no record of it. "
-            "It was lost on its way, or never sent: the trace holds what receivers saw."
+            f"{lack.first.event.receiver} received this message, but {lack.receiver} has "
+            "no record of it. It was lost or never sent: the trace lists only received "
+            "messages."
         ),
     )
     return Card("MESSAGE", rows, WARN)
@@ -251,7 +257,9 @@ def _actuator(state: ScreenState) -> Card:
     rows: list[Row] = [
         text("Actuator", large=True),
         fact("automation", "‖ frozen" if frozen else "✓ on", WARN if frozen else OK),
-        *wrapped("Obeys certificates, not agents: it verifies a quorum's signatures itself."),
+        *wrapped(
+            "Runs a fix only with a certificate, and verifies the quorum's signatures itself."
+        ),
     ]
     if row is not None and row.certificate:
         rows += [fact("certificate", f"▣ {row.certificate[:16]}", GOLD), *wrapped(row.plan)]
@@ -259,7 +267,10 @@ def _actuator(state: ScreenState) -> Card:
         it
         for entry in state.timeline
         if entry.kind in ("acted", "undone")
-        for it in (heading(f"{entry.kind}  entry {entry.sequence_number}"), *wrapped(entry.text))
+        for it in (
+            heading(f"{event_label(entry.kind)}  entry {entry.sequence_number}"),
+            *wrapped(entry.text),
+        )
     ]
     return Card("ACTUATOR", tuple(rows), WARN if frozen else None)
 

@@ -42,7 +42,9 @@ def _between(git: "_Git", service: str, old: str, new: str) -> CommitRange:
     before, after = (git.commit_of(service, release) for release in (old, new))
     if not before or not after:
         unknown = [it for it, commit in ((old, before), (new, after)) if not commit]
-        return CommitRange(service, old, new, why_not=f"git does not know {join_with_and(unknown)}")
+        return CommitRange(
+            service, old, new, why_not=f"git has no commit or tag for {join_with_and(unknown)}"
+        )
     count = git.count(before, after)
     if not count and (taken_back := git.count(after, before)):
         return CommitRange(service, old, new, taken_back, git.named(after, before), is_back=True)
@@ -103,12 +105,12 @@ class _Git:
                 env=environment,
             )
         except subprocess.TimeoutExpired:
-            raise Malformed(f"git has not answered within {GIT_TIMEOUT_S:.0f} s") from None
+            raise Malformed(f"git did not respond within {GIT_TIMEOUT_S:.0f} s") from None
         except OSError as error:
-            raise Malformed(f"git cannot be asked: {error.strerror}") from None
+            raise Malformed(f"cannot run git: {error.strerror}") from None
         if done.returncode:
             why = done.stderr.decode(errors="replace").strip().partition("\n")[0]
-            raise Malformed(sanitize_line(why.removeprefix("fatal: "))[:200] or "git refuses")
+            raise Malformed(sanitize_line(why.removeprefix("fatal: "))[:200] or "git failed")
         return done.stdout.decode(errors="replace")
 
     def commit_of(self, service: str, release: str) -> str:

@@ -103,7 +103,7 @@ def read_trace(path: Path) -> Sequence[TraceEvent]:
         with open_sqlite_readonly(path, ROW_BYTES) as database:
             return [_event(row) for row in database.execute(_READ, (0, MAX_STORED_EVENTS))]
     except sqlite3.DatabaseError as error:
-        raise Malformed(f"{path}: no trace of an engine: {error}") from None
+        raise Malformed(f"{path}: not a valid message trace: {error}") from None
 
 
 def _event(row: tuple[str, str, str, int, int, bytes, int, int, str]) -> TraceEvent:

@@ -54,10 +54,10 @@ def read_recording(ledger: Path, progress: Progress = lambda _: None) -> StreamR
     progress(f"reading {ledger}")
     genesis, entries = read_stamped(ledger)
     if not entries:
-        raise Malformed(f"{ledger}: this ledger is empty; take one of a run that did something")
+        raise Malformed(f"{ledger}: this ledger is empty; use a ledger with at least one entry")
     rules, manifest, doubts = read_bootstrap_files(ledger, genesis)
     missing: list[str] = list(doubts)
-    messages = _optional_file(ledger, TRACE_FILE_NAME, "no message is drawn", missing)
+    messages = _optional_file(ledger, TRACE_FILE_NAME, "consensus messages are not shown", missing)
     events = tuple(read_trace(messages)) if messages is not None else ()
     seen_at = _optional_file(
         ledger, STATE_HISTORY_FILE_NAME, "traffic and health are unknown", missing
@@ -75,7 +75,7 @@ def read_recording(ledger: Path, progress: Progress = lambda _: None) -> StreamR
     for frame in frames_of(replay, entries, seen, events):
         frames.append(frame)
         if len(frames) % _PAGE == 0:
-            progress(f"folded {len(frames)} moments")
+            progress(f"rebuilt {len(frames)} frames")
     missing = [f"replay: {doubt}" for doubt in missing]
     frames = [
         RecordedState(it.at_ns, replace(it.state, notices=(*it.state.notices, *missing)[:8]))
@@ -144,7 +144,7 @@ def read_stamped(path: Path) -> tuple[Genesis, list[Stamped]]:
     """
     if not path.is_file():
         raise Malformed(
-            f"{path}: there is no ledger here; name the ledger.sqlite of a run or a drill"
+            f"{path}: no such ledger; give the path of the ledger.sqlite of an instance or a drill"
         )
     try:
         with open_ledger_readonly(path) as (database, shelf):
@@ -158,12 +158,14 @@ def read_stamped(path: Path) -> tuple[Genesis, list[Stamped]]:
             entry = decode(blob, LedgerEntry)
             epochs.take(entry)
             if epochs.head != (number, kept):
-                raise Malformed(f"entry {number} does not fit the chain")
+                raise Malformed(f"entry {number} does not match the hash chain")
             # Keep the log's order, even if a reboot reset the monotonic clock.
             at_ns = max(at_ns, received_ns)
             entries.append((entry, at_ns, received_ms))
     except (sqlite3.DatabaseError, Malformed, TypeError, OverflowError) as error:
-        raise Malformed(f"{path}: this is no whole ledger: {error}; take another copy") from None
+        raise Malformed(
+            f"{path}: the ledger is damaged or incomplete: {error}; use another copy"
+        ) from None
     return genesis, entries
 
 
@@ -183,10 +185,13 @@ def read_bootstrap_files(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifes
             try:
                 return *check_pins(genesis, policy, fleet), []
             except Malformed:
-                doubt = "policy, catalogue or fleet are not those that the genesis pins"
+                doubt = (
+                    "the policy, catalogue or fleet differs from the one recorded in the genesis"
+                )
                 return read_rules(policy), read_manifest(fleet), [doubt]
     raise Malformed(
-        f"{ledger}: no policy.toml and fleet.toml beside it; copy them there from its run"
+        f"{ledger}: policy.toml and fleet.toml are not next to the ledger; copy them from "
+        "its data directory"
     )
 
 
@@ -194,5 +199,5 @@ def _optional_file(ledger: Path, name: str, without: str, missing: list[str]) ->
     path = ledger.absolute().parent / name
     if path.is_file():
         return path
-    missing.append(f"{name} does not lie beside the ledger: {without}")
+    missing.append(f"{name} is not next to the ledger: {without}")
     return None

@@ -252,7 +252,7 @@ def _reading(path: Path) -> Generator[sqlite3.Connection]:
         with open_sqlite_readonly(path, ROW_BYTES) as database:
             yield database
     except (sqlite3.DatabaseError, msgspec.DecodeError, zlib.error, TypeError, ValueError) as error:
-        raise Malformed(f"{path}: no sightings of an engine: {error}") from None
+        raise Malformed(f"{path}: not a valid state history: {error}") from None
 
 
 def read_process_changes(path: Path) -> list[ProcessChange]:
@@ -309,5 +309,5 @@ def _unpacked(blob: bytes) -> ScreenState:
     packer = zlib.decompressobj()
     data = packer.decompress(blob, MAX_BYTES)
     if packer.unconsumed_tail or not packer.eof:
-        raise Malformed(f"a sighting is cut off, or has over {MAX_BYTES} bytes")
+        raise Malformed(f"a state snapshot is truncated or larger than {MAX_BYTES} bytes")
     return _decoder.decode(data)

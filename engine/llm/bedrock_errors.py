@@ -12,25 +12,32 @@ _RETRYABLE_CODES = frozenset(
 )
 _POSSIBLY_BILLED_CODES = frozenset({"ModelTimeoutException", "ModelErrorException"})
 _REMEDIES = {
-    "AccessDeniedException": "this account or profile may not use it; allow {action}",
+    "AccessDeniedException": "this account or profile lacks permission; allow {action}",
     "ResourceNotFoundException": "there is no such {thing} in this region",
-    "ParameterNotFound": "no {thing} was made yet",
-    "UnrecognizedClientException": "AWS does not know these credentials",
+    "ParameterNotFound": "no {thing} has been created yet",
+    "UnrecognizedClientException": "AWS does not recognize these credentials",
     "ExpiredTokenException": "the credentials have expired",
 }
 
 
 _REMEDIES_BY_MESSAGE = {
-    "aws-marketplace": "this role may not subscribe to the model: have somebody who may open it once in Bedrock's "
-    "model catalog, or allow aws-marketplace:Subscribe and aws-marketplace:ViewSubscriptions; it counts after some "
-    "minutes. Answers may have come before, while AWS was still looking",
-    "use case details": "Anthropic wants a form first, once for each account: open the model in Bedrock's model "
-    "catalog; it counts after 15 minutes",
-    "payment": "the account needs a valid means of payment",
+    "aws-marketplace": (
+        "this role may not subscribe to the model. Ask someone with that permission to open "
+        "the model once in Bedrock's model catalog, or allow aws-marketplace:Subscribe and "
+        "aws-marketplace:ViewSubscriptions. The change takes effect after a few minutes. "
+        "Earlier calls may have succeeded while AWS was still checking the subscription"
+    ),
+    "use case details": (
+        "Anthropic requires a use case form once per account. Open the model in Bedrock's "
+        "model catalog to submit it; it takes effect after 15 minutes"
+    ),
+    "payment": "the account needs a valid payment method",
     "subscription": "AWS is still subscribing the account to the model: try again in 15 minutes",
-    "on-demand throughput": "name the model's profile, which begins with us., eu. or global.",
-    "model identifier is invalid": "this region does not know the {thing}: a profile can be called from its own "
-    "geography alone, one that begins with global. from everywhere",
+    "on-demand throughput": "use the model's inference profile, which begins with us., eu. or global.",
+    "model identifier is invalid": (
+        "the {thing} is not available in this region: an inference profile works only in its "
+        "own geography, unless it begins with global."
+    ),
 }
 """Fixes keyed by a phrase in the AWS error message, because one error code can have many causes."""
 
@@ -48,7 +55,7 @@ def bedrock_error(
     )
     remedy = known.format(thing=thing, action=action)
     return LlmCallError(
-        f"Bedrock says {code}{f': {remedy}' if remedy else ''}",
+        f"Bedrock returned {code}{f': {remedy}' if remedy else ''}",
         may_be_billed=code in _POSSIBLY_BILLED_CODES or code.endswith("TimeoutError"),
         again_s=2.0 if code in _RETRYABLE_CODES else 0.0,
     )

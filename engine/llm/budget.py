@@ -128,8 +128,9 @@ class LlmCostStore:
             spent = self._db.execute(query, values).fetchone()[0]
             if spent + call.worst > dollars * NANO:
                 return (
-                    f"{spent / NANO:.4f} of {dollars:g} dollars for the {name} are spent or reserved, "
-                    f"and {call.model} may cost {call.worst / NANO:.4f}; raise {name} in [models.most]"
+                    f"{spent / NANO:.4f} of the {dollars:g} dollars per {name} are spent "
+                    f"or reserved, and {call.model} may cost {call.worst / NANO:.4f}; "
+                    f"raise {name} in [llm.budget_usd]"
                 )
         return ""
 

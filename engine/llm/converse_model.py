@@ -115,5 +115,5 @@ def _reply(answer: dict[str, Any]) -> LlmReply:
         else f"the answer was cut off ({stop or 'no reason given'})"
     )
     if stop == "guardrail_intervened":
-        why = "its guardrail stepped in"
+        why = "the Bedrock guardrail blocked the answer"
     return LlmReply(text, usage, is_whole=not why, why_not=why, wants_room=stop == "max_tokens")

@@ -19,7 +19,10 @@ def read_key(models: LlmConfig, environment: Mapping[str, str] = os.environ) -> 
     if models.key_variable:
         if found := environment.get(models.key_variable, "").strip():
             return found
-        raise Malformed(f"${models.key_variable} is empty; key_variable in [llm] names it")
+        raise Malformed(
+            f"${models.key_variable} is empty; set it to the API key, or change key_variable "
+            "in [llm]"
+        )
     return read_secret_file(Path(models.key_file).expanduser(), "key") if models.key_file else ""
 
 

@@ -69,8 +69,8 @@ async def priced_models(
         price = price_of(name, models.price, is_here=is_here)
         if price is None:
             why = why or (
-                f"nobody knows what {name} costs, so it is not asked; say it: "
-                f'[models.price] "{name}" = {{ input = 1.0, output = 5.0 }}, in dollars a million tokens'
+                f"{name} is not used because its price is unknown; set it in dollars per "
+                f'million tokens: [llm.price] "{name}" = {{ input = 1.0, output = 5.0 }}'
             )
             continue
         if isinstance(model, ConverseModel) and models.guardrail:

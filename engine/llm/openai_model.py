@@ -148,12 +148,14 @@ class OpenAiModel:
         if not self._model:
             async with self._asking("GET", "/models", None) as response:
                 if response.status != 200:
-                    raise LlmCallError(f"it answered {response.status} to /models; name one: model")
+                    raise LlmCallError(
+                        f"the LLM server returned {response.status} for /models; set model in [llm]"
+                    )
                 listed = _decoded(await read_up_to(MAX_RESPONSE_BYTES, response.content), _Models)
             names = [it.id for it in listed.data if "embed" not in it.id.lower()]
             if not names:
                 raise LlmCallError(
-                    "the server has no model; load one, for instance: ollama pull qwen3"
+                    "the LLM server has no model; load one, for example: ollama pull qwen3"
                 )
             self._model = names[0]
         return self._model
@@ -190,7 +192,7 @@ class OpenAiModel:
             raise _to_call_error(OpenAiErrorResponse(status, error, 0), Prompt("", text, {}, 0))
         found = _decoded(answer, _Vectors)
         if not found.data or not found.data[0].embedding:
-            raise LlmCallError("its server gave no vector", may_be_billed=True)
+            raise LlmCallError("the LLM server returned no embedding", may_be_billed=True)
         return EmbeddingResult(
             found.data[0].embedding, found.usage.prompt_tokens if found.usage else 0
         )
@@ -253,12 +255,12 @@ class OpenAiModel:
             ) as response:
                 yield response
         except aiohttp.ClientConnectorError:
-            raise LlmCallError("its server cannot be reached; is it up?") from None
+            raise LlmCallError("the LLM server is unreachable; check that it is running") from None
         except TimeoutError:
-            why = f"no whole answer within {self._within_s:.0f} s; raise timeout_s in [llm]"
+            why = f"no complete answer within {self._within_s:.0f} s; raise timeout_s in [llm]"
             raise LlmCallError(why, may_be_billed=True) from None
         except (aiohttp.ClientError, OSError) as error:
-            why = f"the answer broke off ({type(error).__name__})"
+            why = f"the answer was interrupted ({type(error).__name__})"
             raise LlmCallError(why, may_be_billed=True, again_s=1) from None
 
 
@@ -268,14 +270,14 @@ async def _read(response: aiohttp.ClientResponse, prompt: Prompt) -> LlmReply:
     async for data in _events(response):
         size += len(data)
         if size > MAX_RESPONSE_BYTES:
-            raise LlmCallError("its answer does not end", may_be_billed=True)
+            raise LlmCallError("the answer exceeds the size limit", may_be_billed=True)
         chunk = _decoded(data, _Chunk)
         if chunk.error:
             error = _error_in(msgspec.json.encode({"error": chunk.error}))
             if _is_too_long(error):  # LM Studio reports this error after the stream has started.
                 raise _to_call_error(OpenAiErrorResponse(400, error, 0), prompt)
             raise LlmCallError(
-                "it failed in the middle of its answer", may_be_billed=True, again_s=1
+                "the LLM server failed during the answer", may_be_billed=True, again_s=1
             )
         for choice in chunk.choices[:1]:
             part = choice.delta or choice.message
@@ -284,12 +286,12 @@ async def _read(response: aiohttp.ClientResponse, prompt: Prompt) -> LlmReply:
         if chunk.usage is not None:
             usage = TokenUsage(chunk.usage.prompt_tokens, chunk.usage.completion_tokens)
     if not finish:
-        raise LlmCallError("the answer broke off", may_be_billed=True, again_s=1)
+        raise LlmCallError("the answer was interrupted", may_be_billed=True, again_s=1)
     why = "" if finish == "stop" else f"the answer was cut off ({finish[:20]})"
     if usage is not None and _is_truncated(usage, prompt):
         why = (
-            f"its server read only {usage.input} tokens of the briefing; "
-            "give it more room, for Ollama: OLLAMA_CONTEXT_LENGTH=16384"
+            f"the LLM server read only {usage.input} tokens of the prompt; increase its "
+            "context size, for Ollama: OLLAMA_CONTEXT_LENGTH=16384"
         )
     wants_room = finish == "length"
     return LlmReply("".join(texts), usage, is_whole=not why, why_not=why, wants_room=wants_room)
@@ -313,7 +315,7 @@ async def _events(response: aiohttp.ClientResponse) -> AsyncIterator[bytes]:
         if b"\n" in part:
             *lines, pending = pending.split(b"\n")
         if len(pending) > MAX_RESPONSE_BYTES:
-            raise LlmCallError("its answer does not end", may_be_billed=True)
+            raise LlmCallError("the answer exceeds the size limit", may_be_billed=True)
         for line in lines:
             data = bytes(line.removeprefix(b"data:").strip())
             if line.startswith(b"data:") and data != b"[DONE]":
@@ -324,7 +326,9 @@ def _decoded(data: bytes, kind: type[T]) -> T:
     try:
         return bounded_json.read(data, kind, MAX_JSON_VALUES)
     except Malformed:
-        raise LlmCallError("it does not speak OpenAI's protocol", may_be_billed=True) from None
+        raise LlmCallError(
+            "the LLM server's response is not OpenAI-compatible", may_be_billed=True
+        ) from None
 
 
 def _error_in(data: bytes) -> _Error:
@@ -355,21 +359,25 @@ def _to_call_error(refused: OpenAiErrorResponse, prompt: Prompt) -> LlmCallError
     status, error = refused.status, refused.error
     if status in (400, 413, 422, 500) and _is_too_long(error):
         room = _context_size_in(error, prompt)
-        why = f"the briefing does not fit into its context of about {room} tokens"
+        why = f"the prompt does not fit into the model's context of about {room} tokens"
         return LlmCallError(why, context_tokens=room)
     if status == 402 or QUOTA_EXHAUSTED_CODE in (error.type, error.code):
-        return LlmCallError("its maker wants money first: look at your plan and its limits there")
+        return LlmCallError(
+            "the quota is used up or payment is required; check your plan with the LLM provider"
+        )
     match status:
         case 401 | 403:
-            return LlmCallError("its server refuses the key; see key_file in [llm]")
+            return LlmCallError("the LLM server rejected the API key; check key_file in [llm]")
         case 404:
-            return LlmCallError("its server has no such model, or url lacks its /v1")
+            return LlmCallError("the LLM server has no such model, or url lacks /v1")
         case 429:
-            return LlmCallError("it is asked too much at the moment", again_s=refused.again_s or 2)
+            return LlmCallError(
+                "the LLM server is rate-limiting requests", again_s=refused.again_s or 2
+            )
         case 408 | 500 | 502 | 503 | 504:
-            return LlmCallError(f"its server answered {status}", again_s=refused.again_s or 1)
+            return LlmCallError(f"the LLM server returned {status}", again_s=refused.again_s or 1)
         case _:
-            return LlmCallError(f"its server answered {status}")
+            return LlmCallError(f"the LLM server returned {status}")
 
 
 def _seconds(text: str) -> float:

@@ -72,7 +72,7 @@ async def request_llm_text(
     """
     word = await _send_request(path, order, tell)
     if isinstance(word, SemanticSearchResponse):
-        raise ConnectionError("the scribe has looked for something, and written nothing")
+        raise ConnectionError("the LLM worker returned search results instead of text")
     return word
 
 
@@ -86,7 +86,7 @@ async def request_semantic_search(
     """
     word = await _send_request(path, lookup, lambda _: None)
     if not isinstance(word, SemanticSearchResponse):
-        raise ConnectionError("the scribe has written something, and looked for nothing")
+        raise ConnectionError("the LLM worker returned text instead of search results")
     return word
 
 
@@ -105,7 +105,9 @@ async def _send_request(
                 return word
             tell(word.words)
     except (ValueError, EOFError) as error:
-        raise ConnectionError(f"the scribe is not understood ({type(error).__name__})") from None
+        raise ConnectionError(
+            f"invalid response from the LLM worker ({type(error).__name__})"
+        ) from None
     finally:
         writer.close()
-    raise ConnectionError("the scribe ended before it had answered")
+    raise ConnectionError("the LLM worker exited before it responded")

@@ -99,7 +99,7 @@ class LlmRouter:
         The callback ``tell`` receives progress messages.
         """
         if self._waiting >= MAX_QUEUED_REQUESTS:
-            return LlmFailure("too much is being written already; ask again in a minute")
+            return LlmFailure("too many LLM requests are queued; try again in a minute")
         self._waiting += 1
         try:
             async with self._turn:
@@ -108,7 +108,7 @@ class LlmRouter:
             self._waiting -= 1
 
     async def _write(self, order: LlmRequest, tell: LlmProgressCallback) -> LlmAnswer | LlmFailure:
-        asked, why = secrets.token_hex(8), "no model is there"
+        asked, why = secrets.token_hex(8), "no model is available"
         tiers = list(tiers_of(order, self.offers))
         for tier in tiers:
             offer = self.offers[tier]
@@ -259,11 +259,9 @@ def warnings_for(draft: LlmDraft, order: LlmRequest) -> list[str]:
         what = {LlmTask.CHANGE: "the change", LlmTask.LINE: "the log line"}.get(
             order.task, "a text"
         )
-        found.append(f"this rests on {what} as others wrote it: nobody has checked that")
+        found.append(f"this answer relies on {what}, which is unverified external text")
     if whose := list(_external_sources(draft, order)):
-        found.append(
-            f"this rests on {' and '.join(whose)}, as others wrote it: nobody has checked that"
-        )
+        found.append(f"this answer relies on unverified external text: {' and '.join(whose)}")
     return found
 
 

@@ -28,7 +28,7 @@ class ModelBenchmarkResult(msgspec.Struct, frozen=True, forbid_unknown_fields=Tr
     def __post_init__(self) -> None:
         """Reject a result with more correct answers than tasks."""
         if self.right > self.of:
-            raise ValueError(f"{self.right} right ones of {self.of}")
+            raise ValueError(f"{self.right} correct answers exceed the {self.of} tasks")
 
     @property
     def share(self) -> float:

@@ -136,7 +136,7 @@ class SemanticSearcher:
             why = str(error) or f"no answer within {SEARCH_TIMEOUT_S:.0f} s"
             self._resting[name] = self._clock.unix_ms() + FAILURE_COOLDOWN_MS, why
             return SemanticSearchResponse(by=name, why=f"{name}: {why}")
-        return SemanticSearchResponse(hits, name, "" if hits else f"{name}: nothing fits")
+        return SemanticSearchResponse(hits, name, "" if hits else f"{name}: nothing matches")
 
     # --- knowledge base ---------------------------------------------------------------------------
 
@@ -220,7 +220,8 @@ class SemanticSearcher:
         price = price_of(name, self._models.price, is_here=self._models.embeds_here)
         if price is None:
             raise LlmCallError(
-                f'nobody knows what it costs; say it: [models.price] "{name}" = {{ input = 0.1, output = 0 }}'
+                f'the model\'s price is unknown; set it: [llm.price] "{name}" = {{ input '
+                "= 0.1, output = 0 }"
             )
         worst = price.cost(TokenUsage(sum(64 + len(it.encode()) // 3 for it in texts)))
         call = LlmCall(secrets.token_hex(8), "", TASK, TASK, name, worst)

@@ -90,20 +90,27 @@ class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def __post_init__(self) -> None:
         """Reject settings that name no LLM provider, are malformed or would expose the API key."""
         if not self.url and not self.bedrock:
-            raise ValueError('name a server, url = "http://127.0.0.1:11434/v1", or bedrock = true')
+            raise ValueError(
+                'set url = "http://127.0.0.1:11434/v1" for an LLM server, or bedrock = true'
+            )
         if self.key_file and self.key_variable:
-            raise ValueError("name key_file or key_variable, not both")
+            raise ValueError("set key_file or key_variable, not both")
         if self.key_variable and not _VARIABLE.fullmatch(self.key_variable):
             # Do not echo the value: it may be the key itself, which must not reach a log.
-            raise ValueError("key_variable is the name of an environment variable, not the key")
+            raise ValueError(
+                "key_variable must be the name of an environment variable, not the key"
+            )
         if self.url:
             self._check_url()
         if self.guardrail and not (self.bedrock and _GUARDRAIL.fullmatch(self.guardrail)):
-            raise ValueError('guardrail is "ID:VERSION", and needs bedrock = true')
+            raise ValueError('guardrail must be "ID:VERSION", and needs bedrock = true')
         if self.knowledge_base and not (
             self.bedrock and _KNOWLEDGE_BASE.fullmatch(self.knowledge_base)
         ):
-            raise ValueError("knowledge_base is an id of ten letters, and needs bedrock = true")
+            raise ValueError(
+                "knowledge_base must be an id of up to ten characters or an SSM parameter "
+                "path, and needs bedrock = true"
+            )
 
     def _check_url(self) -> None:
         try:
@@ -112,12 +119,14 @@ class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         except ValueError:
             parts, good = urlsplit(""), False
         if not good:
-            raise ValueError("url is none; it looks like http://127.0.0.1:11434/v1")
+            raise ValueError("url is not valid; use a URL such as http://127.0.0.1:11434/v1")
         if parts.username or parts.password or parts.query:
-            raise ValueError("url holds a secret; write it into a file that key_file names")
+            raise ValueError(
+                "url contains a secret; put the secret in a file and set key_file to its path"
+            )
         has_key = bool(self.key_file or self.key_variable)
         if has_key and parts.scheme == "http" and not self.is_here:
-            raise ValueError("url must be https: the key would go there in clear text")
+            raise ValueError("url must use https, or the API key would be sent in clear text")
 
     @property
     def is_here(self) -> bool:
@@ -187,13 +196,13 @@ def read_llm_config(path: Path) -> LlmConfig | None:
     except FileNotFoundError:
         return None
     except OSError as error:
-        raise Malformed(f"{path}: cannot read it: {error.strerror}") from None
+        raise Malformed(f"cannot read {path}: {error.strerror}") from None
     found = file.tables.get("models")
     try:
         return None if found is None else msgspec.convert(found, LlmConfig)
     except msgspec.ValidationError as error:
         why = file.as_written(f"models: {error}")
-        raise Malformed(f"{path}: {why}; see docs/how-to/llm.md for the form") from None
+        raise Malformed(f"{path}: {why}; see docs/how-to/llm.md for the format") from None
 
 
 def write_worker_config(paths: DataPaths, models: LlmConfig) -> None:

@@ -30,7 +30,8 @@ class TitanEmbeddingProvider:
         vector, tokens = answer.get("embedding"), answer.get("inputTextTokenCount")
         if not isinstance(vector, list) or not vector:
             raise LlmCallError(
-                f"{self.name} gave no vector: is it a Titan model?", may_be_billed=True
+                f"{self.name} returned no embedding; check that it is a Titan embedding model",
+                may_be_billed=True,
             )
         return EmbeddingResult(tuple(map(float, vector)), int(tokens or 0))
 
@@ -49,5 +50,7 @@ class TitanEmbeddingProvider:
         except AWS_ERRORS as error:
             raise bedrock_error(error_code(error), said=str(error)) from None
         except (ValueError, RecursionError):
-            raise LlmCallError(f"{self.name} is not understood", may_be_billed=True) from None
+            raise LlmCallError(
+                f"{self.name} returned an invalid response", may_be_billed=True
+            ) from None
         return found

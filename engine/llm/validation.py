@@ -98,7 +98,7 @@ def parse_and_validate(
         draft = read_draft(text)
         _ = draft.suspect
     except (msgspec.DecodeError, ValueError):
-        return None, "it has not the form that was asked for"
+        return None, "the answer is not in the requested format"
     return draft, next(validation_errors(draft, order, briefing), "")
 
 
@@ -107,14 +107,14 @@ def validation_errors(
 ) -> Iterator[str]:
     """Yield every reason to reject ``draft``, the LLM's parsed answer."""
     if not 0 < len(draft.sentences) <= ROUTES[order.task].sentences:
-        yield f"it has {len(draft.sentences)} sentences"
+        yield f"the answer has {len(draft.sentences)} sentences"
     if draft.cause.service and draft.cause.service not in order.services:
-        yield f"it suspects {draft.cause.service!r}, which is no service of the fleet"
+        yield f"the answer suspects {draft.cause.service!r}, which is not a service of the fleet"
     quoted = ""
     if order.task is LlmTask.CHANGE:
         quoted = _quoted_diff_line(draft, order)
         if not quoted:
-            yield "the line that it quotes is none that was changed there"
+            yield "the quoted line is not a changed line of the diff"
     texts = {f"E{number}": it.text for number, it in enumerate(order.pieces, 1)}
     texts |= {name: sanitize_text(it.text) for name, it in order.quoted.items()}
     yield from _check_adds_information(draft, order)
@@ -137,7 +137,7 @@ def _check_sentence(
         return
     needs_evidence = order.task is not LlmTask.LINE and not quoted
     if (needs_evidence and not said.evidence) or len(said.evidence) > MAX_CITATIONS:
-        yield "a sentence names no evidence, or too much"
+        yield "a sentence cites no evidence, or too much"
     cited = " \n".join([*(texts[name] for name in said.evidence), quoted])
     if order.task is LlmTask.LINE:
         cited = f"{cited}\n{one_line(order.given)}"
@@ -150,7 +150,7 @@ def _check_sentence(
         if pattern.search(said.text) and not pattern.search(
             _trusted_evidence_text(said, order, texts)
         ):
-            yield f"it speaks of something to {deed} that the evidence does not"
+            yield f"the answer mentions an action ({deed}) that is not in the evidence"
     if order.task is not LlmTask.LINE and _BLAMES.search(said.text):
         yield from _check_blamed_service(said.text, draft, order)
 
@@ -196,14 +196,14 @@ def _check_adds_information(draft: LlmDraft, order: LlmRequest) -> Iterator[str]
             for at in range(len(words) - REPEATED_PHRASE_WORDS + 1)
         ]
         if len(set(runs)) < len(runs) or any(_are_same(set(words), it) for it in seen):
-            yield "it repeats itself"
+            yield "the answer repeats itself"
         seen.append(set(words))
     ours, told = (
         _content_stems(order.ours),
         _content_stems(" ".join(it.text for it in draft.sentences)),
     )
     if ours and (len(told) < min(len(ours), SUFFICIENT_CONTENT_WORDS) or told <= ours):
-        yield "it says less than our own first line"
+        yield "the answer adds nothing to the built-in first line"
 
 
 def _are_same(one: set[str], other: set[str]) -> bool:
@@ -226,7 +226,7 @@ def _check_yes_or_no(order: LlmRequest, cited: str) -> Iterator[str]:
     """
     asked = _content_stems(order.question)
     if 2 * len(asked & _content_stems(cited)) < len(asked) or not asked:
-        yield "it answers yes or no, and its evidence does not say so"
+        yield "the cited evidence does not support the answer's yes or no"
 
 
 def _check_service_names(text: str, order: LlmRequest, cited: str) -> Iterator[str]:
@@ -234,11 +234,11 @@ def _check_service_names(text: str, order: LlmRequest, cited: str) -> Iterator[s
     # Every service that a sentence mentions must appear in the evidence it cites.
     strangers = [it for it in known if _has_word(text, it) and not _has_word(cited, it)]
     if strangers:
-        yield f"it speaks of {min(strangers)}, of which its evidence says nothing"
+        yield f"the answer mentions {min(strangers)}, which is not in the cited evidence"
     names = {one or other for one, other in _NAMED.findall(text)} - _NO_NAMES
     for name in (*_NAMELIKE.findall(text), *names):
         if name not in known and name not in cited:
-            yield f"it speaks of {name[:40]!r}, which is no service of the fleet"
+            yield f"the answer mentions {name[:40]!r}, which is not a service of the fleet"
 
 
 def _has_word(text: str, name: str) -> bool:
@@ -251,7 +251,7 @@ def _check_numbers(text: str, cited: str, services: Iterable[str]) -> Iterator[s
     known = list(_measures(cited))
     for value, unit in _measures(text):
         if not any(value == it and (unit == other or not unit) for it, other in known):
-            yield f"{value:g}{unit and f' {unit}'} stands in nothing that it names"
+            yield f"{value:g}{unit and f' {unit}'} is not in the cited evidence"
 
 
 def _measures(text: str) -> Iterator[tuple[float, str]]:
@@ -273,7 +273,7 @@ def _check_links_and_commands(text: str, order: LlmRequest) -> Iterator[str]:
             if words in order.services:
                 continue
             if not words or not any(words in piece for piece in allowed):
-                yield f"it has a {what} that was not in its briefing"
+                yield f"the answer has a {what} that was not in the prompt"
 
 
 def _check_blamed_service(text: str, draft: LlmDraft, order: LlmRequest) -> Iterator[str]:
@@ -281,4 +281,4 @@ def _check_blamed_service(text: str, draft: LlmDraft, order: LlmRequest) -> Iter
     cause = draft.cause.service or (order.cause.service if order.cause is not None else "")
     named = [it for it in order.services if _has_word(text, it)]
     if named and cause not in named:
-        yield f"a sentence blames {named[0]}, and the answer {cause or 'nobody'}"
+        yield f"a sentence blames {named[0]}, but the answer's root cause is {cause or 'empty'}"

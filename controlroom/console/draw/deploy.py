@@ -46,7 +46,8 @@ def environment_lines(state: ScreenState, width: int) -> tuple[StyledLine, list[
             "",
             (
                 TextSpan(
-                    "this engine deploys nothing: it was started without a deployer", TextRole.DIM
+                    "deployments are unavailable: this engine was started without a deployer",
+                    TextRole.DIM,
                 ),
             ),
         )
@@ -64,16 +65,16 @@ def run_lines(row: DeployRow | None, width: int, zone: tzinfo | None) -> list[St
         else []
     )
     if row is None or not row.phase:
-        nothing = "no run yet: a applies" if row is not None else "choose an environment"
+        nothing = "no run yet; press a to apply" if row is not None else "choose an environment"
         return said or [StyledLine("", (TextSpan(nothing, TextRole.DIM),))]
-    working = TextSpan(" at work", TextRole.ACCENT) if row.busy else TextSpan("")
+    working = TextSpan(" in progress", TextRole.ACCENT) if row.busy else TextSpan("")
     role = TextRole.BROKEN if deploy_failed(row) else TextRole.STRONG
     when = clock(row.began_ms, zone)
     head = (TextSpan(f"run {row.run} since {when} "), TextSpan(f"{row.phase}", role), working)
     lines = [StyledLine("run", head)]
     if row.plan:
-        named = ", typing its name" if row.needs_name else ""
-        text = f"plan {row.plan[:12]} waits: a approves{named}"
+        named = " and type the environment's name" if row.needs_name else ""
+        text = f"plan {row.plan[:12]} needs approval: press a{named}"
         lines.append(StyledLine("plan", (TextSpan(text, TextRole.WARN),)))
     lines += [
         StyledLine("why", (TextSpan(text, TextRole.WARN),))

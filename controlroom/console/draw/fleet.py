@@ -23,7 +23,7 @@ from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow
 FAILING_SHARE = 0.01
 """Error rate from which calls count as affecting the caller."""
 BROKEN_SHARE = 0.1
-ORIGIN_LABEL = "◆ starts here"
+ORIGIN_LABEL = "◆ likely cause"
 
 MAX_NAME_WIDTH = 24
 
@@ -76,7 +76,7 @@ def _columns(
     ]
     wanted = max(map(len, told), default=0)
     if wanted:
-        columns.append(Column("suffers from", 0, 9))
+        columns.append(Column("affected by", 0, 9))
     return columns_that_fit(columns, width, least=min(MAX_NAME_WIDTH, wanted))
 
 
@@ -177,7 +177,7 @@ def _service_cells(prefix: str, service: ServiceRow, cause: str) -> dict[str, Te
         "fail": _failing(service.errors),
         "p95": _time(service.p95_ms),
         "mean": _time(service.mean_ms),
-        "suffers from": _cause_cell(service, cause),
+        "affected by": _cause_cell(service, cause),
     }
 
 
@@ -210,7 +210,7 @@ def _outside_cells(
         "fail": _failing(failing),
         "p95": _time(max((link.p95_ms for link in links), default=0.0)),
         "mean": _time(max((link.mean_ms for link in links), default=0.0)),
-        "suffers from": TextSpan(
+        "affected by": TextSpan(
             f"◂ {suffered[0]}" if suffered and health is not Health.OK else "", TextRole.WARN
         ),
     }

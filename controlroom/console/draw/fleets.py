@@ -46,7 +46,7 @@ def fleets_lines(
             Column("stands", 15, 9),
             Column("fleet", min(MAX_NAME_WIDTH, max(5, longest)), 9),
             Column("since", 11, 5),
-            Column("asks you", 13, 6),
+            Column("action needed", 13, 6),
             Column("what", 0, 8),
             Column("more", 4, 4, right=True),
             Column("ailing", 7, 3, right=True),
@@ -66,7 +66,7 @@ def _cells(row: FleetRow, now_ms: int, zone: tzinfo | None) -> dict[str, TextSpa
         "stands": TextSpan(URGENCY_LABELS[row.standing], _ROLES[row.standing]),
         "fleet": TextSpan(clean(row.name), TextRole.PLAIN if calm else TextRole.STRONG),
         "since": TextSpan(_format_time(row.since_ms, now_ms, zone) if row.since_ms else ""),
-        "asks you": TextSpan(clean(row.asked), TextRole.WARN),
+        "action needed": TextSpan(clean(row.asked), TextRole.WARN),
         "what": TextSpan(clean(row.what), TextRole.DIM if calm else TextRole.PLAIN),
         "more": TextSpan(f"+{row.more}" if row.more else "", TextRole.WARN),
         "ailing": TextSpan(
@@ -93,7 +93,7 @@ def fleets_top(rows: Sequence[FleetRow], left_out: int, width: int) -> StyledLin
         *_status_counts(rows),
     ]
     if left_out:
-        left.append(TextSpan(f"   ▲ {left_out} more are not looked at", TextRole.WARN))
+        left.append(TextSpan(f"   ▲ {left_out} more not shown", TextRole.WARN))
     return StyledLine("top", (*left, TextSpan(" " * max(0, width - cell_width(left)))))
 
 

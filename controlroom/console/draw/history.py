@@ -53,7 +53,9 @@ def _cells(row: PastIncident, zone: tzinfo | None) -> dict[str, TextSpan]:
         "#": TextSpan(clean(row.number)),
         "began": TextSpan(f"{began:%Y-%m-%d %H:%M}", TextRole.DIM),
         "took": TextSpan(took),
-        "status": TextSpan(f"{'●' if role is TextRole.OK else '■'} {clean(row.status)}", role),
+        "status": TextSpan(
+            f"{'●' if role is TextRole.OK else '■'} {clean(status_label(row.status))}", role
+        ),
         "what": TextSpan(clean(row.title), TextRole.STRONG),
         "repair": TextSpan(clean(row.done), TextRole.PLAIN if row.repair else TextRole.DIM),
     }
@@ -69,7 +71,9 @@ def now_span(store: ScreenStore) -> TextSpan:
     incident = store.live.incident
     if incident is None or incident.closed_ms:
         return TextSpan("now: ● no incident", TextRole.OK)
-    return TextSpan(f"now: ✖ {clean(incident.title)} is {clean(incident.status)}", TextRole.BROKEN)
+    return TextSpan(
+        f"now: ✖ {clean(incident.title)} ({clean(status_label(incident.status))})", TextRole.BROKEN
+    )
 
 
 def list_top(found: int, of: int, said: str, store: ScreenStore, width: int) -> StyledLine:

@@ -20,6 +20,7 @@ from controlroom.console.draw.text import (
 )
 from controlroom.shared.store import LinkStatus, ScreenStore
 from controlroom.shared.user_health import user_facing_health
+from engine.core.installation import COMMAND
 from engine.stream.state import Health, IncidentRow, ScreenState
 
 _ENDED = {"recovered", "subsided", "unfounded", "ended by people", "ended by itself or by people"}
@@ -97,13 +98,13 @@ def _incident_segments(state: ScreenState, zone: tzinfo | None) -> list[_Segment
         if state.slo is not None and not state.slo.green:
             return [
                 _Segment(10, TextSpan("▲ SLO RED", TextRole.WARN)),
-                _Segment(3, TextSpan("nothing claimed yet")),
+                _Segment(3, TextSpan("no incident yet")),
             ]
         users = user_facing_health(state)
         if users is not None and users.is_bad:
             return [
                 _Segment(10, TextSpan("▲ USERS SUFFER", TextRole.WARN)),
-                _Segment(3, TextSpan("nothing claimed yet")),
+                _Segment(3, TextSpan("no incident yet")),
             ]
         if not state.services:
             return [_Segment(10, TextSpan("○ NO DATA", TextRole.DIM))]
@@ -145,7 +146,7 @@ def _impact_segments(state: ScreenState, zone: tzinfo | None) -> list[_Segment]:
         words = f"{GLYPHS[users.health]} users: {clean(users.in_words(zone))}"
         return [_Segment(9 if users.is_bad else 6, TextSpan(words, ROLES[users.health]))]
     role, glyph = (TextRole.OK, "●") if slo.green else (TextRole.BROKEN, "✖")
-    said = TextSpan(f"{glyph} {clean(slo.subject)} {percent(slo.success)} good", role)
+    said = TextSpan(f"{glyph} {clean(slo.subject)} {percent(slo.success)} ok", role)
     return [_Segment(6, said)]
 
 
@@ -163,7 +164,7 @@ def _swarm(state: ScreenState) -> list[_Segment]:
     }.get(health, ("✖", TextRole.BROKEN))
     budget_role = TextRole.PLAIN if swarm.budget else TextRole.WARN
     return [
-        _Segment(5, TextSpan(f"{glyph} swarm {ready}/{swarm.n}", role), right=True),
+        _Segment(5, TextSpan(f"{glyph} agents {ready}/{swarm.n}", role), right=True),
         _Segment(4, TextSpan(f"fault budget {swarm.budget}/{swarm.f}", budget_role), right=True),
     ]
 
@@ -192,7 +193,7 @@ def banner_lines(
     state = store.shown
     said = [*_connection_banners(store, now_ns, zone), *_pause_banners(store)]
     if state.swarm is not None and state.swarm.frozen:
-        said.append(("❄ FROZEN  all automation is stopped; the space bar thaws it", TextRole.WARN))
+        said.append(("❄ FROZEN  all automation is stopped; press space to unfreeze", TextRole.WARN))
     said += [(f"▲ {clean(notice)}", TextRole.WARN) for notice in state.notices]
     if state.drill is not None and state.drill.running:
         said.append((f"◇ drill {clean(state.drill.text)}".rstrip(), TextRole.ACCENT))
@@ -214,7 +215,7 @@ def _question(store: ScreenStore, width: int) -> list[StyledLine]:
     row = store.question
     if row is None:
         return []
-    keys = "i yes, x no, o another" if row.service else "i chooses, x none"
+    keys = "i yes, x no, o another" if row.service else "i choose a service, x ignore"
     text = f"? {row.text}  {keys if store.answers_names else row.order}"
     text += f"  ({row.why})" if row.why else ""
     return [
@@ -229,12 +230,12 @@ def _connection_banners(
     status = store.status(now_ns)
     if status is LinkStatus.STALE:
         age = format_short_duration(store.age_ns(now_ns) // 1_000_000)
-        return [(f"▲ STALE  the engine has said nothing for {age}", TextRole.WARN)]
+        return [(f"▲ STALE  no update from the engine for {age}", TextRole.WARN)]
     if status is not LinkStatus.WAITING:
         return []
     retry = -(-store.retry_in_ns(now_ns) // 1_000_000_000)
-    again = f"next try in {retry} s" if retry else "trying now"
-    as_of = f"; shown as of {clock(store.live.at_ms, zone)}" if not store.is_empty else ""
+    again = f"retrying in {retry} s" if retry else "retrying now"
+    as_of = f"; data as of {clock(store.live.at_ms, zone)}" if not store.is_empty else ""
     return [(f"✖ NOT CONNECTED{as_of}; {again}: {clean(store.reason)}", TextRole.BROKEN)]
 
 
@@ -242,9 +243,7 @@ def _pause_banners(store: ScreenStore) -> list[tuple[str, TextRole]]:
     if not store.paused:
         return []
     back = format_short_duration(store.behind_ns // 1_000_000)
-    return [
-        (f"‖ PAUSED −{back}, {store.behind} behind  [ and ] step, p goes on live", TextRole.ACCENT)
-    ]
+    return [(f"‖ PAUSED −{back}, {store.behind} behind  [ ] step, p back to live", TextRole.ACCENT)]
 
 
 def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> list[StyledLine]:
@@ -255,7 +254,7 @@ def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> li
     if not incident.plan:
         causes = _fact("causes", ", ".join(map(clean, incident.hypotheses)), width)
         with_people = clean(incident.status) in _ESCALATED
-        said = "no repair waits: this is for people" if with_people else "no plan yet"
+        said = "no fix is pending; an operator must act" if with_people else "no plan yet"
         waits = _blocker_lines(incident, width)
         status = StyledLine("", (TextSpan(said, TextRole.DIM),))
         return [*causes, *waits, *_runbook(incident, width), status, *_log(incident, width, zone)]
@@ -271,18 +270,20 @@ def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> li
         *_votes(incident, width),
         *_fact("because", ", ".join(map(clean, incident.hypotheses)), width)[:2],
         *_runbook(incident, width),
-        *_fact("reaches", ", ".join(map(clean, incident.blast_radius)) or "nothing else", width),
+        *_fact(
+            "reaches", ", ".join(map(clean, incident.blast_radius)) or "no other service", width
+        ),
     ]
     if incident.certificate:
         lines += _fact("certified", f"{clean(incident.certificate)[:16]}…", width, TextRole.OK)
     elif has_lapsed:
-        since = f"at {clock(incident.not_after_ms, zone)}: nobody can carry it out any more"
+        since = f"at {clock(incident.not_after_ms, zone)}: this plan can no longer run"
         lines += _fact(
             "▲ lapsed", since, width, TextRole.DIM if incident.closed_ms else TextRole.WARN
         )
     else:
         until = f"{clock(incident.not_after_ms, zone)}, digest {clean(incident.plan_digest)[:8]}…"
-        lines += _fact("valid to", until, width, TextRole.DIM)
+        lines += _fact("expires", until, width, TextRole.DIM)
     return [*lines, *_log(incident, width, zone)]
 
 
@@ -309,7 +310,7 @@ def _runbook(incident: IncidentRow, width: int) -> list[StyledLine]:
 
 
 def _idle_lines(state: ScreenState, width: int) -> list[StyledLine]:
-    lines = [StyledLine("plan", (TextSpan("no incident: nothing to decide", TextRole.DIM),))]
+    lines = [StyledLine("plan", (TextSpan("no open incident", TextRole.DIM),))]
     swarm = state.swarm
     if swarm is not None:
         lines += _fact("policy", clean(swarm.policy), width)
@@ -323,13 +324,15 @@ def _approval_lines(incident: IncidentRow, at_ms: int, width: int) -> list[Style
     left_ms = incident.not_after_ms - at_ms
     # "13:20 min left" would be read as a time of day.
     left = f"{left_ms // 60_000} min" if left_ms >= 120_000 else f"{max(0, left_ms) // 1_000} s"
-    text = f"▲ YOUR APPROVAL IS NEEDED  a approves, r refuses, {left} left"
+    text = f"▲ APPROVAL REQUIRED  a Approve, r Reject, {left} left"
     return [StyledLine("plan", (TextSpan(part, TextRole.WARN),)) for part in wrapped(text, width)]
 
 
 def _observing(incident: IncidentRow, width: int) -> list[StyledLine]:
     target = clean(incident.target or "SERVICE")
-    text = f"■ NOT DONE: IT MAY ONLY OBSERVE  main.py trust {target} ask has it ask you"
+    text = (
+        f"■ FIX NOT RUN: OBSERVE MODE  to be asked next time: {COMMAND} policy trust {target} ask"
+    )
     return [StyledLine("plan", (TextSpan(part, TextRole.WARN),)) for part in wrapped(text, width)]
 
 

@@ -45,7 +45,7 @@ def ledger_lines(
             told = [(row, TextSpan(_operations(row.operations))) for row in batches]
         else:
             count = f"{len(batches)} entries" if len(batches) > 1 else "1 entry"
-            told = [(batches[0], TextSpan(f"{count}, nothing new", TextRole.DIM))]
+            told = [(batches[0], TextSpan(f"{count}, routine only", TextRole.DIM))]
         lines += [_line(row, said, columns, width, zone) for row, said in told]
     return header_line(columns, width), lines
 

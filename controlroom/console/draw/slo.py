@@ -32,8 +32,8 @@ def slo_title(slo: SloRow | None, width: int) -> str:
     if slo is None:
         return "SLO: no probe"
     seconds = seconds_per_column(width)
-    each = "second by second" if seconds == 1 else f"worst of each {seconds} s"
-    return f"{clean(slo.subject)} failing, {each}"
+    each = "per second" if seconds == 1 else f"worst of each {seconds} s"
+    return f"{clean(slo.subject)} error rate, {each}"
 
 
 def slo_lines(
@@ -83,7 +83,7 @@ def _probe_lines(state: ScreenState, width: int, zone: tzinfo | None) -> list[St
     if users is None:
         return []
     said = f"{GLYPHS[users.health]} {clean(users.in_words(zone))}"
-    more = users.remedy or (f"asked as one of them: {users.asked}" if users.asked else "")
+    more = users.remedy or (f"probed service: {users.asked}" if users.asked else "")
     return [
         StyledLine("", (TextSpan(line, role),))
         for words, role in ((said, ROLES[users.health]), (clean(more), TextRole.DIM))

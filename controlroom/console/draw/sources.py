@@ -7,7 +7,7 @@ from engine.stream.state import ScreenState, ServiceRow, SourceRow
 
 __all__ = ["sources_text"]
 
-NO_SOURCES_TEXT = "this fleet is the demonstration's: its agents look at everything themselves"
+NO_SOURCES_TEXT = "this is the demo fleet: the agents collect all telemetry directly"
 
 
 def sources_text(state: ScreenState, zone: tzinfo | None) -> str:
@@ -24,8 +24,8 @@ def sources_text(state: ScreenState, zone: tzinfo | None) -> str:
 
 
 def _source(row: SourceRow, zone: tzinfo | None) -> str:
-    spoke = f"spoke {clock(row.spoke_ms, zone)}" if row.spoke_ms else "never spoke"
-    left_out = f", {row.left_out:,} left out" if row.left_out else ""
+    spoke = f"last data {clock(row.spoke_ms, zone)}" if row.spoke_ms else "no data yet"
+    left_out = f", {row.left_out:,} dropped" if row.left_out else ""
     why = f"\n    {clean(row.why)}" if row.why else ""
     unread = f"\n    {clean(row.unread)}" if row.unread else ""
     taken = f"{row.taken:,} taken{left_out}"
@@ -33,6 +33,6 @@ def _source(row: SourceRow, zone: tzinfo | None) -> str:
 
 
 def _service(row: ServiceRow) -> str:
-    seen = f"seen by {row.seen_by}" if row.seen_by else "nothing tells of it now"
-    mended = f"restarted by {row.mended_by}" if row.mended_by else "watched only"
+    seen = f"monitored by {row.seen_by}" if row.seen_by else "no current telemetry"
+    mended = f"restarted through {row.mended_by}" if row.mended_by else "monitoring only"
     return f"{GLYPHS[row.health]} {clean(row.name)}  {seen}; {mended}"

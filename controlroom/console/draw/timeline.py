@@ -70,7 +70,7 @@ def timeline_lines(
     """
     lines: list[StyledLine] = []
     if not entries:
-        return [StyledLine("", (TextSpan("no incident to tell of", TextRole.DIM),))]
+        return [StyledLine("", (TextSpan("no incident yet", TextRole.DIM),))]
     for entry in entries:
         lines += _entry_lines(entry, width, zone)
     return lines
@@ -83,7 +83,10 @@ def key_of(entry: TimelineEntry) -> str:
 
 def entry_text(entry: TimelineEntry, zone: tzinfo | None = None) -> str:
     """Return a timeline entry's full text on one line, for the clipboard and the detail view."""
-    said = f"{clock(entry.at_ms, zone)} #{entry.sequence_number} {entry.kind} by {entry.who}"
+    said = (
+        f"{clock(entry.at_ms, zone)} #{entry.sequence_number} {event_label(entry.kind)} by "
+        f"{author_label(entry.who)}"
+    )
     return clean(f"{said}: {entry.text}")
 
 

@@ -18,7 +18,7 @@ from engine.stream.commands import DisplayedPlan
 from engine.stream.link import EngineUnavailable
 from engine.stream.wire import CommandReply, SignedCommand
 
-REPLAY_MESSAGE = "this is a replay: nothing can be ordered"
+REPLAY_MESSAGE = "this is a replay: commands are disabled"
 ToastCallback = Callable[[str, bool], None]
 """Callback that shows a message to the user. The flag is True for success and False for an error."""
 
@@ -59,13 +59,13 @@ class WindowCommandSender(QObject):
                 )
             case "refuse" if command_rules.can_refuse(live):
                 self._about_plan(
-                    "Refuse this plan?", "refusal", lambda by, it, now: by.refuse(it, now)
+                    "Reject this plan?", "refusal", lambda by, it, now: by.refuse(it, now)
                 )
             case "undo" if command_rules.can_undo(live):
                 self._about_plan("Undo this plan?", "undo", lambda by, it, now: by.undo(it, now))
             case "take-over" if command_rules.can_take_over(live):
                 self._about_plan(
-                    "Take this incident over? The swarm then only watches.",
+                    "Take over this incident? The agents will only monitor it.",
                     "take-over",
                     lambda by, it, now: by.take_over(it, now),
                 )
@@ -77,7 +77,11 @@ class WindowCommandSender(QObject):
             case "note" if live.incident is not None:
                 self._note(IncidentKey(live.incident.key))
             case _:
-                self.say(f"{action}: there is nothing to order that about now", False)
+                self.say(
+                    f"{'reject' if action == 'refuse' else action}: this command is not "
+                    "available now",
+                    False,
+                )
 
     def may_order(self) -> bool:
         """Check whether commands can be sent. They cannot during a replay, and an error is then shown."""
@@ -124,18 +128,20 @@ class WindowCommandSender(QObject):
         )
 
     def _turn(self, *, frozen: bool) -> None:
-        title = "Thaw: let automation go on?" if frozen else "Freeze all automation?"
+        title = "Unfreeze automation?" if frozen else "Freeze all automation?"
         about = (
-            "The swarm may act again, as far as the policy lets it."
+            "The agents can run fixes again, as far as the policy allows."
             if frozen
-            else "Nothing will be done to the fleet until somebody thaws it. Watching goes on."
+            else "No fix will run until someone unfreezes automation. Monitoring continues."
         )
         question = ConfirmDialog(
             self._ground,
             title,
             [about],
             lambda live: (
-                "" if command_rules.is_frozen(live) == frozen else "somebody else has just done so"
+                ""
+                if command_rules.is_frozen(live) == frozen
+                else "another operator has just done this"
             ),
         )
         what = "thaw" if frozen else "freeze"
@@ -170,7 +176,7 @@ class WindowCommandSender(QObject):
         box.open()
 
     def _note(self, incident: IncidentKey) -> None:
-        title, about = "A note for the record", f"It decides nothing. {incident}"
+        title, about = "Add a note to the incident", f"A note triggers no action. {incident}"
         line = TextInputDialog(self._ground, title, about, MAX_TEXT)
         line.written.connect(
             lambda words: self.leave("note", lambda by, now: by.note(incident, words, now))

@@ -62,7 +62,7 @@ class DeployDialogs:
         if typed == row.environment:
             self._leave(row, verb, typed)
         else:
-            self._hand.say(f"{verb.value} not sent: {typed!r} is another name", False)
+            self._hand.say(f"{verb.value} not sent: {typed!r} is not the environment's name", False)
 
     def _leave(self, row: DeployRow, verb: DeployVerb, typed: str) -> None:
         if reason := deploy_stale_reason(row, verb, self._store.live):

@@ -104,7 +104,7 @@ class DeployDrawer(QFrame):
             button = self._verbs[verb]
             button.setEnabled(not self._replayed and not deploy_blocker(row, really))
             button.setText("Approve the plan" if really is DeployVerb.APPROVE else words)
-        self._why.setText("This is a replay: nothing can be ordered." if self._replayed else "")
+        self._why.setText("This is a replay: commands are disabled." if self._replayed else "")
         self._why.setVisible(self._replayed)
 
     def _button(self, words: str = "") -> QPushButton:

@@ -111,7 +111,7 @@ class ConfirmDialog(OverlayDialog):
         reason = self._is_void(live) if self._is_void is not None else ""
         if reason and not self.void_reason:
             self.void_reason = reason
-            self._said.setText(f"✖ VOID  {reason}. Any key closes this.")
+            self._said.setText(f"✖ OUTDATED  {reason}. Press any key to close.")
             self._said.show()
             self.yes.setEnabled(False)
             self.adjustSize()
@@ -147,7 +147,7 @@ class OptionListDialog(OverlayDialog):
             button.setFocusPolicy(Qt.FocusPolicy.NoFocus)
             button.clicked.connect(lambda _=False, name=name: self._choose(name))
             self.rows.addWidget(button)
-        self.say("A digit chooses   Enter or Esc: none of them", "dim")
+        self.say("Press a digit to select   Enter or Esc cancels", "dim")
 
     def _choose(self, name: str) -> None:
         self.leave()
@@ -209,8 +209,9 @@ class KeyHelp(OverlayDialog):
                 self._cell(grid, words, "", row + number, column + 1)
         self.rows.addLayout(grid)
         self.say(
-            "Pointer: drag turns, Shift+drag pans, the wheel zooms, a click inspects, a double "
-            "click visits. Your own keys: keys.toml, table [window].",
+            "Mouse: drag to rotate, Shift+drag to pan, scroll to zoom, click to inspect, "
+            "double-click to fly to an object. Set your own keys in the [window] table "
+            "of keys.toml.",
             "dim",
         )
 

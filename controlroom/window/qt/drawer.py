@@ -31,13 +31,17 @@ def command_buttons(
     """Return all command buttons in a fixed order, each enabled if its command is available now."""
     frozen = command_rules.is_frozen(live)
     found = (
-        ("approve", "Approve the plan", command_rules.can_approve(live)),
-        ("refuse", "Refuse the plan", command_rules.can_refuse(live)),
-        ("freeze", "Thaw automation" if frozen else "‖  Freeze all automation", bool(live.swarm)),
-        ("take-over", "Take the incident over", command_rules.can_take_over(live)),
-        ("undo", "Undo what was done", command_rules.can_undo(live)),
-        ("acknowledge", "I look after it", command_rules.can_take_over(live)),
-        ("note", "Write a note", live.incident is not None),
+        ("approve", "Approve", command_rules.can_approve(live)),
+        ("refuse", "Reject", command_rules.can_refuse(live)),
+        (
+            "freeze",
+            "Unfreeze automation" if frozen else "‖  Freeze all automation",
+            bool(live.swarm),
+        ),
+        ("take-over", "Take over the incident", command_rules.can_take_over(live)),
+        ("undo", "Undo the fix", command_rules.can_undo(live)),
+        ("acknowledge", "Acknowledge", command_rules.can_take_over(live)),
+        ("note", "Add a note", live.incident is not None),
         ("drill", "⚡  Start a drill", not drills.drill_blocker(live)),
         ("deploy", "Deploy …", bool(live.deploys)),
     )
@@ -84,7 +88,7 @@ class Drawer(QFrame):
             self._buttons[action] = button
             layout.addWidget(button)
         if replayed:
-            note = QLabel("This is a replay: nothing can be ordered.", self)
+            note = QLabel("This is a replay: commands are disabled.", self)
             note.setObjectName("dim")
             layout.addWidget(note)
 

@@ -26,7 +26,7 @@ def load_fonts() -> tuple[str, ...]:
     for name in FILES:
         number = QFontDatabase.addApplicationFont(str(FONT_DIR / name))
         if number < 0:
-            raise FontMissing(f"{FONT_DIR / name}: this font cannot be loaded; restore the file")
+            raise FontMissing(f"{FONT_DIR / name}: cannot load this font; restore the file")
         families += QFontDatabase.applicationFontFamilies(number)
     return tuple(dict.fromkeys(families))
 

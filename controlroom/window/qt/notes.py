@@ -119,10 +119,10 @@ def paint_caption(painter: QPainter, caption: Caption | None, width: int) -> Non
 
 def waiting_card(reason: str, retry_s: int, address: str) -> Card:
     """Return the card that is shown while the window waits for an engine."""
-    again = f"next try in {retry_s} s" if retry_s else "trying now"
+    again = f"retrying in {retry_s} s" if retry_s else "retrying now"
     rows: list[Row] = [
         text("○  Waiting for an engine", INK, large=True),
-        text(reason or "looking for one", DIM),
+        text(reason or "searching for a running engine", DIM),
         text(again, DIM, mono=True),
     ]
     if address:
@@ -132,6 +132,6 @@ def waiting_card(reason: str, retry_s: int, address: str) -> Card:
 
 def stale_card(reason: str, age_s: float, retry_s: int) -> Card:
     """Return the card that warns that the displayed state is stale."""
-    again = f"; next try in {retry_s} s" if retry_s else ""
-    words = f"✖ NOT CONNECTED  shown is what was {age_s:.0f} s ago{again}"
+    again = f"; retrying in {retry_s} s" if retry_s else ""
+    words = f"✖ NOT CONNECTED  the data is {age_s:.0f} s old{again}"
     return Card("", (text(words, (255, 90, 54)), text(reason, DIM)), (255, 90, 54))

@@ -195,7 +195,7 @@ class Panels:
             return waiting_card(store.reason, retry_s, "")
         if status in (LinkStatus.STALE, LinkStatus.WAITING):
             return stale_card(
-                store.reason or "the engine is silent", store.age_ns(now_ns) / 1e9, retry_s
+                store.reason or "no update from the engine", store.age_ns(now_ns) / 1e9, retry_s
             )
         rows = notice_rows(frame.state)
         return Card("", rows) if rows else None

@@ -85,7 +85,7 @@ def check_keys(keys: Mapping[str, str]) -> None:
         for word in words.split():
             if not QKeySequence(word).toString():
                 raise BadKeymap(
-                    f"{action}: {word!r} is no key; keys look like P, Space, Ctrl+S or F12"
+                    f"{action}: {word!r} is not a valid key; examples: P, Space, Ctrl+S, F12"
                 )
 
 

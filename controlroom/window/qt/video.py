@@ -48,11 +48,11 @@ def check_output_path(path: Path) -> None:
         CannotRecord: The suffix is unsupported, the file exists or the directory is missing.
     """
     if path.suffix.lower() not in SUFFIXES:
-        raise CannotRecord(f"{path}: a film ends in {', '.join(SUFFIXES)}")
+        raise CannotRecord(f"{path}: the video's name must end in {', '.join(SUFFIXES)}")
     if path.exists():
-        raise CannotRecord(f"{path} exists; name a new file")
+        raise CannotRecord(f"{path} already exists; choose a new file name")
     if not path.parent.is_dir():
-        raise CannotRecord(f"{path.parent}: there is no such folder")
+        raise CannotRecord(f"{path.parent}: no such directory")
 
 
 def record(
@@ -97,7 +97,7 @@ def _write(
             frames += 1
             if frames % film.rate == 0:
                 share = _progress_fraction(session, now_s)
-                progress(f"{frames // film.rate} s of film, {share:.0%} of the recording")
+                progress(f"{frames // film.rate} s of video, {share:.0%} of the recording")
     finally:
         writer.close()
     return frames

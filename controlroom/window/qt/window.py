@@ -159,10 +159,10 @@ class ControlRoomWindow(QMainWindow):
         for reply in self.session.store.replies():
             self.commanding.tell(reply)
         for said in self.session.store.news():
-            self._say(f"drill over: {said.text}", said.good)
+            self._say(f"drill finished: {said.text}", said.good)
         self.commanding.check()
         if self._feed is not None and self._feed.failure:
-            self._say(f"the link failed: {self._feed.failure}", False)
+            self._say(f"the connection to the engine failed: {self._feed.failure}", False)
             self._feed.failure = ""
 
     def resizeEvent(self, event: QResizeEvent) -> None:
@@ -250,7 +250,7 @@ class ControlRoomWindow(QMainWindow):
     def _do_skip_quiet(self) -> None:
         transport = self.session.transport
         transport.skip_quiet = not transport.skip_quiet
-        self._say(f"quiet stretches are {'skipped' if transport.skip_quiet else 'played'}", True)
+        self._say(f"idle periods are {'skipped' if transport.skip_quiet else 'played'}", True)
 
     # --- camera and selection ---------------------------------------------------------------------
 
@@ -384,7 +384,7 @@ class ControlRoomWindow(QMainWindow):
     def _do_reduced_motion(self) -> None:
         still = not self.session.scene.still
         self.session.scene.still = self.session.orbit.still = still
-        self._say("less motion" if still else "all motion", True)
+        self._say("reduced motion on" if still else "reduced motion off", True)
 
     def _do_full_screen(self) -> None:
         if self.isFullScreen():
@@ -396,7 +396,7 @@ class ControlRoomWindow(QMainWindow):
         name = f"incident-commander-{datetime.now().astimezone():%Y%m%d-%H%M%S}.png"
         path = Path.cwd() / name
         saved = self.grab().save(str(path))
-        self._say(f"saved {path}" if saved else f"{path}: cannot be written", saved)
+        self._say(f"saved {path}" if saved else f"cannot write {path}", saved)
 
     def _do_copy(self) -> None:
         card = self.panels.drawer.card

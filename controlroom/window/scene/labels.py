@@ -110,10 +110,10 @@ def _outwards(place: Floats, eye: SceneCamera) -> tuple[LabelSide, ...]:
 def _agent_subtitle(frame: SceneFrame, i: int, row: AgentRow | None) -> tuple[str, Colour]:
     swarm, tally = frame.state.swarm, frame.tally
     if frame.outside[i] > 0:
-        budget = f" · budget {swarm.budget} left" if swarm is not None else ""
-        return f"✖ convicted, quarantined{budget}", BAD
+        budget = f" · fault budget {swarm.budget}" if swarm is not None else ""
+        return f"✖ quarantined{budget}", BAD
     if row is None:
-        return "? not heard", DIM
+        return "? no data", DIM
     if row.health is not Health.OK:
         status = HEALTH[row.health]
         return f"{status.glyph} {status.word}, {row.phase}", status.colour
@@ -138,7 +138,7 @@ def _roles(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
     for role, members in frame.seats.groups:
         look = ROLES.get(role, UNKNOWN_ROLE)
         well = frame.well.get(role, 0)
-        words = [f"✓ {well} ok" if well == len(members) else f"! {len(members) - well} not well"]
+        words = [f"✓ {well} ok" if well == len(members) else f"! {len(members) - well} unhealthy"]
         if tally is not None and swarm is not None:
             words.append(f"{int((tally.commits[members] >= swarm.quorum).sum())} committed")
         middle = frame.agents[members].mean(axis=0)
@@ -210,7 +210,7 @@ def _contradictions(frame: SceneFrame) -> list[Label]:
         at = frame.agents[sender]
         anchor = (float(at[0]) * 0.55, float(at[1]) * 0.55, float(at[2]) - 0.2)
         found[sender] = Label(
-            f"agent:{frame.seats.ids[sender]}", anchor, "≠ two different messages",
+            f"agent:{frame.seats.ids[sender]}", anchor, "≠ two conflicting messages",
             f"{KIND_NAMES[key[1]]} {key[3]}: {first} ≠ {second}", WARN, 0, (LabelSide.BELOW,), INK,
         )  # fmt: skip
     return list(found.values())
@@ -279,7 +279,7 @@ def _incident(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
     it, t_s, row = frame.episode, frame.t_s, frame.state.incident
     frozen = frame.state.swarm is not None and frame.state.swarm.frozen
     place = _tuple(ACTUATOR)
-    words, colour = ("‖ frozen: nothing acts", WARN) if frozen else ("waits", DIM)
+    words, colour = ("‖ frozen: no fix runs", WARN) if frozen else ("waits", DIM)
     found: list[Label] = []
     if it is not None and row is not None:
         if it.carried_s <= t_s < it.acted_s and t_s < it.closed_s:
@@ -328,7 +328,7 @@ def _incident(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
                     "incident",
                     _tuple(at),
                     "✓ recovered",
-                    "seen by those who saw it fail",
+                    "confirmed by the agents",
                     OK,
                     1,
                     (LabelSide.RIGHT, LabelSide.ABOVE),
@@ -354,7 +354,7 @@ def _acted(it: IncidentTiming) -> tuple[str, Colour]:
     if it.outcome == NOT_DONE:
         return f"✖ not done: {it.target}", BAD
     if it.outcome == UNKNOWN:
-        return f"? unknown whether done: {it.target}", WARN
+        return f"? outcome unknown: {it.target}", WARN
     return "✓ acted", GOLD
 
 
@@ -390,7 +390,7 @@ def _missing(frame: SceneFrame) -> list[Label]:
         found.setdefault(int(rows.receiver[place]), []).append(place)
     return [
         _note(
-            frame, places[0], f"? not seen to arrive{_times(places)}",
+            frame, places[0], f"? no record of arrival{_times(places)}",
             f"{frame.seats.ids[receiver]} has no record of it", DIM,
         )
         for receiver, places in list(found.items())[:_MAX_NOTES]
@@ -405,7 +405,7 @@ def _late(frame: SceneFrame) -> list[Label]:
     return [
         _note(
             frame, place,
-            f"◷ {KIND_NAMES[int(rows.kind[place])]}, {rows.flight_ms[place] / 1000:.1f} s under way",
+            f"◷ {KIND_NAMES[int(rows.kind[place])]}, {rows.flight_ms[place] / 1000:.1f} s " "in transit",
             "", WARN,
         )
         for place in np.flatnonzero(late)[:_MAX_NOTES].tolist()

@@ -284,7 +284,7 @@ class SceneModel:
         buffers, floor = self.buffers, self._fleet.plan
         counts = {
             "messages drawn together": int(np.maximum(rows.records - 1, 0).sum()),
-            "messages without a body": len(rows.records)
+            "messages drawn as trails only": len(rows.records)
             if len(rows.records) > comets.MAX_HEADS
             else 0,
             "beads": self._fleet.beads.left,
@@ -293,7 +293,7 @@ class SceneModel:
             "splats": buffers.splats.dropped,
             "heads": buffers.heads.dropped,
             "bands": sum(it.dropped for it in (buffers.ribbons, buffers.gauges, buffers.floor)),
-            "records of strangers": self._messages.strangers,
-            "records that left": self._messages.forgotten,
+            "records of unknown agents": self._messages.strangers,
+            "old records dropped": self._messages.forgotten,
         }
         return {what: count for what, count in counts.items() if count}

@@ -90,7 +90,9 @@ def _evidence_items(known: AnswerFacts, services: Collection[str]) -> Iterator[P
         yield from _incident_evidence(told, known.now_ms, services)
     ago = format_elapsed(known.now_ms - known.seen_ms)
     for it in (*known.odd[:MAX_OUTLIERS], *known.asked):
-        yield PromptEvidence(service_state_id(it.service, it.at_ms), f"seen {ago} ago: {it.text}")
+        yield PromptEvidence(
+            service_state_id(it.service, it.at_ms), f"observed {ago} ago: {it.text}"
+        )
     then = known.incidents[1:MAX_INCIDENTS_IN_RANGE] if known.question.since_ms else ()
     for row in dict.fromkeys((*then, *known.before[:MAX_EARLIER_INCIDENTS])):
         ago = format_elapsed(known.now_ms - row.opened_ms)
@@ -99,7 +101,7 @@ def _evidence_items(known: AnswerFacts, services: Collection[str]) -> Iterator[P
             broke = describe_failure(row.service, FaultKind(row.kind), row.told)
         yield PromptEvidence(
             row.number,
-            f"{ago} before now: {broke}; {_describe_fix(row)}, and it ended as {row.status}",
+            f"{ago} ago: {broke}; {_describe_fix(row)}; status: {describe_status(row.status)}",
         )
 
 
@@ -124,9 +126,12 @@ def _incident_evidence(
 
     if told.ended_ms:
         ago = format_elapsed(now_ms - told.ended_ms)
-        over = f"the incident is over since {ago}; it ended as: {told.status}"
+        over = f"the incident ended {ago} ago; status: {describe_status(told.status)}"
     else:
-        over = f"the incident is open for {format_elapsed(now_ms - told.began_ms)}; its status: {told.status}"
+        over = (
+            f"the incident has been open for {format_elapsed(now_ms - told.began_ms)}; "
+            f"status: {describe_status(told.status)}"
+        )
     yield PromptEvidence(number, f"{over}. {_describe_impact(told)}")
     if told.cause.suspect is None:
         yield PromptEvidence(number, "the agents have found no cause")
@@ -136,12 +141,12 @@ def _incident_evidence(
             f"{_describe_certainty(told)}: {_describe_suspect(told.cause.suspect, services)}",
         )
     for sign in told.impact.signs:
-        yield PromptEvidence(at("opened"), f"the agents saw: {sign}")
+        yield PromptEvidence(at("opened"), f"the agents observed: {sign}")
     for proof in told.certificates:
         deeds = ", then ".join(_describe_action(it) for it in proof.certificate.plan.actions)
         tried = next((it for it in told.tries if it.certificate == proof.digest), None)
         outcome = tried.outcome if tried is not None and tried.outcome in _OUTCOMES else ""
-        agreed = f"{len(tried.accepted_by)} agents were for it" if tried is not None else ""
+        agreed = f"{len(tried.accepted_by)} agents voted for it" if tried is not None else ""
         came = f"; {outcome}" if outcome else ""
         yield PromptEvidence(
             incident_id(number, proof.entry), f"the agents decided to {deeds}; {agreed}{came}"
@@ -152,10 +157,10 @@ def _incident_evidence(
         )
     times = told.times
     for what, ms in (
-        ("until it was noticed", times.notice_ms),
-        ("from then until a repair was decided", times.decide_ms),
-        ("from then until users were served again", times.mend_ms),
-        ("from the first sign to the end", times.total_ms),
+        ("until the failure was detected", times.notice_ms),
+        ("from detection until the agents agreed on a fix", times.decide_ms),
+        ("from that decision until user requests succeeded again", times.mend_ms),
+        ("from the first symptom to the end", times.total_ms),
     ):
         if ms is not None:
             yield PromptEvidence(number, f"it took {format_elapsed(ms)} {what}")
@@ -164,7 +169,7 @@ def _incident_evidence(
 def _describe_certainty(told: Postmortem) -> str:
     if told.cause.is_sure:
         return "the agents agree on the cause"
-    return "the cause is not known; the agents suspect most"
+    return "the cause is not confirmed; the agents' top suspect"
 
 
 def _describe_impact(told: Postmortem) -> str:
@@ -180,7 +185,7 @@ def _describe_suspect(it: PostmortemSuspect, services: Collection[str]) -> str:
     reasons = [_mask_reason(reason.text, services) for reason in it.reasons if reason.weight >= 0]
     because = f", because {'; '.join(reasons[:MAX_REASONS])}" if reasons else ""
     broke = describe_failure(it.service, FaultKind(it.kind), it.told)
-    return f"{broke}, {100 * it.probability:.0f} % sure{because}"
+    return f"{broke}, {100 * it.probability:.0f}% confidence{because}"
 
 
 def _mask_reason(text: str, services: Collection[str]) -> str:
@@ -200,6 +205,6 @@ def _describe_action(action: Repair) -> str:
         case SetParameter(service, _, old, new):
             return f"change a setting of {service} from {mask_release_name(old)} to {mask_release_name(new)}"
         case EndSession(service):
-            return f"end a session of {service} that others waited for"
+            return f"end a session of {service} that blocked other sessions"
         case FlushCache(service):
             return f"empty the cache of {service}"

@@ -6,6 +6,7 @@ from datetime import tzinfo
 
 import msgspec
 
+from engine.core.installation import COMMAND
 from engine.core.types import FaultKind
 from engine.incidents.ask.answer import CitedAnswer, Part, Statement
 from engine.incidents.ask.evidence_ids import incident_id, runbook_id, service_state_id
@@ -60,22 +61,25 @@ RELATED_MS = 15 * 60_000
 """An incident that ended within this time may still be the subject of a question."""
 
 _HEADINGS: Mapping[QuestionIntent | None, str] = {
-    QuestionIntent.DONE: "What was done",
-    QuestionIntent.REPAIRED: "What was done",
-    QuestionIntent.BEFORE: "It has happened before",
-    QuestionIntent.TO_DO: "For you to do",
-    QuestionIntent.CHANGE: "What changed before",
-    QuestionIntent.CALLED: "Who was called",
-    QuestionIntent.HELPED: "What was done",
-    QuestionIntent.APPROVED: "What was done",
+    QuestionIntent.DONE: "Actions taken",
+    QuestionIntent.REPAIRED: "Actions taken",
+    QuestionIntent.BEFORE: "Similar past incidents",
+    QuestionIntent.TO_DO: "What you should do",
+    QuestionIntent.CHANGE: "Changes before the incident",
+    QuestionIntent.CALLED: "Who was paged",
+    QuestionIntent.HELPED: "Actions taken",
+    QuestionIntent.APPROVED: "Actions taken",
     QuestionIntent.RUNBOOK: "Your runbooks",
 }
 
 
 _SENTENCE = re.compile(r"(?<=\.) (?=[A-Z])")
-NO_RUNBOOK = "None of your runbooks fits."
-HALTED = "Fewer agents than a quorum are well, so nothing is decided or repaired: main.py console shows which."
-FROZEN = "All automation is frozen: nothing is repaired until somebody says main.py thaw."
+NO_RUNBOOK = "None of your runbooks matches."
+HALTED = (
+    f"Too few agents are healthy for a quorum, so no fix can run. Run {COMMAND} console to "
+    "see which agents are down."
+)
+FROZEN = f"All automation is frozen: no fix runs until someone runs {COMMAND} unfreeze."
 
 
 class AnswerFacts(msgspec.Struct, frozen=True):
@@ -142,7 +146,8 @@ class _AnswerBuilder:
         parts = (
             Part("What happened", tuple(self._in_that_time())),
             Part(
-                "Open when the log ended" if self._log_ends_ms else "Open now", tuple(self._open())
+                "Open when the ledger ended" if self._log_ends_ms else "Open now",
+                tuple(self._open()),
             ),
             Part("Why", tuple(self._why())),
             Part(_HEADINGS[QuestionIntent.CHANGE], tuple(self._changed())),
@@ -169,7 +174,7 @@ class _AnswerBuilder:
             return
         ordered = sorted(rows, key=lambda it: it.opened_ms)
         if (earlier := len(ordered) - MAX_LISTED_INCIDENTS) > 0:
-            yield Statement(f"{earlier} earlier ones: main.py incident list")
+            yield Statement(f"{earlier} earlier incidents: {COMMAND} incident list")
         for row in ordered[-MAX_LISTED_INCIDENTS:]:
             yield self._in_short(row)
 
@@ -182,7 +187,10 @@ class _AnswerBuilder:
         if question.aim is QuestionIntent.FROZEN and self._known.seen_ms:
             yield Statement(self._frozen_or_not())
             if told is not None and told.account is not None and told.account.frozen_ms:
-                held = f"In {told.incident} a freeze held the swarm back for {format_time_span(told.account.frozen_ms)}."
+                held = (
+                    f"In {told.incident}, a freeze blocked the agents for "
+                    f"{format_time_span(told.account.frozen_ms)}."
+                )
                 yield Statement(held, (self._id,))
             return
         if self._known.is_frozen and self._is_fresh and not question.since_ms:
@@ -207,13 +215,16 @@ class _AnswerBuilder:
             yield from self._seen_now()
         is_open = told is not None and not told.ended_ms
         if not self._known.odd and self._is_fresh and not (is_open or self._known.has_halted):
-            yield Statement("Nothing stands out in what the engine sees.")
+            yield Statement("The current telemetry shows nothing unusual.")
 
     def _frozen_or_not(self) -> str:
         if self._is_fresh:
             return FROZEN if self._known.is_frozen else "Automation is not frozen."
         at = format_short_time(self._known.seen_ms, self._zone, self._known.now_ms)
-        return f"When the engine last looked, {at}, automation was {'' if self._known.is_frozen else 'not '}frozen."
+        return (
+            f"At the engine's last update, {at}, automation was "
+            f"{'' if self._known.is_frozen else 'not '}frozen."
+        )
 
     def _of_log(self) -> Iterator[Statement]:
         """Yield the one-line answer to the question, based on the incidents in the ledger."""
@@ -349,7 +360,9 @@ class _AnswerBuilder:
         rows = [it for it in self._known.incidents if not it.closed_ms]
         for row in rows if len(rows) > 1 else ():
             since = format_short_time(row.opened_ms, self._zone, self._known.now_ms)
-            yield Statement(f"{row.title}, since {since}: {row.status}", (row.number,))
+            yield Statement(
+                f"{row.title}, since {since}: {describe_status(row.status)}", (row.number,)
+            )
 
     # --- the selected incident --------------------------------------------------------------------
 
@@ -368,9 +381,7 @@ class _AnswerBuilder:
             yield Statement(f"{reason[:1].upper()}{reason[1:]}", (entry,))
         if told.cause.less_likely:
             other = told.cause.less_likely[0]
-            yield Statement(
-                f"Less likely: {other.text} ({100 * other.probability:.0f} %)", (entry,)
-            )
+            yield Statement(f"Less likely: {other.text} ({100 * other.probability:.0f}%)", (entry,))
 
     def _entry(self, kind: str, attempt: int = 0) -> str:
         """Return the evidence id that cites the incident's newest ledger entry of type ``kind``.
@@ -403,7 +414,7 @@ class _AnswerBuilder:
     def _done(self) -> Iterator[Statement]:
         told = self._told
         for it in told.tries if told is not None else ():
-            agreed = f"{len(it.accepted_by)} agents for it, {len(it.rejected_by)} against"
+            agreed = f"{len(it.accepted_by)} agents voted for it, {len(it.rejected_by)} against"
             kind = "certificate" if it.certificate else "proposed"
             plan = f"{it.plan[:1].upper()}{it.plan[1:]}"
             yield Statement(f"{plan}: {agreed}; {it.outcome}", (self._entry(kind, it.number),))
@@ -419,7 +430,9 @@ class _AnswerBuilder:
         if is_old and self._known.question.aim is not QuestionIntent.TO_DO:
             return
         if told.status == "awaiting approval" and not self._known.is_frozen:
-            yield Statement("Approve or refuse the plan: main.py console, then a or r", (self._id,))
+            yield Statement(
+                f"Approve or reject the plan: run {COMMAND} console, then press a or r", (self._id,)
+            )
         for task in told.tasks[:MAX_TASKS]:
             command = f" {task.command}" if task.command else ""
             yield Statement(f"{task.text}{command}", (self._id,))
@@ -435,9 +448,9 @@ class _AnswerBuilder:
 
     def _odd_heading(self) -> str:
         if self._is_fresh:
-            return "What stands out now"
+            return "Unusual right now"
         at = format_short_time(self._known.seen_ms, self._zone, self._known.now_ms)
-        return f"When the engine last looked, {at}"
+        return f"At the engine's last update, {at}"
 
     def _odd(self) -> Iterator[Statement]:
         calm = () if self._is_fresh else self._known.asked
@@ -452,7 +465,9 @@ class _AnswerBuilder:
 
     def _in_short(self, row: PastIncident) -> Statement:
         at = format_short_time(row.opened_ms, self._zone, self._known.now_ms)
-        return Statement(f"{at} {row.title}: {row.status}, {row.done}", (row.number,))
+        return Statement(
+            f"{at} {row.title}: {describe_status(row.status)}, {row.done}", (row.number,)
+        )
 
     def _runbooks(self) -> Iterator[Statement]:
         for it in self._known.runbooks:

@@ -103,13 +103,13 @@ def query_external_tools(
         name: replace(it, timeout_s=min(it.timeout_s, TOOL_TIMEOUT_S))
         for name, it in settings.mcp.items()
     }
-    tell(f"asking {', '.join(servers)}")
+    tell(f"querying {', '.join(servers)}")
     answers = asyncio.run(
         call_configured_tools(servers, tool_context_for(known.incidents[0], known.now_ms))
     )
     for it in answers:
         if it.why_not:
-            tell(f"{it.server}, {it.tool}: no answer: {it.why_not}")
+            tell(f"{it.server}, {it.tool}: no result: {it.why_not}")
     at_ms = SystemClock().unix_ms()
     cache_results(
         ledger,

@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime, tzinfo
 
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
+from engine.core.installation import COMMAND
 from engine.core.types import ChangeInitiator
 from engine.incidents.ask.question import ACTION_INTENTS, RECENT_MS, ParsedQuestion, QuestionIntent
 from engine.incidents.ask.user_availability import (
@@ -31,8 +32,8 @@ from engine.notify.summary.formatting import (
 from engine.notify.summary.model import IncidentAction, IncidentSummary
 from engine.stream.past_incidents import PastIncident
 
-NOT_RECORDED = "The log does not say"
-USER_IMPACT_SUBJECT = "that users felt"
+NOT_RECORDED = "The ledger does not record"
+USER_IMPACT_SUBJECT = "with user impact"
 """Subject used when a question is about user impact rather than a specific service."""
 MAX_LISTED = 3
 MAX_SERVICES = 8
@@ -81,7 +82,7 @@ def disambiguation_prefix(
         return f"{len(lasting)} incidents{_subject_qualifier(subject, is_now=True)} are open{_list_newest([it.title for it in lasting])}. "
     calm = ""
     if question.is_of_now and not lasting:
-        calm = f"Nothing{_subject_qualifier(subject, is_now=True)} is open. "
+        calm = f"No incident{_subject_qualifier(subject, is_now=True)} is open. "
     of_all = ""
     if len(rows) > 1 and not question.at_ms and aim not in ACTION_INTENTS:
         is_newest = row.opened_ms == max(it.opened_ms for it in rows)
@@ -95,7 +96,7 @@ def disambiguation_prefix(
     if aim in (QuestionIntent.LASTED, QuestionIntent.TIMES):
         at = ""  # The answer already includes the time.
     elif aim is QuestionIntent.CHANGE:
-        at = f"before what began {at}"
+        at = f"before the incident that began {at}"
     place = capitalize_first(", ".join(filter(None, (at, of_all))))
     return f"{calm}{place}: " if place else calm
 
@@ -131,13 +132,16 @@ def answer_downtime(
         measured_ms = served.measured_ms(since_ms, until_ms)
         missing_ms = until_ms - since_ms - measured_ms
         if not since_ms:
-            return f"No failed request of users was measured{when}."
+            return f"No failed user requests were measured{when}."
         gap = (
             f"; there is no data for the other {format_time_span(missing_ms)}"
             if missing_ms > FRESH_MS
             else ""
         )
-        return f"No failed request of users was measured{when}, in {format_time_span(measured_ms)} of data{gap}."
+        return (
+            f"No failed user requests were measured{when}, in {format_time_span(measured_ms)} "
+            f"of data{gap}."
+        )
     last, calm = served.bad[-1], ""
     if (
         question.is_of_now
@@ -147,19 +151,20 @@ def answer_downtime(
         calm = "No failure is measured now. "
     have = "failed" if last[1] else "have failed"
     if len(served.bad) == 1:
-        return f"{calm}Requests of users {have} for {told(last)}."
+        return f"{calm}User requests {have} for {told(last)}."
     in_all = format_time_span(sum(map(lasted_ms, served.bad)))
     if question.since_ms:
         longest = max(served.bad, key=lasted_ms)
         others = "" if longest == last else f"; the last: {told(last)}"
         return (
-            f"Requests of users failed {len(served.bad)} times{when}, {in_all} in all; "
-            f"the longest: {told(longest)}{others}."
+            f"User requests failed {len(served.bad)} times{when}, {in_all} in total; the "
+            f"longest: {told(longest)}{others}."
         )
     began = format_at_time(served.bad[0][0], zone, now_ms)
     return (
-        f"{calm}Requests of users {have} for {told(last)}. "
-        f"It {'was' if last[1] else 'is'} the last of {len(served.bad)} times since {began.removeprefix('at ').removeprefix('on ')}, {in_all} in all."
+        f"{calm}User requests {have} for {told(last)}. That {'was' if last[1] else 'is'} "
+        f"the latest of {len(served.bad)} outages since "
+        f"{began.removeprefix('at ').removeprefix('on ')}, {in_all} in total."
     )
 
 
@@ -184,7 +189,7 @@ def answer_durations(
         in_all_ms += max(0, closed_ms - max(it.opened_ms, until_ms))
         until_ms = max(until_ms, closed_ms)
     count = f"{len(rows)} incidents{_subject_qualifier(subject)}{when}"
-    return f"{count}, {format_time_span(in_all_ms)} in all{_list_newest(named)}."
+    return f"{count}, {format_time_span(in_all_ms)} in total{_list_newest(named)}."
 
 
 def _clock(at_ms: int, zone: tzinfo | None) -> str:
@@ -194,16 +199,19 @@ def _clock(at_ms: int, zone: tzinfo | None) -> str:
 def why_unanswerable(question: ParsedQuestion, services: Iterable[str]) -> str:
     """Return why the incident history cannot answer ``question``, or "" if it might."""
     if question.is_of_future:
-        return f"{NOT_RECORDED} what will be: it only has what happened."
+        return f"{NOT_RECORDED} the future: it contains only past events."
     if not question.is_foreign:
         return ""
     if not question.unknown:
-        return f"{NOT_RECORDED}: it only knows of incidents, as in: why did {next(iter(services), 'it')} fail?"
+        return (
+            f"{NOT_RECORDED} that. Ask about incidents, for example: why did "
+            f"{next(iter(services), 'it')} fail?"
+        )
     unknown = join_with_and([f"“{it}”" for it in question.unknown])
     known = list(services)
     if (more := len(known) - MAX_SERVICES) > 0:
         known[MAX_SERVICES:] = [f"{more} more services"]
-    return f"{NOT_RECORDED}: it knows nothing of {unknown}. It is about {join_with_and(known)}."
+    return f"{NOT_RECORDED} anything about {unknown}. It covers {join_with_and(known)}."
 
 
 def _list_newest(named: Sequence[str]) -> str:
@@ -222,10 +230,10 @@ def answer_no_match(question: ParsedQuestion, subject: str) -> str:
     about_it = _subject_qualifier(subject)
     when = f" {question.when}" if question.when else ""
     if question.is_of_open:
-        return f"Nothing{about_it} is open."
+        return f"No incident{about_it} is open."
     if question.aim is QuestionIntent.STATE and not when:
-        return f"Nothing{about_it} is open; the log has no incident{about_it}."
-    return f"{NOT_RECORDED}: it has no incident{about_it}{when}."
+        return f"No incident{about_it} is open, and the ledger has no past incident{about_it}."
+    return f"{NOT_RECORDED} any incident{about_it}{when}."
 
 
 def answer_quiet_period(question: ParsedQuestion, subject: str, ends: str) -> str:
@@ -234,8 +242,8 @@ def answer_quiet_period(question: ParsedQuestion, subject: str, ends: str) -> st
     ``ends`` is the formatted time at which monitoring stopped, or empty if it covered the whole range.
     """
     about_it = _subject_qualifier(subject)
-    known = f"; the engine last looked {ends}" if ends else ""
-    return f"The log has no incident{about_it} {question.when}{known}."
+    known = f"; the engine's last update was {ends}" if ends else ""
+    return f"The ledger has no incident{about_it} {question.when}{known}."
 
 
 def answer_current_state(
@@ -254,10 +262,10 @@ def answer_current_state(
     if not lasting:
         last = max(rows, key=lambda it: it.closed_ms)
         over = format_at_time(last.closed_ms, zone, now_ms)
-        return f"Nothing{about_it} is open; the last incident was over {over}: {last.title}."
+        return f"No incident{about_it} is open; the last one ended {over}: {last.title}."
     are_open = "are open"
     if log_ends_ms:
-        are_open = f"were open when the log ended, {format_at_time(log_ends_ms, zone, now_ms)}"
+        are_open = f"were open when the ledger ended, {format_at_time(log_ends_ms, zone, now_ms)}"
     return f"{len(lasting)} incidents{about_it} {are_open}{_list_newest([it.title for it in lasting])}."
 
 
@@ -273,7 +281,7 @@ def answer_remediations(
     about_it = _subject_qualifier(subject)
     done = sorted((it for it in rows if it.repair), key=lambda it: it.opened_ms)
     if not done:
-        return f"The log knows of no restart or rollback{about_it}{when}."
+        return f"{NOT_RECORDED} any restart or rollback{about_it}{when}."
     named = [f"{it.repair}, {format_at_time(it.opened_ms, zone, now_ms)}" for it in done]
     return f"Done{about_it}{when}{_list_newest(named)}."
 
@@ -288,8 +296,8 @@ def answer_incident_count(
     about_it = _subject_qualifier(subject)
     when = f" {question.when}" if question.when else ""
     lasting = sum(not it.closed_ms for it in rows)
-    not_over = "not over when the log ended" if log_ends_ms else "not over"
-    over = f"{lasting} of them {not_over}" if lasting else "all of them over"
+    not_over = "still open when the ledger ended" if log_ends_ms else "still open"
+    over = f"{lasting} of them {not_over}" if lasting else "all resolved"
     named = [it.title for it in sorted(rows, key=lambda it: it.opened_ms)]
     count = f"{len(rows)} incidents" if len(rows) > 1 else "1 incident"
     over = over if len(rows) > 1 else not_over if lasting else "over"
@@ -301,7 +309,7 @@ def answer_counts_by_service(question: ParsedQuestion, rows: Iterable[PastIncide
     when = f" {question.when}" if question.when else ""
     counted = Counter(it.service for it in rows if it.service).most_common()
     if not counted:
-        return f"{NOT_RECORDED}: no agent found the cause of any incident{when}."
+        return f"{NOT_RECORDED} the cause of any incident{when}: the agents found none."
     named = [f"{name} {often}" for name, often in counted[:MAX_SERVICES]]
     if (more := len(counted) - len(named)) > 0:
         named.append(f"{more} more services")
@@ -317,8 +325,8 @@ def answer_longest_incident(
     """
     took = format_time_span((row.closed_ms or log_ends_ms or now_ms) - row.opened_ms)
     when = f" {question.when}" if question.when else ""
-    so_far = "" if row.closed_ms else " until the log ended" if log_ends_ms else " so far"
-    return f"The longest incident{when} took {took}{so_far}: {row.title}."
+    so_far = "" if row.closed_ms else " until the ledger ended" if log_ends_ms else " so far"
+    return f"The longest incident{when} lasted {took}{so_far}: {row.title}."
 
 
 class IncidentAnswerer:
@@ -360,11 +368,14 @@ class IncidentAnswerer:
     def _why(self) -> str:
         cause = self._told.cause
         if cause.suspect is None:
-            return f"{NOT_RECORDED} why: no agent found the cause. {capitalize_first(describe_problem(self._account))}."
+            return (
+                f"{NOT_RECORDED} the cause: the agents found none. "
+                f"{capitalize_first(describe_problem(self._account))}."
+            )
         best = self._account.cause
         if best is None:
             return f"{why(cause)}."
-        line = f", as its log says: “{best.line}”" if best.line else ""
+        line = f"; its log shows “{best.line}”" if best.line else ""
         broken = capitalize_first(broke(best, over=self._account.is_over))
         return f"{broken} ({best.permille / 10:.0f} % sure){line}."
 
@@ -375,15 +386,21 @@ class IncidentAnswerer:
         broken = describe_problem(self._account)
         if told.log_ends_ms:
             ends = self._at(told.log_ends_ms)
-            return f"It began {self._at(told.began_ms)} and was not over when the log ended, {ends}: {broken}."
+            return (
+                f"The incident began {self._at(told.began_ms)} and was still open when the "
+                f"ledger ended, {ends}: {broken}."
+            )
         if not end_ms:
-            return f"It began {self._at(told.began_ms)} and is not over after {format_time_span(lasted_ms)}: {broken}."
+            return (
+                f"The incident began {self._at(told.began_ms)} and is still open after "
+                f"{format_time_span(lasted_ms)}: {broken}."
+            )
         felt = told.impact
         how = "not served" if felt.subject == EXTERNAL_CALLER else f"without {felt.subject}"
         users = f"; users were {how} for {format_time_span(felt.bad_ms)}" if felt.bad else ""
         if self._account.frozen_ms:
             users += (
-                f"; a freeze held the swarm back for {format_time_span(self._account.frozen_ms)}"
+                f"; a freeze blocked the agents for {format_time_span(self._account.frozen_ms)}"
             )
         began, end = (
             datetime.fromtimestamp(it / 1_000, self._zone) for it in (told.began_ms, end_ms)
@@ -391,30 +408,42 @@ class IncidentAnswerer:
         clock = "%H:%M:%S" if lasted_ms < EXACT_MS else "%H:%M"
         day = "" if end.date() == began.date() else f"{end:%Y-%m-%d} "
         times = f"on {began:%Y-%m-%d} from {began:{clock}} to {day}{end:{clock}}"
-        return f"It lasted {format_time_span(lasted_ms)}, {times}{users}: {broken}."
+        return f"The incident lasted {format_time_span(lasted_ms)}, {times}{users}: {broken}."
 
     def _lost(self, *, is_of_money: bool) -> str:
-        money = f" {NOT_RECORDED} how much money that was." if is_of_money else ""
+        money = f" {NOT_RECORDED} the financial cost." if is_of_money else ""
         if counted := describe_losses(self._account):
             return f"{capitalize_first(counted)}.{money}"
         if self._account.signs:
-            return f"{capitalize_first(self._account.signs[0])}; nobody counted what users lost.{money}"
-        return f"{NOT_RECORDED}: nobody counted what users lost. {capitalize_first(describe_problem(self._account))}."
+            return (
+                f"{capitalize_first(self._account.signs[0])}; the user impact was not "
+                f"measured.{money}"
+            )
+        return (
+            f"{NOT_RECORDED} the user impact, which was not measured. "
+            f"{capitalize_first(describe_problem(self._account))}."
+        )
 
     def _called(self) -> str:
         calls = [f"{describe_page(it)} {self._at(it.at_ms)}" for it in self._account.called]
         if not calls:
             if self._account.has_calls:
-                return f"{NOT_RECORDED} that anybody was called."
-            return f"{NOT_RECORDED} who was called; main.py tell --appoint lets the teller write it there."
+                return f"{NOT_RECORDED} that anyone was paged."
+            return f"{NOT_RECORDED} who was paged. To record pages, run {COMMAND} notify authorize."
         return f"{capitalize_first('; '.join(dict.fromkeys(calls)))}."
 
     def _approved(self) -> str:
         if self._account.approved_by:
-            return f"{capitalize_first(self._account.approved_by)} approved it: {self._deeds(self._own)}."
+            return (
+                f"{capitalize_first(self._account.approved_by)} approved the fix: "
+                f"{self._deeds(self._own)}."
+            )
         if not self._own:
-            return "Nobody: the swarm did nothing that needs a yes."
-        return f"Nobody had to: the swarm may do that by itself. It {self._deeds(self._own)}."
+            return "No one: the agents did nothing that requires approval."
+        return (
+            "No approval was required: the policy allows this fix. The agents "
+            f"{self._deeds(self._own)}."
+        )
 
     @property
     def _own(self) -> list[IncidentAction]:
@@ -429,24 +458,28 @@ class IncidentAnswerer:
         if account.is_over or account.deeds or not people:
             return describe_response(account)
         look = "look" if len(people) > 1 else "looks"
-        return f"{capitalize_first(join_with_and(people))} {look} after it; the swarm has done nothing."
+        return (
+            f"{capitalize_first(join_with_and(people))} acknowledged the incident; the agents "
+            "have run no fix."
+        )
 
     def _helped(self) -> str:
         if not self._own:
-            return f"The swarm tried nothing. {describe_response(self._account)}"
+            return f"The agents tried no fix. {describe_response(self._account)}"
         last = self._own[-1]
         because = f": {last.why}" if last.why else ""
         if last.helped is None:
-            return f"{NOT_RECORDED} whether it helped that the swarm {last.text}{because}."
+            return f"The agents {last.text}. {NOT_RECORDED} whether that helped{because}."
         yes, helped = ("Yes", "helped") if last.helped else ("No", "did not help")
-        return f"{yes}, it {helped} that the swarm {last.text}{because}."
+        return f"{yes}: the agents {last.text}, and that {helped}{because}."
 
     def _changed(self) -> str:
         changes = [f"{self._at(it.at_ms)} {describe_change(it)}" for it in self._account.changes]
         if changes:
             return f"{capitalize_first(join_with_and(changes))}."
         return (
-            f"The log knows of no change within {format_time_span(CHANGE_LOOKBACK_MS)} before it."
+            f"{NOT_RECORDED} any change in the {format_time_span(CHANGE_LOOKBACK_MS)} "
+            "before the incident."
         )
 
     def _before(self, rows: tuple[PastIncident, ...]) -> str:
@@ -454,18 +487,20 @@ class IncidentAnswerer:
         if rows:
             newest, *older = rows
             times = f"{len(rows)} times" if older else "once"
-            return f"Yes, {times} before, last {self._at(newest.opened_ms)}: {newest.title}."
+            return (
+                f"Yes, {times} before, most recently {self._at(newest.opened_ms)}: {newest.title}."
+            )
         name = suspect.service if suspect is not None else self._account.subject
-        return f"No: {name} has had no trouble before, as far as this log goes."
+        return f"No: the ledger has no earlier incident about {name}."
 
     def _to_do(self) -> str:
         if self._told.status == "awaiting approval":
-            return "Approve or refuse the plan: main.py console, then a or r."
-        return next((it.text for it in self._told.tasks), "There is nothing that you must do.")
+            return f"Approve or reject the plan: run {COMMAND} console, then press a or r."
+        return next((it.text for it in self._told.tasks), "You do not need to do anything.")
 
     def _noted(self) -> str:
         said = [f"{self._at(it.at_ms)} “{it.text}”" for it in self._account.said[-MAX_LISTED:]]
-        return f"People wrote {join_with_and(said)}." if said else "Nobody wrote a note about it."
+        return f"Operators noted {join_with_and(said)}." if said else "The incident has no notes."
 
     def _lied(self) -> str:
         said = [f"{it.who}: {it.text}" for it in self._told.record if it.kind == "convicted"]
@@ -474,12 +509,18 @@ class IncidentAnswerer:
         # The agent may have been quarantined before or after the incident, so check the follow-up
         # tasks.
         liars = [it.text for it in self._told.tasks if it.command.startswith(REPLACE)]
-        return " ".join(liars) or f"{NOT_RECORDED} that any agent lied."
+        return " ".join(liars) or f"{NOT_RECORDED} any faulty agent."
 
     def _state(self) -> str:
         told, headed = self._told, headline(self._account)
         if told.log_ends_ms:
-            return f"{headed}. It was still open when the log ended, {self._at(told.log_ends_ms)}."
+            return (
+                f"{headed}. The incident was still open when the ledger ended, "
+                f"{self._at(told.log_ends_ms)}."
+            )
         if not told.ended_ms:
-            return f"{headed}. It is still open, after {format_time_span(self._now_ms - told.began_ms)}."
-        return f"{headed}. It was over {self._at(told.ended_ms)}."
+            return (
+                f"{headed}. The incident is still open after "
+                f"{format_time_span(self._now_ms - told.began_ms)}."
+            )
+        return f"{headed}. The incident ended {self._at(told.ended_ms)}."

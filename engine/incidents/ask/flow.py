@@ -42,7 +42,7 @@ def request_llm_answer(
     try:
         return asyncio.run(request_llm_text(scribe, order, tell))
     except OSError:
-        return LlmFailure("the run's scribe does not answer")
+        return LlmFailure("the LLM worker does not respond")
 
 
 def generate_answers(
@@ -72,13 +72,13 @@ def generate_answers(
     if scribe is None or not order.pieces:
         yield words
         return None
-    yield f"{words}\na model is writing …"
+    yield f"{words}\nwaiting for the LLM …"
     order = add_external_context(library.ledger, known, lambda _: None, order)
     written = request_llm_answer(order, scribe, lambda _: None)
     if isinstance(written, LlmAnswer):
         yield format_answer(merge_llm_text(ours, written), width)
         return partial(_record_feedback, place)
-    yield f"{words}\nour own words stay: {written.why}"
+    yield f"{words}\nshowing the built-in answer: {written.why}"
     return None
 
 

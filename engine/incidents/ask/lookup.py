@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from engine.config.loader import settings_of
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import STATE_HISTORY_FILE_NAME, DataPaths
 from engine.incidents.ask.builtin_answer import AnswerFacts
 from engine.incidents.ask.concepts import normalize_word
@@ -110,7 +111,7 @@ class EvidenceLookup:
         if question.incident and not found:
             newest = ", ".join(row.key for row in rows[:5]) or "none"
             raise Malformed(
-                f"there is no incident #{question.incident} here; the newest are: {newest}"
+                f"incident #{question.incident} does not exist; the newest are: {newest}"
             )
         progress("")
         before, runbooks = self._read_up(question, found[0] if found else None, rows)
@@ -209,7 +210,7 @@ class EvidenceLookup:
         """
         found = matching_incidents(ParsedQuestion(incident=number), self._past.all())
         if not found:
-            raise Malformed(f"there is no incident #{number} here: main.py incident list")
+            raise Malformed(f"incident #{number} does not exist; run {COMMAND} incident list")
         return found[0]
 
     def postmortem(self, number: str) -> Postmortem:
@@ -240,14 +241,14 @@ class EvidenceLookup:
         if not rows:
             first, last = told.entries
             raise Malformed(
-                f"entry {named.entry} says nothing of {told.incident}, "
-                f"which is told in {first} to {last}: main.py incident show {named.incident}"
+                f"ledger entry {named.entry} is not about {told.incident}, which is in "
+                f"entries {first} to {last}; run {COMMAND} incident show {named.incident}"
             )
         yield f"entry {named.entry} of the ledger, about {told.incident} ({told.title})"
         for row in rows:
             at = datetime.fromtimestamp(row.at_ms / 1_000, UTC).astimezone()
             yield f"{at:%Y-%m-%d %H:%M:%S}  {row.who}  {row.kind}: {row.text}"
-        yield f"all of it: main.py incident show {named.incident}"
+        yield f"full incident: {COMMAND} incident show {named.incident}"
 
     def _runbook(self, path: str) -> Iterator[str]:
         if "://" in path:
@@ -255,15 +256,19 @@ class EvidenceLookup:
             return
         folder = runbook_directory(data_dir_of_ledger(self.ledger))
         if folder is None:
-            raise Malformed("this run's settings name no runbooks: [runbooks] folder = ...")
+            raise Malformed(
+                "no runbook directory is configured; set folder under [runbooks] in the settings"
+            )
         # A remote user must be able to read only files in the runbook directory.
         stamp = list_runbook_files(folder).files.get(path)
         if stamp is None:
-            raise Malformed(f"{path}: no such runbook in {folder}: main.py runbook")
+            raise Malformed(
+                f"{path}: no such runbook in {folder}; search with {COMMAND} incident runbook"
+            )
         try:
             found = read_runbook(folder, path, stamp, ())
         except OSError as error:
-            raise Malformed(f"{folder / path}: cannot read it: {error.strerror}") from None
+            raise Malformed(f"cannot read {folder / path}: {error.strerror}") from None
         yield f"{folder / path}"
         yield from map(redact, found.text.splitlines())
 
@@ -273,11 +278,10 @@ class EvidenceLookup:
         found = read_between(self._sightings, wanted_ms, wanted_ms + AROUND_MS) if newest else []
         row = found[0].services.get(named.service) if found else None
         if row is None:
-            raise Malformed(f"no picture of {named.service} at {named.time} is kept any more")
-        yield f"{row.name} as the engine saw it at {named.time}: {row.health}"
+            raise Malformed(f"the state history no longer has {named.service} at {named.time}")
+        yield f"state of {row.name} at {named.time}: {row.health}"
         yield f"release {row.release}, pid {row.pid or 'none'}{f', {row.note}' if row.note else ''}"
         took = row.p95_ms or row.mean_ms
         yield (
-            f"{row.rate:.1f} requests a second, {100 * row.errors:.1f} % of them failed, "
-            f"{took:.0f} ms to answer"
+            f"{row.rate:.1f} requests/s, error rate {100 * row.errors:.1f}%, latency {took:.0f} ms"
         )

@@ -54,7 +54,7 @@ def find_outliers(states: Sequence[ScreenState]) -> Iterator[ServiceObservation]
         if not signs and row.health is Health.BROKEN:
             signs = ["is broken"]
         if not signs and row.place and row.health is Health.UNKNOWN:
-            signs = [f"is not watched: {row.note}"]
+            signs = [f"is not monitored: {row.note}"]
         if signs:
             text = f"{row.name} {' and '.join(signs)}"
             yield ServiceObservation(row.name, newest.at_ms, text, row.note)
@@ -64,15 +64,15 @@ def describe_services(state: ScreenState, names: Iterable[str]) -> Iterator[Serv
     """Yield the state of each service in ``names``, whether normal or not."""
     for row in (state.services[name] for name in names if name in state.services):
         if row.health is Health.UNKNOWN:
-            text = f"nothing tells how {row.name} is"
+            text = f"there is no health data for {row.name}"
         else:
             took = row.p95_ms or row.mean_ms
             # A database may have no request metrics; then only its health is known.
             asked = (
-                f": {row.rate:.0f} requests a second, {100 * row.errors:.0f} % fail, "
-                f"{took:.0f} ms to answer"
+                f": {row.rate:.0f} requests/s, error rate {100 * row.errors:.0f}%, "
+                f"latency {took:.0f} ms"
             )
-            how = "not quite well" if row.health is Health.WARN else row.health
+            how = "degraded" if row.health is Health.WARN else row.health
             text = f"{row.name} is {how}{asked if row.rate >= 0.5 else ''}"
         yield ServiceObservation(
             row.name, state.at_ms, text, "" if row.health is Health.OK else row.note
@@ -81,14 +81,14 @@ def describe_services(state: ScreenState, names: Iterable[str]) -> Iterator[Serv
 
 def _down(row: ServiceRow) -> Iterator[str]:
     if row.health is Health.BROKEN and not row.pid:
-        yield "does not run"
+        yield "is not running"
 
 
 def _failing(name: str, now: Sequence[ScreenState], before: Sequence[ScreenState]) -> Iterator[str]:
     share, usual = (_median_of(name, it, lambda row: row.errors) for it in (now, before))
     if share is not None and share - (usual or 0.0) >= MIN_ERROR_RATE_INCREASE:
         was = "" if usual is None else f" ({100 * usual:.0f} % before)"
-        yield f"fails {100 * share:.0f} % of its requests{was}"
+        yield f"has an error rate of {100 * share:.0f}%{was}"
 
 
 def _slower(name: str, now: Sequence[ScreenState], before: Sequence[ScreenState]) -> Iterator[str]:
@@ -96,7 +96,7 @@ def _slower(name: str, now: Sequence[ScreenState], before: Sequence[ScreenState]
         _median_of(name, it, lambda row: row.p95_ms or row.mean_ms) for it in (now, before)
     )
     if took and usual and took >= FACTOR * usual and took - usual >= MIN_LATENCY_INCREASE_MS:
-        yield f"takes {took:.0f} ms to answer ({usual:.0f} ms before)"
+        yield f"takes {took:.0f} ms to respond ({usual:.0f} ms before)"
 
 
 def _traffic_change(
@@ -106,7 +106,7 @@ def _traffic_change(
     if rate is None or usual is None or max(rate, usual) < MIN_REQUEST_RATE:
         return
     if rate >= FACTOR * usual or FACTOR * rate <= usual:
-        yield f"gets {rate:.0f} requests a second ({usual:.0f} before)"
+        yield f"receives {rate:.0f} requests/s ({usual:.0f} before)"
 
 
 def _median_of(

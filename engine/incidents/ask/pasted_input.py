@@ -50,13 +50,19 @@ def explain_diff(change: str, told: Postmortem | None) -> CitedAnswer:
     found = [it for it in ranked if words & set(_WORD.findall(it.text.lower()))]
     if not found:
         return CitedAnswer(
-            (Statement(f"None of its {len(lines)} added lines speaks of what broke."),)
+            (
+                Statement(
+                    f"None of the diff's {len(lines)} added lines has a keyword related to the "
+                    "failure."
+                ),
+            )
         )
     about = f" {suspect.text}" if suspect is not None else " something broke"
     return CitedAnswer(
         (
             Statement(
-                f"By their words alone, these of its {len(lines)} added lines could be why{about}."
+                f"Judging by keywords only, these of the diff's {len(lines)} added lines "
+                f"could be why{about}."
             ),
         ),
         (
@@ -76,6 +82,6 @@ def explain_log_line(line: str) -> CitedAnswer:
     template = mask_variables(line)
     cause = CAUSES.get(cause_in(line))
     if cause is None:
-        return CitedAnswer((Statement(f"No known cause is told in these words: {template}"),))
+        return CitedAnswer((Statement(f"This log line matches no known cause: {template}"),))
     remedy = f"{cause.remedy[:1].upper()}{cause.remedy[1:]}."
-    return CitedAnswer((Statement(f"It says that {cause.name}."), Statement(remedy)))
+    return CitedAnswer((Statement(f"This log line means that {cause.name}."), Statement(remedy)))

@@ -14,7 +14,7 @@ def merge_llm_text(answer: CitedAnswer, written: LlmAnswer) -> CitedAnswer:
     lead = (*answer.lead[:1], *(it for it in told if it.text != ours))
     parts = answer.parts
     if written.line:
-        parts = (Part("The line", (Statement(f"line {written.line}: {written.quote}"),)),)
+        parts = (Part("Suspected line", (Statement(f"line {written.line}: {written.quote}"),)),)
     return CitedAnswer(lead, parts, attribution_line(written), written.marks)
 
 
@@ -26,13 +26,16 @@ def first_line(answer: CitedAnswer) -> str:
 def attribution_line(written: LlmAnswer) -> str:
     """Return the line that names the LLM that wrote the text and its cost."""
     cost = f"{written.cost_usd:.4f} dollars" if written.cost_usd else "free"
-    return f"written by {short_name(written.model)}, {cost}; --no-model gives our own words"
+    return f"written by {short_name(written.model)}, {cost}; use --no-model for the built-in answer"
 
 
 def template_with_llm_story(written: LlmAnswer) -> str:
     """Return the Markdown postmortem template with the LLM's narrative below the summary."""
     said = " ".join(f"{it.text} ({', '.join(it.evidence)})" for it in written.sentences)
-    drafted = f"Drafted by {short_name(written.model)} from the evidence in brackets; read it before you pass it on."
+    drafted = (
+        f"Drafted by {short_name(written.model)} from the evidence in brackets; review it "
+        "before you share it."
+    )
     story = "\n\n".join(
         [
             escape_markdown(said),

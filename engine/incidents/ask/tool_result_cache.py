@@ -13,6 +13,7 @@ import msgspec
 import platformdirs
 
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.io.files import PRIVATE, replace_file
 from engine.llm.mcp.tool_results import ExternalToolResult
 
@@ -48,7 +49,9 @@ def cached_result(ledger: Path, name: str) -> ExternalToolResult:
     for it in reversed(_read(result_cache_path(ledger))):
         if it.id == name:
             return it.told
-    raise Malformed(f"{name} is not kept any more; ask anew: main.py mcp ask")
+    raise Malformed(
+        f"{name} is no longer cached; query the tool again with {COMMAND} admin mcp ask"
+    )
 
 
 def result_cache_path(ledger: Path) -> Path:

@@ -96,7 +96,7 @@ def parse_kubernetes_events(text: str, names: ServiceNames) -> ContainerEventHis
     try:
         found = msgspec.json.decode(text, type=_List)
     except (msgspec.DecodeError, UnicodeEncodeError, RecursionError) as error:
-        raise Malformed(f"kubectl prints what is no list of events: {error}") from None
+        raise Malformed(f"the output of kubectl is not a list of events: {error}") from None
     starts, troubles, times = list[ChangeEvent](), list[LogRecord](), list[float]()
     for event in found.items:
         at_s = seconds_of(event.last_timestamp or event.event_time)

@@ -87,7 +87,8 @@ def read_log(log: Path, service: str, from_s: float, tally: LogLineCounter) -> S
             break
         if left <= 0:
             notes.append(
-                f"{part.name} and older ones are left out: more than {MAX_LOG_BYTES >> 20} MiB"
+                f"{part.name} and older files were skipped: the log exceeds "
+                f"{MAX_LOG_BYTES >> 20} MiB"
             )
             break
         try:
@@ -101,7 +102,7 @@ def read_log(log: Path, service: str, from_s: float, tally: LogLineCounter) -> S
     if not parts:
         notes.append("there is no such file")
     elif first_s is None and not notes:
-        notes.append("no line in it says when it was written, or none is of that time")
+        notes.append("no line has a timestamp in the requested time range")
     return SourceCoverage(f"{log} ({service})", first_s, "; ".join(notes))
 
 
@@ -155,7 +156,7 @@ def read_journal(
     except OSError as error:
         return SourceCoverage("journald", None, f"journalctl cannot be started: {error.strerror}")
     return SourceCoverage(
-        "journald", first_s, "" if known else "it has no unit that is called like a service"
+        "journald", first_s, "" if known else "no systemd unit matches a service name"
     )
 
 
@@ -194,11 +195,11 @@ async def read_container_events(
     try:
         answer = await query_tool(*argv, within_s=COMMAND_TIMEOUT_S)
         if answer.code:
-            return nothing, f"{argv[0]} refuses; does this work: {' '.join(argv[:3])}"
+            return nothing, f"{argv[0]} failed; check that this command works: {' '.join(argv[:3])}"
         return (parse_docker_events if kind == "docker" else parse_kubernetes_events)(
             answer.text, names
         ), ""
     except FileNotFoundError:
-        return nothing, f"there is no {argv[0]} here"
+        return nothing, f"{argv[0]} is not installed"
     except (ToolQueryError, Malformed) as error:
         return nothing, str(error)

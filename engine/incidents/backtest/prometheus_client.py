@@ -46,9 +46,7 @@ WAITS_S = (2.0, 10.0, 30.0)
 MAX_RETRY_WAIT_S = 60.0
 
 
-_LOGIN_HINT = (
-    "perhaps it is behind a login, or reached by https; --token-file names a file with a token"
-)
+_LOGIN_HINT = "the server may require a login or https; pass a token with --token-file"
 
 
 class _QueryTooLarge(Malformed):
@@ -115,12 +113,12 @@ class _RateLimitedClient:
                 answer = await self._once(path, data)
                 self._has_answered = True
             except TimeoutError:
-                raise _QueryTooLarge(f"{self._url}: no answer within {TIMEOUT_S:.0f} s") from None
+                raise _QueryTooLarge(f"{self._url}: no response within {TIMEOUT_S:.0f} s") from None
             except (aiohttp.ClientError, OSError) as error:
                 # Retry only if the server has responded before, since it may be restarting.
                 if wait_s is None or not self._has_answered:
                     raise Malformed(
-                        f"{self._url}: {error}; does Prometheus listen there?"
+                        f"{self._url}: {error}; check that Prometheus is listening there"
                     ) from None
                 answer = _PrometheusResponse(429)
             finally:
@@ -136,9 +134,9 @@ class _RateLimitedClient:
                 f"{self._url} requires a tenant (X-Scope-OrgID). Name it with --tenant."
             )
         if answer.status in LOGIN:
-            raise Malformed(f"{self._url} does not answer (status {answer.status}): {_LOGIN_HINT}")
+            raise Malformed(f"{self._url} returned status {answer.status}: {_LOGIN_HINT}")
         if answer.status in REFUSALS:
-            raise Malformed(f"{self._url} refuses us: {REFUSALS[answer.status]}")
+            raise Malformed(f"{self._url} rejected the request: {REFUSALS[answer.status]}")
         why = f"{self._url}: {error_message_in(answer.body) or f'status {answer.status}'}"
         is_too_much = answer.status in TOO_LARGE_STATUSES and not answer.is_busy
         raise _QueryTooLarge(why) if is_too_much else Malformed(why)
@@ -156,7 +154,9 @@ class _RateLimitedClient:
             async for chunk in response.content.iter_any():
                 body += chunk
                 if len(body) > MAX_RESPONSE_BYTES:
-                    raise _QueryTooLarge(f"{url}: more than {MAX_RESPONSE_BYTES >> 20} MiB")
+                    raise _QueryTooLarge(
+                        f"{url}: the response exceeds {MAX_RESPONSE_BYTES >> 20} MiB"
+                    )
             after = response.headers.get("Retry-After", "")
             return _PrometheusResponse(
                 response.status, bytes(body), float(after) if after.isdecimal() else 0.0
@@ -195,15 +195,18 @@ async def download_history(
             there = names_in(first)
         except Malformed:
             raise Malformed(
-                f"{server.url} does not answer as Prometheus does: {_LOGIN_HINT}"
+                f"{server.url} did not return a Prometheus response: {_LOGIN_HINT}"
             ) from None
         names = questions.relevant_metrics(there)[: questions.MAX_INSPECTED_METRICS]
         if not there:
-            raise Malformed(f"{server.url} has no samples since then; --since 90d looks further")
+            raise Malformed(
+                f"{server.url} has no samples in the requested time range; look further back "
+                "with --since 90d"
+            )
         if not names:
             raise Malformed(
-                f"{server.url} has only metrics of runtimes and of monitoring itself; "
-                "name the server that watches your services"
+                f"{server.url} has only metrics of language runtimes and of the "
+                "monitoring stack; use the server that scrapes your services"
             )
         span, sample_s = await _available_range(asking, names, span)
         looked, unlooked = await _discover_labels(asking, names, label, span.to_s)
@@ -216,7 +219,7 @@ async def download_history(
             try:
                 found = [it.metric for it in await asking.at(promql, span.to_s)]
             except (_QueryTooLarge, JsonLimitExceeded):
-                unanswered["who calls whom"] = None
+                unanswered["the call graph"] = None
                 continue
             calls |= {(it.get(caller, ""), it.get(callee, "")) for it in found}
         own = sorted((a, b) for a, b in calls if a != b and {a, b} <= known)
@@ -252,7 +255,9 @@ async def _available_range(
         asking, questions.sample_count_query(names), TimeChunk(from_s, span.to_s), step_s
     )
     if not hours:
-        raise Malformed("there are no samples since then; --since 90d looks further back")
+        raise Malformed(
+            "there are no samples in the requested time range; look further back with --since 90d"
+        )
     counts = sorted(float(text) for _, text in hours)
     first_s, last_s = round(hours[0][0]) - 3_600, round(hours[-1][0])
     return TimeChunk(max(span.from_s, first_s), last_s), 3_600 / max(1.0, counts[len(counts) // 2])

@@ -31,9 +31,9 @@ FAILURE_EVIDENCE = frozenset(
 MIN_SUSPECT_PERCENT = 10
 """Minimum probability of the top suspect, in percent, for proposing a fix."""
 _APPROVAL_REASONS = {
-    RiskLevel.LOW: "no restart has helped {service} yet",
-    RiskLevel.MEDIUM: "another release changes how {service} behaves for all who call it",
-    RiskLevel.HIGH: "{service} keeps data",
+    RiskLevel.LOW: "no restart has fixed {service} yet",
+    RiskLevel.MEDIUM: "a different release changes how {service} behaves for all its callers",
+    RiskLevel.HIGH: "{service} stores data",
 }
 
 
@@ -47,7 +47,7 @@ class BacktestProposal(NamedTuple):
     """Why the fix would have needed approval, or why none was proposed."""
 
 
-NO_IMPACT_PROPOSAL = BacktestProposal("", "nothing", "users did not feel it")
+NO_IMPACT_PROPOSAL = BacktestProposal("", "nothing", "users were not affected")
 
 
 def looks_stateful(service: str) -> bool:
@@ -63,15 +63,15 @@ def propose_fix(
     if best is None or best.percent < MIN_SUSPECT_PERCENT:
         return BacktestProposal("", "nothing", "no cause was found")
     if not FAILURE_EVIDENCE & set(best.grounds):
-        return BacktestProposal("", "nothing", f"{best.service} still did its work")
+        return BacktestProposal("", "nothing", f"{best.service} kept serving requests")
     change = next((it for it in changes if it.ref == noticed.change), None)
     if change is not None and change.service in ("", best.service):
-        return _with_risk(ROLL_BACK, best.service, f"to roll {best.service} back from {change.ref}")
-    return _with_risk(RESTART, best.service, f"to restart {best.service}")
+        return _with_risk(ROLL_BACK, best.service, f"roll back {best.service} from {change.ref}")
+    return _with_risk(RESTART, best.service, f"restart {best.service}")
 
 
 def _with_risk(repair: str, service: str, words: str) -> BacktestProposal:
     rule = NEWEST.rule(repair)
-    assert rule is not None, "the catalogue has both"
+    assert rule is not None, "the catalogue has a restart and a rollback"
     risk = rule.risk_if_stateful if looks_stateful(service) else rule.risk
     return BacktestProposal(repair, words, _APPROVAL_REASONS[risk].format(service=service))

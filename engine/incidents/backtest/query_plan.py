@@ -191,9 +191,12 @@ def plan_queries(
     having = [it for it in names if label in values[it]]
     if not having:
         raise Malformed(
-            f"no metric has the label {label!r}; --label names the one that tells your services apart"
+            (
+                f"no metric has the label {label!r}; use --label to name the label that "
+                "identifies your services"
+            )
             if label
-            else "no label tells services apart; name it, as in --label service"
+            else "found no label that identifies services; name one, for example --label service"
         )
     services = max(1, len(set[str]().union(*(values[it][label] for it in having))))
     edges = _edges(looked, label)

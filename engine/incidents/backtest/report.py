@@ -12,6 +12,7 @@ from statistics import median
 import msgspec
 
 from engine.analysis.detection.multivariate import WARM_UP_STEPS
+from engine.core.installation import COMMAND
 from engine.incidents.backtest.analysis import MIN_DETECTABLE_STEPS
 from engine.incidents.backtest.comparison import ComparedIncident, UnmatchedAlert
 from engine.incidents.backtest.past_alerts import STARTED
@@ -48,16 +49,23 @@ _STYLE = """
   body { color: #E6EDF3; background: #0D1117 } code { background: #21262D }
   h2 { border-color: #3D444D } td, th { border-color: #262C36 }
 }"""
-_NEXT_STEPS_TITLE = "Watch these services from now on"
+_NEXT_STEPS_TITLE = "Start monitoring these services"
 _NEXT_STEPS = ListBlock(
     (
         (
-            "The settings below are in hindsight.toml, unless that was there before, or where --settings said. This takes them, and looks for what runs here:",
-            "main.py connect hindsight.toml",
+            (
+                "The settings below were written to hindsight.toml (unless it already "
+                "existed) or to the file given with --settings. This command loads them and "
+                "discovers the services on this machine:"
+            ),
+            f"{COMMAND} connect hindsight.toml",
         ),
         (
-            "It says what it would do, and does nothing, until you allow more:",
-            "main.py connect hindsight.toml --may ask",
+            (
+                "The agents only report the fixes that they would run. To let them run a fix "
+                "after your approval:"
+            ),
+            f"{COMMAND} connect hindsight.toml --mode ask",
         ),
     )
 )
@@ -110,28 +118,44 @@ def headline(report: BacktestReport) -> list[str]:
     weeks = (basis.to_s - basis.from_s) / WEEK_S
     repairs = sum(bool(it.repair) for it in report.proposals)
     lone, alone = sum(it.is_lone for it in calls), sum(it.times for it in report.alone)
-    in_vain = "So nobody would have been called in vain."
+    in_vain = "There would have been no false alarms."
     if lone:
-        in_vain = f"Of these calls {lone} had no alert, page, release or start near: trouble that nobody saw, or in vain."
+        in_vain = (
+            f"{lone} of these pages had no real alert, page, release or restart nearby: "
+            "unnoticed failures or false alarms."
+        )
     elif calls:
-        in_vain = "Each of these calls had an alert, page, release or start near."
+        in_vain = "Each of these pages had a real alert, page, release or restart nearby."
     services, step = pluralize(len(basis.services), "service"), _format_duration(basis.step_s)
     over, least = (
         _format_duration(basis.to_s - basis.from_s),
         _format_duration(MIN_DETECTABLE_STEPS * basis.step_s),
     )
     if basis.asked_s:
-        over += f" (of {_format_duration(basis.asked_s)} the server has no more)"
-    noted = pluralize(len(report.incidents) - len(calls), "smaller thing")
+        over += f" (the server has no more of the requested {_format_duration(basis.asked_s)})"
+    noted = pluralize(len(report.incidents) - len(calls), "minor issue")
     called = pluralize(len(calls), "incident")
-    called += f", {len(calls) / weeks:.1f} a week" if weeks > 1 else ""
+    called += f", {len(calls) / weeks:.1f} per week" if weeks > 1 else ""
     return [
-        f"{services} over {over}, with a value every {step}: it sees what lasts {least} or longer.",
-        f"It would have called people for {called}, and noted {noted} without a call.",
+        (
+            f"{services} over {over}, sampled every {step}: failures of {least} or longer are "
+            "detectable."
+        ),
+        (
+            f"Incident Commander would have paged you for {called}, and recorded {noted} "
+            "without a page."
+        ),
         _describe_lead_time(report),
         in_vain,
-        f"{alone or 'No'} {'alert or page' if alone < 2 else 'alerts and pages'} began while it saw nothing.",
-        f"It would have proposed {pluralize(repairs, 'repair')}, and asked before each. Whether that helps, no past shows.",
+        (
+            f"{alone or 'No'} real {'alert or page' if alone < 2 else 'alerts and pages'} "
+            "began while the backtest detected nothing."
+        ),
+        (
+            f"The agents would have proposed {repairs} {'fix' if repairs == 1 else 'fixes'}, "
+            "each with approval required. History cannot show whether a fix would have "
+            "helped."
+        ),
     ]
 
 
@@ -139,19 +163,23 @@ def _describe_lead_time(report: BacktestReport) -> str:
     ahead = [it.ahead_s for it in report.incidents if it.ahead_s is not None]
     if not ahead:
         if report.alone:
-            return "No alert and no page was about any of them."
+            return "No real alert or page matched any of these incidents."
         if any(it.told for it in report.incidents):
-            return "Alerts and pages told only of what it would have noted without a call."
-        return "No alert fired and no page is known in that time, so there is nothing to compare it with."
+            return "Real alerts and pages matched only the minor issues."
+        return (
+            "No real alert or page is known in this time range, so there is nothing to "
+            "compare with."
+        )
     earlier, later = [it for it in ahead if it > 0], [-it for it in ahead if it <= 0]
     parts = []
     if earlier:
-        parts.append(
-            f"{len(earlier)} earlier than the first of them, by {_format_duration(median(earlier))}"
-        )
+        parts.append(f"{_format_duration(median(earlier))} earlier for {len(earlier)}")
     if later:
-        parts.append(f"{len(later)} later, by {_format_duration(median(later))}")
-    return f"Alerts or pages told of {len(ahead)} too: it would have called {' and '.join(parts)} (median)."
+        parts.append(f"{_format_duration(median(later))} later for {len(later)}")
+    return (
+        f"Real alerts or pages matched {len(ahead)} of these incidents. Incident Commander "
+        f"would have paged {' and '.join(parts)} (median)."
+    )
 
 
 def _format_duration(seconds: float) -> str:
@@ -175,7 +203,7 @@ class _ReportSections:
         """The report's title, which includes the time range."""
         basis = self._report.basis
         span = " to ".join(f"{self._on(it):%Y-%m-%d %H:%M %Z}" for it in (basis.from_s, basis.to_s))
-        return f"What the swarm would have noticed from {span}"
+        return f"What Incident Commander would have detected from {span}"
 
     def _on(self, at_s: float) -> datetime:
         return datetime.fromtimestamp(at_s, UTC).astimezone(self._zone)
@@ -192,10 +220,10 @@ class _ReportSections:
         shared = [it for it in calls if not it[0].is_lone]
         lone = [it for it in calls if it[0].is_lone]
         if shared:
-            yield "What it would have called you for", [self._incidents(shared)]
+            yield "Incidents that would have paged you", [self._incidents(shared)]
         if lone:
             yield (
-                "What it would have called you for, and nobody else noticed",
+                "Incidents that would have paged you and that no one else noticed",
                 [self._incidents(lone)],
             )
         if calls:
@@ -209,12 +237,12 @@ class _ReportSections:
             )
         if noted:
             told = CollapsibleBlock(
-                pluralize(len(noted), "smaller thing"), (self._noted([it for it, _ in noted]),)
+                pluralize(len(noted), "minor issue"), (self._noted([it for it, _ in noted]),)
             )
-            yield "What it would have noted without a call", [told]
+            yield "Minor issues that would not have paged you", [told]
         if self._report.alone:
-            yield "What people were told while it saw nothing", [self._alone()]
-        yield "What this rests on", list(self._basis())
+            yield "Real alerts and pages that the backtest did not detect", [self._alone()]
+        yield "Data used", list(self._basis())
 
     def _incidents(
         self, incidents: Iterable[tuple[ComparedIncident, BacktestProposal]]
@@ -231,10 +259,10 @@ class _ReportSections:
         ]
         titles = (
             "noticed",
-            "first suspect",
-            "what people were told and did",
-            "it would have proposed",
-            "and not done it alone, since",
+            "top suspect",
+            "real alerts, pages and changes",
+            "proposed fix",
+            "why not fixed automatically",
         )
         return TableBlock(titles, tuple(self._cut(rows, len(titles))))
 
@@ -252,7 +280,7 @@ class _ReportSections:
         ]
         for change in it.done[:1]:
             is_start = change.kind == STARTED
-            what = f"{change.service} {'started anew' if is_start else f'{change.ref} released'}"
+            what = f"{change.service} {'restarted' if is_start else f'{change.ref} released'}"
             firsts.append((what.strip(), change.at_s - it.noticed.at_s, len(it.done) - 1))
         parts = [
             f"{what}, {_format_offset(after_s)}" + (f" (and {more} more)" if more else "")
@@ -265,7 +293,7 @@ class _ReportSections:
             (self._at(it.noticed.at_s), it.noticed.service, it.noticed.signal, self._told(it))
             for it in incidents
         ]
-        titles = ("noticed", "at", "by", "what people were told and did")
+        titles = ("noticed", "at", "by", "real alerts, pages and changes")
         return TableBlock(titles, tuple(self._cut(rows, len(titles))))
 
     def _evidence(self, incidents: Iterable[ComparedIncident]) -> TableBlock:
@@ -281,13 +309,13 @@ class _ReportSections:
             for suspect in it.noticed.suspects
             if suspect.percent
         ]
-        return TableBlock(("noticed", "seen for", "suspect", "why"), tuple(self._cut(rows, 4)))
+        return TableBlock(("noticed", "duration", "suspect", "why"), tuple(self._cut(rows, 4)))
 
     def _alone(self) -> TableBlock:
         rows = [
             (
                 it.name,
-                it.service or "not said",
+                it.service or "unknown",
                 "page" if it.is_page else "alert",
                 str(it.times),
                 _format_duration(it.lasted_s) if it.lasted_s else "",
@@ -296,7 +324,7 @@ class _ReportSections:
             for it in self._report.alone
         ]
         return TableBlock(
-            ("what", "service", "", "times", "in all", "first"), tuple(self._cut(rows, 6))
+            ("what", "service", "", "times", "total duration", "first"), tuple(self._cut(rows, 6))
         )
 
     def _cut(self, rows: Sequence[tuple[str, ...]], width: int) -> list[tuple[str, ...]]:
@@ -307,9 +335,11 @@ class _ReportSections:
     def _basis(self) -> Iterator[Block]:
         basis = self._report.basis
         yield Paragraph(
-            f"{basis.url} has a sample every {_format_duration(basis.sample_s)} in that time, and tells services apart by the label "
-            f"{basis.label}. The first {_format_duration(WARM_UP_STEPS * basis.step_s)} are learnt from and not judged. Traces and health pages, "
-            "at which the swarm also looks, are in no Prometheus; logs are read where somebody names them."
+            f"{basis.url} has a sample every {_format_duration(basis.sample_s)} in this "
+            f"time range, and identifies services by the label {basis.label}. The first "
+            f"{_format_duration(WARM_UP_STEPS * basis.step_s)} are used only to learn the "
+            "baseline. Live agents also use traces and health checks, which Prometheus "
+            "does not store. The backtest reads only the logs that you name."
         )
         rows = [
             (
@@ -320,10 +350,10 @@ class _ReportSections:
             for it in basis.reached
         ]
         if rows:
-            yield TableBlock(("beside them", "goes back to", ""), tuple(rows))
+            yield TableBlock(("other source", "goes back to", ""), tuple(rows))
         if basis.left_out:
             yield ListBlock(tuple((it, "") for it in basis.left_out))
-        yield CollapsibleBlock("Queries", (TableBlock(("called", "asked for"), basis.queries),))
+        yield CollapsibleBlock("Queries", (TableBlock(("called", "query"), basis.queries),))
 
 
 def _format_offset(after_s: float) -> str:
@@ -335,7 +365,7 @@ def _format_offset(after_s: float) -> str:
 def _suspected(it: ComparedIncident) -> str:
     best = next(iter(it.noticed.suspects), None)
     return (
-        f"{best.service} ({best.percent} %)" if best else f"none; it showed at {it.noticed.service}"
+        f"{best.service} ({best.percent} %)" if best else f"none; detected at {it.noticed.service}"
     )
 
 

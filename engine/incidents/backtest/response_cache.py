@@ -104,7 +104,9 @@ class PrometheusResponseCache:
         """
         body = self.get(asked, stretch, step_s)
         if body is None:
-            raise Malformed(f"an answer in {self.folder} is gone; run the same command again")
+            raise Malformed(
+                f"a cached response is missing from {self.folder}; run the same command again"
+            )
         if body == IN_HALVES:
             for half in split_in_half(stretch, step_s) or ():
                 yield from self.series(asked, half, step_s)

@@ -6,6 +6,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 from engine.config.services import internal_name, toml
+from engine.core.installation import COMMAND
 from engine.incidents.backtest.comparison import ComparedIncident
 from engine.incidents.backtest.past_alerts import PastAlert
 from engine.incidents.backtest.proposals import looks_stateful
@@ -42,16 +43,19 @@ _RESOURCE_KEYWORDS = {
 """Keywords in metric names for each kind of limited resource."""
 _SHARE = {"ratio", "percent", "pct", "percentage", "utilization", "utilisation", "share"}
 
-_HEAD = """\
-# Your services, as their metrics name them. Edit it as you like: docs/how-to/operations.md
-name = "hindsight"
-earns_trust = true      # step by step, service by service: main.py trust
-
-[automation]            # it says what it would do, and does nothing; else: ask, auto
-low = "observe"
-medium = "observe"
-high = "observe"
-"""
+_HEAD = (
+    "# Your services, as named in their metrics. You can edit this file: "
+    "docs/how-to/operations.md\n"
+    'name = "hindsight"\n'
+    f"earns_trust = true      # allow fixes step by step for each service: {COMMAND} policy "
+    "trust\n"
+    "\n"
+    "[automation]            # observe only reports each fix; the other modes are ask and "
+    "auto\n"
+    'low = "observe"\n'
+    'medium = "observe"\n'
+    'high = "observe"\n'
+)
 
 
 def achieved_slo_permille(requests: float, failed: float) -> int:
@@ -147,7 +151,10 @@ class SuggestedFleet(NamedTuple):
 
 def settings_text(fleet: SuggestedFleet, plan: QueryPlan) -> str:
     """Return a complete settings file with the backtest's metrics, services and call graph."""
-    promise = f"[slo]                   # as kept in this past\navailability_permille = {fleet.kept_permille}\n"
+    promise = (
+        "[slo]                   # the availability achieved in the backtest\n"
+        f"availability_permille = {fleet.kept_permille}\n"
+    )
     parts = [_HEAD, *([promise] if fleet.kept_permille else [])]
     return "\n".join([*parts, *_metrics(fleet, plan), *_limits(fleet.limits), *_services(fleet)])
 
@@ -165,7 +172,7 @@ def _metrics(fleet: SuggestedFleet, plan: QueryPlan) -> Iterator[str]:
         }  # fmt: skip
         times = next((count for name, count in fleet.noisy.items() if _is_of(name, it.metric)), 0)
         if times:
-            yield f"  # called {times} times when no alert, page or start was near:"
+            yield f"  # would have paged {times} times with no real alert, page or restart nearby:"
         yield f"  {'# ' if times else ''}{toml(row)},"
     yield "]\n"
 
@@ -191,7 +198,7 @@ def _services(fleet: SuggestedFleet) -> Iterator[str]:
             yield "stateful = true"
         times = fleet.restarted.get(name, 0)
         if times:
-            why = f"started anew {pluralize(times, 'time')} in this past, and nobody was called for it"
+            why = f"restarted {pluralize(times, 'time')} in the backtest without causing a page"
             yield f'may = {{ restart-service = "ask" }} # {why}'
         callees = [callee for caller, callee in fleet.calls if caller == name]
         if callees:

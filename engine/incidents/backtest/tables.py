@@ -203,11 +203,13 @@ def _times(
     if keys is not ENDED and missing == len(times):
         written = next(filter(None, cells), "")
         if written:
-            raise Malformed(f"{written!r} is no time; write it as in 2026-05-01 14:33")
-        raise Malformed("no row has a time; call its column time, and others service and title")
+            raise Malformed(
+                f"{written!r} is not a valid time; use a format such as 2026-05-01 14:33"
+            )
+        raise Malformed("no row has a time; name the columns time, service and title")
     notes = []
     if missing:
-        notes.append(f"{missing} of {len(times)} rows have no time that can be read.")
+        notes.append(f"{missing} of {len(times)} rows have no readable time.")
     if not order.is_sure:
         first = next(it for it in cells if it)
         notes.append(f"{first} is read with the {'day' if order.has_day_first else 'month'} first.")
@@ -245,7 +247,8 @@ def _rows(text: str) -> Iterator[Row]:
     for place, row in enumerate(found):
         if place == MAX_ROWS:
             raise Malformed(
-                f"more than {MAX_ROWS:,} rows; leave out what is older than you ask for"
+                f"more than {MAX_ROWS:,} rows; remove the rows that are older than the "
+                "backtest's time range"
             )
         yield _normalize_columns(row)
 
@@ -305,7 +308,7 @@ def _csv_rows(text: str) -> Iterator[dict[str, object]]:
 def _find_header(text: str) -> tuple[str, int]:
     """Return the CSV separator and header row index that give the most known column names."""
     if text.startswith("PK\x03\x04"):
-        raise Malformed("this is a workbook; save the sheet as CSV")
+        raise Malformed("this is a spreadsheet workbook; save the sheet as CSV")
     best, found = 0, None
     for separator in ",;\t|":
         records = csv.reader(io.StringIO(text, newline=""), delimiter=separator)
@@ -314,5 +317,5 @@ def _find_header(text: str) -> tuple[str, int]:
             if len(titles & KNOWN) > best and titles & set(RELEASED):
                 best, found = len(titles & KNOWN), (separator, place)
     if found is None:
-        raise Malformed(f"no row of titles with a time, such as {', '.join(BEGAN[:3])} or time")
+        raise Malformed(f"no header row with a time column, such as {', '.join(BEGAN[:3])} or time")
     return found

@@ -10,6 +10,7 @@ import msgspec
 
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import STATE_HISTORY_FILE_NAME
 from engine.incidents.ask.answer import CitedAnswer, Statement, format_answer
 from engine.incidents.ask.builtin_answer import build_answer
@@ -84,8 +85,8 @@ class LedgerToolBackend:
             rows = [it for it in past.all() if is_confirmed_incident(it) and wanted.fits(it)]
         values = _sanitize_struct(incident_list_result(rows, most))
         if not rows:
-            return StructuredToolResult("no incident fits", values)
-        more = [f"and {len(rows) - most} older ones"] if len(rows) > most else []
+            return StructuredToolResult("no incident matches", values)
+        more = [f"and {len(rows) - most} older incidents"] if len(rows) > most else []
         return StructuredToolResult(_sanitize_lines([*map(_line, rows[:most]), *more]), values)
 
     def story(self, incident: str) -> str:
@@ -117,7 +118,8 @@ class LedgerToolBackend:
         seen = read_between(sightings, now_ms - LIVE_MS, now_ms) if sightings.is_file() else []
         if not seen:
             raise Malformed(
-                "no engine runs, so nobody knows how the fleet is now; start: main.py engine"
+                "no engine is running, so the current state of the services is unknown; "
+                f"start one with {COMMAND} serve engine"
             )
         # State snapshots omit the incidents, which are in the ledger.
         waiting = [f"open: {_line(it)}" for it in self.newest() if not it.closed_ms]
@@ -144,7 +146,7 @@ class LedgerToolBackend:
                 for it in found
             )
             return StructuredToolResult(
-                _sanitize_lines(lines) if lines else "nothing fits",
+                _sanitize_lines(lines) if lines else "nothing matches",
                 _sanitize_struct(RunbookSearchResult(them)),
             )
         finally:
@@ -169,7 +171,7 @@ def _check_service(past: IncidentHistory, name: str) -> None:
     known = [it.name for it in past.fleet.service]
     if name and name not in known and not any(name in it.services for it in past.all()):
         raise Malformed(
-            f"{name}: no such service here; these are: {', '.join(known[:MAX_LISTED_SERVICES])}"
+            f"{name}: no such service; the services are: {', '.join(known[:MAX_LISTED_SERVICES])}"
         )
 
 

@@ -68,17 +68,22 @@ Kind = Annotated[str, _described(f"Kind of fault; empty for any. One of: {', '.j
 class IncidentListArguments(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Arguments of the ``incidents`` tool: filters and a limit."""
 
-    words: Annotated[str, _described("All of these words stand in it.")] = ""
+    words: Annotated[str, _described("Search terms. An incident must match all of them.")] = ""
     service: Service = ""
     kind: Kind = ""
-    hours: Annotated[int, msgspec.Meta(ge=0, description="Of the last hours only; 0 for all.")] = 0
+    hours: Annotated[
+        int, msgspec.Meta(ge=0, description="Include only the last N hours; 0 for all.")
+    ] = 0
     most: Annotated[int, msgspec.Meta(ge=1, le=200)] = 20
 
 
 class IncidentArguments(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Arguments of the tools that take a single incident."""
 
-    incident: Annotated[str, _described("Like shop/payments#7, or 7; empty for the newest.")] = ""
+    incident: Annotated[
+        str,
+        _described("Incident key or number, such as shop/payments#7 or 7; empty for the newest."),
+    ] = ""
 
 
 class AskArguments(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -87,7 +92,8 @@ class AskArguments(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     question: Annotated[
         str,
         _described(
-            "In plain words, like: why is checkout slow? Or the id of evidence to open, like 7:41."
+            "A question in plain language, such as: why is checkout slow? Or an evidence "
+            "id to open, such as 7:41."
         ),
     ] = ""
 
@@ -97,7 +103,7 @@ class RunbookSearchArguments(
 ):
     """Arguments of the ``runbooks`` tool: a description of the problem and filters."""
 
-    text: Annotated[str, _described("What is wrong, in plain words or as an alert is called.")]
+    text: Annotated[str, _described("The symptom in plain language, or the name of an alert.")]
     service: Service = ""
     kind: Kind = ""
 
@@ -122,35 +128,43 @@ def tools(looking: ToolBackend, now_ms: Callable[[], int]) -> Sequence[McpTool[A
     return (
         McpTool(
             "ask",
-            "Answers a question about incidents: what is open, why, since when, what it cost users, what was done. "
-            "Begin with it. Each statement names evidence, which the same tool opens.",
+            "Answer a question about incidents: what is open, the cause, the start time, "
+            "the user impact and the actions taken. Use this tool first. Each statement "
+            "cites an evidence id; pass that id to this tool to open the evidence.",
             AskArguments,
             lambda it: looking.ask(it.question),
             CitedAnswer,
         ),
         McpTool(
             "incidents",
-            "Past and open incidents, the newest first, a line each.",
+            "List past and open incidents, newest first, one per line.",
             IncidentListArguments,
             listed,
             IncidentListResult,
         ),
         McpTool(
             "incident",
-            "The whole story of one incident: impact, cause, timeline, what was tried, what is left to do.",
+            "Get the full report of one incident: impact, cause, timeline, attempted "
+            "fixes and action items.",
             IncidentArguments,
             lambda it: looking.story(it.incident),
         ),
         McpTool(
             "evidence",
-            "Why the cause of an incident was suspected, with weights, and what was ruled out.",
+            "Get the weighted evidence for an incident's suspected cause, and the causes "
+            "that were ruled out.",
             IncidentArguments,
             lambda it: looking.evidence(it.incident),
         ),
-        McpTool("fleet", "How every service is right now.", NoArguments, lambda _: looking.fleet()),
+        McpTool(
+            "fleet",
+            "Get the current health of every service.",
+            NoArguments,
+            lambda _: looking.fleet(),
+        ),
         McpTool(
             "runbooks",
-            "The team's own runbooks that fit, and what helped when it happened before.",
+            "Search the team's runbooks, and the fixes that helped in similar past incidents.",
             RunbookSearchArguments,
             lambda it: looking.runbooks(
                 RunbookQuery(it.text, it.service, _validate_fault_kind(it.kind))
@@ -159,7 +173,8 @@ def tools(looking: ToolBackend, now_ms: Callable[[], int]) -> Sequence[McpTool[A
         ),
         McpTool(
             "what_to_type",
-            "The commands that an operator may type about an incident. It runs none of them.",
+            "List the commands that an operator could run for an incident. This tool "
+            "runs none of them.",
             IncidentArguments,
             lambda it: looking.commands(it.incident),
         ),
@@ -169,7 +184,7 @@ def tools(looking: ToolBackend, now_ms: Callable[[], int]) -> Sequence[McpTool[A
 def resources(looking: ToolBackend) -> Sequence[McpResource]:
     """Return the newest incidents as MCP resources."""
     return [
-        McpResource(f"{SCHEME}{it.key}", it.key, f"{it.title}, {it.status}")
+        McpResource(f"{SCHEME}{it.key}", it.key, f"{it.title}, {describe_status(it.status)}")
         for it in looking.newest()[:MAX_RESOURCES]
     ]
 
@@ -181,11 +196,11 @@ def read(looking: ToolBackend, uri: str) -> str:
         Malformed: There is no such incident.
     """
     if not uri.startswith(SCHEME):
-        raise Malformed(f"{uri}: nothing is here; incidents are at {SCHEME}KEY")
+        raise Malformed(f"{uri}: no such resource; incidents are at {SCHEME}KEY")
     return looking.story(uri.removeprefix(SCHEME))
 
 
 def _validate_fault_kind(kind: str) -> str:
     if kind and kind not in tuple(FaultKind):
-        raise Malformed(f"{kind!r} is no kind of fault; these are: {', '.join(FaultKind)}")
+        raise Malformed(f"{kind!r} is not a fault kind; use one of: {', '.join(FaultKind)}")
     return kind

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from engine.consensus.state_machine import IncidentStatus
+from engine.core.installation import COMMAND
 from engine.incidents.postmortem.model import Postmortem, PostmortemSuspect
 from engine.stream.past_incidents import NOTHING_DONE
 from engine.stream.state import Health, ScreenState
@@ -22,19 +23,23 @@ _AUTOMATIC_STATUSES = frozenset(
 def format_evidence(told: Postmortem) -> list[str]:
     """Return lines that list an incident's suspected and ruled-out causes with their evidence."""
     cause = told.cause
-    lines = [f"{told.incident}, {told.status}: {told.summary}"]
+    lines = [f"{told.incident}, {describe_status(told.status)}: {told.summary}"]
     if cause.suspect is None:
-        lines.append("The agents did not find out why.")
+        lines.append("The agents did not find the cause.")
     else:
         lines += _suspect(cause.suspect, "suspected")
     for it in cause.less_likely:
         lines += _suspect(it, "less likely")
     for it in cause.ruled_out:
         lines += _suspect(it, "ruled out")
-    lines += [f"before: {it.key}, {it.status}: {it.repair or NOTHING_DONE}" for it in told.alike]
+    lines += [
+        f"earlier incident: {it.key}, {describe_status(it.status)}: {it.repair or NOTHING_DONE}"
+        for it in told.alike
+    ]
     first, last = told.entries
     lines.append(
-        f"Signed in entries {first} to {last} of the ledger; main.py verify LEDGER checks it."
+        f"Signed in ledger entries {first} to {last}; check them with {COMMAND} admin "
+        "verify LEDGER."
     )
     return lines
 
@@ -47,25 +52,33 @@ def _suspect(it: PostmortemSuspect, how: str) -> Iterator[str]:
 
 def suggested_commands(told: Postmortem) -> list[str]:
     """Return the commands that an operator could run for an incident. Nothing is executed."""
-    lines = [f"{told.incident}, {told.status}. Only a person may run these, after reading them:"]
+    lines = [
+        (
+            f"{told.incident}, {describe_status(told.status)}. Only a person may run these "
+            "commands, after reading them:"
+        )
+    ]
     plan = told.tries[-1] if told.tries else None
     suspect = told.cause.suspect
     if told.status == IncidentStatus.AWAITING_APPROVAL and plan is not None:
         lines.append(
-            f"approve or refuse “{plan.plan}” ({plan.risk} risk): main.py console, then a or r"
+            f"approve or reject “{plan.plan}” ({plan.risk} risk): run {COMMAND} console, "
+            "then press a or r"
         )
     elif told.status in _AUTOMATIC_STATUSES:
-        lines.append("the swarm is at work; watch it: main.py console")
-        lines.append("stop all automation: main.py freeze")
+        lines.append(f"the agents are working on the incident; to follow it: {COMMAND} console")
+        lines.append(f"stop all automation: {COMMAND} freeze")
     elif not told.ended_ms and suspect is not None:
         if plan is not None:
-            lines.append(f"the swarm would have done, and may not: {plan.plan}")
-        lines.append(f"let it ask you next time: main.py trust {suspect.service} ask")
+            lines.append(f"the agents proposed this fix but may not run it: {plan.plan}")
         lines.append(
-            f"keep it from paging while you work: main.py pause {suspect.service} --for 1h"
+            f"be asked for approval next time: {COMMAND} policy trust {suspect.service} ask"
+        )
+        lines.append(
+            f"suppress pages while you work: {COMMAND} maintenance start {suspect.service} --for 1h"
         )
     if told.runbook:
-        lines.append(f"your own runbook: {told.runbook}")
+        lines.append(f"your runbook: {told.runbook}")
     lines += [f"{it.text} {it.command}".rstrip() for it in told.tasks]
     return lines
 
@@ -78,7 +91,7 @@ def format_fleet_state(state: ScreenState) -> list[str]:
     for row in rows:
         known = [str(row.health), row.note, f"release {row.release}" if row.release else ""]
         if row.rate:
-            known.append(f"{row.rate:.1f} requests/s, {100 * row.errors:.1f} % fail")
+            known.append(f"{row.rate:.1f} requests/s, error rate {100 * row.errors:.1f}%")
             known.append(f"p95 {row.p95_ms:.0f} ms" if row.p95_ms else "")
         lines.append(f"{row.name}: {', '.join(filter(None, known))}")
-    return lines or ["nothing has been seen yet"]
+    return lines or ["no telemetry yet"]

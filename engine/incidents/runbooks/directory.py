@@ -41,7 +41,8 @@ def list_runbook_files(folder: Path) -> RunbookListing:
     """
     if not folder.is_dir():
         raise Malformed(
-            f"{folder}: no folder of runbooks is here; name the one with your Markdown files"
+            f"{folder}: no such runbook directory; give the directory that contains your "
+            "Markdown files"
         )
     errors: list[str] = []
     files: dict[str, RunbookFileStamp] = {}

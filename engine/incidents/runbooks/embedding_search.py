@@ -84,7 +84,9 @@ class EmbeddingFinder:
 
         self.said = self._model
         if left := self._read(encoder):
-            self.said = f"{self._model} has not read all of them yet; ask again ({left} were new)"
+            self.said = (
+                f"{self._model} has not indexed all runbooks yet; search again ({left} were new)"
+            )
         by_words = {it.entry.key: it for it in self._near.find(question, MAX_RESCORED)}
         scores = {key: KEYWORD_SCORE_WEIGHT * it.score for key, it in by_words.items()}
         rows = self._near.shelf.vectors(self._model, question, MAX_COMPARED_VECTORS)
@@ -108,7 +110,7 @@ class EmbeddingFinder:
         vectors = []
         for number, (place, title, text) in enumerate(new[:MAX_EMBEDDED_PER_SEARCH], 1):
             if number % 20 == 0:
-                self._progress(f"{self._model} has read {number} of {len(new)} runbooks")
+                self._progress(f"{self._model} has indexed {number} of {len(new)} runbooks")
             vectors.append((place, encoder.vector(f"{split_identifier(title)}\n{text}").tobytes()))
         if vectors:
             shelf.keep_vectors(self._model, vectors)

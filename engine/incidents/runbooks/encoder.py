@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 
 if TYPE_CHECKING:
     from numpy.typing import NDArray
@@ -46,10 +47,13 @@ class OnnxEmbedder:
             import onnxruntime
             from tokenizers import Tokenizer
         except ImportError:
-            raise Malformed("the extra meaning is not installed: main.py doctor says how") from None
+            raise Malformed(
+                f"the optional extra 'meaning' is not installed; run {COMMAND} doctor for "
+                "instructions"
+            ) from None
         for file in (folder / weights, folder / TOKENIZER_FILE):
             if file.stat().st_size > MAX_MODEL_BYTES:
-                raise Malformed(f"its {file.name} has more than {MAX_MODEL_BYTES >> 30} GiB")
+                raise Malformed(f"{file.name} is larger than {MAX_MODEL_BYTES >> 30} GiB")
         options: Any = onnxruntime.SessionOptions()
         # Leave the other cores to the monitored services.
         options.intra_op_num_threads = options.inter_op_num_threads = 1
@@ -65,7 +69,7 @@ class OnnxEmbedder:
             self.vector("")
         except Exception as error:  # The two libraries' exceptions have no common base class.
             why = str(error).partition("\n")[0][:200]
-            raise Malformed(f"it makes no vectors of texts: {why}") from None
+            raise Malformed(f"not a text embedding model: {why}") from None
 
     def vector(self, text: str) -> "NDArray[np.float32]":
         """Return the embedding of ``text`` as a unit vector, so a dot product gives the similarity."""
@@ -92,10 +96,10 @@ def open_encoder(model: str, tell: Callable[[str], None] = lambda _: None) -> On
     if folder.is_dir():
         weights = next((it for it in WEIGHTS if (folder / it).is_file()), None)
         if weights is None or not (folder / TOKENIZER_FILE).is_file():
-            raise Malformed(f"the folder lacks {TOKENIZER_FILE} or {WEIGHTS[0]}")
+            raise Malformed(f"the directory lacks {TOKENIZER_FILE} or {WEIGHTS[0]}")
         return OnnxEmbedder(folder, weights)
     if not _NAME.fullmatch(model):
-        raise Malformed("no folder, and no name like Xenova/all-MiniLM-L6-v2")
+        raise Malformed("neither a directory nor a model name such as Xenova/all-MiniLM-L6-v2")
     return OnnxEmbedder(_download_model(model, tell), WEIGHTS[0])
 
 
@@ -107,7 +111,9 @@ def _download_model(name: str, tell: Callable[[str], None]) -> Path:
         from huggingface_hub.utils import logging
         from huggingface_hub.utils.tqdm import disable_progress_bars
     except ImportError:
-        raise Malformed("the extra meaning is not installed: main.py doctor says how") from None
+        raise Malformed(
+            f"the optional extra 'meaning' is not installed; run {COMMAND} doctor for instructions"
+        ) from None
     disable_progress_bars()
     logging.set_verbosity_error()
     found = ""
@@ -116,11 +122,14 @@ def _download_model(name: str, tell: Callable[[str], None]) -> Path:
             found = hf_hub_download(name, file, local_files_only=True)
         except OSError:
             hub = _check_hub_has_file(name, file)
-            tell(f"fetching {name} from {hub}, once")
+            tell(f"downloading {name} from {hub} (first use only)")
             try:
                 found = hf_hub_download(name, file)
             except Exception as error:  # Includes HTTP library errors, which vary by version.
-                why = f"its download from {hub} broke off ({type(error).__name__}): search again"
+                why = (
+                    f"the download from {hub} was interrupted ({type(error).__name__}); "
+                    "search again"
+                )
                 raise Malformed(why) from None
     return Path(found).parents[1]
 
@@ -138,6 +147,9 @@ def _check_hub_has_file(name: str, file: str) -> str:
     except (errors.RepositoryNotFoundError, errors.EntryNotFoundError):
         raise Malformed(f"{hub} has no such model with a {file}") from None
     except Exception:  # Includes HTTP library errors, which vary by version.
-        why = f"{hub} cannot be reached or refuses it; name a folder that has its files"
+        why = (
+            f"{hub} is unreachable or denied access; give a directory that contains the "
+            "model's files"
+        )
         raise Malformed(why) from None
     return hub

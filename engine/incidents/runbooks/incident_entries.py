@@ -57,7 +57,7 @@ def _pattern(service: str, kind: str, them: Sequence[PastIncident]) -> SearchEnt
     for it in them:
         outcomes.setdefault(it.repair or NOTHING_DONE, []).append(it.status == "recovered")
     helped = "; ".join(
-        f"{repair}: it helped {sum(them)} of {len(them)} times" for repair, them in outcomes.items()
+        f"{repair}: resolved {sum(them)} of {len(them)} times" for repair, them in outcomes.items()
     )
     newest = ", ".join(it.key for it in reversed(them[-MAX_NAMED:]))
     return SearchEntry(

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from engine.consensus.cluster.fleet_manifest import read_manifest
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
 from engine.incidents.runbooks.embedding_search import EmbeddingFinder, TextEmbedder
 from engine.incidents.runbooks.entry import (
@@ -150,10 +151,10 @@ class InstanceRunbookSearch:
                     return entry.key
                 return str(self.runbooks / entry.key)
             case SearchEntrySource.INCIDENT:
-                return f"main.py incident show {entry.key.rpartition('#')[2]}"
+                return f"{COMMAND} incident show {entry.key.rpartition('#')[2]}"
             case SearchEntrySource.PATTERN:
                 service, _, kind = entry.key.partition(" ")
-                return f"main.py incident list --service {service} --kind {kind}"
+                return f"{COMMAND} incident list --service {service} --kind {kind}"
 
 
 def _load_encoder(model: str, progress: Callable[[str], None]) -> TextEmbedder:
@@ -172,10 +173,10 @@ def _search_via_llm_worker(scribe: Path, lookup: SemanticSearchRequest) -> Seman
         )
     except TimeoutError:
         return SemanticSearchResponse(
-            why=f"the run's scribe has not answered within {LLM_WORKER_TIMEOUT_S:.0f} s"
+            why=f"the LLM worker did not respond within {LLM_WORKER_TIMEOUT_S:.0f} s"
         )
     except OSError:
-        return SemanticSearchResponse(why="the run's scribe does not answer")
+        return SemanticSearchResponse(why="the LLM worker does not respond")
 
 
 def _services(root: Path | None) -> tuple[str, ...]:

@@ -54,7 +54,7 @@ class McpClient:
             await self._without_greeting(refusal)
             return
         if said.get("protocolVersion") not in messages.VERSIONS:
-            raise Malformed(f"it speaks MCP {said.get('protocolVersion')} only")
+            raise Malformed(f"the server supports only MCP {said.get('protocolVersion')}")
         await self._wire.send(messages.notification("notifications/initialized"))
 
     async def _without_greeting(self, refusal: McpErrorResponse) -> None:
@@ -67,7 +67,7 @@ class McpClient:
             spoken = error.fault.data.get("supported") if isinstance(error.fault.data, dict) else []
         if not isinstance(spoken, list) or stateless.REVISION not in spoken:
             known = ", ".join(map(str, spoken)) if isinstance(spoken, list) else "another revision"
-            raise Malformed(f"it speaks MCP {known} only")
+            raise Malformed(f"the server supports only MCP {known}")
 
     async def tools(self) -> dict[str, dict[str, Any]]:
         """Return the input schema of each of the server's tools, by tool name."""
@@ -111,7 +111,9 @@ class McpClient:
                     raise McpErrorResponse(message.error)
                 result = message.result or {}
                 if result.get("resultType", stateless.COMPLETE) != stateless.COMPLETE:
-                    raise Malformed("it wants to be told more first, which nobody here does")
+                    raise Malformed(
+                        "the server asked for more input, which this client does not support"
+                    )
                 return result
 
     async def _decline(self, asked: messages.JsonRpcMessage) -> None:
@@ -121,6 +123,6 @@ class McpClient:
         elif asked.id is not msgspec.UNSET:
             await self._wire.send(
                 messages.error_response(
-                    asked.id, messages.NO_SUCH_METHOD, "nothing is offered here"
+                    asked.id, messages.NO_SUCH_METHOD, "this client supports no server requests"
                 )
             )

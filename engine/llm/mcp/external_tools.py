@@ -68,7 +68,7 @@ async def list_server_tools(server: ExternalMcpServerConfig) -> Collection[str]:
         ):
             return set(await client.tools())
     except TimeoutError:
-        raise Malformed(f"it took more than {server.timeout_s:g} s") from None
+        raise Malformed(f"no response within {server.timeout_s:g} s") from None
     except Malformed as error:
         raise Malformed(sanitize_and_truncate(str(error))) from None
 
@@ -99,7 +99,7 @@ async def _query_server(
                     # Append one at a time, so that results received before a timeout are kept.
                     answers.append(await _call(name, server, tool, case, client, offered))  # noqa: PERF401
     except TimeoutError:
-        why_not = f"it took more than {server.timeout_s:g} s"
+        why_not = f"no response within {server.timeout_s:g} s"
     except Malformed as error:
         why_not = str(error)
     rest = list(server.tools)[len(answers) :]

@@ -99,17 +99,17 @@ def _parts(line: bytes) -> list[object]:
     if not isinstance(found, list):
         return [found]
     if not 0 < len(found) <= MAX_BATCH_SIZE:
-        raise Malformed(f"a list has 1 to {MAX_BATCH_SIZE} messages, not {len(found)}")
+        raise Malformed(f"a batch must have 1 to {MAX_BATCH_SIZE} messages, not {len(found)}")
     return found
 
 
 def _parsed(line: bytes) -> object:
     if len(line) > MAX_BYTES:
-        raise Malformed(f"a message has more than {MAX_BYTES >> 20} MiB")
+        raise Malformed(f"a message is larger than {MAX_BYTES >> 20} MiB")
     try:
         return bounded_json.read(line, object, MAX_VALUES)
     except Malformed as error:
-        raise Malformed(f"no message of JSON-RPC: {error}") from None
+        raise Malformed(f"not a JSON-RPC message: {error}") from None
 
 
 def _message(found: object) -> JsonRpcMessage:
@@ -123,7 +123,7 @@ def _message(found: object) -> JsonRpcMessage:
     try:
         return msgspec.convert(found, JsonRpcMessage)
     except msgspec.ValidationError as error:
-        raise Malformed(f"no message of JSON-RPC: {error}") from None
+        raise Malformed(f"not a JSON-RPC message: {error}") from None
 
 
 def _is_notification(found: object) -> bool:
@@ -144,4 +144,4 @@ def encode_line(message: JsonRpcMessage) -> bytes:
 
 def too_long_error() -> Malformed:
     """Return the error for a server response that exceeds the size limit."""
-    return Malformed(f"it answered more than {MAX_BYTES >> 20} MiB at once")
+    return Malformed(f"the server's response is larger than {MAX_BYTES >> 20} MiB")

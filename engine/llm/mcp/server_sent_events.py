@@ -58,5 +58,5 @@ class SseParser:
 def _parse_event_id(value: bytes) -> str:
     name = value.decode(errors="replace")
     if len(name) > _MAX_EVENT_ID_LENGTH or not (name.isascii() and name.isprintable()):
-        raise Malformed("it names an event as no header can")
+        raise Malformed("the server sent an event id that is not a valid HTTP header value")
     return name

@@ -36,12 +36,12 @@ class ExternalMcpServerConfig(msgspec.Struct, frozen=True, forbid_unknown_fields
     def __post_init__(self) -> None:
         """Require exactly one of ``command`` and ``url``, and reject unknown placeholders."""
         if bool(self.command) == bool(self.url):
-            raise ValueError("name command or url, and not both")
+            raise ValueError("set either command or url, but not both")
         for tool, arguments in self.tools.items():
             for name in _placeholders_in(arguments):
                 if name not in PLACEHOLDERS:
                     known = ", ".join(f"{{{it}}}" for it in PLACEHOLDERS)
-                    raise ValueError(f"{tool}: there is no {{{name}}}; these exist: {known}")
+                    raise ValueError(f"{tool}: unknown placeholder {{{name}}}; use one of: {known}")
 
 
 class ToolCallContext(msgspec.Struct, frozen=True):
@@ -100,15 +100,20 @@ def validate_arguments(arguments: Mapping[str, Any], schema: Mapping[str, Any]) 
     required = schema.get("required")
     for name in required if isinstance(required, list) else []:
         if name not in arguments:
-            raise Malformed(f"it also needs {name!r}; add that to its arguments in the settings")
+            raise Malformed(
+                f"the tool requires the argument {name!r}; add it to the tool's arguments in "
+                "the settings"
+            )
     for name, value in arguments.items():
         form = properties.get(name)
         wanted = form.get("type") if isinstance(form, dict) else None
         if isinstance(wanted, str) and not isinstance(value, _TYPES.get(wanted, object)):
-            raise Malformed(f"it wants {name!r} as {wanted}; {value!r} is none")
+            raise Malformed(f"the argument {name!r} must be of type {wanted}, not {value!r}")
         if not properties or name in properties or schema.get("additionalProperties", True):
             continue
-        raise Malformed(f"it takes no {name!r}; it takes {', '.join(map(str, properties))}")
+        raise Malformed(
+            f"the tool has no argument {name!r}; it accepts {', '.join(map(str, properties))}"
+        )
 
 
 _TYPES: dict[str, Any] = {

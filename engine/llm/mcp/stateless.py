@@ -61,14 +61,16 @@ def header_parameters(schema: Mapping[str, Any]) -> dict[str, tuple[str, ...]]:
     for path, part in _annotated_properties(schema, ()):
         name = part[_HEADER_ANNOTATION]
         if not isinstance(name, str) or not _TOKEN.fullmatch(name):
-            raise Malformed(f"{_HEADER_ANNOTATION} is no name of a header")
+            raise Malformed(f"{_HEADER_ANNOTATION} is not a valid header name")
         if name.lower() in map(str.lower, found):
-            raise Malformed(f"{_HEADER_ANNOTATION} {name} stands there twice")
+            raise Malformed(f"{_HEADER_ANNOTATION} {name} occurs twice")
         if part.get("type") not in ("string", "integer", "boolean"):
-            raise Malformed(f"{_HEADER_ANNOTATION} {name} is of no simple type")
+            raise Malformed(
+                f"{_HEADER_ANNOTATION} {name} must be a string, an integer or a boolean"
+            )
         found[name] = path
     if len(found) < sum(1 for _ in _all_annotations(schema)):
-        raise Malformed(f"{_HEADER_ANNOTATION} stands where it cannot be read")
+        raise Malformed(f"{_HEADER_ANNOTATION} is in an unsupported position in the schema")
     return found
 
 

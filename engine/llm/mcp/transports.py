@@ -84,12 +84,14 @@ class StdioTransport:
             except ValueError:
                 raise messages.too_long_error() from None
             if not line:
-                raise self._printed or Malformed("it ended in the middle of a request")
+                raise self._printed or Malformed(
+                    "the server closed the connection during a request"
+                )
             if line.lstrip(b" \t[").startswith(b"{"):
                 self._waiting = messages.read_server_messages(line)
             elif line.strip() and self._printed is None:
                 text = line[:_MAX_ERROR_BYTES].decode(errors="replace").strip()
-                self._printed = Malformed(f"it printed what is no message of JSON-RPC: {text}")
+                self._printed = Malformed(f"the server's output is not a JSON-RPC message: {text}")
         return self._waiting.pop(0)
 
 
@@ -121,7 +123,7 @@ def _last_stderr_line(complaints: IO[bytes]) -> str:
     """Format the last line of a server's stderr, which usually explains why it exited."""
     complaints.seek(max(0, complaints.seek(0, os.SEEK_END) - _MAX_ERROR_BYTES))
     lines = complaints.read().decode(errors="replace").strip().splitlines()
-    return f"; it said: {lines[-1]}" if lines else ""
+    return f"; its last error line: {lines[-1]}" if lines else ""
 
 
 @asynccontextmanager
@@ -180,7 +182,7 @@ class StreamableHttpTransport:
                 self._waiting = [refusal]
                 return
             told = f"{response.status} {response.reason}: {said.decode(errors='replace')}"
-            raise Malformed(f"{self._url} answered {told}")
+            raise Malformed(f"{self._url} returned {told}")
         if _SESSION in response.headers:
             self._headers[_SESSION] = response.headers[_SESSION]
         if message.method and message.id is not msgspec.UNSET:
@@ -208,13 +210,13 @@ class StreamableHttpTransport:
 
     async def _more(self) -> bytes:
         if self._response is None:
-            raise Malformed("it answered nothing")
+            raise Malformed("the server sent no response")
         if self._response.content_type == "text/event-stream":
             return await self._event()
         try:
             body = await read_up_to(messages.MAX_BYTES + 1, self._response.content)
         except aiohttp.ClientError as error:
-            raise Malformed(f"it broke off: {error}") from None
+            raise Malformed(f"the response was interrupted: {error}") from None
         if len(body) > messages.MAX_BYTES:
             raise messages.too_long_error()
         self.close()
@@ -227,13 +229,13 @@ class StreamableHttpTransport:
         last event id. The caller must set the timeout.
         """
         while self._response is not None:
-            why = "it ended in the middle of a request"
+            why = "the server closed the connection during a request"
             try:
                 while line := await self._response.content.readline():
                     if data := self._events.take(line):
                         return data
             except aiohttp.ClientError as error:
-                why = f"it broke off: {error}"
+                why = f"the response was interrupted: {error}"
             except ValueError as error:
                 raise error if isinstance(error, Malformed) else messages.too_long_error() from None
             self.close()
@@ -248,8 +250,8 @@ class StreamableHttpTransport:
             }
             self._response = await self._asked("GET", headers)
             if self._response.content_type != "text/event-stream" or self._response.status != 200:
-                raise Malformed(f"{why}, and does not go on: {self._response.status}")
-        raise Malformed("it answered nothing")
+                raise Malformed(f"{why}, and resuming failed with status {self._response.status}")
+        raise Malformed("the server sent no response")
 
     def _heard(self, message: JsonRpcMessage) -> JsonRpcMessage:
         version = (message.result or {}).get("protocolVersion")

@@ -1,0 +1,52 @@
+"""Display labels for incident statuses, event kinds and event authors. No I/O.
+
+The values are stored, signed or streamed, so their spelling never changes. Translate them only where
+they are shown to people. A value without a label is shown unchanged.
+"""
+
+_STATUS_LABELS = {
+    "claimed": "unconfirmed",
+    "open": "triggered",
+    "proposed": "fix proposed",
+    "awaiting approval": "approval required",
+    "decided": "fix agreed",
+    "certified": "fix signed",
+    "acted": "fix applied",
+    "undoing": "undoing fix",
+    "handed over": "escalated",
+    "only observed": "observe only",
+    "recovered": "resolved",
+    "subsided": "self-resolved",
+    "unfounded": "false alarm",
+    "ended by people": "closed manually",
+    "ended by itself or by people": "resolved externally",
+}
+_EVENT_LABELS = {
+    "opened": "detected",
+    "corroborated": "confirmed",
+    "open": "triggered",
+    "assessed": "voted",
+    "asks": "waiting",
+    "refused": "rejected",
+    "thawed": "unfrozen",
+    "handed over": "escalated",
+    "convicted": "quarantined",
+    "told": "notified",
+    "paused": "maintenance",
+    "lapsed": "plan expired",
+}
+
+
+def status_label(status: str) -> str:
+    """Return the lower-case label of an incident status: ``escalated`` for ``handed over``."""
+    return _STATUS_LABELS.get(status, str(status))
+
+
+def event_label(kind: str) -> str:
+    """Return the label of a timeline event's kind or a ledger operation's tag."""
+    return _EVENT_LABELS.get(kind, kind)
+
+
+def author_label(author: str) -> str:
+    """Return the label of an event's author: ``agents`` for a decision of the whole swarm."""
+    return "agents" if author == "council" else author
