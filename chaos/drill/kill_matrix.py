@@ -333,7 +333,7 @@ class KillMatrixRunner:
 
 def cell_line(record: CellRecord) -> str:
     """Format the result of one kill matrix test case as one line."""
-    glyph, word = ("✓", "held") if not record.failure else ("✖", "FAILED")
+    glyph, word = ("✓", "passed") if not record.failure else ("✖", "FAILED")
     parts = [f"{glyph} {word:6} {record.number} {record.moment:9} × {record.victim}"]
     parts.append("killed" if record.killed else "was already down")
     if record.fault_gone_s is not None:

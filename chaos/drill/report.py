@@ -36,7 +36,7 @@ def run_line(record: RunRecord) -> str:
     if record.prevented:
         parts.append("prevented: no user impact")
     if record.killed:
-        done = "killed" if (record.against_swarm or "").startswith("kill") else "hindered"
+        done = "killed" if (record.against_swarm or "").startswith("kill") else "disrupted"
         parts.append(f"{done} {pluralize(len(record.killed), 'agent')}")
         parts.append(f"noticed {_seconds(record.noticed_s)}, back {_seconds(record.back_s)}")
     if record.replaced:

@@ -284,7 +284,7 @@ class ConsoleApp(App[ExitChoice]):
     def action_refuse(self) -> None:
         """Reject the displayed plan."""
         self._hand.about_plan(
-            "Reject this plan?", "refusal", lambda by, shown, now: by.refuse(shown, now)
+            "Reject this plan?", "rejection", lambda by, shown, now: by.refuse(shown, now)
         )
 
     def action_undo(self) -> None:
@@ -313,7 +313,7 @@ class ConsoleApp(App[ExitChoice]):
         self._hand.turn(
             "Unfreeze automation?",
             "The agents can run fixes again, as far as the policy allows.",
-            "thaw",
+            "unfreeze",
             lambda by, now: by.thaw(now),
         )
 
@@ -406,7 +406,7 @@ class ConsoleApp(App[ExitChoice]):
         for _, binding, enabled, _ in self.screen.active_bindings.values():
             if binding.description and not binding.system:
                 off = "" if enabled else "   (unavailable)"
-                row = f"{self.get_key_display(binding):>12}  {binding.description.lower()}{off}"
+                row = f"{self.get_key_display(binding):>12}  {binding.description}{off}"
                 (commanding if binding.id in remappable_key_ids() else moving).append(row)
         legend = "● ok   ▲ warn   ✖ broken   ○ unknown   ♛ leader   ◂ affected by"
         self.push_screen(Details("keys", "\n".join([*commanding, "", *moving, "", legend])))

@@ -99,7 +99,7 @@ class ConsoleCommandSender:
         row = self._store.shown.incident
         if row is not None:
             incident = IncidentKey(row.key)
-            self._leave("word", lambda by, now_ms: by.acknowledge(incident, now_ms))
+            self._leave("acknowledgement", lambda by, now_ms: by.acknowledge(incident, now_ms))
 
     def note(self) -> None:
         """Prompt for a note on the displayed incident, and send it."""

@@ -54,11 +54,11 @@ class DeployScreen(ClosesOnce[None]):
     AUTO_FOCUS = "#environments"
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("a", "order('apply')", "Apply or approve", id="deploy.apply"),
-        Binding("p", "order('plan')", "plan", id="deploy.plan"),
+        Binding("p", "order('plan')", "Plan", id="deploy.plan"),
         Binding("h", "order('check')", "Check health", id="deploy.check"),
         Binding("b", "order('roll_back')", "Roll back", id="deploy.roll-back"),
-        Binding("x", "order('destroy')", "destroy", show=False, id="deploy.destroy"),
-        Binding("escape,d", "leave", "incident", id="deploy.leave"),
+        Binding("x", "order('destroy')", "Destroy", show=False, id="deploy.destroy"),
+        Binding("escape,d", "leave", "Incident", id="deploy.leave"),
     ]
 
     def __init__(

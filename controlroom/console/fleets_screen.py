@@ -37,7 +37,7 @@ class FleetsScreen(Screen[None]):
 
     AUTO_FOCUS = "#fleets"
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("enter", "open", "open", id="fleets.open"),
+        Binding("enter", "open", "Open", id="fleets.open"),
         Binding("x", "forget", "Remove stopped fleet", show=False, id="fleets.leave-out"),
     ]
 

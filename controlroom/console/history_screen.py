@@ -45,9 +45,9 @@ class HistoryScreen(ClosesOnce[None]):
 
     AUTO_FOCUS = "#past"
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("slash", "search", "search", key_display="/", id="history.search"),
-        Binding("enter", "replay", "open", id="history.open"),
-        Binding("escape,h", "leave", "incident", id="history.leave"),
+        Binding("slash", "search", "Search", key_display="/", id="history.search"),
+        Binding("enter", "replay", "Open", id="history.open"),
+        Binding("escape,h", "leave", "Incident", id="history.leave"),
     ]
 
     def __init__(self, past: HistoryOpener, zone: tzinfo | None) -> None:
@@ -80,7 +80,7 @@ class HistoryScreen(ClosesOnce[None]):
 
     def on_mount(self) -> None:
         """Set the panel titles and start reading the ledger in the background."""
-        self._list.border_title, self._story.border_title = "past incidents", "story"
+        self._list.border_title, self._story.border_title = "past incidents", "summary"
         self._read()
 
     def paint(self, store: "ScreenStore", now_ns: int) -> None:

@@ -135,7 +135,7 @@ class IncidentScreen(Screen[None]):
             "plan": f"plan{attempt}{frozen}",
             "fleet": "fleet",
             "timeline": "timeline",
-            "council": f"council  {swarm_summary(state)}",
+            "council": f"agents  {swarm_summary(state)}",
             "slo": "users"
             if user_facing_health(state)
             else slo_title(state.slo, self._width("slo", self.size.width)),

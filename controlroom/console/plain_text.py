@@ -20,6 +20,7 @@ from engine.stream.connection import (
     ReplyReceived,
     StateReceived,
 )
+from engine.stream.labels import author_label, event_label, status_label
 from engine.stream.state import Health, IncidentRow, ScreenState, TimelineEntry
 from engine.stream.state_delta import list_delta
 
@@ -53,7 +54,7 @@ def describe_changes(old: ScreenState, new: ScreenState, zone: tzinfo | None = N
     grown = list_delta(old.timeline, new.timeline)[1]
     entries = [it for it in grown if replace(it, at_ms=0) not in known]
     said += [
-        _line(entry.at_ms, entry.kind, _entry_text(entry), zone)
+        _line(entry.at_ms, event_label(entry.kind), _entry_text(entry), zone)
         for entry in entries
         if entry.kind not in _OMITTED_KINDS
     ]
@@ -68,7 +69,8 @@ def _line(at_ms: int, what: str, text: str, zone: tzinfo | None) -> str:
 
 
 def _entry_text(entry: TimelineEntry) -> str:
-    return f"{entry.who}: {entry.text}" if entry.text else entry.who
+    who = author_label(entry.who)
+    return f"{who}: {entry.text}" if entry.text else who
 
 
 def _about_fleet(old: ScreenState, new: ScreenState) -> list[tuple[str, str]]:
@@ -115,7 +117,7 @@ def _about_swarm(old: ScreenState, new: ScreenState) -> list[tuple[str, str]]:
         if before is not None and now.epoch != before.epoch:
             facts.append(("swarm", f"epoch {now.epoch} begins; policy {now.policy}"))
         if now.frozen != (before is not None and before.frozen):
-            facts.append(("frozen" if now.frozen else "thawed", "all automation"))
+            facts.append(("frozen" if now.frozen else "unfrozen", "all automation"))
     running = new.drill is not None and new.drill.running
     if running and not (old.drill is not None and old.drill.running):
         facts.append(("drill", f"started {new.drill.text}".rstrip() if new.drill else "runs"))
@@ -222,14 +224,14 @@ async def print_events(
     Writing blocks if the reader is slow. The engine then skips updates, as it does for any slow
     client.
     """
-    teller, waiting, news = (
+    formatter, waiting, news = (
         EventLineFormatter(),
         deque[str](maxlen=MAX_PENDING_LINES),
         asyncio.Event(),
     )
 
     def take(event: LinkEvent) -> None:
-        waiting.extend(teller.take(event, unix_ms()))
+        waiting.extend(formatter.take(event, unix_ms()))
         news.set()
 
     following = asyncio.create_task(place.link(take).run(), name="plain link")

@@ -23,14 +23,14 @@ class PastScreen(ClosesOnce[None], IncidentScreen):
     """Screen that shows the recorded state at any moment of a past incident."""
 
     BINDINGS: ClassVar[list[BindingType]] = [
-        Binding("left_square_bracket", "move(-1)", "earlier", id="past.earlier"),
-        Binding("right_square_bracket", "move(1)", "later", id="past.later"),
+        Binding("left_square_bracket", "move(-1)", "Earlier", id="past.earlier"),
+        Binding("right_square_bracket", "move(1)", "Later", id="past.later"),
         Binding("left_curly_bracket", "event(-1)", "Previous event", show=False, id="past.before"),
         Binding("right_curly_bracket", "event(1)", "Next event", show=False, id="past.next"),
-        Binding("less_than_sign", f"move(-{FAR})", "beginning", show=False, id="past.first"),
-        Binding("greater_than_sign", f"move({FAR})", "end", show=False, id="past.last"),
+        Binding("less_than_sign", f"move(-{FAR})", "Beginning", show=False, id="past.first"),
+        Binding("greater_than_sign", f"move({FAR})", "End", show=False, id="past.last"),
         Binding("p", "play", "Play or pause", id="past.play"),
-        Binding("escape,h", "leave", "history", id="past.leave"),
+        Binding("escape,h", "leave", "History", id="past.leave"),
     ]
 
     def __init__(self, recording: StreamRecording, zone: tzinfo | None, incident: str = "") -> None:

@@ -7,6 +7,7 @@ import msgspec
 
 from controlroom.shared import command_rules
 from controlroom.shared.user_health import user_facing_health
+from engine.stream.labels import status_label
 from engine.stream.state import Health, IncidentRow, ScreenState
 
 __all__ = [
@@ -45,9 +46,9 @@ URGENCY_LABELS = {
     FleetUrgency.ASKS: "■ needs you",
     FleetUrgency.UNREACHED: "○ unreachable",
     FleetUrgency.OPEN: "▲ incident",
-    FleetUrgency.WARNED: "▲ unguarded",
+    FleetUrgency.WARNED: "▲ unprotected",
     FleetUrgency.LOOKED_FOR: "○ connecting",
-    FleetUrgency.CALM: "● calm",
+    FleetUrgency.CALM: "● healthy",
 }
 
 
@@ -148,7 +149,7 @@ def _incident_urgency(incident: IncidentRow) -> FleetUrgency:
 def _required_action(incident: IncidentRow) -> str:
     if command_rules.awaits_approval(incident):
         return "approve"
-    return incident.status if incident.status in ESCALATED_STATUSES else ""
+    return status_label(incident.status) if incident.status in ESCALATED_STATUSES else ""
 
 
 def _user_impact(state: ScreenState) -> tuple[bool, int]:

@@ -13,7 +13,7 @@ class UserFacingHealth(NamedTuple):
 
     health: Health
     word: str
-    """``well``, ``slow``, ``failing`` or ``hanging``, or the reason why the status is unknown."""
+    """``healthy``, ``slow``, ``failing`` or ``hanging``, or the reason why the status is unknown."""
     since_ms: int = 0
     """Unix time in milliseconds at which this status began, or 0 if unknown."""
     asked: str = ""

@@ -17,7 +17,7 @@ class Action(NamedTuple):
     group: str
 
 
-COMMANDS, TIME, LOOKING, SCREEN = "commands", "time", "looking", "screen"
+COMMANDS, TIME, LOOKING, SCREEN = "commands", "playback", "camera", "display"
 
 ACTIONS = (
     Action("approve", "A", "Approve the plan", COMMANDS),
@@ -33,9 +33,9 @@ ACTIONS = (
     Action("earlier", "[", "Previous event", TIME),
     Action("later", "]", "Next event", TIME),
     Action("much-earlier", "{", "10 s back", TIME),
-    Action("much-later", "}", "10 s on", TIME),
-    Action("slower", ",", "slower", TIME),
-    Action("faster", ".", "faster", TIME),
+    Action("much-later", "}", "10 s forward", TIME),
+    Action("slower", ",", "Slower", TIME),
+    Action("faster", ".", "Faster", TIME),
     Action("live", "L", "Go to live, or to the end of a replay", TIME),
     Action("skip-quiet", "S", "Skip or play idle periods", TIME),
     Action("overview", "O Home", "Show the whole scene", LOOKING),
@@ -44,12 +44,12 @@ ACTIONS = (
     Action("incident", "I", "Go to the failing service", LOOKING),
     Action("search", "/ Ctrl+F", "Find by name", LOOKING),
     Action("clear", "Esc", "Clear the selection", LOOKING),
-    Action("nearer", "+ =", "nearer", LOOKING),
-    Action("farther", "-", "farther", LOOKING),
-    Action("turn-left", "Left", "turn", LOOKING),
-    Action("turn-right", "Right", "turn", LOOKING),
-    Action("turn-up", "Up", "tilt", LOOKING),
-    Action("turn-down", "Down", "tilt", LOOKING),
+    Action("nearer", "+ =", "Zoom in", LOOKING),
+    Action("farther", "-", "Zoom out", LOOKING),
+    Action("turn-left", "Left", "Rotate", LOOKING),
+    Action("turn-right", "Right", "Rotate", LOOKING),
+    Action("turn-up", "Up", "Tilt", LOOKING),
+    Action("turn-down", "Down", "Tilt", LOOKING),
     Action("drawer", "D", "Show or hide the details panel", SCREEN),
     Action("legend", "G", "Show or hide the legend", SCREEN),
     Action("presentation", "M", "Presentation mode with captions", SCREEN),

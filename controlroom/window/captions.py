@@ -14,6 +14,7 @@ from controlroom.window.scene.incident_timing import CARRY_S, FALL_S, FLY_S, NOT
 from controlroom.window.scene.palette import BAD, GOLD, INK, KINDS, OK, WARN, Colour
 from controlroom.window.timeline import TimelineMark
 from engine.core.installation import COMMAND
+from engine.stream.labels import author_label, event_label, status_label
 from engine.stream.state import ScreenState
 
 DWELL_S = 2.6
@@ -164,7 +165,11 @@ def _idle(state: ScreenState) -> Caption:
     words = f"{swarm.n} agents monitor {len(state.services)} services"
     if incident is not None and not incident.closed_ms:
         return Caption(
-            "INCIDENT", cut(incident.title, 60), f"{incident.status}; {words}", BAD, SERVICE
+            "INCIDENT",
+            cut(incident.title, 60),
+            f"{status_label(incident.status)}; {words}",
+            BAD,
+            SERVICE,
         )
     good = f"{slo.subject}: {100 * slo.success:.0f}% of requests succeed" if slo else ""
     if slo is not None and not slo.green:
@@ -178,12 +183,12 @@ def _idle(state: ScreenState) -> Caption:
 
 def _caption(mark: TimelineMark, agreed: int, since_s: float) -> Caption | None:  # noqa: C901 -- one line a kind
     entry = mark.entry
-    who, words = entry.who, cut(entry.text, 110)
+    who, words = author_label(entry.who), cut(entry.text, 110)
     match entry.kind:
         case "opened":
             return Caption("DETECTED", f"{who} detects a problem", words, BAD, SERVICE)
         case "open":
-            return Caption("CORROBORATED", "Other agents confirm the incident", words, BAD)
+            return Caption("TRIGGERED", "Other agents confirm the incident", words, BAD)
         case "diagnosed":
             cause = entry.text.partition(" (")[0].partition(",")[0]
             return Caption("DIAGNOSED", f"The likely cause: {cut(cause, 48)}", words, BAD, SERVICE)
@@ -193,13 +198,13 @@ def _caption(mark: TimelineMark, agreed: int, since_s: float) -> Caption | None:
         case "assessed":
             title = "Each agent votes independently"
             colour = KINDS["commit"].colour
-            return Caption("ASSESSED", title, f"{who}: {words}", colour, AGENTS)
+            return Caption("VOTING", title, f"{who}: {words}", colour, AGENTS)
         case "asks":
-            return Caption("ASKED", "An operator must approve the plan", words, WARN)
+            return Caption("APPROVAL REQUIRED", "An operator must approve the plan", words, WARN)
         case "approved":
             return Caption("APPROVED", f"{who} approved the plan", words, OK)
         case "refused":
-            return Caption("REFUSED", f"{who} rejected the plan", words, WARN)
+            return Caption("REJECTED", f"{who} rejected the plan", words, WARN)
         case "decided":
             return Caption("DECIDED", f"The agents agree: {cut(entry.text, 60)}",
                            f"{agreed} independent votes are in the ledger", OK, AGENTS)  # fmt: skip
@@ -221,7 +226,7 @@ def _caption(mark: TimelineMark, agreed: int, since_s: float) -> Caption | None:
         case "recovered":
             return Caption("VERIFYING", "The agents confirm the recovery", words, OK, SERVICE)
         case "convicted":
-            return Caption("CONVICTED", f"{cut(culprit_of(entry), 32)} is proven faulty",
+            return Caption("QUARANTINED", f"{cut(culprit_of(entry), 32)} is proven faulty",
                            f"{words}: its votes no longer count", BAD, AGENTS)  # fmt: skip
         case "closed":
             good = closed_as_resolved(entry)
@@ -234,9 +239,9 @@ def _caption(mark: TimelineMark, agreed: int, since_s: float) -> Caption | None:
             return Caption("CLOSED", title, told, OK if good else WARN)
         case "observed":
             return Caption(
-                "ONLY OBSERVED", "The policy does not allow this fix", words, WARN, AGENTS
+                "OBSERVE ONLY", "The policy does not allow this fix", words, WARN, AGENTS
             )
         case "frozen" | "thawed" | "taken-over" | "handed over":
-            return Caption(entry.kind.upper(), f"{who}: {words}", "", WARN)
+            return Caption(event_label(entry.kind).upper(), f"{who}: {words}", "", WARN)
         case _:
             return None

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from controlroom.shared.user_health import user_facing_health
 from controlroom.window.scene.model import SceneFrame
 from controlroom.window.scene.palette import BAD, DIM, GOLD, HEALTH, INK, KINDS, OK, WARN, Colour
+from engine.stream.labels import status_label
 from engine.stream.state import IncidentRow, ScreenState, SwarmRow
 
 MAX_LINE_CHARS = 96
@@ -116,7 +117,7 @@ def incident_card(state: ScreenState) -> Card:
     ]
     if row.held and not row.closed_ms:
         rows.append(
-            CardText((CardSpan("waits     ", DIM, mono=True), CardSpan(cut(row.held, 40), WARN)))
+            CardText((CardSpan("blocked   ", DIM, mono=True), CardSpan(cut(row.held, 40), WARN)))
         )
     rows += _plan(row, state)
     return Card("INCIDENT  " + cut(row.key, 28), tuple(rows), colour)
@@ -134,7 +135,7 @@ def _no_incident_rows(state: ScreenState) -> list[Row]:
 
 
 def _status(row: IncidentRow) -> tuple[str, Colour]:
-    word = cut(row.status, 20)
+    word = cut(status_label(row.status), 20)
     if row.status in ("recovered", "subsided", "unfounded", "ended by itself or by people"):
         return f"✓ {word}", OK
     if row.status in ("handed over", "taken over", "only observed"):
@@ -155,7 +156,7 @@ def _slo(state: ScreenState) -> list[Row]:
     word, colour = ("✓ green", OK) if slo.green else ("✖ red", BAD)
     said = CardText(
         (CardSpan(f"{cut(slo.subject, 16)} SLO ", DIM), CardSpan(word, colour)),
-        (CardSpan(f"{100 * slo.success:.0f} % good", INK, mono=True),),
+        (CardSpan(f"{100 * slo.success:.0f}% ok", INK, mono=True),),
     )
     return [said, Sparkline(slo.history, 120)]
 
@@ -183,7 +184,7 @@ def _plan(row: IncidentRow, state: ScreenState) -> list[Row]:
         CardText((CardSpan("plan      ", DIM, mono=True), CardSpan(cut(row.plan.partition(" (")[0], 40)))),
         CardText(
             (CardSpan("risk      ", DIM, mono=True), CardSpan(f"{cut(row.risk, 8)}, "),
-             CardSpan("reaches " + (cut(", ".join(row.blast_radius), 26) or "nothing"), DIM)),
+             CardSpan("affects " + (cut(", ".join(row.blast_radius), 26) or "no other service"), DIM)),
         ),
     ]  # fmt: skip
     if row.threshold:
@@ -217,7 +218,7 @@ def agents_card(frame: SceneFrame) -> Card:
     """
     swarm, tally = frame.state.swarm, frame.tally
     if swarm is None:
-        return Card("COUNCIL", (text("○ no data yet", DIM),))
+        return Card("AGENTS", (text("○ no data yet", DIM),))
     well = sum(frame.well.values())
     glyph, colour = ("✓", OK) if well == swarm.n else ("!", WARN) if swarm.ready else ("✖", BAD)
     budget = WARN if swarm.budget < swarm.f else INK
@@ -243,7 +244,7 @@ def agents_card(frame: SceneFrame) -> Card:
     if frame.turning:
         rows.append(text("○ changing the primary", WARN))
     edge = WARN if swarm.budget < swarm.f else None
-    return Card("COUNCIL", tuple(rows), edge)
+    return Card("AGENTS", tuple(rows), edge)
 
 
 def votes_bar(label: str, votes: int, swarm: SwarmRow) -> Bar:
@@ -273,7 +274,7 @@ def legend_card(frame: SceneFrame) -> Card:
     kinds.append(CardText((CardSpan("◷ ", WARN), CardSpan("in transit for 250 ms or more", DIM))))
     kinds.append(CardText((CardSpan("≠ ", WARN), CardSpan("two conflicting messages", DIM))))
     kinds.append(text("  ".join(f"{it.glyph} {it.word}" for it in HEALTH.values()), DIM))
-    return Card("WHAT IT MEANS", (*kinds, *aggregated_rows(frame)))
+    return Card("LEGEND", (*kinds, *aggregated_rows(frame)))
 
 
 def aggregated_rows(frame: SceneFrame) -> list[Row]:

@@ -29,6 +29,7 @@ from controlroom.window.scene.palette import (
 )
 from controlroom.window.scene.picking import PickedObject
 from controlroom.window.timeline import TimedMessage
+from engine.stream.labels import author_label, event_label
 from engine.stream.state import LinkRow, ScreenState, ServiceRow
 
 _VOTES = {"accept": ("✓ accepts", OK), "reject": ("✖ rejects", BAD), "abstain": ("– abstains", DIM)}
@@ -145,11 +146,14 @@ def _service(name: str, state: ScreenState) -> Card | None:
         for call in calls[:6]:
             other = call.caller if title == "called by" else call.callee
             colour = BAD if call.errors >= 0.1 else WARN if call.errors >= 0.02 else INK
-            said = f"{call.rate:.0f}/s  {call.errors:.0%} fail"
+            said = f"{call.rate:.0f}/s  {call.errors:.0%} errors"
             rows.append(fact(other, said, colour))
     claims = [entry for entry in state.timeline if concerns(entry, name)]
     for entry in reversed(claims[-3:]):
-        rows += [heading(f"{entry.kind}  {entry.who}"), *wrapped(entry.text, most=4)]
+        rows += [
+            heading(f"{event_label(entry.kind)}  {author_label(entry.who)}"),
+            *wrapped(entry.text, most=4),
+        ]
     return Card("SERVICE", tuple(rows), status.colour)
 
 
@@ -158,8 +162,8 @@ def _traffic(row: ServiceRow | LinkRow) -> list[Row]:
     took = row.mean_ms or row.p95_ms
     return [
         fact("requests", f"{row.rate:.1f} per second"),
-        Bar("fail", row.errors, 1.0, 0.0, colour, f"{row.errors:.1%}"),
-        fact("takes" if row.mean_ms else "p95", f"{took:.0f} ms" if took else "not reported"),
+        Bar("errors", row.errors, 1.0, 0.0, colour, f"{row.errors:.1%}"),
+        fact("latency" if row.mean_ms else "p95", f"{took:.0f} ms" if took else "not reported"),
     ]
 
 
@@ -183,7 +187,7 @@ def _message(sent: TimedMessage, frame: SceneFrame) -> Card:
         fact("view, number", f"{event.view}, {event.sequence_number}"),
         fact("digest", event.digest.hex()),
         fact("transit time", f"{flight_ms:.2f} ms" if flight_ms > 0 else "not reported"),
-        fact("fate", f"✖ {event.refused}", BAD) if event.refused else fact("fate", "✓ taken", OK),
+        fact("result", f"✖ {event.refused}", BAD) if event.refused else fact("result", "✓ accepted", OK),
     ]  # fmt: skip
     other = _contradicted(sent, frame)
     if other:
@@ -209,7 +213,7 @@ def _missing_message(lack: MissingDelivery) -> Card:
         fact("to", lack.receiver),
         fact("view, number", f"{said.view}, {said.sequence_number}"),
         fact("digest", lack.first.event.digest.hex()),
-        fact("fate", "? no record of arrival", WARN),
+        fact("result", "? no record of arrival", WARN),
         *wrapped(
             f"{lack.first.event.receiver} received this message, but {lack.receiver} has "
             "no record of it. It was lost or never sent: the trace lists only received "
@@ -246,8 +250,8 @@ def _role(name: str, frame: SceneFrame) -> Card:
         for status, count in counts.items()
         if count
     ]
-    ailing = [row for row in rows if HEALTH[row.health].word != "ok"]
-    said += [fact(row.id, row.phase) for row in ailing[:8]]
+    unhealthy = [row for row in rows if HEALTH[row.health].word != "ok"]
+    said += [fact(row.id, row.phase) for row in unhealthy[:8]]
     return Card("ROLE", tuple(said))
 
 

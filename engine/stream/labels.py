@@ -33,7 +33,7 @@ _EVENT_LABELS = {
     "convicted": "quarantined",
     "told": "notified",
     "paused": "maintenance",
-    "lapsed": "plan expired",
+    "lapsed": "expired",
 }
 
 

@@ -26,7 +26,7 @@ _COLUMNS = (
     Column("replica", 12, 5),
     Column("log", 6, 4, right=True),
     Column("restarts", 8, 1, right=True),
-    Column("heard", 6, 2, right=True),
+    Column("seen", 6, 2, right=True),
 )
 SILENT_S = 3.0
 
@@ -35,7 +35,7 @@ def agent_lines(state: ScreenState, width: int) -> tuple[StyledLine, list[Styled
     """Return the table header and one line per agent."""
     longest = max((len(agent) for agent in state.agents), default=9)
     at = max((len(agent.place) for agent in state.agents.values()), default=0)
-    away = (Column("at", min(16, max(at, len(ENGINE))), 3),) if at else ()
+    away = (Column("node", min(16, max(at, len(ENGINE))), 3),) if at else ()
     columns = columns_that_fit((Column("agent", min(24, longest + 2), 9), *_COLUMNS, *away), width)
     asked = state.incident is not None and bool(state.incident.plan) and not _is_decided(state)
     lines = [
@@ -71,13 +71,13 @@ def _is_decided(state: ScreenState) -> bool:
 
 
 def _cells(agent: AgentRow, *, asked: bool) -> dict[str, TextSpan]:
-    waiting = TextSpan("… asked" if asked else "", TextRole.DIM)
+    waiting = TextSpan("… pending" if asked else "", TextRole.DIM)
     return {
         "agent": TextSpan(
             f"{CROWN if agent.primary else ' '} {clean(agent.id)}",
             TextRole.STRONG if agent.primary else TextRole.PLAIN,
         ),
-        "at": TextSpan(clean(agent.place) or ENGINE, TextRole.DIM),
+        "node": TextSpan(clean(agent.place) or ENGINE, TextRole.DIM),
         "health": health_span(agent.health),
         "vote": _VOTES.get(agent.vote, waiting),
         "replica": TextSpan(
@@ -88,7 +88,7 @@ def _cells(agent: AgentRow, *, asked: bool) -> dict[str, TextSpan]:
             str(agent.restarts) if agent.restarts else "·",
             TextRole.WARN if agent.restarts else TextRole.DIM,
         ),
-        "heard": _last_seen_cell(agent.age_s),
+        "seen": _last_seen_cell(agent.age_s),
     }
 
 

@@ -28,7 +28,7 @@ _COLUMNS = (
     Column("environment", 12, 9),
     Column("health", 9, 8),
     Column("run", 5, 6, right=True),
-    Column("stands at", 13, 7),
+    Column("phase", 13, 7),
     Column("drift", 14, 4),
     Column("build", 24, 3),
     Column("target", 0, 5),
@@ -122,7 +122,7 @@ def _cells(row: DeployRow) -> dict[str, TextSpan]:
         "environment": TextSpan(clean(row.environment), TextRole.STRONG),
         "health": health_span(row.health),
         "run": TextSpan(str(row.run) if row.run else "–"),
-        "stands at": TextSpan(f"{'▸ ' if row.busy else ''}{clean(phase)}", role),
+        "phase": TextSpan(f"{'▸ ' if row.busy else ''}{clean(phase)}", role),
         "drift": TextSpan(
             f"▲ {clean(row.drift)}" if drifted else row.drift or "–",
             TextRole.WARN if drifted else TextRole.DIM,

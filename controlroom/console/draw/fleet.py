@@ -65,12 +65,12 @@ def _columns(
         Column("service", min(MAX_NAME_WIDTH, max(map(len, names), default=9)), 9),
         Column("health", 9, 9),
         Column("calls/s", 7, 3, right=True),
-        Column("fail", 6, 6, right=True),
+        Column("errors", 6, 6, right=True),
         Column("p95" if _has_percentiles(state) else "mean", 6, 4, right=True),
     ]
     at = max((len(service.place) for service in state.services.values()), default=0)
     if at:
-        columns.append(Column("at", min(16, max(at, len(ENGINE))), 2))
+        columns.append(Column("node", min(16, max(at, len(ENGINE))), 2))
     told = [
         _cause_cell(service, causes.get(name, "")).text for name, service in state.services.items()
     ]
@@ -172,9 +172,9 @@ def _service_cells(prefix: str, service: ServiceRow, cause: str) -> dict[str, Te
             prefix + clean(service.name), TextRole.STRONG if cause else TextRole.PLAIN
         ),
         "health": health_span(service.health),
-        "at": TextSpan(clean(service.place) or ENGINE, TextRole.DIM),
+        "node": TextSpan(clean(service.place) or ENGINE, TextRole.DIM),
         "calls/s": _rate(service.rate),
-        "fail": _failing(service.errors),
+        "errors": _failing(service.errors),
         "p95": _time(service.p95_ms),
         "mean": _time(service.mean_ms),
         "affected by": _cause_cell(service, cause),
@@ -207,7 +207,7 @@ def _outside_cells(
         "service": TextSpan(clean(caller), TextRole.ACCENT),
         "health": health_span(health),
         "calls/s": _rate(rate),
-        "fail": _failing(failing),
+        "errors": _failing(failing),
         "p95": _time(max((link.p95_ms for link in links), default=0.0)),
         "mean": _time(max((link.mean_ms for link in links), default=0.0)),
         "affected by": TextSpan(

@@ -43,13 +43,13 @@ def fleets_lines(
     longest = max((len(row.name) for row in rows), default=0)
     columns = columns_that_fit(
         (
-            Column("stands", 15, 9),
+            Column("status", 15, 9),
             Column("fleet", min(MAX_NAME_WIDTH, max(5, longest)), 9),
             Column("since", 11, 5),
             Column("action needed", 13, 6),
-            Column("what", 0, 8),
+            Column("summary", 0, 8),
             Column("more", 4, 4, right=True),
-            Column("ailing", 7, 3, right=True),
+            Column("unhealthy", 9, 3, right=True),
             Column("agents", 6, 2, right=True),
         ),
         width,
@@ -63,13 +63,13 @@ def fleets_lines(
 def _cells(row: FleetRow, now_ms: int, zone: tzinfo | None) -> dict[str, TextSpan]:
     calm = row.standing is FleetUrgency.CALM
     return {
-        "stands": TextSpan(URGENCY_LABELS[row.standing], _ROLES[row.standing]),
+        "status": TextSpan(URGENCY_LABELS[row.standing], _ROLES[row.standing]),
         "fleet": TextSpan(clean(row.name), TextRole.PLAIN if calm else TextRole.STRONG),
         "since": TextSpan(_format_time(row.since_ms, now_ms, zone) if row.since_ms else ""),
         "action needed": TextSpan(clean(row.asked), TextRole.WARN),
-        "what": TextSpan(clean(row.what), TextRole.DIM if calm else TextRole.PLAIN),
+        "summary": TextSpan(clean(row.what), TextRole.DIM if calm else TextRole.PLAIN),
         "more": TextSpan(f"+{row.more}" if row.more else "", TextRole.WARN),
-        "ailing": TextSpan(
+        "unhealthy": TextSpan(
             f"{row.ailing}/{row.services}" if row.services else "",
             TextRole.WARN if row.ailing else TextRole.DIM,
         ),

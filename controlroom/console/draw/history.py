@@ -18,15 +18,16 @@ from controlroom.console.draw.text import (
 )
 from controlroom.shared.playback import Playback
 from controlroom.shared.store import LinkStatus, ScreenStore
+from engine.stream.labels import status_label
 from engine.stream.past_incidents import PastIncident
 
 _COLUMNS = (
     Column("#", 5, 9, right=True),
-    Column("began", 16, 6),
-    Column("took", 9, 5, right=True),
-    Column("status", 13, 7),
-    Column("what", 0, 8),
-    Column("repair", 26, 3),
+    Column("started", 16, 6),
+    Column("duration", 9, 5, right=True),
+    Column("status", 21, 7),
+    Column("title", 0, 8),
+    Column("fix", 26, 3),
 )
 _RESOLVED_STATUSES = frozenset(
     {"recovered", "subsided", "ended by people", "ended by itself or by people"}
@@ -51,13 +52,13 @@ def _cells(row: PastIncident, zone: tzinfo | None) -> dict[str, TextSpan]:
     role = TextRole.OK if row.status in _RESOLVED_STATUSES else TextRole.BROKEN
     return {
         "#": TextSpan(clean(row.number)),
-        "began": TextSpan(f"{began:%Y-%m-%d %H:%M}", TextRole.DIM),
-        "took": TextSpan(took),
+        "started": TextSpan(f"{began:%Y-%m-%d %H:%M}", TextRole.DIM),
+        "duration": TextSpan(took),
         "status": TextSpan(
             f"{'●' if role is TextRole.OK else '■'} {clean(status_label(row.status))}", role
         ),
-        "what": TextSpan(clean(row.title), TextRole.STRONG),
-        "repair": TextSpan(clean(row.done), TextRole.PLAIN if row.repair else TextRole.DIM),
+        "title": TextSpan(clean(row.title), TextRole.STRONG),
+        "fix": TextSpan(clean(row.done), TextRole.PLAIN if row.repair else TextRole.DIM),
     }
 
 

@@ -21,6 +21,7 @@ from controlroom.console.draw.text import (
 from controlroom.shared.store import LinkStatus, ScreenStore
 from controlroom.shared.user_health import user_facing_health
 from engine.core.installation import COMMAND
+from engine.stream.labels import status_label
 from engine.stream.state import Health, IncidentRow, ScreenState
 
 _ENDED = {"recovered", "subsided", "unfounded", "ended by people", "ended by itself or by people"}
@@ -103,7 +104,7 @@ def _incident_segments(state: ScreenState, zone: tzinfo | None) -> list[_Segment
         users = user_facing_health(state)
         if users is not None and users.is_bad:
             return [
-                _Segment(10, TextSpan("▲ USERS SUFFER", TextRole.WARN)),
+                _Segment(10, TextSpan("▲ USER IMPACT", TextRole.WARN)),
                 _Segment(3, TextSpan("no incident yet")),
             ]
         if not state.services:
@@ -128,13 +129,14 @@ def _incident_segments(state: ScreenState, zone: tzinfo | None) -> list[_Segment
 
 def _status_span(incident: IncidentRow) -> TextSpan:
     status = clean(incident.status)
+    label = status_label(status).upper()
     if status in _ENDED:
-        return TextSpan(f"● {status.upper()}", TextRole.OK)
+        return TextSpan(f"● {label}", TextRole.OK)
     if status in _ESCALATED:
-        return TextSpan(f"■ {status.upper()}", TextRole.BROKEN)
+        return TextSpan(f"■ {label}", TextRole.BROKEN)
     if status == "claimed":
-        return TextSpan("▲ CLAIMED", TextRole.WARN)
-    return TextSpan(f"✖ {status.upper()}", TextRole.BROKEN)
+        return TextSpan(f"▲ {label}", TextRole.WARN)
+    return TextSpan(f"✖ {label}", TextRole.BROKEN)
 
 
 def _impact_segments(state: ScreenState, zone: tzinfo | None) -> list[_Segment]:
@@ -268,10 +270,10 @@ def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> li
         *_blocker_lines(incident, width),
         *_fact("plan", clean(incident.plan), width, TextRole.STRONG),
         *_votes(incident, width),
-        *_fact("because", ", ".join(map(clean, incident.hypotheses)), width)[:2],
+        *_fact("cause", ", ".join(map(clean, incident.hypotheses)), width)[:2],
         *_runbook(incident, width),
         *_fact(
-            "reaches", ", ".join(map(clean, incident.blast_radius)) or "no other service", width
+            "affects", ", ".join(map(clean, incident.blast_radius)) or "no other service", width
         ),
     ]
     if incident.certificate:
@@ -279,7 +281,7 @@ def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> li
     elif has_lapsed:
         since = f"at {clock(incident.not_after_ms, zone)}: this plan can no longer run"
         lines += _fact(
-            "▲ lapsed", since, width, TextRole.DIM if incident.closed_ms else TextRole.WARN
+            "▲ expired", since, width, TextRole.DIM if incident.closed_ms else TextRole.WARN
         )
     else:
         until = f"{clock(incident.not_after_ms, zone)}, digest {clean(incident.plan_digest)[:8]}…"
@@ -302,7 +304,7 @@ def _log(incident: IncidentRow, width: int, zone: tzinfo | None) -> list[StyledL
 
 def _blocker_lines(incident: IncidentRow, width: int) -> list[StyledLine]:
     """Render the reason why the swarm cannot proceed with the incident, if there is one."""
-    return _fact("▲ waits", clean(incident.held or ""), width, TextRole.WARN)
+    return _fact("▲ blocked", clean(incident.held or ""), width, TextRole.WARN)
 
 
 def _runbook(incident: IncidentRow, width: int) -> list[StyledLine]:

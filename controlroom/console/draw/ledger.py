@@ -17,6 +17,7 @@ from controlroom.console.draw.text import (
     table_line,
 )
 from controlroom.shared.row_accessors import parse_operation
+from engine.stream.labels import author_label, event_label
 from engine.stream.state import LedgerRow
 
 _COLUMNS = (
@@ -80,7 +81,7 @@ def _operations(operations: tuple[str, ...]) -> str:
     authors: dict[str, list[str]] = {}
     for operation in operations:
         author, tag = parse_operation(operation)
-        authors.setdefault(clean(tag), []).append(clean(author))
+        authors.setdefault(clean(event_label(tag)), []).append(clean(author_label(author)))
     said = []
     for tag, whose in authors.items():
         counted = Counter(whose)

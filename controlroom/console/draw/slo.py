@@ -56,7 +56,7 @@ def slo_lines(
     facts = _stats(slo)
     lines = []
     for level in range(bars - 1, -1, -1):
-        scale = "100 %" if level == bars - 1 else ("  0 %" if level == 0 else "     ")
+        scale = " 100%" if level == bars - 1 else ("   0%" if level == 0 else "     ")
         chart = unknown + "".join(_block(value, level, bars) for value in known)
         fact = facts[bars - 1 - level] if bars - 1 - level < len(facts) else TextSpan("")
         lines.append(
@@ -123,7 +123,7 @@ def _stats(slo: SloRow) -> list[TextSpan]:
     return [
         word,
         TextSpan(f"for {format_short_duration(slo.held_ms)}"),
-        TextSpan(f"{percent(slo.success)} good"),
+        TextSpan(f"{percent(slo.success)} ok"),
         TextSpan("in last 10 s", TextRole.DIM),
     ]
 

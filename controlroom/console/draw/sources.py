@@ -28,7 +28,7 @@ def _source(row: SourceRow, zone: tzinfo | None) -> str:
     left_out = f", {row.left_out:,} dropped" if row.left_out else ""
     why = f"\n    {clean(row.why)}" if row.why else ""
     unread = f"\n    {clean(row.unread)}" if row.unread else ""
-    taken = f"{row.taken:,} taken{left_out}"
+    taken = f"{row.taken:,} received{left_out}"
     return f"{GLYPHS[row.health]} {clean(row.name)}  {spoke}, {taken}{why}{unread}"
 
 

@@ -178,8 +178,8 @@ def percent(share: float) -> str:
     """
     value = 100 * share
     if value in (0.0, 100.0) or 1 <= value < 99:
-        return f"{value:.0f} %"
-    return f"{value:.1f} %"
+        return f"{value:.0f}%"
+    return f"{value:.1f}%"
 
 
 def milliseconds(value: float) -> str:

@@ -13,6 +13,7 @@ from controlroom.console.draw.text import (
     wrapped,
 )
 from controlroom.shared.row_accessors import verdict_of
+from engine.stream.labels import author_label, event_label
 from engine.stream.state import TimelineEntry
 
 WIDE = 74
@@ -93,7 +94,8 @@ def entry_text(entry: TimelineEntry, zone: tzinfo | None = None) -> str:
 @lru_cache(maxsize=1024)
 def _entry_lines(entry: TimelineEntry, width: int, zone: tzinfo | None) -> tuple[StyledLine, ...]:
     glyph, role = mark_of(entry)
-    kind, who, text = clean(entry.kind), clean(entry.who), clean(entry.text)
+    kind, who, text = event_label(entry.kind), author_label(entry.who), entry.text
+    kind, who, text = clean(kind), clean(who), clean(text)
     lead: tuple[TextSpan, ...] = (
         TextSpan(clock(entry.at_ms, zone) + " ", TextRole.DIM),
         TextSpan(glyph + " ", role),
@@ -105,7 +107,7 @@ def _entry_lines(entry: TimelineEntry, width: int, zone: tzinfo | None) -> tuple
         )
     else:
         said = f"{kind} by {who}" if who else kind
-        text = f"{who}: {text}" if kind == "assessed" else f"{said}: {text}"
+        text = f"{who}: {text}" if entry.kind == "assessed" else f"{said}: {text}"
     indent = sum(len(span.text) for span in lead)
     lines = wrapped(text, width - indent)
     key = key_of(entry)

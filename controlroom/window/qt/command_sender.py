@@ -59,7 +59,7 @@ class WindowCommandSender(QObject):
                 )
             case "refuse" if command_rules.can_refuse(live):
                 self._about_plan(
-                    "Reject this plan?", "refusal", lambda by, it, now: by.refuse(it, now)
+                    "Reject this plan?", "rejection", lambda by, it, now: by.refuse(it, now)
                 )
             case "undo" if command_rules.can_undo(live):
                 self._about_plan("Undo this plan?", "undo", lambda by, it, now: by.undo(it, now))
@@ -73,7 +73,7 @@ class WindowCommandSender(QObject):
                 self._turn(frozen=command_rules.is_frozen(live))
             case "acknowledge" if command_rules.can_take_over(live) and live.incident is not None:
                 incident = IncidentKey(live.incident.key)
-                self.leave("word", lambda by, now: by.acknowledge(incident, now))
+                self.leave("acknowledgement", lambda by, now: by.acknowledge(incident, now))
             case "note" if live.incident is not None:
                 self._note(IncidentKey(live.incident.key))
             case _:
@@ -144,7 +144,7 @@ class WindowCommandSender(QObject):
                 else "another operator has just done this"
             ),
         )
-        what = "thaw" if frozen else "freeze"
+        what = "unfreeze" if frozen else "freeze"
         self.ask(question, what, lambda by, now: by.thaw(now) if frozen else by.freeze(now))
 
     def ask(self, question: ConfirmDialog, what: str, order: CommandBuilder) -> None:

@@ -22,7 +22,7 @@ __all__ = ["FleetsWindow", "run_fleets"]
 
 REFRESH_MS = 500
 STOP_TIMEOUT_S = 3.0
-TITLES = ("stands", "fleet", "since", "action needed", "what")
+TITLES = ("status", "fleet", "since", "action needed", "summary")
 _LIST = """
 QTreeWidget { background: #04060d; color: #e6eeff; border: none; font-family: Inter; font-size: 13px; }
 QTreeWidget::item { padding: 6px; }

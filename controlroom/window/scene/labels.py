@@ -264,7 +264,7 @@ def _services(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
 def _service_subtitle(row: ServiceRow) -> str:
     words = [f"{row.rate:.0f}/s"]
     if row.errors >= 0.005:
-        words.append(f"{row.errors:.0%} fail")
+        words.append(f"{row.errors:.0%} errors")
     if row.mean_ms or row.p95_ms:
         words.append(f"{row.mean_ms or row.p95_ms:.0f} ms")
     if row.place:
@@ -279,7 +279,7 @@ def _incident(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
     it, t_s, row = frame.episode, frame.t_s, frame.state.incident
     frozen = frame.state.swarm is not None and frame.state.swarm.frozen
     place = _tuple(ACTUATOR)
-    words, colour = ("‖ frozen: no fix runs", WARN) if frozen else ("waits", DIM)
+    words, colour = ("‖ frozen: no fix runs", WARN) if frozen else ("idle", DIM)
     found: list[Label] = []
     if it is not None and row is not None:
         if it.carried_s <= t_s < it.acted_s and t_s < it.closed_s:
@@ -327,7 +327,7 @@ def _incident(frame: SceneFrame, eye: SceneCamera) -> list[Label]:
                 Label(
                     "incident",
                     _tuple(at),
-                    "✓ recovered",
+                    "✓ resolved",
                     "confirmed by the agents",
                     OK,
                     1,
@@ -405,7 +405,7 @@ def _late(frame: SceneFrame) -> list[Label]:
     return [
         _note(
             frame, place,
-            f"◷ {KIND_NAMES[int(rows.kind[place])]}, {rows.flight_ms[place] / 1000:.1f} s " "in transit",
+            f"◷ {KIND_NAMES[int(rows.kind[place])]}, {rows.flight_ms[place] / 1000:.1f} s in transit",
             "", WARN,
         )
         for place in np.flatnonzero(late)[:_MAX_NOTES].tolist()

@@ -24,7 +24,7 @@ from engine.incidents.ask.evidence_ids import incident_id, service_state_id
 from engine.incidents.ask.masking import mask_release_name, mask_template
 from engine.incidents.ask.quoting import quote_runbooks
 from engine.incidents.postmortem.model import Postmortem, PostmortemSuspect
-from engine.incidents.postmortem.wording import describe_failure, format_elapsed
+from engine.incidents.postmortem.wording import describe_failure, describe_status, format_elapsed
 from engine.llm.request import LlmRequest, LlmTask, PromptEvidence, ServiceFault
 from engine.stream.past_incidents import NOTHING_DONE, PastIncident
 
@@ -35,7 +35,11 @@ MAX_INCIDENTS_IN_RANGE = 10
 MAX_OUTLIERS = 8
 TASKS_WITH_EXTERNAL_CONTEXT = frozenset({LlmTask.EXPLAIN, LlmTask.ANSWER, LlmTask.POSTMORTEM})
 """LLM tasks that also receive runbooks and the results of external MCP tools."""
-_OUTCOMES = ("done, and it helped", "done, and it did not help", "done, made it worse, and undone")
+_OUTCOMES = (
+    "applied, and it helped",
+    "applied, but it did not help",
+    "applied, made the failure worse, and was undone",
+)
 """Built-in outcome texts that are safe to send to the LLM.
 
 Others may contain orchestrator output.
@@ -46,7 +50,7 @@ _ACTION_TEXTS = {
     "deployed": "a release was deployed",
     "set": "a setting was changed",
     "ended": "a session was ended",
-    "emptied": "its cache was emptied",
+    "flushed": "its cache was flushed",
 }
 """Fixed descriptions of past fixes, keyed by the verb in the stored description."""
 
@@ -207,4 +211,4 @@ def _describe_action(action: Repair) -> str:
         case EndSession(service):
             return f"end a session of {service} that blocked other sessions"
         case FlushCache(service):
-            return f"empty the cache of {service}"
+            return f"flush the cache of {service}"

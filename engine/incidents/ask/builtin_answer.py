@@ -38,7 +38,7 @@ from engine.incidents.ask.question import (
 from engine.incidents.ask.user_availability import UserAvailability
 from engine.incidents.postmortem.first_page import times_note
 from engine.incidents.postmortem.model import Postmortem, PostmortemSuspect
-from engine.incidents.postmortem.wording import join_with_and, why
+from engine.incidents.postmortem.wording import describe_status, join_with_and, why
 from engine.incidents.runbooks.entry import SearchMatch
 from engine.notify.summary.formatting import (
     capitalize_first,
@@ -269,8 +269,8 @@ class _AnswerBuilder:
                     disambiguation_prefix(question, subject, rows, self._zone, self._known.now_ms)
                     + said
                 )
-            is_in_vain = question.aim is QuestionIntent.RUNBOOK and not self._known.runbooks
-            yield Statement(f"{NO_RUNBOOK} {said}" if is_in_vain else said, (self._id,))
+            has_no_runbook = question.aim is QuestionIntent.RUNBOOK and not self._known.runbooks
+            yield Statement(f"{NO_RUNBOOK} {said}" if has_no_runbook else said, (self._id,))
 
     @property
     def _is_of_service(self) -> bool:

@@ -71,7 +71,7 @@ class Concept(StrEnum):
 
 
 _WORDS = {
-    Concept.ACK: "ack acked dran dealing handling taking-care kuemmert looking-after on-it working-on acknowledge* answered respond* reacted quittier* geantwortet reagiert",
+    Concept.ACK: "ack acked acks acking acknowledg* acknowledged dran dealing handling taking-care kuemmert looking-after on-it working-on answered respond* reacted quittier* geantwortet reagiert",
     Concept.AGENT: "agent agents agenten",
     Concept.ALTER: (
         "alter altered change changed changes changing deploy* release released releases rollout rolled-out update* "
@@ -82,8 +82,8 @@ _WORDS = {
     Concept.AVOID: "stop avoid* prevent* verhinder* vermeid* from-happening",
     Concept.BEFORE: "before earlier previously zuvor vorher again früher repeat* recur*",
     Concept.CALL: (
-        "called call paged page pages pager woken woke wake notif* inform informed told alerted rang phoned on-call "
-        "oncall contacted escalated angerufen gerufen geweckt benachrichtig* informiert alarmiert verständigt bescheid "
+        "escalat* escalated paging called call paged page pages pager woken woke wake notif* inform informed told alerted rang phoned on-call "
+        "oncall contacted angerufen gerufen geweckt benachrichtig* informiert alarmiert verständigt bescheid "
         "bereitschaft rufbereitschaft"
     ),
     Concept.COUNT: "how-many how-much count number wie-viele wie-viel wieviel wieviele anzahl",
@@ -96,7 +96,7 @@ _WORDS = {
     Concept.END: "over ended end back recovered recover stopped finished vorbei beendet zurück ende erledigt geendet",
     Concept.EVER: "ever first-time jemals schon-mal schon-einmal zum-ersten already-happened",
     Concept.EVERY: "list all every each liste auflisten alle jeder jede zeige",
-    Concept.FREEZE: "frozen freeze froze freezing thaw thawed unfrozen automation automatik eingefroren aufgetaut",
+    Concept.FREEZE: "unfreeze frozen freeze froze freezing thaw thawed unfrozen automation automatik eingefroren aufgetaut",
     Concept.FUTURE: "next nächste* upcoming scheduled will tomorrow next-week next-month future forecast morgen zukunft nächste-woche predict*",
     Concept.GUILT: "whose fault schuld blame schuldig",
     Concept.HELP: "help helped helps useful geholfen any-good any-use was-gebracht hilft half gebracht successful success effect* erfolgreich worked wirkung",
@@ -107,14 +107,14 @@ _WORDS = {
     ),
     Concept.INCIDENTS: "incidents outages downtimes disruptions interruptions störungen vorfälle ausfälle history past-events",
     Concept.IS: "is are ist sind whats what-is are-there is-there gibt",
-    Concept.LENGTH: "how-long how-quickly how-fast wie-schnell duration lasted wie-lange dauer* gedauert wie-lang long lang lange length",
-    Concept.LIE: "lied lying liar lie convicted byzantine gelogen verurteilt betrogen cheated faulty",
+    Concept.LENGTH: "mttr ttr time-to how-long how-quickly how-fast wie-schnell duration lasted wie-lange dauer* gedauert wie-lang long lang lange length",
+    Concept.LIE: "quarantin* lied lying liar lie convicted byzantine gelogen verurteilt betrogen cheated faulty",
     Concept.LOSE: (
-        "lose how-bad how-serious wie-schlimm wie-schwer notice noticed bemerkt gemerkt lost losing loss losses verloren verlust* missed damage schaden impact affected betroffen hit hurt "
+        "blast-radius blast error-rate lose how-bad how-serious wie-schlimm wie-schwer notice noticed bemerkt gemerkt lost losing loss losses verloren verlust* missed damage schaden impact affected betroffen hit hurt "
         "suffered dropped entgangen felt"
     ),
     Concept.MEND: (
-        "fix fixed fixes fixing repair repaired mend mended resolve* solve solved restored remedied remedy repariert "
+        "mitigat* mitigated remediat* remediated fix fixed fixes fixing repair repaired mend mended resolve* solve solved restored remedied remedy repariert "
         "behoben gelöst gefixt geheilt looked-after took-care gekümmert handled handle wiederhergestellt"
     ),
     Concept.MONEY: "money revenue sales euro euros eur dollar dollars usd cost costs geld umsatz kosten gekostet income",
@@ -143,7 +143,7 @@ _WORDS = {
         "start-page main-page web-site web-page"
     ),
     Concept.STORY: (
-        "short-version long-version tl;dr tldr summary summarize summarise overview status situation story report recap details zusammenfassung überblick "
+        "sitrep sit-rep short-version long-version tl;dr tldr summary summarize summarise overview status situation story report recap details zusammenfassung überblick "
         "stand lage bericht postmortem timeline chronology handover übergabe verlauf chronik"
     ),
     Concept.SURE: "sure certain confident confidence sicher probability likely wahrscheinlich*",
@@ -158,7 +158,7 @@ _WORDS = {
     ),
     Concept.WELL: "ok okay fine well good clear alright healthy up running working works work green alright gut gesund läuft grün ordnung normal stable stabil",
     Concept.WHEN: "when since-when what-time wann seit-wann uhrzeit begin* began start started beginn angefangen begonnen fing time date",
-    Concept.WHO: "who whom wer wen wem anybody anyone somebody someone jemand",
+    Concept.WHO: "operator operators responder responders who whom wer wen wem anybody anyone somebody someone jemand",
     Concept.WHY: (
         "why cause* reason reasons root root-cause warum wieso weshalb ursache* grund auslöser trigger* culprit explain "
         "how-come because woran lag verursacht suspect* rca source behind explanation erklär*"

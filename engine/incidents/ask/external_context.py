@@ -54,9 +54,8 @@ def semantic_runbook_quotes(ledger: Path, known: AnswerFacts) -> Sequence[Extern
         return ()
     try:
         found = library.find(sought, MAX_RUNBOOKS)
-        # ``said`` is "name" on success and "name: error" on failure. After a failure the results
-        # are only the keyword matches found earlier.
-        if not library.said or ": " in library.said:
+        # After a failure, the results are only the keyword matches found earlier.
+        if not library.searched_semantically:
             return ()
     finally:
         library.close()

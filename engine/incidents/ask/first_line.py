@@ -283,7 +283,7 @@ def answer_remediations(
     if not done:
         return f"{NOT_RECORDED} any restart or rollback{about_it}{when}."
     named = [f"{it.repair}, {format_at_time(it.opened_ms, zone, now_ms)}" for it in done]
-    return f"Done{about_it}{when}{_list_newest(named)}."
+    return f"Fixes{about_it}{when}{_list_newest(named)}."
 
 
 def answer_incident_count(
@@ -300,7 +300,7 @@ def answer_incident_count(
     over = f"{lasting} of them {not_over}" if lasting else "all resolved"
     named = [it.title for it in sorted(rows, key=lambda it: it.opened_ms)]
     count = f"{len(rows)} incidents" if len(rows) > 1 else "1 incident"
-    over = over if len(rows) > 1 else not_over if lasting else "over"
+    over = over if len(rows) > 1 else not_over if lasting else "resolved"
     return f"{count}{about_it}{when}, {over}{_list_newest(named)}."
 
 
@@ -377,7 +377,7 @@ class IncidentAnswerer:
             return f"{why(cause)}."
         line = f"; its log shows “{best.line}”" if best.line else ""
         broken = capitalize_first(broke(best, over=self._account.is_over))
-        return f"{broken} ({best.permille / 10:.0f} % sure){line}."
+        return f"{broken} ({best.permille / 10:.0f}% confidence){line}."
 
     def _times(self) -> str:
         told = self._told
@@ -457,7 +457,6 @@ class IncidentAnswerer:
         people = list(account.looked_after_by)
         if account.is_over or account.deeds or not people:
             return describe_response(account)
-        look = "look" if len(people) > 1 else "looks"
         return (
             f"{capitalize_first(join_with_and(people))} acknowledged the incident; the agents "
             "have run no fix."
@@ -508,8 +507,8 @@ class IncidentAnswerer:
             return f"{capitalize_first('; '.join(said))}."
         # The agent may have been quarantined before or after the incident, so check the follow-up
         # tasks.
-        liars = [it.text for it in self._told.tasks if it.command.startswith(REPLACE)]
-        return " ".join(liars) or f"{NOT_RECORDED} any faulty agent."
+        faulty = [it.text for it in self._told.tasks if it.command.startswith(REPLACE)]
+        return " ".join(faulty) or f"{NOT_RECORDED} any faulty agent."
 
     def _state(self) -> str:
         told, headed = self._told, headline(self._account)

@@ -47,6 +47,7 @@ from engine.incidents.state_history import (
     read_process_changes,
     read_state_history,
 )
+from engine.stream.labels import author_label, event_label
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import ScreenState
 from engine.telemetry.redaction import redact
@@ -160,7 +161,7 @@ class EvidenceLookup:
         try:
             settings = settings_of(DataPaths(data_dir_of_ledger(self.ledger)))
         except (Malformed, OSError):
-            return found  # Answer without groups; main.py doctor reports the settings error.
+            return found  # Answer without groups; `doctor` reports the settings error.
         for name, bound in (settings.resources if settings is not None else {}).items():
             place = getattr(bound, "namespace", "") or getattr(bound, "project", "")
             if place and place not in _GENERIC_NAMESPACES:
@@ -247,7 +248,7 @@ class EvidenceLookup:
         yield f"entry {named.entry} of the ledger, about {told.incident} ({told.title})"
         for row in rows:
             at = datetime.fromtimestamp(row.at_ms / 1_000, UTC).astimezone()
-            yield f"{at:%Y-%m-%d %H:%M:%S}  {row.who}  {row.kind}: {row.text}"
+            yield f"{at:%Y-%m-%d %H:%M:%S}  {author_label(row.who)}  {event_label(row.kind)}: {row.text}"
         yield f"full incident: {COMMAND} incident show {named.incident}"
 
     def _runbook(self, path: str) -> Iterator[str]:

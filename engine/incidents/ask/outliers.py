@@ -87,7 +87,7 @@ def _down(row: ServiceRow) -> Iterator[str]:
 def _failing(name: str, now: Sequence[ScreenState], before: Sequence[ScreenState]) -> Iterator[str]:
     share, usual = (_median_of(name, it, lambda row: row.errors) for it in (now, before))
     if share is not None and share - (usual or 0.0) >= MIN_ERROR_RATE_INCREASE:
-        was = "" if usual is None else f" ({100 * usual:.0f} % before)"
+        was = "" if usual is None else f" ({100 * usual:.0f}% before)"
         yield f"has an error rate of {100 * share:.0f}%{was}"
 
 

@@ -118,14 +118,14 @@ def headline(report: BacktestReport) -> list[str]:
     weeks = (basis.to_s - basis.from_s) / WEEK_S
     repairs = sum(bool(it.repair) for it in report.proposals)
     lone, alone = sum(it.is_lone for it in calls), sum(it.times for it in report.alone)
-    in_vain = "There would have been no false alarms."
+    false_alarms = "There would have been no false alarms."
     if lone:
-        in_vain = (
+        false_alarms = (
             f"{lone} of these pages had no real alert, page, release or restart nearby: "
             "unnoticed failures or false alarms."
         )
     elif calls:
-        in_vain = "Each of these pages had a real alert, page, release or restart nearby."
+        false_alarms = "Each of these pages had a real alert, page, release or restart nearby."
     services, step = pluralize(len(basis.services), "service"), _format_duration(basis.step_s)
     over, least = (
         _format_duration(basis.to_s - basis.from_s),
@@ -146,7 +146,7 @@ def headline(report: BacktestReport) -> list[str]:
             "without a page."
         ),
         _describe_lead_time(report),
-        in_vain,
+        false_alarms,
         (
             f"{alone or 'No'} real {'alert or page' if alone < 2 else 'alerts and pages'} "
             "began while the backtest detected nothing."
@@ -258,7 +258,7 @@ class _ReportSections:
             for it, proposed in incidents
         ]
         titles = (
-            "noticed",
+            "detected",
             "top suspect",
             "real alerts, pages and changes",
             "proposed fix",
@@ -293,7 +293,7 @@ class _ReportSections:
             (self._at(it.noticed.at_s), it.noticed.service, it.noticed.signal, self._told(it))
             for it in incidents
         ]
-        titles = ("noticed", "at", "by", "real alerts, pages and changes")
+        titles = ("detected", "service", "signal", "real alerts, pages and changes")
         return TableBlock(titles, tuple(self._cut(rows, len(titles))))
 
     def _evidence(self, incidents: Iterable[ComparedIncident]) -> TableBlock:
@@ -301,7 +301,7 @@ class _ReportSections:
             (
                 self._at(it.noticed.at_s),
                 _format_duration(it.noticed.until_s - it.noticed.since_s),
-                f"{suspect.service} ({suspect.percent} %)",
+                f"{suspect.service} ({suspect.percent}%)",
                 "; ".join(suspect.evidence)
                 + (f"; since {it.noticed.change}" if it.noticed.change else ""),
             )
@@ -309,7 +309,7 @@ class _ReportSections:
             for suspect in it.noticed.suspects
             if suspect.percent
         ]
-        return TableBlock(("noticed", "duration", "suspect", "why"), tuple(self._cut(rows, 4)))
+        return TableBlock(("detected", "duration", "suspect", "why"), tuple(self._cut(rows, 4)))
 
     def _alone(self) -> TableBlock:
         rows = [
@@ -324,7 +324,7 @@ class _ReportSections:
             for it in self._report.alone
         ]
         return TableBlock(
-            ("what", "service", "", "times", "total duration", "first"), tuple(self._cut(rows, 6))
+            ("name", "service", "", "times", "total duration", "first"), tuple(self._cut(rows, 6))
         )
 
     def _cut(self, rows: Sequence[tuple[str, ...]], width: int) -> list[tuple[str, ...]]:
@@ -353,7 +353,7 @@ class _ReportSections:
             yield TableBlock(("other source", "goes back to", ""), tuple(rows))
         if basis.left_out:
             yield ListBlock(tuple((it, "") for it in basis.left_out))
-        yield CollapsibleBlock("Queries", (TableBlock(("called", "query"), basis.queries),))
+        yield CollapsibleBlock("Queries", (TableBlock(("metric", "query"), basis.queries),))
 
 
 def _format_offset(after_s: float) -> str:
@@ -365,7 +365,7 @@ def _format_offset(after_s: float) -> str:
 def _suspected(it: ComparedIncident) -> str:
     best = next(iter(it.noticed.suspects), None)
     return (
-        f"{best.service} ({best.percent} %)" if best else f"none; detected at {it.noticed.service}"
+        f"{best.service} ({best.percent}%)" if best else f"none; detected at {it.noticed.service}"
     )
 
 
@@ -407,7 +407,7 @@ def as_json(report: BacktestReport) -> str:
     """Render the complete report as JSON, with times in Unix seconds."""
     incidents = [
         {
-            "noticed": it.noticed,
+            "detected": it.noticed,
             "told": [telling._asdict() for telling in it.told],
             "done": it.done,
             "ahead_s": it.ahead_s,

@@ -29,6 +29,7 @@ from engine.incidents.mcp_tools.structured_results import (
 from engine.incidents.postmortem.escaping import plain
 from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
+from engine.incidents.postmortem.wording import describe_status
 from engine.incidents.runbooks.entry import RunbookQuery, SearchEntrySource
 from engine.incidents.runbooks.incident_entries import is_confirmed_incident
 from engine.incidents.runbooks.instance_search import InstanceRunbookSearch
@@ -201,7 +202,7 @@ def _sanitize_value(found: object) -> object:
 def _line(it: PastIncident) -> str:
     began = datetime.fromtimestamp(it.opened_ms / 1_000, UTC)
     done = it.done
-    return f"{it.key}  {began:%Y-%m-%d %H:%M:%SZ}  {it.status}  {it.title}  {done}"
+    return f"{it.key}  {began:%Y-%m-%d %H:%M:%SZ}  {describe_status(it.status)}  {it.title}  {done}"
 
 
 def select_incident(rows: Sequence[PastIncident], wanted: str) -> PastIncident:

@@ -9,6 +9,7 @@ from engine.core.codec import Malformed
 from engine.core.types import FaultKind
 from engine.incidents.ask.answer import CitedAnswer
 from engine.incidents.mcp_tools.structured_results import IncidentListResult, RunbookSearchResult
+from engine.incidents.postmortem.wording import describe_status
 from engine.incidents.runbooks.entry import RunbookQuery
 from engine.llm.mcp.server import McpResource, McpTool, StructuredToolResult
 from engine.stream.past_incidents import PastIncident, PastIncidentFilter

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.installation import COMMAND
 from engine.incidents.postmortem.model import Postmortem, PostmortemSuspect
+from engine.incidents.postmortem.wording import describe_status
 from engine.stream.past_incidents import NOTHING_DONE
 from engine.stream.state import Health, ScreenState
 
@@ -45,7 +46,7 @@ def format_evidence(told: Postmortem) -> list[str]:
 
 
 def _suspect(it: PostmortemSuspect, how: str) -> Iterator[str]:
-    yield f"{how}: {it.text} ({100 * it.probability:.0f} %)"
+    yield f"{how}: {it.text} ({100 * it.probability:.0f}%)"
     for reason in it.reasons:
         yield f"  {reason.weight:+.1f}  {reason.text}"
 

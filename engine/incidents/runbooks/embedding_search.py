@@ -59,6 +59,7 @@ class EmbeddingFinder:
         self._encoder: TextEmbedder | None = None
         self._why_not = ""
         self.said = ""
+        self.failed = False
         """The model used for the last search, or why only keyword search was used."""
 
     def find(self, question: RunbookQuery, most: int = 5) -> list[SearchMatch]:
@@ -72,7 +73,7 @@ class EmbeddingFinder:
             except Malformed as error:
                 self._why_not = f"{self._model}: {error}"
         if self._encoder is None:
-            self.said = self._why_not
+            self.said, self.failed = self._why_not, True
             return near
         question = replace(question, source=SearchEntrySource.RUNBOOK)
         return merge_results(self._runbooks(self._encoder, question, most), near, most)

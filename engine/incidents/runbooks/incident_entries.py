@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 
 from engine.incidents.runbooks.entry import SearchEntry, SearchEntrySource
 from engine.incidents.runbooks.terms import keywords_for_fault
+from engine.stream.labels import status_label
 from engine.stream.past_incidents import NOTHING_DONE, PastIncident
 
 MIN_PATTERN_OCCURRENCES = 2
@@ -26,7 +27,7 @@ def entries_of(incidents: Iterable[PastIncident]) -> list[SearchEntry]:
 
 
 def _incident(it: PastIncident) -> SearchEntry:
-    done = f"{it.status}: {it.done}"
+    done = f"{status_label(it.status)}: {it.done}"
     return SearchEntry(
         source=SearchEntrySource.INCIDENT,
         key=it.key,

@@ -130,6 +130,16 @@ class InstanceRunbookSearch:
         return self._finder.find(question, most)
 
     @property
+    def searched_semantically(self) -> bool:
+        """Whether semantic search is configured and its last search succeeded."""
+        finder = self._finder
+        return (
+            isinstance(finder, LlmWorkerFinder | EmbeddingFinder)
+            and bool(finder.said)
+            and not finder.failed
+        )
+
+    @property
     def said(self) -> str:
         """The name of the model or service that ran the last semantic search, or why that search failed.
 

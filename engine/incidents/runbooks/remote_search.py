@@ -43,6 +43,7 @@ class LlmWorkerFinder:
         self._near = near
         self._ask = ask
         self.said = ""
+        self.failed = False
         """The provider of the last semantic search, or why it failed.
 
         Empty if none is configured.
@@ -67,7 +68,7 @@ class LlmWorkerFinder:
             for key, it in near.items()
         )
         hits = self._ask(SemanticSearchRequest(question.text, most, candidates))
-        self.said = hits.why or hits.by
+        self.said, self.failed = hits.why or hits.by, bool(hits.why)
         found = [near.get(hit.place) or self._found(hit) for hit in hits.hits]
         return [it for it in found if _matches_filters(it.entry, question)]
 
