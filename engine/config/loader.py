@@ -14,6 +14,7 @@ from urllib.parse import urlsplit
 import msgspec
 
 from engine._compat.settings import AliasedToml, read_aliased_toml
+from engine.checks.settings import ChecksConfig
 from engine.config.services import ServiceNameMatcher, manifest_text, read_fleet, take_fleet
 from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
 from engine.consensus.cluster.policy import (
@@ -307,6 +308,8 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The git repository that shows what each release changed."""
     environment: str | tuple[str, ...] = ()
     """The environment that this instance monitors. Telemetry that names another one is left out."""
+    checks: ChecksConfig = ChecksConfig()
+    """The direct checks of real traffic, the host and the data stores."""
 
     def __post_init__(self) -> None:
         """Reject an empty environment name, and a health check whose address cannot be requested."""
@@ -542,6 +545,15 @@ def with_bindings(manifest: Manifest, settings: EngineSettings) -> Manifest:
         msgspec.structs.replace(spec, bound=bound.get(spec.name, "")) for spec in manifest.service
     )
     return msgspec.structs.replace(manifest, service=services)
+
+
+def manifest_of(paths: DataPaths) -> Manifest:
+    """Read the fleet that the settings in the data directory describe.
+
+    Raises:
+        Malformed: The settings or the manifest are missing or invalid.
+    """
+    return _parse(paths.settings)[1] or read_manifest(paths.manifest)
 
 
 def settings_of(paths: DataPaths) -> EngineSettings | None:

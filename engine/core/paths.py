@@ -220,6 +220,11 @@ class DataPaths:
         return self.root / "status.sock"
 
     @property
+    def checks_socket(self) -> Path:
+        """The actuator's socket for the results of the direct checks on its machine."""
+        return self.root / "checks.sock"
+
+    @property
     def log_socket(self) -> Path:
         """The actuator's socket for the container logs that only it may read."""
         return self.root / "logs.sock"

@@ -13,6 +13,7 @@ from engine.core.types import Action, OutcomeKind, Repair, SetParameter
 from engine.remediation.actuator.fleet_executor import FleetExecutor
 from engine.remediation.actuator.status_socket import serve_status_socket
 from engine.remediation.resources.bindings import on_aws, on_this_machine
+from engine.server.check_service import run_checks
 from engine.server.log_socket import serve_log_socket
 from engine.server.log_sources import LogSources
 
@@ -77,7 +78,7 @@ _NO_EXECUTOR = ExecutorReport(OutcomeKind.NOT_DONE, None, "no executor supports 
 async def open_executor(paths: DataPaths, clock: Clock) -> AsyncGenerator[Executor]:
     """Open the executor that carries out fixes on the services in the instance's settings.
 
-    While it is open, the state of local services is served on the status socket.
+    While it is open, the direct checks run, and the state of local services is served on the status socket.
 
     Raises:
         Malformed: The settings or the stored state of this machine cannot be read.
@@ -95,7 +96,8 @@ async def open_executor(paths: DataPaths, clock: Clock) -> AsyncGenerator[Execut
 
         executors |= dict.fromkeys(aws, AwsExecutor(aws, client))
     if not local:
-        yield RoutingExecutor(executors)
+        async with run_checks(paths, settings, clock, lambda _: ()):
+            yield RoutingExecutor(executors)
         return
     from engine.remediation.actuator.connection_monitor import ConnectionMonitor
     from engine.remediation.actuator.local_executor import LocalExecutor
@@ -113,6 +115,7 @@ async def open_executor(paths: DataPaths, clock: Clock) -> AsyncGenerator[Execut
         async with (
             serve_status_socket(paths.status_socket, lambda: waiting.status),
             serve_log_socket(paths, logs.behind_rights),
+            run_checks(paths, settings, clock, reader.processes_of),
             asyncio.TaskGroup() as tasks,
         ):
             working = [tasks.create_task(it) for it in (reader.run(), turner.run(), waiting.run())]

@@ -25,6 +25,7 @@ from engine.core.net.host_names import host_in
 from engine.core.paths import DataPaths
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.resources.bindings import on_aws, on_this_machine
+from engine.server.check_socket import follow_checks, has_checks
 from engine.server.log_sources import LogSources
 from engine.telemetry.adapters.health_checks import HealthChecker
 from engine.telemetry.adapters.health_probe import CheckRunner, UrlCheck
@@ -193,6 +194,13 @@ class LiveTelemetrySources:
                     *(socket, self._see_status, self._clock, phase_ms, self.register)
                 )
                 tasks.create_task(status.run())
+            if has_checks(settings, self._paths):
+                tasks.create_task(
+                    follow_checks(
+                        self._paths.checks_socket,
+                        *(self._see, self._clock, self.register, self._in_question),
+                    )
+                )
 
     def _ask_in_turn(self, tasks: asyncio.TaskGroup, phase_ms: int) -> None:
         """Start the synthetic probe and the health checks."""

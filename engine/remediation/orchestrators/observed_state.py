@@ -61,3 +61,5 @@ class ObservedState(msgspec.Struct, frozen=True):
     """A release that is being rolled out beside the live one but does not serve yet."""
     hold: ActionHold = ActionHold.NONE
     """An operation of the orchestrator that currently forbids actions on the service."""
+    containers: tuple[tuple[str, int], ...] = ()
+    """The ID and the main process of each running container of the service."""

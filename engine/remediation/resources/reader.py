@@ -78,6 +78,7 @@ class ServiceStateReader:
         self._seen: dict[str, ObservedState] = {}
         self._courses: dict[str, LifecycleTracking] = {}
         self._speaks: dict[str, str] = {}
+        self._containers: dict[str, tuple[tuple[str, int], ...]] = {}
         self._holds: dict[str, ActionHold] = {}
         self._ours: set[str] = set()
         self._runs = {name: list[PastInstance]() for name in bindings}
@@ -168,6 +169,15 @@ class ServiceStateReader:
         """Return the replica with the most informative log, or an empty string if any will do."""
         return self._speaks.get(service, "")
 
+    def processes_of(self, service: str) -> tuple[tuple[str, int], ...]:
+        """Return the container ID and the main process of each local replica of ``service``.
+
+        The container ID is empty for a service that does not run in a container.
+        """
+        status = self._newest.get(service)
+        main = (("", status.process),) if status is not None and status.process > 1 else ()
+        return self._containers.get(service) or main
+
     def has_run(self, service: str, release: str) -> bool:
         """Check whether this reader has seen ``release`` live for ``service``."""
         return any(change.release == release for change in self._releases.changes(service))
@@ -213,6 +223,7 @@ class ServiceStateReader:
             return None
         self._say(service, "")
         self._speaks[service] = seen.speaks
+        self._containers[service] = seen.containers
         self._holds[service] = seen.hold
         if seen.alive and seen.pid:
             runs = self._runs[service]

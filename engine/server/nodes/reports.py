@@ -9,6 +9,7 @@ from typing import Annotated
 
 import msgspec
 
+from engine.checks.model import MAX_FINDINGS, CheckReport
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.fleet_manifest import FleetStatus, Manifest
 from engine.consensus.cluster.genesis import Genesis
@@ -18,6 +19,7 @@ from engine.core.types import AuthorId, Digest, Signed
 from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.samples import (
     AlertObservation,
+    ChecksObservation,
     HealthObservation,
     LinkObservation,
     LogObservation,
@@ -51,6 +53,7 @@ KINDS: tuple[type[Observation], ...] = (
     AlertObservation,
     UsageObservation,
     RelayMarker,
+    ChecksObservation,
 )
 """The observation types, indexed by their number on the wire. Only append to this tuple."""
 MAX_REPORT_ITEMS = 4_096
@@ -157,6 +160,11 @@ def unpack_report(
         for it in reported
         if (moved := _if_local(it, here, min(it.at_ms, report.said_ms) + behind_ms)) is not None
     ]
+    seen += [
+        _checks_of_node(it, place, here, min(it.at_ms, report.said_ms) + behind_ms)
+        for it in reported
+        if is_known and isinstance(it, ChecksObservation)
+    ]
     # A caller's data about a remote callee reaches all agents from one source, so mark it as
     # relayed.
     seen += [
@@ -228,6 +236,31 @@ def _if_local(seen: Observation, here: set[str], at_ms: int) -> Observation | No
         case _:
             is_here = False
     return msgspec.structs.replace(seen, at_ms=at_ms) if is_here else None
+
+
+def _checks_of_node(
+    seen: ChecksObservation, node: str, here: set[str], at_ms: int
+) -> ChecksObservation:
+    """Label a node's check results with its name, and convert their times to the local clock.
+
+    Results about services that are not in ``here``, the node's own services, are dropped.
+    """
+    report, shift_ms, own = seen.report, at_ms - seen.at_ms, {"", *here}
+    findings = tuple(
+        msgspec.structs.replace(it, since_ms=min(it.since_ms + shift_ms, at_ms))
+        for it in report.findings[:MAX_FINDINGS]
+        if it.service in own
+    )
+    return ChecksObservation(
+        at_ms,
+        CheckReport(
+            at_ms=at_ms,
+            findings=findings,
+            collectors=tuple(it for it in report.collectors if it.service in own),
+            traffic=tuple(it for it in report.traffic if it.service in here),
+            node=node,
+        ),
+    )
 
 
 def _records(

@@ -111,6 +111,7 @@ class ContainerReader:
                 look,
                 complaints=findings(containers, ends, self._halted, self._passed),
                 hold=ActionHold.DEPLOYMENT if is_busy else look.hold,
+                containers=tuple((it.id, it.state.pid) for it in containers if _is_local(it)),
             )
         return looks
 
@@ -191,8 +192,13 @@ def _look(
 
 def _is_halted(container: DockerContainer) -> bool:
     """Check whether a signal has stopped a container's processes; False if Docker runs on another host."""
+    return _is_local(container) and is_halted(container.state.pid)
+
+
+def _is_local(container: DockerContainer) -> bool:
+    """Check whether a container runs on this machine, so that its process ID is valid here."""
     pid = container.state.pid
-    if not container.alive or not pid or not is_halted(pid):
+    if not container.alive or not pid:
         return False
     try:
         return container.id in (PROC / str(pid) / "cgroup").read_text(errors="replace")

@@ -1,0 +1,17 @@
+"""Creates the collectors of all groups of checks for one machine."""
+
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from engine.checks.collector import Collector, ServiceTarget
+from engine.checks.settings import ChecksConfig
+
+
+def machine_collectors(
+    services: Sequence[ServiceTarget], config: ChecksConfig, credentials_dir: Path | None
+) -> Iterator[Collector]:
+    """Yield the collectors for this machine and its ``services``. Creating them opens nothing.
+
+    ``credentials_dir`` holds the passwords of the monitoring accounts, if there are any.
+    """
+    yield from ()

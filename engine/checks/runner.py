@@ -1,0 +1,174 @@
+"""Runs collectors in threads, on a schedule and with time limits."""
+
+import asyncio
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+
+import structlog
+
+from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, ServiceTarget
+from engine.checks.model import CheckFinding, CheckReport, FindingSeverity
+from engine.checks.tracking import ReportBuilder
+from engine.core.aws.daemon_thread import run_in_daemon_thread
+from engine.core.clock import Clock
+
+DEEP_FOR_S = 10.0
+"""How long deep collection continues after it was last requested."""
+DEEP_FINDING_MS = 600_000
+"""A critical finding causes deep collection for this long. One that stays for days must not cost CPU."""
+RESCAN_INTERVAL_S = 2.0
+"""How often the runner looks whether a service has started that needs a collector."""
+MAX_COLLECTORS = 128
+"""Each collector has a thread while it runs."""
+
+log = structlog.get_logger()
+
+
+class CheckScheduler:
+    """Runs the collectors of one machine and keeps their latest results."""
+
+    def __init__(
+        self,
+        collectors_for: Callable[[Sequence[ServiceTarget]], Iterable[Collector]],
+        services: Callable[[], tuple[ServiceTarget, ...]],
+        clock: Clock,
+        redact: Callable[[str], str],
+        ignores: Callable[[CheckFinding], bool] = lambda _: False,
+    ) -> None:
+        """Set up the scheduler without running anything.
+
+        Args:
+            collectors_for: Creates the collectors for the given services. It is called again when a
+                service starts, and only collectors with new names are used.
+            services: Returns the services on this machine with their current processes.
+            clock: The source of time.
+            redact: Removes secrets from a text that people will see.
+            ignores: Selects the findings to drop.
+        """
+        self._collectors_for = collectors_for
+        self._services = services
+        self._clock = clock
+        self._builder = ReportBuilder(redact, ignores)
+        self._collectors: dict[str, Collector] = {}
+        self._running: set[str] = set()
+        self._deep_until_s = 0.0
+        self._deepened = asyncio.Event()
+        self._state: object = None
+        self.on_change: Callable[[], None] = lambda: None
+        """Called when a finding appears, disappears or changes its severity."""
+
+    @property
+    def report(self) -> CheckReport:
+        """The latest results of all collectors."""
+        return self._builder.report(self._clock.unix_ms())
+
+    def deepen(self) -> None:
+        """Collect more often and in more detail for the next ``DEEP_FOR_S``, starting now."""
+        if not self._is_deep:
+            self._deepened.set()
+            self._deepened = asyncio.Event()
+        self._deep_until_s = self._monotonic_s() + DEEP_FOR_S
+
+    async def run(self) -> None:
+        """Run each collector at its interval until cancelled."""
+        known: object = None
+        try:
+            async with asyncio.TaskGroup() as tasks:
+                while True:
+                    services = self._services()
+                    if (started := [(it.name, it.pids) for it in services]) != known:
+                        known = started
+                        for collector in await self._add_collectors(services):
+                            tasks.create_task(self._repeat(collector))
+                    await asyncio.sleep(RESCAN_INTERVAL_S)
+        finally:
+            self._close()
+
+    async def run_once(self) -> CheckReport:
+        """Run all collectors once, at the same time and in full detail, and return their results."""
+        try:
+            collectors = await self._add_collectors(self._services())
+            await asyncio.gather(*(self._collect(it, once=True) for it in collectors))
+        finally:
+            self._close()
+        return self.report
+
+    @property
+    def _is_deep(self) -> bool:
+        return self._monotonic_s() < self._deep_until_s
+
+    def _monotonic_s(self) -> float:
+        return self._clock.monotonic_ns() / 1e9
+
+    async def _add_collectors(self, services: Sequence[ServiceTarget]) -> list[Collector]:
+        try:
+            offered = await run_in_daemon_thread(lambda: list(self._collectors_for(services)))
+        except Exception:
+            # This process also executes fixes and freezes, so a broken check must not end it.
+            log.exception("collectors_not_created")
+            return []
+        fresh = {it.name: it for it in offered if it.name not in self._collectors}
+        added = list(fresh.values())[: MAX_COLLECTORS - len(self._collectors)]
+        for collector in added:
+            self._collectors[collector.name] = collector
+            self._builder.add(collector)
+        return added
+
+    async def _repeat(self, collector: Collector) -> None:
+        while True:
+            await self._collect(collector, once=False)
+            deepened, ended_s = self._deepened, self._monotonic_s()
+            if not self._is_deep:
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(collector.interval_s):
+                        await deepened.wait()
+            shortest_s = min(collector.deep_interval_s, collector.interval_s)
+            await asyncio.sleep(ended_s + shortest_s - self._monotonic_s())
+
+    async def _collect(self, collector: Collector, *, once: bool) -> None:
+        """Run ``collector`` once and record its result. A scheduled run outlasts its own timeout."""
+        context = CheckContext(
+            now_ms=self._clock.unix_ms(),
+            services=self._services(),
+            deep=once or self._is_deep,
+            once=once,
+        )
+        self._running.add(collector.name)
+        run = asyncio.ensure_future(run_in_daemon_thread(collector.collect, context))
+        try:
+            if not (await asyncio.wait([run], timeout=collector.timeout_s))[0]:
+                reason = f"no result within {collector.timeout_s:g} s"
+                self._builder.record_failure(collector, reason)
+                self._publish()
+                if once:
+                    return
+            self._builder.record(collector, await run, self._clock.unix_ms())
+        except CheckUnavailableError as error:
+            self._builder.record_failure(collector, error.reason, error.permission)
+        except PermissionError as error:
+            self._builder.record_failure(collector, str(error), "root")
+        except Exception as error:
+            self._builder.record_failure(collector, f"{type(error).__name__}: {error}")
+        finally:
+            if run.done() and not run.cancelled():
+                self._running.discard(collector.name)
+            run.cancel()
+        self._publish()
+
+    def _publish(self) -> None:
+        """Announce changed findings, and collect deeply while a critical finding is new."""
+        report = self.report
+        critical = (it for it in report.findings if it.severity is FindingSeverity.CRITICAL)
+        if any(report.at_ms - it.since_ms < DEEP_FINDING_MS for it in critical):
+            self.deepen()
+        state = {(it.identity, it.severity) for it in report.findings if it.severity}
+        if state != self._state:
+            self._state = state
+            self.on_change()
+
+    def _close(self) -> None:
+        """Close all collectors, except those whose thread is still using them."""
+        for name, collector in self._collectors.items():
+            if name not in self._running:
+                with suppress(Exception):
+                    collector.close()

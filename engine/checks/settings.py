@@ -1,0 +1,32 @@
+"""The ``[checks]`` section of the settings. No I/O."""
+
+from fnmatch import fnmatchcase
+
+import msgspec
+
+from engine.checks.model import CheckFinding
+from engine.checks.registry import CHECKS
+
+
+class ChecksConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """Settings of the direct checks. All checks of the host, its logs and its data stores run by default."""
+
+    enabled: bool = True
+    """False turns off all direct checks on this machine."""
+    ignore: tuple[str, ...] = ()
+    """Findings to drop, each as ``CHECK`` or ``CHECK:OBJECT`` with ``*`` wildcards, such as ``disk.space:/mnt/scratch``."""
+
+    def __post_init__(self) -> None:
+        """Reject an entry of ``ignore`` that matches no check."""
+        for entry in self.ignore:
+            if not any(fnmatchcase(it, entry.partition(":")[0]) for it in CHECKS):
+                raise ValueError(
+                    f"ignore: {entry!r} matches no check. docs/reference/checks.md lists their ids"
+                )
+
+    def ignores(self, finding: CheckFinding) -> bool:
+        """Check whether an entry of ``ignore`` matches the check and the object of ``finding``."""
+        return any(
+            fnmatchcase(finding.check, check) and fnmatchcase(finding.object.name, name or "*")
+            for check, _, name in (it.partition(":") for it in self.ignore)
+        )

@@ -1,0 +1,134 @@
+"""Assembly of the collectors' results into one report, with the onset of each finding. No I/O."""
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
+
+from engine.checks.collector import Collector, CollectorResult
+from engine.checks.model import (
+    MAX_FINDINGS,
+    MAX_TEXT_CHARS,
+    CheckedObject,
+    CheckFinding,
+    CheckReport,
+    CollectorStatus,
+    RequestTotals,
+)
+
+MAX_DETAILS = 12
+"""Maximum number of detail lines in one finding."""
+MAX_NAME_CHARS = 200
+"""Maximum length of an object's name, which comes from a monitored system."""
+MAX_TOTALS = 256
+"""Maximum number of request counters that one collector may report."""
+
+_Identity = tuple[str, str, CheckedObject]
+
+
+@dataclass
+class _CollectorState:
+    status: CollectorStatus
+    findings: dict[_Identity, CheckFinding] = field(default_factory=dict[_Identity, CheckFinding])
+    traffic: tuple[RequestTotals, ...] = ()
+    unavailable: tuple[CollectorStatus, ...] = ()
+    checked: frozenset[str] = frozenset()
+    """The checks that have completed at least one run."""
+
+
+class ReportBuilder:
+    """The latest result of each collector on one machine."""
+
+    def __init__(
+        self, redact: Callable[[str], str], ignores: Callable[[CheckFinding], bool]
+    ) -> None:
+        """Start without results.
+
+        ``redact`` removes secrets from a text that people will see. ``ignores`` selects the
+        findings to drop.
+        """
+        self._ignores = ignores
+        self._redact = redact
+        self._states: dict[str, _CollectorState] = {}
+
+    def add(self, collector: Collector) -> None:
+        """List a collector that has not run yet, so that its checks do not count as healthy."""
+        status = CollectorStatus(
+            name=collector.name, checks=collector.checks, service=collector.service
+        )
+        self._states[collector.name] = _CollectorState(status)
+
+    def record(self, collector: Collector, result: CollectorResult, now_ms: int) -> None:
+        """Replace a collector's findings with those of a run that has just succeeded."""
+        state = self._states[collector.name]
+        wanted = (it for it in result.findings if not self._ignores(it))
+        worst = sorted(wanted, key=lambda it: -it.severity)[:MAX_FINDINGS]
+        dated = (_with_onset(self._cleaned(it), state, now_ms) for it in worst)
+        state.findings = {it.identity: it for it in dated}
+        state.traffic = result.traffic[:MAX_TOTALS]
+        state.unavailable = tuple(
+            replace(it, error=self._text(it.error) or "the check cannot run")
+            for it in result.unavailable[:MAX_FINDINGS]
+        )
+        skipped = {
+            check
+            for it in result.unavailable
+            if it.service == collector.service
+            for check in it.checks
+        }
+        state.checked |= frozenset(collector.checks) - skipped
+        state.status = replace(state.status, ran_ms=now_ms, error="", permission="")
+
+    def record_failure(self, collector: Collector, reason: str, permission: str = "") -> None:
+        """Record that a collector cannot run. Its findings are hidden, but they keep their onsets."""
+        state = self._states[collector.name]
+        error = self._text(reason) or "the check cannot run"
+        state.status = replace(state.status, error=error, permission=permission)
+
+    def report(self, now_ms: int) -> CheckReport:
+        """Return the current findings, worst and oldest first, and the status of each collector."""
+        working = [it for it in self._states.values() if not it.status.error]
+        findings = sorted(
+            (finding for it in working for finding in it.findings.values()),
+            key=lambda it: (-it.severity, it.since_ms),
+        )
+        return CheckReport(
+            at_ms=now_ms,
+            findings=tuple(findings[:MAX_FINDINGS]),
+            collectors=(
+                *(it.status for it in self._states.values()),
+                *(status for it in working for status in it.unavailable),
+            ),
+            traffic=tuple(totals for it in working for totals in it.traffic),
+        )
+
+    def _text(self, text: str) -> str:
+        """Return ``text`` as one redacted line of limited length."""
+        return " ".join(self._redact(text[: 4 * MAX_TEXT_CHARS]).split())[:MAX_TEXT_CHARS]
+
+    def _cleaned(self, finding: CheckFinding) -> CheckFinding:
+        """Limit and redact the texts of ``finding``.
+
+        A command is omitted if it is too long or has control characters, because a shortened
+        command could do something else.
+        """
+        command = finding.next_command
+        is_safe = len(command) <= MAX_TEXT_CHARS and command.isprintable()
+        name = "".join(it for it in finding.object.name[:MAX_NAME_CHARS] if it.isprintable())
+        return replace(
+            finding,
+            object=replace(finding.object, name=name),
+            summary=self._text(finding.summary),
+            next_command=command if is_safe else "",
+            details=tuple(map(self._text, finding.details[:MAX_DETAILS])),
+        )
+
+
+def _with_onset(finding: CheckFinding, state: _CollectorState, now_ms: int) -> CheckFinding:
+    """Set when ``finding`` reached its severity, unless its collector has measured that."""
+    if finding.since_ms:
+        return finding
+    before = state.findings.get(finding.identity)
+    if before is not None and before.severity == finding.severity:
+        return replace(finding, since_ms=before.since_ms, preexisting=before.preexisting)
+    return replace(finding, since_ms=now_ms, preexisting=finding.check not in state.checked)

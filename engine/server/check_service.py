@@ -1,0 +1,72 @@
+"""Runs the direct checks in the process that manages a machine: the actuator or a node's process."""
+
+import asyncio
+from collections.abc import AsyncGenerator, Callable, Sequence
+from contextlib import asynccontextmanager
+from functools import partial
+
+from engine.checks.collector import ServiceTarget
+from engine.checks.collectors import machine_collectors
+from engine.checks.runner import CheckScheduler
+from engine.config.loader import EngineSettings, manifest_of
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.clock import Clock
+from engine.core.paths import DataPaths
+from engine.server.check_socket import has_checks, serve_check_socket
+from engine.telemetry.log_redaction import redact_example
+
+ProcessLookup = Callable[[str], Sequence[tuple[str, int]]]
+"""Returns the container ID, if any, and the main process of each running replica of a service."""
+
+
+@asynccontextmanager
+async def run_checks(
+    paths: DataPaths, settings: EngineSettings, clock: Clock, processes_of: ProcessLookup
+) -> AsyncGenerator[None]:
+    """Run this machine's checks and publish their results while the context is open."""
+    if not has_checks(settings, paths):
+        yield
+        return
+    scheduler = CheckScheduler(
+        partial(
+            machine_collectors,
+            config=settings.checks,
+            credentials_dir=paths.actuator / "credentials",
+        ),
+        partial(service_targets, manifest_of(paths), settings, processes_of),
+        clock,
+        redact_example,
+        settings.checks.ignores,
+    )
+    async with serve_check_socket(paths.checks_socket, scheduler), asyncio.TaskGroup() as tasks:
+        running = tasks.create_task(scheduler.run())
+        try:
+            yield
+        finally:
+            running.cancel()
+
+
+def service_targets(
+    manifest: Manifest, settings: EngineSettings, processes_of: ProcessLookup
+) -> tuple[ServiceTarget, ...]:
+    """Describe the services of this machine for the collectors, with their current processes."""
+    calls: dict[str, list[str]] = {}
+    for call in manifest.call:
+        calls.setdefault(call.caller, []).append(call.callee)
+    targets: list[ServiceTarget] = []
+    for spec in manifest.service:
+        if spec.place and spec.name not in settings.resources:
+            continue
+        replicas = processes_of(spec.name)
+        targets.append(
+            ServiceTarget(
+                name=spec.name,
+                kind=spec.kind,
+                pids=tuple(pid for _, pid in replicas),
+                containers=tuple(container for container, _ in replicas if container),
+                health_url=settings.health.get(spec.name, ""),
+                calls=tuple(calls.get(spec.name, ())),
+                is_job=spec.job,
+            )
+        )
+    return tuple(targets)

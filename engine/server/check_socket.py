@@ -1,0 +1,108 @@
+"""The socket on which the process that runs the direct checks publishes their results.
+
+The server sends each ``CheckReport`` as one line of JSON. A client can only request deep
+collection, by sending any byte.
+"""
+
+import asyncio
+from collections.abc import Callable, Collection
+from contextlib import AbstractAsyncContextManager, suppress
+from pathlib import Path
+
+import msgspec
+
+from engine.checks.model import CheckReport
+from engine.checks.runner import CheckScheduler
+from engine.checks.settings import ChecksConfig
+from engine.config.loader import EngineSettings
+from engine.core.clock import Clock
+from engine.core.paths import DataPaths
+from engine.core.process.socket_file import call_socket, run_until_disconnect, serve_socket
+from engine.remediation.resources.bindings import on_this_machine
+from engine.telemetry.samples import ChecksObservation, Observation
+from engine.telemetry.source_register import SourceRegister
+
+SOURCE_NAME = "direct checks"
+REPORT_INTERVAL_S = 2.0
+"""Time between reports while the findings do not change. A change is sent at once."""
+CLIENT_TIMEOUT_S = 30.0
+"""A connection is closed if the other side does not read or send a report for this long."""
+RECONNECT_DELAY_S = 1.0
+MAX_CLIENTS = 64
+MAX_REPORT_BYTES = 4 << 20
+"""A report with the maximum number of findings and texts needs less than a quarter of this."""
+
+
+def has_checks(settings: EngineSettings, paths: DataPaths) -> bool:
+    """Check whether direct checks run on this machine, because it has services or ``[checks]`` settings."""
+    is_configured = settings.checks != ChecksConfig() and paths.apart is None
+    return settings.checks.enabled and (is_configured or bool(on_this_machine(settings.resources)))
+
+
+def serve_check_socket(path: Path, scheduler: CheckScheduler) -> AbstractAsyncContextManager[None]:
+    """Send the reports of ``scheduler`` to every client of the socket ``path``."""
+    clients: set[asyncio.Event] = set()
+
+    def wake_clients() -> None:
+        for changed in clients:
+            changed.set()
+
+    async def send(writer: asyncio.StreamWriter, changed: asyncio.Event) -> None:
+        while True:
+            changed.clear()
+            writer.write(msgspec.json.encode(scheduler.report) + b"\n")
+            async with asyncio.timeout(CLIENT_TIMEOUT_S):
+                await writer.drain()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(REPORT_INTERVAL_S):
+                    await changed.wait()
+
+    async def listen(reader: asyncio.StreamReader) -> None:
+        while await reader.read(4_096):
+            scheduler.deepen()
+            await asyncio.sleep(0.1)  # A client that floods the socket must not take the CPU.
+
+    async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        if len(clients) >= MAX_CLIENTS:
+            return
+        clients.add(changed := asyncio.Event())
+        try:
+            with suppress(OSError):
+                await run_until_disconnect(send(writer, changed), listen(reader))
+        finally:
+            clients.discard(changed)
+            writer.transport.abort()
+
+    scheduler.on_change = wake_clients
+    return serve_socket(path, attend, shared=True)
+
+
+async def follow_checks(
+    path: Path,
+    see: Callable[[Observation], None],
+    clock: Clock,
+    register: SourceRegister,
+    suspects: Callable[[], Collection[str]] = frozenset,
+) -> None:
+    """Pass each report from the socket ``path`` to ``see``, and reconnect until cancelled.
+
+    Deep collection is requested while ``suspects`` returns any service.
+    """
+    source = register.add(SOURCE_NAME, round(1_000 * REPORT_INTERVAL_S))
+    decoder = msgspec.json.Decoder(CheckReport)
+    while True:
+        try:
+            reader, writer = await call_socket(path, MAX_REPORT_BYTES)
+            try:
+                while True:
+                    async with asyncio.timeout(CLIENT_TIMEOUT_S):
+                        report = decoder.decode(await reader.readuntil())
+                    source.spoke(clock.unix_ms())
+                    see(ChecksObservation(clock.unix_ms(), report))
+                    if suspects():
+                        writer.write(b"\n")
+            finally:
+                writer.close()
+        except (OSError, EOFError, ValueError, asyncio.LimitOverrunError) as error:
+            source.fail(f"the actuator sends no check results: {str(error) or 'timed out'}")
+        await asyncio.sleep(RECONNECT_DELAY_S)

@@ -1,0 +1,143 @@
+import asyncio
+import threading
+
+import pytest
+
+from engine.checks.collector import CheckUnavailableError, Collector, CollectorResult
+from engine.checks.model import CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.runner import CheckScheduler
+from engine.checks.tracking import ReportBuilder
+from engine.core.clock import SystemClock
+from engine.server.check_socket import follow_checks, serve_check_socket
+from engine.telemetry.log_redaction import redact_example
+from engine.telemetry.source_register import SourceRegister
+
+
+def finding(name="/", severity=FindingSeverity.CRITICAL, **more):
+    fields = {"summary": f"{name} is full", **more}
+    return CheckFinding(
+        check="disk.space", severity=severity, object=CheckedObject("mount", name), **fields
+    )
+
+
+class Scripted(Collector):
+    checks = ("disk.space",)
+
+    def __init__(self, name="disks", action=CollectorResult):
+        self.name, self.action, self.contexts = name, action, []
+
+    def collect(self, context):
+        self.contexts.append(context)
+        return self.action()
+
+
+def scheduler_of(*collectors):
+    return CheckScheduler(lambda _: collectors, tuple, SystemClock(), redact_example)
+
+
+async def until(condition):
+    async with asyncio.timeout(60):
+        while not condition():  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+
+
+def builder_with(collector):
+    builder = ReportBuilder(redact_example, lambda it: it.object.name == "/ignored")
+    builder.add(collector)
+    return builder
+
+
+def test_a_finding_keeps_its_onset_until_its_severity_changes():
+    builder = builder_with(disks := Scripted())
+    warning = finding(severity=FindingSeverity.WARNING)
+    builder.record(disks, CollectorResult((warning,)), 1_000)
+    builder.record_failure(disks, "busy")
+    builder.record(disks, CollectorResult((warning, finding("/new"))), 2_000)
+    onsets = [(it.object.name, it.since_ms, it.preexisting) for it in builder.report(0).findings]
+    assert onsets == [("/new", 2_000, False), ("/", 1_000, True)]
+    builder.record(disks, CollectorResult((finding(), finding("/ignored"))), 3_000)
+    assert [(it.since_ms, it.preexisting) for it in builder.report(0).findings] == [(3_000, False)]
+
+
+def test_a_check_is_healthy_only_after_a_successful_run():
+    builder = builder_with(disks := Scripted())
+    assert not builder.report(0).has_cleared("disk.space", "db")
+    builder.record(disks, CollectorResult(), 1_000)
+    assert builder.report(0).has_cleared("disk.space", "db")
+    builder.record_failure(disks, "")
+    assert not builder.report(0).has_cleared("disk.space", "db")
+
+
+def test_texts_are_redacted_and_an_unsafe_command_is_omitted():
+    builder = builder_with(disks := Scripted())
+    raw = finding(summary="a\x1b[2J\npassword=hunter2 " + "x " * 900, next_command="ls\nreboot")
+    builder.record(disks, CollectorResult((raw,)), 1)
+    (shown,) = builder.report(0).findings
+    assert shown.summary.isprintable()
+    assert "hunter2" not in shown.summary
+    assert (len(shown.summary), shown.next_command) == (400, "")
+
+
+@pytest.mark.parametrize(
+    ("error", "reason", "permission"),
+    [
+        (CheckUnavailableError("no account", "pg_monitor"), "no account", "pg_monitor"),
+        (PermissionError("denied"), "denied", "root"),
+        (KeyError(3), "KeyError: 3", ""),
+    ],
+)
+def test_a_failing_collector_is_reported_and_does_not_affect_others(error, reason, permission):
+    def fail():
+        raise error
+
+    good = Scripted("good", lambda: CollectorResult((finding(),)))
+    report = asyncio.run(scheduler_of(Scripted("bad", fail), good).run_once())
+    assert [(it.error, it.permission) for it in report.collectors] == [
+        (reason, permission),
+        ("", ""),
+    ]
+    assert len(report.findings) == 1
+
+
+def test_a_hanging_collector_is_reported_and_not_started_again_until_it_returns():
+    release = threading.Event()
+    hanging = Scripted(action=lambda: release.wait(60) and CollectorResult())
+    hanging.timeout_s = hanging.interval_s = 0.01
+    quick = Scripted("quick")
+    quick.interval_s = 0.01
+
+    async def scenario():
+        scheduler = scheduler_of(hanging, quick)
+        task = asyncio.create_task(scheduler.run())
+        await until(lambda: len(quick.contexts) > 5 and scheduler.report.collectors[0].error)
+        assert len(hanging.contexts) == 1
+        hanging.timeout_s = 60
+        release.set()
+        await until(lambda: not scheduler.report.collectors[0].error)
+        task.cancel()
+
+    asyncio.run(scenario())
+
+
+def test_a_client_with_a_suspect_triggers_deep_collection_and_receives_the_finding(tmp_path):
+    disks = Scripted()
+    disks.action = lambda: CollectorResult((finding(),) if disks.contexts[-1].deep else ())
+    disks.interval_s, disks.deep_interval_s = 3_600, 0.01
+    seen, suspects = [], set()
+
+    async def scenario():
+        scheduler, path = scheduler_of(disks), tmp_path / "checks.sock"
+        async with serve_check_socket(path, scheduler):
+            client = follow_checks(
+                path, seen.append, SystemClock(), SourceRegister(), suspects.copy
+            )
+            tasks = [asyncio.create_task(it) for it in (scheduler.run(), client)]
+            await until(lambda: seen and seen[-1].report.has_cleared("disk.space", ""))
+            assert len(disks.contexts) == 1
+            suspects.add("db")
+            await until(lambda: seen[-1].report.findings)
+            for task in tasks:
+                task.cancel()
+
+    asyncio.run(scenario())
+    assert seen[-1].report.findings[0].summary == "/ is full"
