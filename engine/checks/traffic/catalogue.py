@@ -1,5 +1,13 @@
 """The list of checks of real traffic, read from access logs. No I/O."""
 
 from engine.checks.model import Check
+from engine.checks.traffic.findings import (
+    LATENCY,
+    ROUTE_ERRORS,
+    SAMPLING,
+    SILENCE,
+    SITE_ERRORS,
+    UPSTREAM_ERRORS,
+)
 
-CHECKS: tuple[Check, ...] = ()
+CHECKS: tuple[Check, ...] = (SITE_ERRORS, ROUTE_ERRORS, UPSTREAM_ERRORS, LATENCY, SILENCE, SAMPLING)

@@ -1,0 +1,78 @@
+"""Separates users from crawlers, monitors and scanners, and tells clients apart. No I/O."""
+
+import ipaddress
+import re
+from collections.abc import Iterable
+from functools import lru_cache
+
+from engine.checks.traffic.formats import Request
+
+MAX_AGENT_CHARS = 256
+MAX_CLIENTS = 100
+"""Distinct clients are counted up to this number."""
+
+_ROBOT = re.compile(
+    # Our own probes, then crawlers, link previews, health checks, uptime monitors and scanners.
+    # HTTP libraries and curl are missing on purpose: they are the users of an API.
+    r"incident-commander"
+    r"|(?<!cu)bot(?:[/;)\-]|$| \d)|crawl|spider|slurp|\+https?://|facebookexternalhit|ia_archiver"
+    r"|mediapartners|feedfetcher|googleother|lighthouse|bingpreview"
+    r"|kube-probe|health.?check|googlehc|envoy/hc|internal dummy connection|load balancer agent"
+    r"|uptime|pingdom|statuscake|site24x7|gatus|blackbox.exporter|prometheus/|zabbix|nagios"
+    r"|check_http|monitoring-plugins|icinga|monit/|netdata|datadog|synthetics|newrelicpinger"
+    r"|checkly|stackdriver|traffic-manager|telegraf"
+    r"|zgrab|masscan|nmap|nikto|sqlmap|nuclei|wpscan|censys|shodan|expanse|nessus|openvas"
+    r"|acunetix|gobuster|dirbuster|fuzz faster|l9explore|l9tcpid|internetmeasurement"
+)
+_HEALTH_PATH = re.compile(
+    r"(?:/api(?:/v\d)?|/actuator|/-)?/_{0,2}"
+    r"(?:health(?:z|y|[-_]?check)?(?:/(?:live|ready|liveness|readiness|startup))?|livez|liveness|readyz?|readiness|ping|up|metrics"
+    r"|(?:nginx|stub|server|fpm)[-_]status|robots\.txt|heartbeat)_{0,2}/?"
+)
+
+
+@lru_cache(maxsize=2_048)
+def _is_robot_prefix(agent: str) -> bool:
+    return _ROBOT.search(agent.lower()) is not None
+
+
+def is_robot(agent: str) -> bool:
+    """Check whether the User-Agent ``agent`` belongs to a crawler, a monitor or a scanner."""
+    return _is_robot_prefix(agent[:MAX_AGENT_CHARS])
+
+
+def is_health_path(path: str) -> bool:
+    """Check whether ``path`` is a conventional address for health checks or metrics."""
+    return _HEALTH_PATH.fullmatch(path) is not None
+
+
+@lru_cache(maxsize=4_096)
+def _parse_address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
+    try:
+        address = ipaddress.ip_address(text)
+    except ValueError:
+        return None
+    return getattr(address, "ipv4_mapped", None) or address
+
+
+class ClientResolver:
+    """Maps a request to a number that stands for its client. The address itself is not kept."""
+
+    def __init__(self, trusted_proxies: Iterable[str] = ()) -> None:
+        self._trusted = [ipaddress.ip_network(it, strict=False) for it in trusted_proxies]
+
+    def client_of(self, request: Request) -> int:
+        """Return the client's number. All addresses of one IPv6 /64 network are one client."""
+        client = request.client[:64]
+        if self._trusted and request.forwarded_for:
+            # Each proxy appends its peer, so entries left of the first untrusted one may be forged.
+            hops = request.forwarded_for.split(",")
+            while hops and self._is_trusted(client):
+                client = hops.pop().strip()[:64]
+        if ":" in client and (address := _parse_address(client)) is not None:
+            return hash(address.packed[:8]) if address.version == 6 else hash(str(address))
+        return hash(client)
+
+    def _is_trusted(self, client: str) -> bool:
+        address = _parse_address(client)
+        return address is not None and any(address in it for it in self._trusted)

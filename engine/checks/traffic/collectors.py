@@ -1,0 +1,394 @@
+"""The collector that follows the access logs of all services on this machine."""
+
+import shlex
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+
+import msgspec
+
+from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
+from engine.checks.model import (
+    CheckedObject,
+    CheckFinding,
+    CollectorStatus,
+    FindingSeverity,
+    RequestTotals,
+)
+from engine.checks.traffic.catalogue import CHECKS
+from engine.checks.traffic.findings import ALL_ROUTES, SAMPLING, LogContext, log_findings
+from engine.checks.traffic.formats import Request
+from engine.checks.traffic.monitor import LogMonitor, Reading
+from engine.checks.traffic.read.discovery import FoundLogs, find_access_logs
+from engine.checks.traffic.read.files import AccessLogFiles
+from engine.checks.traffic.read.processes import read_listeners
+from engine.checks.traffic.settings import TrafficConfig
+from engine.checks.traffic.statistics import TrafficSummary
+from engine.checks.traffic.streams import AccessLogStream
+from engine.checks.traffic.upstreams import Listener, Upstream, resolve_upstream
+
+MAX_LINES_PER_RUN = 10_000
+"""Lines parsed in one run, shared among the logs that have more than their share."""
+MIN_LINES_PER_LOG = 500
+MAX_LOGS = 64
+SEARCH_INTERVAL_MS = 30_000
+SAMPLING_SHOWN_MS = 60_000
+ONCE_RECENT_MS = 300_000
+"""A single run counts the requests of this period."""
+
+HOW_TO_ENABLE = {
+    "nginx": "Set access_log in its configuration",
+    "openresty": "Set access_log in its configuration",
+    "apache2": "Set CustomLog with the format combined in its configuration",
+    "httpd": "Set CustomLog with the format combined in its configuration",
+    "haproxy": "Set 'option httplog' and 'log stdout format raw local0' in its configuration",
+    "traefik": "Start it with --accesslog=true",
+    "caddy": "Add the directive 'log' to its site",
+    "envoy": "Add an access_log to its HTTP connection manager",
+}
+
+
+class _Log:
+    """One access log with its source and its state."""
+
+    def __init__(
+        self,
+        service: str,
+        command: str,
+        source: AccessLogFiles | AccessLogStream,
+        monitor: LogMonitor,
+    ) -> None:
+        self.service = service
+        self.command = command
+        self.source = source
+        self.monitor = monitor
+        self.skipped = 0
+        self.skipped_ms = -SAMPLING_SHOWN_MS
+        self.is_busy = False
+
+    def read(self, limit: int) -> tuple[list[Request], int]:
+        if isinstance(self.source, AccessLogFiles):
+            return self.source.read(limit)
+        self.source.limit = limit
+        return self.source.drain()
+
+
+class TrafficCollector(Collector):
+    """Reads the users' requests from access logs, in files and in the given streams."""
+
+    name = "access logs"
+    checks = tuple(it.id for it in CHECKS)
+    interval_s = deep_interval_s = 1.0
+
+    def __init__(
+        self,
+        settings: TrafficConfig,
+        streams: Sequence[AccessLogStream] = (),
+        log_files: Mapping[str, Sequence[str]] | None = None,
+        slo_ms: int = 0,
+    ) -> None:
+        """Create the collector. ``traffic_collectors`` describes the arguments."""
+        self._settings = settings
+        self._log_files = log_files or {}
+        self._slo_ms = slo_ms
+        self._lock = threading.Lock()
+        self._logs = {
+            (it.service, it.command): _Log(it.service, it.command, it, LogMonitor(settings, slo_ms))
+            for it in streams
+        }
+        self._found: dict[str, FoundLogs] = {}
+        self._searched_ms: dict[str, int] = {}
+        self._services: dict[str, ServiceTarget] = {}
+        self._restarted_ms: dict[str, int] = {}
+        self._listeners: list[Listener] | None = None
+        self._resolved: dict[tuple[str, str], Upstream] = {}
+        self._resolved_ms = 0
+        self._totals: dict[tuple[str, str], list[float]] = {}
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        """Read the new lines of all logs, and return the findings and the running totals."""
+        with self._lock:
+            self._update_services(context)
+            # The second reader of a request, such as an application server, must not repeat a finding.
+            findings: dict[object, CheckFinding] = {}
+            limit = MAX_LINES_PER_RUN // max(1, sum(it.is_busy for it in self._logs.values()))
+            for log in self._logs.values():
+                self._read(log, context.now_ms, max(MIN_LINES_PER_LOG, limit))
+            for log in sorted(self._logs.values(), key=lambda it: not self._is_entry(it.service)):
+                for finding in self._findings(log, context.now_ms):
+                    kept = findings.setdefault(finding.identity, finding)
+                    if finding.severity > kept.severity and self._is_entry(log.service):
+                        findings[finding.identity] = finding
+            return CollectorResult(
+                tuple(findings.values()), tuple(self._traffic()), tuple(self._unavailable(context))
+            )
+
+    def statistics(
+        self, service: str, start_ms: int, end_ms: int
+    ) -> dict[tuple[str, CheckedObject], TrafficSummary]:
+        """Return the requests of each route and upstream in the logs that concern ``service``.
+
+        These are its own logs and those of the proxies in front of it. The keys are the command
+        that prints the log, and the route or upstream. Any thread may call this method.
+        """
+        found = {}
+        with self._lock:
+            for log in self._logs.values():
+                monitor, resolve = log.monitor, partial(self._resolve, log.service)
+                upstreams = {
+                    CheckedObject("upstream", name): it
+                    for name, it in monitor.upstreams.items()
+                    if service in (log.service, resolve(name).service)
+                }
+                if not upstreams and service not in (log.service, resolve("").service):
+                    continue
+                routes = {**monitor.routes, ALL_ROUTES: monitor.site}
+                series = {CheckedObject("route", name): it for name, it in routes.items()}
+                for subject, it in (series | upstreams).items():
+                    if (summary := it.history.between(start_ms, end_ms)).requests:
+                        found[log.command, subject] = summary
+        return found
+
+    def close(self) -> None:
+        """Close all log files."""
+        with self._lock:
+            for log in self._logs.values():
+                if isinstance(log.source, AccessLogFiles):
+                    log.source.close()
+
+    def _update_services(self, context: CheckContext) -> None:
+        """Note restarts, and search the services whose logs may have changed."""
+        now_ms, before = context.now_ms, self._services
+        named = {it.service: ServiceTarget(name=it.service) for it in self._settings.access_log}
+        self._services = named | {it.name: it for it in context.services}
+        moved = {
+            it.service
+            for it in self._logs.values()
+            if isinstance(it.source, AccessLogFiles) and it.source.has_moved()
+        }
+        if now_ms - self._resolved_ms >= 10 * SEARCH_INTERVAL_MS:
+            self._forget_upstreams(now_ms)
+        for name, service in self._services.items():
+            has_changed = name in before and before[name].pids != service.pids
+            if has_changed:
+                self._forget_upstreams(now_ms)
+                self._restarted_ms[name] = 0 if service.is_job else now_ms
+            since_ms = now_ms - self._searched_ms.get(name, -SEARCH_INTERVAL_MS)
+            # A process that has just started may not have opened its log or its port yet.
+            is_starting = now_ms - self._restarted_ms.get(name, 0) < SEARCH_INTERVAL_MS
+            interval_ms = 3_000 if is_starting else SEARCH_INTERVAL_MS
+            if service.kind == "http" and (has_changed or name in moved or since_ms >= interval_ms):
+                self._searched_ms[name] = now_ms
+                self._search(service, context)
+                if is_starting:
+                    self._forget_upstreams(now_ms)
+        for name in before.keys() - self._services.keys():
+            self._search(ServiceTarget(name=name), context, is_removed=True)
+
+    def _forget_upstreams(self, now_ms: int) -> None:
+        self._listeners, self._resolved, self._resolved_ms = None, {}, now_ms
+
+    def _search(
+        self, service: ServiceTarget, context: CheckContext, *, is_removed: bool = False
+    ) -> None:
+        logs = {
+            name: it.source
+            for (owner, name), it in self._logs.items()
+            if owner == service.name and isinstance(it.source, AccessLogFiles)
+        }
+        named = [it.path for it in self._settings.access_log if it.service == service.name]
+        found = find_access_logs(service, named, self._log_files.get(service.name, ()), logs)
+        earlier = self._found.get(service.name)
+        found.server = found.server or (earlier.server if earlier else "")
+        self._found[service.name] = found
+        is_settled = (
+            service.pids
+            and context.now_ms - self._restarted_ms.get(service.name, 0) >= SEARCH_INTERVAL_MS
+        )
+        for name in logs.keys() - found.files.keys():
+            # The log is kept during a restart, so that its position and its baselines survive.
+            if is_removed or (is_settled and earlier and name not in earlier.files):
+                logs[name].close()
+                del self._logs[service.name, name]
+        # Two services may write one file, such as a log in the settings that they share.
+        taken = {
+            file.identity
+            for owner, other in self._found.items()
+            for name, files in other.files.items()
+            for file in files
+            if owner != service.name and (owner, name) in self._logs
+        }
+        for name, files in found.files.items():
+            try:
+                if name in logs:
+                    logs[name].follow(files)
+                elif len(self._logs) < MAX_LOGS and files[0].identity not in taken:
+                    self._open(service, name, found, context)
+            except OSError as error:
+                found.error = f"The access log {name} cannot be read: {error.strerror or error}."
+
+    def _open(
+        self, service: ServiceTarget, name: str, found: FoundLogs, context: CheckContext
+    ) -> None:
+        files, source = found.files[name], AccessLogFiles()
+        try:
+            source.follow(files)
+            requests, written_ms = source.backlog()
+        except OSError:
+            source.close()
+            raise
+        command = ["tail", "-n", "200", files[0].path]
+        if service.containers and files[0].link != files[0].path:
+            command = ["docker", "exec", service.containers[0], *command]
+        log = _Log(
+            service.name, shlex.join(command), source, LogMonitor(self._settings, self._slo_ms)
+        )
+        self._logs[service.name, name] = log
+        log.monitor.replay(requests, min(written_ms, context.now_ms))
+        if context.once:
+            recent = log.monitor.site.history.between(
+                context.now_ms - ONCE_RECENT_MS, context.now_ms + 1
+            )
+            counts = (recent.requests, recent.failed, recent.slow, recent.duration_ms, 0)
+            self._add_totals(log.service, "", counts, 1)
+
+    def _read(self, log: _Log, now_ms: int, limit: int) -> None:
+        requests, skipped = log.read(limit)
+        if not log.source.has_format:
+            return
+        log.is_busy = len(requests) + skipped > MIN_LINES_PER_LOG
+        weight = 1 + skipped / len(requests) if requests else 1
+        if skipped:
+            log.skipped, log.skipped_ms = log.skipped + skipped, now_ms
+        readings: Mapping[str, Reading] = log.monitor.add(now_ms, requests, weight)
+        for upstream, it in readings.items():
+            counts = (it.requests, it.failed, it.slow, sum(it.durations_ms), it.internal_errors)
+            self._add_totals(log.service, upstream, counts, weight)
+        if isinstance(log.source, AccessLogStream) and log.source.error:
+            log.monitor.silence.interrupt()
+
+    def _add_totals(
+        self, service: str, upstream: str, counts: tuple[int, ...], weight: float
+    ) -> None:
+        key = (service, self._resolve(service, upstream).service)
+        totals = self._totals.setdefault(key, [0.0] * len(counts))
+        for index, count in enumerate(counts):
+            totals[index] += count * weight
+
+    def _traffic(self) -> Iterator[RequestTotals]:
+        for (service, upstream), totals in self._totals.items():
+            requests, failed, slow, duration_ms, internal_errors = map(round, totals)
+            yield RequestTotals(
+                service=service,
+                upstream=upstream,
+                is_entry=self._is_entry(service),
+                requests=requests,
+                failed=failed,
+                internal_errors=internal_errors,
+                slow=slow,
+                duration_ms=duration_ms,
+            )
+
+    def _findings(self, log: _Log, now_ms: int) -> Iterator[CheckFinding]:
+        if not log.source.has_format:
+            return
+        context = LogContext(
+            now_ms=now_ms,
+            service=log.service,
+            command=log.command,
+            resolve=partial(self._resolve, log.service),
+            restarted_ms=self._last_restart_ms(log.service),
+        )
+        is_entry = self._is_entry(log.service)
+        for finding in log_findings(log.monitor, context):
+            # Behind a proxy, the proxy's log shows whether users are affected, and how many.
+            yield (
+                finding
+                if is_entry
+                else msgspec.structs.replace(finding, limit=min(finding.limit, 1))
+            )
+        if now_ms - log.skipped_ms < SAMPLING_SHOWN_MS:
+            yield CheckFinding(
+                check=SAMPLING.id,
+                severity=FindingSeverity.INFO,
+                object=CheckedObject("route", ALL_ROUTES),
+                summary=f"The access log of {log.service} grows too fast to be read in full. "
+                f"{log.skipped} lines were counted but not parsed.",
+                service=log.service,
+                value=log.skipped,
+            )
+
+    def _resolve(self, service: str, upstream: str) -> Upstream:
+        key, proxy = (service, upstream), self._services.get(service)
+        if key not in self._resolved:
+            server = self._found[service].server if service in self._found else ""
+            if proxy is None or not (upstream or server):
+                return Upstream()
+            services = list(self._services.values())
+            if self._listeners is None and ":" in upstream:
+                http = (it for it in services if it.kind == "http")
+                self._listeners = [listener for it in http for listener in read_listeners(it)]
+            self._resolved[key] = resolve_upstream(upstream, proxy, services, self._listeners or ())
+        return self._resolved[key]
+
+    def _last_restart_ms(self, service: str) -> int:
+        """Return when the processes of ``service`` or of anything behind it last changed."""
+        reached = [service]
+        for name in reached:
+            calls = self._services[name].calls if name in self._services else ()
+            reached += [it for it in calls if it not in reached]
+        reached += [it.service for (owner, _), it in self._resolved.items() if owner == service]
+        return max(self._restarted_ms.get(it, 0) for it in reached)
+
+    def _is_entry(self, service: str) -> bool:
+        """Check that no proxy with an access log passes requests to ``service``."""
+        return not any(upstream == service != proxy for proxy, upstream in self._totals)
+
+    def _unavailable(self, context: CheckContext) -> Iterator[CollectorStatus]:
+        for name in self._services:
+            found = self._found.get(name, FoundLogs())
+            sources = [it.source for it in self._logs.values() if it.service == name]
+            streams = [it for it in sources if isinstance(it, AccessLogStream)]
+            error, permission = found.error, ""
+            if broken := next((it.error for it in streams if it.error and it.has_format), ""):
+                error = f"The log of {name} cannot be followed: {broken}"
+            is_read = any(isinstance(it, AccessLogFiles) or it.has_format for it in sources)
+            if not error and found.server and not is_read:
+                error, permission = _missing_log(name, found, once=context.once)
+            if error:
+                yield CollectorStatus(
+                    name=f"access log of {name}",
+                    checks=self.checks,
+                    service=name,
+                    error=error,
+                    permission=permission,
+                )
+
+
+def _missing_log(service: str, found: FoundLogs, *, once: bool) -> tuple[str, str]:
+    """Return why a web server has no readable access log, and the permission that is missing."""
+    setting = "name the file in [[checks.traffic.access_log]]"
+    if found.denied:
+        reason = f"No access log of {service} can be read, because {found.denied} is not readable."
+        return f"{reason} Grant access, or {setting}.", f"read access to {found.denied}"
+    enable = HOW_TO_ENABLE[found.server]
+    if once:
+        return f"{service} has no access log with requests. If logging is off: {enable}.", ""
+    return (
+        f"{service} has not logged a request in a known format yet. {enable}, or {setting}.",
+        "",
+    )
+
+
+def traffic_collectors(
+    settings: TrafficConfig | None = None,
+    streams: Sequence[AccessLogStream] = (),
+    log_files: Mapping[str, Sequence[str]] | None = None,
+    slo_ms: int = 0,
+) -> list[Collector]:
+    """Return the collectors of real traffic.
+
+    ``streams`` are the logs of containers and units. ``log_files`` has further files of each
+    service that may be access logs. Requests that take longer than ``slo_ms`` count as slow.
+    """
+    return [TrafficCollector(settings or TrafficConfig(), streams, log_files, slo_ms)]

@@ -1,0 +1,332 @@
+"""The checks of real traffic, and the findings that follow from the state of a log. No I/O."""
+
+from collections import Counter
+from collections.abc import Callable, Iterator
+
+import msgspec
+
+from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
+from engine.checks.traffic.clients import MAX_CLIENTS
+from engine.checks.traffic.cusum import CusumTest, Outcomes
+from engine.checks.traffic.formats import ABANDONED
+from engine.checks.traffic.monitor import LogMonitor, Series
+from engine.checks.traffic.routes import OTHER_ROUTES
+from engine.checks.traffic.silence import MIN_CLIENTS
+from engine.checks.traffic.upstreams import NO_SERVER, Upstream
+from engine.core.types import FaultKind
+
+ALL_ROUTES = "all routes"
+"""The object's name in a finding about a whole site."""
+RESTART_GRACE_MS = 30_000
+"""For this long, HTTP 502 and 503 during a restart or a deployment are not an outage."""
+MAX_ROUTE_FINDINGS = 3
+MIN_UNSERVED_REQUESTS = 10
+UNSERVED_RECENT_MS = 300_000
+
+_PERMISSION = "Read access to the access log, and to /proc/PID/fd of the web server to find it"
+_UNIT = "per mille of requests; the limit is the number of distinct affected clients"
+_SEQUENTIAL = (
+    "Critical when a sequential test shows more HTTP 5xx responses and abandoned requests than is "
+    "normal for {}, over at least 5 s. During a restart, 502 and 503 must last for 30 s."
+)
+
+ROUTE_ERRORS = Check(
+    id="traffic.route_errors",
+    title="Requests for one route fail",
+    why="Users cannot use this page or API call, although health checks may pass.",
+    condition=_SEQUENTIAL.format("the route")
+    + " A warning if a route has failed for all of at least 10 requests and has never worked.",
+    unit=_UNIT,
+    permission=_PERMISSION,
+    role=CheckRole.SYMPTOM,
+)
+UPSTREAM_ERRORS = Check(
+    id="traffic.upstream_errors",
+    title="Requests to one replica fail",
+    why="Users get errors whenever the proxy chooses this replica.",
+    condition=_SEQUENTIAL.format("the upstream") + " The service's other replicas must work.",
+    unit=_UNIT,
+    permission=_PERMISSION,
+    role=CheckRole.SYMPTOM,
+)
+SITE_ERRORS = Check(
+    id="traffic.site_errors",
+    title="Requests for several routes fail",
+    why="Users get errors or give up waiting across the site.",
+    condition=_SEQUENTIAL.format("the site"),
+    unit=_UNIT,
+    permission=_PERMISSION,
+    role=CheckRole.SYMPTOM,
+)
+LATENCY = Check(
+    id="traffic.latency",
+    title="Requests are much slower than usual",
+    why="Users wait, and slow requests occupy workers until other requests fail.",
+    condition="Critical when, for 20 s, at least half of the requests of a route, a replica or the "
+    "site take more than 1 s and five times their route's mean. The log must contain durations.",
+    unit=_UNIT,
+    permission=_PERMISSION,
+    role=CheckRole.SYMPTOM,
+    fault=FaultKind.SLOW,
+)
+SILENCE = Check(
+    id="traffic.silence",
+    title="Steady traffic has stopped",
+    why="Users may be unable to reach the server, for example because of DNS, TLS or a firewall.",
+    condition="Critical when five minutes of steady traffic from at least five clients are followed "
+    "by no request for 30 s and four times the longest usual gap, and 40 requests are missing.",
+    unit=_UNIT,
+    permission=_PERMISSION,
+    role=CheckRole.SYMPTOM,
+    fault=FaultKind.UNREACHABLE,
+)
+SAMPLING = Check(
+    id="traffic.sampling",
+    title="An access log is sampled",
+    why="Request counts are estimates, and a fault on a rare route is found later.",
+    condition="Information only, while the access logs grow by more than 10,000 lines a second.",
+    unit="lines skipped",
+    role=CheckRole.SYMPTOM,
+)
+
+
+class LogContext(msgspec.Struct, frozen=True, kw_only=True):
+    """What the findings of one log need besides its requests."""
+
+    now_ms: int
+    service: str
+    """The service that writes the log."""
+    command: str
+    """The shell command that prints the end of the log."""
+    resolve: Callable[[str], Upstream]
+    restarted_ms: int = 0
+    """When the service or one that it depends on last had a process start, stop or missing."""
+
+
+def log_findings(monitor: LogMonitor, log: LogContext) -> list[CheckFinding]:
+    """Return the current findings of one log. Each problem is reported for its narrowest object."""
+    found = [
+        *_rises(monitor, log, lambda it: it.errors, _error_finding),
+        *_rises(monitor, log, lambda it: it.latency, _latency_finding),
+        *_unserved(monitor, log),
+    ]
+    if silence := monitor.silence.silence(log.now_ms):
+        is_sure = silence.clients >= MIN_CLIENTS
+        found.append(
+            CheckFinding(
+                check=SILENCE.id,
+                severity=FindingSeverity.CRITICAL if is_sure else FindingSeverity.INFO,
+                object=CheckedObject("route", ALL_ROUTES),
+                summary=f"{log.service} has logged no request from a user for "
+                f"{silence.silent_ms // 1_000} s, after at least {silence.requests_per_minute} "
+                "requests a minute.",
+                next_command=log.command,
+                service=log.service,
+                value=1_000,
+                # No client is known to have failed, so silence alone never justifies an action.
+                limit=0,
+            )
+        )
+    return found
+
+
+class _Rise(msgspec.Struct, frozen=True):
+    """A confirmed rise in bad requests."""
+
+    object: CheckedObject
+    outcomes: Outcomes
+    test: CusumTest
+    series: Series
+    started_ms: int
+    window_s: int
+
+    @property
+    def share(self) -> float:
+        return self.outcomes.bad / max(1, self.outcomes.bad + self.outcomes.good)
+
+    def by(self, field: int) -> list[tuple[str, int]]:
+        """Count the bad requests by route (0), upstream (1) or status (2), most frequent first."""
+        counts = Counter[str]()
+        for label, count in self.outcomes.labels.items():
+            counts[str(label[field])] += count
+        return counts.most_common()
+
+
+def _rise_of(kind: str, name: str, series: Series, test: CusumTest, now_ms: int) -> _Rise | None:
+    if not test.is_alarmed or test.episode is None:
+        return None
+    episode = test.episode
+    window_s = max(1, round((now_ms - episode.window_start_ms) / 1_000))
+    rise = _Rise(
+        CheckedObject(kind, name), episode.total(), test, series, episode.started_ms, window_s
+    )
+    return rise if rise.outcomes.labels else None
+
+
+def _rises(
+    monitor: LogMonitor,
+    log: LogContext,
+    test_of: Callable[[Series], CusumTest],
+    describe: Callable[[_Rise, LogContext], CheckFinding],
+) -> list[CheckFinding]:
+    def confirmed(kind: str, table: dict[str, Series]) -> list[_Rise]:
+        rises = (_rise_of(kind, name, it, test_of(it), log.now_ms) for name, it in table.items())
+        return sorted(filter(None, rises), key=lambda it: -it.outcomes.bad)
+
+    routes = confirmed("route", monitor.routes)
+    sites = confirmed("route", {ALL_ROUTES: monitor.site})
+    upstreams = confirmed("upstream", monitor.upstreams)
+    replicas = [it for it in upstreams if _has_healthy_peer(it, monitor, log, test_of)]
+    if replicas:
+        names = {it.object.name for it in replicas}
+        rest = [it for it in sites or routes if not _is_mostly(it, 1, names)]
+        chosen = replicas[:MAX_ROUTE_FINDINGS] + rest[:MAX_ROUTE_FINDINGS]
+    elif not sites or (routes and _is_mostly(sites[0], 0, {routes[0].object.name})):
+        chosen = routes[:MAX_ROUTE_FINDINGS]
+    else:
+        site = sites[0]
+        only = site.by(0)[0][0] if len(site.by(0)) == 1 else ""
+        if only in monitor.routes and (episode := test_of(monitor.routes[only]).episode):
+            # The site's longer history confirmed the rise before the route's own test did.
+            site = _Rise(
+                CheckedObject("route", only),
+                episode.total(),
+                test_of(monitor.routes[only]),
+                monitor.routes[only],
+                site.started_ms,
+                site.window_s,
+            )
+        chosen = [site] if site.outcomes.labels else sites
+    return [describe(it, log) for it in chosen]
+
+
+def _is_mostly(rise: _Rise, field: int, names: set[str]) -> bool:
+    counts = rise.by(field)
+    return sum(n for name, n in counts if name in names) >= 0.8 * sum(n for _, n in counts)
+
+
+def _has_healthy_peer(
+    rise: _Rise, monitor: LogMonitor, log: LogContext, test_of: Callable[[Series], CusumTest]
+) -> bool:
+    """Check whether another upstream of the same service serves requests during ``rise``."""
+    name = rise.object.name
+    if name.endswith(NO_SERVER):
+        return False
+    service = log.resolve(name).service
+    for other, series in monitor.upstreams.items():
+        if other == name or series.last_ms < rise.started_ms or other.endswith(NO_SERVER):
+            continue
+        episode = test_of(series).episode
+        bad, good = episode.counts() if episode is not None else (0, 1)
+        is_same_pool = service and log.resolve(other).service == service
+        if (
+            is_same_pool
+            and series.last_ms > rise.started_ms
+            and 4 * bad <= rise.share * (bad + good)
+        ):
+            return True
+    return False
+
+
+def _finding(check: Check, rise: _Rise, log: LogContext, summary: str) -> CheckFinding:
+    outcomes = rise.outcomes
+    others = outcomes.good_clients - outcomes.bad_clients
+    # If several other clients succeed, the problem lies in what one client sends.
+    is_one_client = len(outcomes.bad_clients) == 1 and len(others) >= 2
+    details = [f"{count} on {route}" for route, count in rise.by(0)[:5]]
+    if rise.object.name != ALL_ROUTES and rise.object.kind == "route":
+        details = []
+    details += [f"{count} through {name}" for name, count in rise.by(1)[:3] if name]
+    if is_one_client:
+        details.insert(0, "Only one client is affected.")
+    return CheckFinding(
+        check=check.id,
+        severity=FindingSeverity.INFO if is_one_client else FindingSeverity.CRITICAL,
+        object=rise.object,
+        summary=summary,
+        next_command=log.command,
+        service=log.resolve(rise.by(1)[0][0]).service or log.service,
+        value=round(1_000 * rise.share),
+        limit=min(MAX_CLIENTS, len(outcomes.bad_clients)),
+        details=tuple(details),
+    )
+
+
+def _requests_of(rise: _Rise, log: LogContext) -> str:
+    """Describe the affected requests, as in "5 of 6 requests for GET /cart"."""
+    count = f"{rise.outcomes.bad} of {rise.outcomes.bad + rise.outcomes.good} requests"
+    name = rise.object.name
+    if rise.object.kind == "upstream":
+        upstream = log.resolve(name)
+        replica = f" ({upstream.replica})" if upstream.replica else ""
+        return f"{count} to the replica {name}{replica} of {upstream.service}"
+    if name in (ALL_ROUTES, OTHER_ROUTES):
+        return f"{count} to {log.service}"
+    return f"{count} for {name}"
+
+
+def _error_finding(rise: _Rise, log: LogContext) -> CheckFinding:
+    check = ROUTE_ERRORS
+    if rise.object.kind == "upstream" or rise.object.name == ALL_ROUTES:
+        check = UPSTREAM_ERRORS if rise.object.kind == "upstream" else SITE_ERRORS
+    status = int(rise.by(2)[0][0])
+    how = "clients gave up waiting" if status == ABANDONED else f"HTTP {status}"
+    if rise.by(1)[0][0].endswith(NO_SERVER):
+        how += ", no server available"
+    summary = (
+        f"{_requests_of(rise, log)} failed in the last {rise.window_s} s ({how}); "
+        f"normally {rise.test.normal_share:.0%} fail.".replace("%", " %")
+    )
+    finding = _finding(check, rise, log, summary)
+    if status != ABANDONED:
+        pattern = rf"[ :]\"?{status}[ ,\"]"
+        finding = msgspec.structs.replace(
+            finding, next_command=f"{log.command} | grep -E '{pattern}'"
+        )
+    is_restart = (
+        2 * rise.outcomes.gateway >= rise.outcomes.bad
+        and log.restarted_ms >= rise.started_ms - RESTART_GRACE_MS
+        and rise.test.episode is not None
+        and rise.test.episode.last_bad_ms - rise.started_ms < RESTART_GRACE_MS
+    )
+    if is_restart:
+        details = ("A service is restarting.", *finding.details)
+        return msgspec.structs.replace(finding, severity=FindingSeverity.INFO, details=details)
+    return finding
+
+
+def _latency_finding(rise: _Rise, log: LogContext) -> CheckFinding:
+    recent = rise.series.history.between(log.now_ms - 20_000, log.now_ms + 1).percentile_ms(0.5)
+    median = f" (median up to {recent / 1_000:g} s)" if recent else ""
+    usual = f"; the mean was {rise.series.mean_ms:.0f} ms" if rise.series.mean_ms else ""
+    summary = (
+        f"{_requests_of(rise, log)} were much slower than usual in the last {rise.window_s} s"
+        f"{median}{usual}."
+    )
+    finding = _finding(LATENCY, rise, log, summary)
+    if rise.share < 0.5:
+        return msgspec.structs.replace(finding, severity=FindingSeverity.INFO)
+    return finding
+
+
+def _unserved(monitor: LogMonitor, log: LogContext) -> Iterator[CheckFinding]:
+    failing = [
+        (name, it)
+        for name, it in monitor.unserved_routes()
+        if it.failed >= MIN_UNSERVED_REQUESTS
+        and it.unserved_clients
+        and log.now_ms - it.last_ms <= UNSERVED_RECENT_MS
+    ]
+    for name, series in sorted(failing, key=lambda it: -it[1].failed)[:MAX_ROUTE_FINDINGS]:
+        clients = len(series.unserved_clients)
+        yield CheckFinding(
+            check=ROUTE_ERRORS.id,
+            severity=FindingSeverity.WARNING if clients > 1 else FindingSeverity.INFO,
+            object=CheckedObject("route", name),
+            summary=f"All {series.failed} requests for {name} have failed. "
+            "No request for this route has been seen to succeed.",
+            next_command=log.command,
+            service=log.resolve("").service or log.service,
+            value=1_000,
+            limit=clients,
+        )

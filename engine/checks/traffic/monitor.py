@@ -1,0 +1,311 @@
+"""The state of one access log: its routes, upstreams, statistics and tests. No I/O."""
+
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from itertools import groupby, islice
+
+import msgspec
+
+from engine.checks.traffic.clients import MAX_CLIENTS, ClientResolver, is_health_path, is_robot
+from engine.checks.traffic.cusum import CusumTest, Outcomes
+from engine.checks.traffic.formats import ABANDONED, PATIENCE_MS, Request, stamp_seconds
+from engine.checks.traffic.routes import OTHER_ROUTES, UNSERVED_ROUTES, RouteTable, path_of
+from engine.checks.traffic.settings import TrafficConfig
+from engine.checks.traffic.silence import SilenceDetector
+from engine.checks.traffic.statistics import TrafficHistory
+
+ERROR_RISES = (0.15, 0.8)
+"""The first alternative finds a lasting rise above about 6 %, and the second a broken route quickly."""
+ERROR_DURATION_MS = 5_000
+SLOW_RISES = (0.6,)
+SLOW_DURATION_MS = 20_000
+MIN_SLOW_MS = 1_000
+SLOW_FACTOR = 5
+"""A request is unusually slow if it takes this many times its route's mean, and ``MIN_SLOW_MS``."""
+MIN_TIMED_REQUESTS = 8
+"""Requests that a route needs before its mean duration is used."""
+MEAN_OVER_REQUESTS = 500
+LONG_WAIT_MS = 3_000
+MAX_UPSTREAMS = 64
+MAX_LABELS = 32
+RARE_REQUESTS = 5
+RARE_IDLE_MS, IDLE_MS = 600_000, 25 * 3_600_000
+"""Time without requests after which a route is forgotten, if it is rare or otherwise."""
+MAX_REPLAY_S = 3_600
+GATEWAY_STATUSES = frozenset({502, 503})
+CLIENT_FAULTS = frozenset({501, 505})
+"""An unknown method or HTTP version. Any client can cause these."""
+SWITCHING_PROTOCOLS = 101
+
+_UNSAFE = re.compile(r"[^\w.:/@\[\]<>-]", re.ASCII)
+
+
+class Reading(msgspec.Struct, gc=False):
+    """The requests of one route or upstream in one reading of the log."""
+
+    errors: Outcomes = msgspec.field(default_factory=Outcomes)
+    latency: Outcomes = msgspec.field(default_factory=Outcomes)
+    requests: int = 0
+    failed: int = 0
+    slow: int = 0
+    internal_errors: int = 0
+    durations_ms: list[int] = msgspec.field(default_factory=list)
+
+
+class Series:
+    """The statistics and tests of one route, one upstream or a whole log."""
+
+    def __init__(self, first_ms: int, now_ms: int) -> None:
+        self.errors = CusumTest(ERROR_RISES, ERROR_DURATION_MS, first_ms)
+        self.latency = CusumTest(SLOW_RISES, SLOW_DURATION_MS, first_ms)
+        self.tests = (self.errors, self.latency)
+        self.history = TrafficHistory()
+        self.first_ms = self.last_ms = now_ms
+        self.requests = self.failed = 0
+        self.is_served = False
+        """Whether any request has succeeded."""
+        self.unserved_clients: set[int] = set()
+        """The clients whose requests failed before any succeeded."""
+        self.mean_ms = 0.0
+        self._timed = 0
+
+    @property
+    def slow_limit_ms(self) -> float:
+        """The duration above which a request of this route is unusually slow."""
+        return max(MIN_SLOW_MS, SLOW_FACTOR * self.mean_ms)
+
+    def is_unusually_slow(self, duration_ms: int) -> bool:
+        """Compare ``duration_ms`` with the route's mean, and update the mean unless it is rising."""
+        is_slow = self._timed >= MIN_TIMED_REQUESTS and duration_ms > self.slow_limit_ms
+        if not is_slow:
+            self._timed = min(self._timed + 1, MEAN_OVER_REQUESTS)
+            self.mean_ms += (duration_ms - self.mean_ms) / self._timed
+        return is_slow
+
+    def update(self, now_ms: int, reading: Reading | None, weight: float) -> None:
+        """Add ``reading``. None means that there were no requests."""
+        if reading is not None:
+            self.last_ms = now_ms
+            self.requests += reading.requests
+            self.failed += reading.failed
+            counts = (reading.requests, reading.failed, reading.slow)
+            self.history.add(now_ms, counts, reading.durations_ms, weight)
+            self.errors.update(now_ms, reading.errors)
+            self.latency.update(now_ms, reading.latency)
+            return
+        for test in self.tests:
+            if test.episode is not None:
+                test.update(now_ms, Outcomes())
+
+
+class LogMonitor:
+    """Counts the users' requests in one access log, and tests them for a rise in errors or latency."""
+
+    def __init__(self, settings: TrafficConfig, slo_ms: int = 0) -> None:
+        """Count a request as slow if it takes longer than ``slo_ms``. With 0, no request is slow."""
+        self.site = Series(0, 0)
+        self.routes: dict[str, Series] = {}
+        self.upstreams: dict[str, Series] = {}
+        self.silence = SilenceDetector()
+        self._table = RouteTable()
+        self._clients = ClientResolver(settings.trusted_proxies)
+        self._ignored = settings.ignore_paths
+        self._slo_ms = slo_ms
+        self._first_ms: int | None = None
+        self._expired_ms = 0
+
+    def add(
+        self, now_ms: int, requests: Iterable[Request], weight: float = 1
+    ) -> dict[str, Reading]:
+        """Add the ``requests`` that arrived since the last call, and return them by upstream.
+
+        If the log was sampled, each request stands for ``weight`` requests.
+        """
+        by_upstream = self._add(now_ms, requests, weight)
+        if count := sum(it.requests for it in by_upstream.values()):
+            clients = set[int]()
+            for reading in by_upstream.values():
+                clients |= reading.errors.good_clients | reading.errors.bad_clients
+            self.silence.add(now_ms, round(count * weight), clients)
+        return by_upstream
+
+    def replay(self, requests: Sequence[Request], written_ms: int) -> None:
+        """Add the end of an existing log, whose last line was written at ``written_ms``.
+
+        Lines without a time are skipped.
+        """
+        timed, latest_s = list[tuple[int, Request]](), 0
+        for request in requests:
+            if (at_s := stamp_seconds(request.stamp)) is not None:
+                # Some servers log the start of a request, so their times are not in order.
+                latest_s = max(latest_s, int(at_s))
+                timed.append((latest_s, request))
+        for second, group in groupby(timed, key=lambda it: it[0]):
+            if latest_s - second <= MAX_REPLAY_S:
+                at_ms = written_ms - 1_000 * (latest_s - second)
+                self._add(at_ms, (it for _, it in group), 1)
+
+    def _add(self, now_ms: int, requests: Iterable[Request], weight: float) -> dict[str, Reading]:
+        cells = defaultdict[tuple[str, str], Reading](Reading)
+        for request in requests:
+            self._count(now_ms, request, cells)
+        site, by_route = Reading(), defaultdict[str, Reading](Reading)
+        by_upstream = defaultdict[str, Reading](Reading)
+        for (route, upstream), cell in cells.items():
+            for total in (site, by_route[route], by_upstream[upstream]):
+                _merge(total, cell)
+        site_was_failing = self.site.errors.is_alarmed
+        alarmed = [
+            (name, index)
+            for name, it in self.routes.items()
+            for index, test in enumerate(it.tests)
+            if test.is_alarmed
+        ]
+        self.site.update(now_ms, site if cells else None, weight)
+        for table, readings in ((self.routes, by_route), (self.upstreams, by_upstream)):
+            for name, series in table.items():
+                series.update(now_ms, readings.get(name), weight)
+                if site_was_failing and not self.site.errors.is_alarmed:
+                    _end_with_site(series, now_ms)
+        for name, index in alarmed:
+            if not self.routes[name].tests[index].is_alarmed:
+                for series in (self.site, *self.upstreams.values()):
+                    _end_with_route(series.tests[index], name)
+        if now_ms - self._expired_ms >= 60_000:
+            self._expire(now_ms)
+        return by_upstream
+
+    def _count(
+        self, now_ms: int, request: Request, cells: defaultdict[tuple[str, str], Reading]
+    ) -> None:
+        status, duration_ms = request.status, request.duration_ms
+        if 400 <= status < ABANDONED or status in CLIENT_FAULTS or is_robot(request.agent):
+            return
+        path = path_of(request.target)
+        if is_health_path(path) or path.startswith(self._ignored):
+            return
+        if self._first_ms is None:
+            self._first_ms, self.site = now_ms, Series(now_ms, now_ms)
+        is_served = status < ABANDONED
+        route = self._table.route_of(request.method, path, is_served=is_served)
+        series = self.routes.get(route)
+        if series is None:
+            series = self.routes[route] = Series(self._first_ms, now_ms)
+        upstream = self._upstream_of(request.upstream, self._first_ms, now_ms)
+        cell, client = cells[route, upstream], self._clients.client_of(request)
+        cell.requests += 1
+        is_timed = duration_ms >= 0 and status != SWITCHING_PROTOCOLS
+        if is_timed:
+            cell.durations_ms.append(duration_ms)
+        if is_served:
+            series.is_served = True
+            _note_good(cell.errors, client)
+            if is_timed:
+                cell.slow += 0 < self._slo_ms < duration_ms
+                if series.is_unusually_slow(duration_ms):
+                    _note_bad(cell.latency, client, (route, upstream, 0), 1.0)
+                else:
+                    _note_good(cell.latency, client)
+            return
+        cell.failed += 1
+        cell.internal_errors += status == 500
+        if not series.is_served:
+            # A route that never worked cannot have a new outage.
+            if status != ABANDONED and len(series.unserved_clients) < MAX_CLIENTS:
+                series.unserved_clients.add(client)
+            return
+        _note_bad(cell.errors, client, (route, upstream, status), _evidence_of(request, series))
+        cell.errors.gateway += status in GATEWAY_STATUSES
+
+    def _upstream_of(self, name: str, first_ms: int, now_ms: int) -> str:
+        if not name or name in self.upstreams:
+            return name
+        name = _UNSAFE.sub("_", name[:80])
+        if name not in self.upstreams:
+            if len(self.upstreams) >= MAX_UPSTREAMS:
+                return ""
+            self.upstreams[name] = Series(first_ms, now_ms)
+        return name
+
+    def _expire(self, now_ms: int) -> None:
+        self._expired_ms = now_ms
+        unused = [
+            name
+            for name, it in self.routes.items()
+            if now_ms - it.last_ms
+            > (IDLE_MS if it.is_served and it.requests >= RARE_REQUESTS else RARE_IDLE_MS)
+        ]
+        if unused:
+            self._table.remove(unused)
+            for name in unused:
+                del self.routes[name]
+        # Each deployment may bring new addresses, so the oldest make room early.
+        idle_ms = RARE_IDLE_MS if len(self.upstreams) > MAX_UPSTREAMS // 2 else IDLE_MS
+        self.upstreams = {
+            k: it for k, it in self.upstreams.items() if now_ms - it.last_ms <= idle_ms
+        }
+
+    def unserved_routes(self) -> Iterable[tuple[str, Series]]:
+        """Yield the routes for which every request has failed."""
+        for name, series in self.routes.items():
+            if not series.is_served and name not in (OTHER_ROUTES, UNSERVED_ROUTES):
+                yield name, series
+
+
+def _evidence_of(request: Request, route: Series) -> float:
+    """Return how surely a failed request shows a fault. A client may leave for its own reasons."""
+    if request.status != ABANDONED or request.duration_ms >= max(LONG_WAIT_MS, route.slow_limit_ms):
+        return 1.0
+    return 0.0 if 0 <= request.duration_ms < PATIENCE_MS else 0.6
+
+
+def _end_with_site(series: Series, now_ms: int) -> None:
+    """End the episode of a route that failed with the site, without waiting for its next requests."""
+    episode = series.errors.episode
+    if episode is not None and episode.last_bad_ms < now_ms:
+        series.errors.reset()
+
+
+def _end_with_route(test: CusumTest, route: str) -> None:
+    """End the episode of a site or an upstream if it was due to ``route``, which has recovered."""
+    if test.episode is not None:
+        total = test.episode.total()
+        if sum(n for label, n in total.labels.items() if label[0] == route) >= 0.8 * total.bad:
+            test.reset()
+
+
+def _note_good(outcomes: Outcomes, client: int) -> None:
+    outcomes.good += 1
+    if len(outcomes.good_clients) < 8:
+        outcomes.good_clients.add(client)
+
+
+def _note_bad(
+    outcomes: Outcomes, client: int, label: tuple[str, str, int], evidence: float
+) -> None:
+    outcomes.bad += 1
+    outcomes.evidence += evidence
+    # A quick disconnect must not add a second client to the failures that one client causes.
+    if evidence and len(outcomes.bad_clients) < MAX_CLIENTS:
+        outcomes.bad_clients.add(client)
+    outcomes.labels[label] = outcomes.labels.get(label, 0) + 1
+
+
+def _merge(total: Reading, part: Reading) -> None:
+    total.requests += part.requests
+    total.failed += part.failed
+    total.slow += part.slow
+    total.internal_errors += part.internal_errors
+    total.durations_ms += part.durations_ms
+    for into, outcomes in ((total.errors, part.errors), (total.latency, part.latency)):
+        into.good += outcomes.good
+        into.good_clients |= outcomes.good_clients
+        if outcomes.bad:
+            into.bad += outcomes.bad
+            into.evidence += outcomes.evidence
+            into.gateway += outcomes.gateway
+            into.bad_clients |= outcomes.bad_clients
+            for label, count in islice(outcomes.labels.items(), MAX_LABELS):
+                if label in into.labels or len(into.labels) < MAX_LABELS:
+                    into.labels[label] = into.labels.get(label, 0) + count

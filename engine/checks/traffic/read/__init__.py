@@ -1,0 +1,1 @@
+"""Readers that find and follow access logs."""

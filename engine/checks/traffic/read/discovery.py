@@ -1,0 +1,87 @@
+"""Finds the access log files of a service by looking at its processes."""
+
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from engine.checks.collector import ServiceTarget
+from engine.checks.traffic.read.files import file_at, is_access_log, log_name
+from engine.checks.traffic.read.processes import (
+    WrittenFile,
+    process_tree,
+    web_server_of,
+    written_files,
+)
+
+MAX_LOGS_PER_SERVICE = 32
+USUAL_DIRECTORIES = {
+    "nginx": "/var/log/nginx",
+    "apache2": "/var/log/apache2",
+    "httpd": "/var/log/httpd",
+    "caddy": "/var/log/caddy",
+    "traefik": "/var/log/traefik",
+}
+"""Where to look if the descriptors of a web server cannot be read."""
+
+
+class FoundLogs(msgspec.Struct):
+    """The result of searching one service for access logs."""
+
+    server: str = ""
+    """The name of the web server or proxy that the service runs, if it runs one."""
+    files: dict[str, list[WrittenFile]] = {}
+    """The files of each log, by ``log_name``."""
+    denied: str = ""
+    """A file or directory that may hide an access log and cannot be read."""
+    error: str = ""
+    """Why a file that the settings name cannot be read."""
+
+
+def find_access_logs(
+    service: ServiceTarget, named: Iterable[str], candidates: Iterable[str], known: Collection[str]
+) -> FoundLogs:
+    """Search ``service`` for access logs.
+
+    The paths in ``named`` are access logs. Those in ``candidates`` are if their lines look so.
+    ``known`` has the ``log_name`` of each log that was already recognized.
+    """
+    pids = [it for pid in service.pids for it in process_tree(pid)]
+    found = FoundLogs(web_server_of(pids))
+    files: dict[tuple[int, int], WrittenFile] = {}
+    paths = list(candidates)
+    try:
+        files = {it.identity: it for it in written_files(pids)}
+    except PermissionError:
+        found.denied = f"/proc/{service.pids[0]}/fd"
+        if found.server in USUAL_DIRECTORIES and not service.containers:
+            with suppress(OSError):
+                paths += map(str, sorted(Path(USUAL_DIRECTORIES[found.server]).glob("*[._]log")))
+    for path in paths:
+        with suppress(OSError):
+            files.setdefault((file := file_at(path)).identity, file)
+    certain = set()
+    for path in named:
+        try:
+            files.setdefault((file := file_at(path)).identity, file)
+            certain.add(file.identity)
+        except OSError as error:
+            found.error = f"The access log {path} cannot be read: {error.strerror}."
+    for file in files.values():
+        name = log_name(file.path)
+        if len(found.files) >= MAX_LOGS_PER_SERVICE and name not in found.files:
+            continue
+        # A new or freshly rotated access log is still empty.
+        is_expected = file.identity in certain or (found.server and "access" in Path(name).name)
+        try:
+            if name in known or is_access_log(file) or is_expected:
+                found.files.setdefault(name, []).append(file)
+        except OSError as error:
+            if file.identity in certain:
+                found.error = (
+                    f"The access log {file.path} cannot be read: {error.strerror or error}."
+                )
+            if is_expected and isinstance(error, PermissionError):
+                found.denied = file.path
+    return found

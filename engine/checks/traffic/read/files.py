@@ -1,0 +1,162 @@
+"""Follows the files of one access log through rotation and truncation."""
+
+import os
+import re
+import stat
+from contextlib import suppress
+from pathlib import Path
+
+from engine.checks.traffic.formats import MAX_LINE_BYTES, AccessLogParser, Request
+from engine.checks.traffic.read.processes import WrittenFile
+
+MAX_READ_BYTES = 8 << 20
+"""Bytes read from one file in one run. Older new lines are skipped, and their number is estimated."""
+SNIFF_BYTES = 32_768
+BACKLOG_BYTES = 1 << 20
+"""The end of an existing log that is read to learn what is normal."""
+
+_ROTATION_SUFFIX = re.compile(r"[-._]\d{4}[-._\dT]{4,}\d|[-.]\d+$")
+
+
+def log_name(path: str) -> str:
+    """Return ``path`` without the date or the number that rotation adds."""
+    directory, _, name = path.rpartition("/")
+    return f"{directory}/{_ROTATION_SUFFIX.sub('', name)}"
+
+
+def file_at(path: str) -> WrittenFile:
+    """Return the file at ``path``.
+
+    Raises:
+        OSError: The file does not exist or cannot be reached.
+    """
+    status = Path(path).stat()
+    return WrittenFile(path, path, (status.st_dev, status.st_ino))
+
+
+class OpenFile:
+    """An open log file and the position up to which it was read."""
+
+    def __init__(self, file: WrittenFile) -> None:
+        """Open ``file`` at its start.
+
+        Raises:
+            OSError: The file cannot be read, or is not a regular file.
+        """
+        self.file = file
+        self._descriptor = os.open(file.link, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)
+        status = os.fstat(self._descriptor)
+        if not stat.S_ISREG(status.st_mode) or (status.st_dev, status.st_ino) != file.identity:
+            os.close(self._descriptor)
+            raise OSError("it is not a regular file")
+        self._offset = 0
+        self._is_mid_line = False
+
+    def close(self) -> None:
+        """Close the file."""
+        os.close(self._descriptor)
+
+    @property
+    def written_ms(self) -> int:
+        """When the file was last written, in Unix milliseconds."""
+        return os.fstat(self._descriptor).st_mtime_ns // 1_000_000
+
+    def has_moved(self) -> bool:
+        """Check whether the writer has closed the file, or its path now names another file."""
+        with suppress(OSError):
+            return file_at(self.file.link).identity != self.file.identity
+        return True
+
+    def read(self, max_bytes: int = MAX_READ_BYTES) -> tuple[list[bytes], int]:
+        """Return the new complete lines in the last ``max_bytes``, and an estimate of those skipped."""
+        size = os.fstat(self._descriptor).st_size
+        if size < self._offset:  # logrotate's copytruncate
+            self._offset, self._is_mid_line = 0, False
+        start = max(self._offset, size - max_bytes)
+        if start >= size:
+            return [], 0
+        chunk = os.pread(self._descriptor, size - start, start)
+        *lines, rest = chunk.split(b"\n")
+        skipped_bytes = start - self._offset
+        if skipped_bytes or self._is_mid_line:
+            self._is_mid_line = not lines
+            lines = lines[1:]
+        self._offset = start + len(chunk)
+        if len(rest) > MAX_LINE_BYTES:
+            self._is_mid_line = True
+        else:
+            self._offset -= len(rest)
+        return lines, skipped_bytes * len(lines) // max(1, len(chunk))
+
+
+def is_access_log(file: WrittenFile) -> bool:
+    """Check whether the end of ``file`` contains an access line.
+
+    Raises:
+        OSError: The file cannot be read.
+    """
+    opened, parser = OpenFile(file), AccessLogParser()
+    try:
+        return any(map(parser.parse, opened.read(SNIFF_BYTES)[0]))
+    finally:
+        opened.close()
+
+
+class AccessLogFiles:
+    """The files of one access log. During a rotation there are two."""
+
+    def __init__(self) -> None:
+        self._open: dict[tuple[int, int], OpenFile] = {}
+        self._retired: list[OpenFile] = []
+        """Files that are closed after their last lines have been read."""
+        self._parser = AccessLogParser()
+
+    @property
+    def has_format(self) -> bool:
+        """Whether the log has contained an access line."""
+        return self._parser.has_format
+
+    def has_moved(self) -> bool:
+        """Check whether a file was rotated or closed, so that the log must be searched again."""
+        return any(it.has_moved() for it in self._open.values())
+
+    def follow(self, files: list[WrittenFile]) -> None:
+        """Follow exactly ``files``. A new file is read from its start.
+
+        Raises:
+            OSError: A file cannot be read.
+        """
+        wanted = {it.identity: it for it in files}
+        self._retired += [self._open.pop(it) for it in self._open.keys() - wanted.keys()]
+        for identity, file in wanted.items():
+            if identity in self._open:
+                self._open[identity].file = file
+            else:
+                self._open[identity] = OpenFile(file)
+
+    def backlog(self) -> tuple[list[Request], int]:
+        """Return the requests at the end of the files, and when the last was written."""
+        files = sorted(self._open.values(), key=lambda it: it.written_ms)
+        lines = [line for it in files for line in it.read(BACKLOG_BYTES)[0]]
+        return self._parse(lines), files[-1].written_ms if files else 0
+
+    def read(self, limit: int) -> tuple[list[Request], int]:
+        """Return the requests among the newest ``limit`` new lines, and the number of lines skipped."""
+        lines, skipped = list[bytes](), 0
+        for file in (*self._retired, *self._open.values()):
+            with suppress(OSError):
+                found, missed = file.read()
+                lines += found
+                skipped += missed
+        while self._retired:
+            self._retired.pop().close()
+        return self._parse(lines[-limit:]), skipped + max(0, len(lines) - limit)
+
+    def close(self) -> None:
+        """Close all files."""
+        for file in (*self._retired, *self._open.values()):
+            file.close()
+        self._open, self._retired = {}, []
+
+    def _parse(self, lines: list[bytes]) -> list[Request]:
+        return list(filter(None, map(self._parser.parse, lines)))

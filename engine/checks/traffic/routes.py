@@ -1,0 +1,102 @@
+"""Groups request paths into a bounded set of routes, such as ``GET /issues/:id``. No I/O.
+
+Clients choose the paths. A route's name therefore contains only letters, digits and ``/._-:*``,
+and a route that is in use is never removed to make room for another.
+"""
+
+import re
+from collections.abc import Iterable
+from functools import lru_cache
+
+MAX_ROUTES = 128
+"""Routes for each log. Requests for further routes are counted under ``OTHER_ROUTES``."""
+MAX_UNSERVED_ROUTES = 16
+"""Additional routes that have only ever failed. Anybody can invent those."""
+MAX_DEPTH = 4
+MAX_CHILDREN = 24
+"""Names below one path. Further names, such as user names, share the segment ``*``."""
+MAX_TOP_LEVEL = 48
+MAX_PATH_CHARS = 200
+OTHER_ROUTES = "other routes"
+UNSERVED_ROUTES = "unknown routes"
+METHODS = {it: it for it in ("GET", "POST", "PUT", "PATCH", "DELETE", "OPTIONS")} | {"HEAD": "GET"}
+
+_ASSET = re.compile(r"\.(?:css|m?js|map|png|jpe?g|gif|svg|ico|webp|avif|woff2?|ttf|eot|mp[34])$")
+_EXTENSION = re.compile(r"\.(?:json|xml|html?|php|aspx?|jsp|csv|pdf|txt|atom|rss)$")
+_WORD = r"(?:[A-Za-z][a-z]{0,19}(?:[A-Z][a-z]{2,15}){0,3}|[A-Z]{2,5})"
+_NAME = re.compile(rf"[._]?{_WORD}(?:[-_.]{_WORD})?|v\d{{1,2}}(?:\.\d)?|oauth2|s3|2fa|i18n|-")
+_SLUG = re.compile(r"[a-z]+(?:[-_][a-z\d]+)+")
+
+
+def path_of(target: str) -> str:
+    """Return the path of a request target, without scheme, host, query and fragment."""
+    if not target.startswith("/"):
+        target = "/" + target.partition("://")[2].partition("/")[2]
+    return target[:MAX_PATH_CHARS].partition("?")[0].partition("#")[0]
+
+
+@lru_cache(maxsize=4_096)
+def _normalize_segment(segment: str) -> str:
+    extension = found[0] if (found := _EXTENSION.search(segment)) else ""
+    stem = segment.removesuffix(extension)
+    if len(stem) <= 32 and _NAME.fullmatch(stem):
+        return segment
+    return (":slug" if _SLUG.fullmatch(stem) else ":id") + extension
+
+
+def segments_of(path: str) -> tuple[str, ...]:
+    """Split ``path`` into segments, and replace ids, slugs and the names of static files."""
+    parts = [it for it in path.split("/") if it]
+    if parts and _ASSET.search(parts[-1]):
+        return (_normalize_segment(parts[0]), ":file") if len(parts) > 1 else (":file",)
+    return tuple(map(_normalize_segment, parts[:MAX_DEPTH]))
+
+
+class RouteTable:
+    """The routes of one log."""
+
+    def __init__(self) -> None:
+        self._served: set[str] = set()
+        self._unserved: set[str] = set()
+        self._children: dict[str, set[str]] = {}
+        """The segments that follow each path prefix in the served routes."""
+
+    def route_of(self, method: str, path: str, *, is_served: bool) -> str:
+        """Return the route of a request, and add the route if there is room."""
+        prefix = ""
+        for segment in segments_of(path):
+            known = self._children.get(prefix, ())
+            is_full = len(known) >= (MAX_CHILDREN if prefix else MAX_TOP_LEVEL)
+            prefix += (
+                "/*" if is_full and segment not in known and segment[0] != ":" else f"/{segment}"
+            )
+        route = f"{METHODS.get(method, 'OTHER')} {prefix or '/'}"
+        if route in self._served:
+            return route
+        if is_served:
+            if len(self._served) >= MAX_ROUTES:
+                return OTHER_ROUTES
+            self._add(route)
+        elif route not in self._unserved:
+            if len(self._served) >= MAX_ROUTES:
+                return OTHER_ROUTES
+            if len(self._unserved) >= MAX_UNSERVED_ROUTES:
+                return UNSERVED_ROUTES
+            self._unserved.add(route)
+        return route
+
+    def remove(self, routes: Iterable[str]) -> None:
+        """Remove ``routes``, which are no longer in use."""
+        unused = set(routes)
+        kept, self._served, self._children = self._served - unused, set(), {}
+        self._unserved -= unused
+        for route in kept:
+            self._add(route)
+
+    def _add(self, route: str) -> None:
+        self._served.add(route)
+        self._unserved.discard(route)
+        prefix = ""
+        for segment in filter(None, route.partition(" ")[2].split("/")):
+            self._children.setdefault(prefix, set()).add(segment)
+            prefix += f"/{segment}"
