@@ -1,5 +1,8 @@
 """The list of checks of PostgreSQL, MySQL, Redis and RabbitMQ. No I/O."""
 
+from engine.checks.datastores.counters import WRAPAROUND
+from engine.checks.datastores.database import DATABASE_CHECKS
+from engine.checks.datastores.replication import ARCHIVING, SLOT
 from engine.checks.model import Check
 
-CHECKS: tuple[Check, ...] = ()
+CHECKS: tuple[Check, ...] = (*DATABASE_CHECKS, SLOT, ARCHIVING, WRAPAROUND)

@@ -1,0 +1,82 @@
+"""Creates the collectors for the data stores among the monitored services."""
+
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+
+from engine.checks.collector import (
+    CheckContext,
+    CheckUnavailableError,
+    Collector,
+    CollectorResult,
+    ServiceTarget,
+)
+from engine.checks.datastores.connections import CONNECTIONS
+from engine.checks.datastores.read.credentials import load_account
+from engine.checks.datastores.read.postgres import PostgresCollector
+from engine.checks.datastores.read.processes import find_server
+from engine.checks.datastores.settings import DatastoreConfig, StoreType
+
+_COLLECTORS: Mapping[
+    StoreType, Sequence[Callable[[str, DatastoreConfig, Path | None], Collector]]
+] = {
+    StoreType.POSTGRES: (PostgresCollector,),
+}
+
+
+def datastore_collectors(
+    services: Sequence[ServiceTarget],
+    settings: Mapping[str, DatastoreConfig],
+    credentials_dir: Path | None,
+) -> list[Collector]:
+    """Return the collectors for all stores that run as a service or that the settings name.
+
+    This opens no connection. A store may be recognisable only while it runs, so call this again when
+    the services' processes change, and add the collectors whose names are new.
+    """
+    targets = {name: ServiceTarget(name=name) for name in settings}
+    targets |= {it.name: it for it in services}
+    collectors: list[Collector] = []
+    for name, target in targets.items():
+        config = settings.get(name, DatastoreConfig())
+        if not config.enabled:
+            continue
+        if kind := _store_type(target, config, services, credentials_dir):
+            collectors += [it(name, config, credentials_dir) for it in _COLLECTORS.get(kind, ())]
+        elif name in settings:
+            collectors.append(_UnknownStore(name))
+    return collectors
+
+
+def _store_type(
+    target: ServiceTarget,
+    config: DatastoreConfig,
+    services: Sequence[ServiceTarget],
+    credentials_dir: Path | None,
+) -> StoreType | None:
+    if config.type:
+        return config.type
+    if server := None if target.is_job else find_server(target, services):
+        return server.type
+    if stored := load_account(credentials_dir, target.name):
+        return stored.type
+    # A running service without a server process only uses a store's image, as a backup job does.
+    if config.address or not (target.pids or target.is_job):
+        return next((it for it in StoreType if it == target.kind), None)
+    return None
+
+
+class _UnknownStore(Collector):
+    """Reports that the settings name a store whose type cannot be recognised."""
+
+    checks = (CONNECTIONS.id,)
+    interval_s = deep_interval_s = 60.0
+
+    def __init__(self, service: str) -> None:
+        self.name = f"data store {service}"
+        self.service = service
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        raise CheckUnavailableError(
+            f"The type of {self.service} is unknown. Set type in [checks.datastore.{self.service}] "
+            f"to one of {', '.join(StoreType)}."
+        )

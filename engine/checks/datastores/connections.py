@@ -1,0 +1,189 @@
+"""The check for a store that runs out of connections. No I/O."""
+
+from collections import Counter, defaultdict, deque
+from collections.abc import Sequence
+from itertools import pairwise
+
+import msgspec
+
+from engine.checks.datastores.sessions import Session
+from engine.checks.datastores.settings import StoreType
+from engine.checks.datastores.store import SQL_PERMISSION, Store
+from engine.checks.datastores.wording import counted, duration
+from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.core.types import FaultKind
+
+HIGH_SHARE = 0.9
+HIGH_FOR_MS = 30_000
+SAMPLE_EVERY_MS = 15_000
+MAX_SAMPLES = 120
+"""Half an hour of samples."""
+MIN_SAMPLES = 8
+"""Two minutes of samples. Pools fill faster than that after a deployment."""
+FORECAST_MS = 3_600_000
+
+CONNECTIONS = Check(
+    id="datastore.connections",
+    title="A data store has run out of connections, or soon will",
+    why="The store refuses new clients, so requests and restarted services fail.",
+    condition="Critical if all connections for ordinary clients are in use, or the store refuses "
+    "connections for that reason. Warning at 90 % for 30 s, if steady growth above 50 % reaches the "
+    "limit within an hour, or if a role or database has reached its own limit.",
+    unit="connections",
+    permission=f"{SQL_PERMISSION}; INFO and CLIENT LIST (Redis)",
+    fault=FaultKind.USED_UP,
+    cause="connections-used-up",
+)
+
+
+class ConnectionUsage(msgspec.Struct, frozen=True):
+    """The connections of a server."""
+
+    used: int
+    limit: int
+    """The number that ordinary clients may open, without those reserved for administrators."""
+    refused: int = 0
+    """The running total of connections refused because of the limit, if the server counts them."""
+
+
+class ConnectionHistory:
+    """Earlier connection counts of one server."""
+
+    def __init__(self) -> None:
+        self._samples: deque[tuple[int, int]] = deque(maxlen=MAX_SAMPLES)
+        self._high_since_ms: int | None = None
+        self._refused: int | None = None
+        self._was_full = False
+
+    def findings(
+        self,
+        store: Store,
+        usage: ConnectionUsage,
+        sessions: Sequence[Session],
+        now_ms: int,
+        *,
+        once: bool = False,
+    ) -> list[CheckFinding]:
+        """Record a reading, and return a finding if connections are scarce."""
+        if not self._samples or now_ms - self._samples[-1][0] >= SAMPLE_EVERY_MS:
+            self._samples.append((now_ms, usage.used))
+        is_high = usage.used >= HIGH_SHARE * usage.limit
+        if not is_high or self._high_since_ms is None:
+            self._high_since_ms = now_ms if is_high else None
+        has_refused = self._refused is not None and usage.refused > self._refused
+        self._refused = usage.refused
+        self._was_full = has_refused or usage.used >= usage.limit or (self._was_full and is_high)
+        summary = f"{store.service} has {usage.used} of {usage.limit} connections in use"
+        if self._was_full:
+            summary += " and has refused new clients" if has_refused else ""
+            return [_finding(store, FindingSeverity.CRITICAL, summary, usage, sessions)]
+        if left_ms := self._time_left_ms(usage):
+            summary += f" and will run out in about {duration(left_ms)}"
+        elif self._high_since_ms is None or not (
+            once or now_ms - self._high_since_ms >= HIGH_FOR_MS
+        ):
+            return []
+        return [_finding(store, FindingSeverity.WARNING, summary, usage, sessions)]
+
+    def _time_left_ms(self, usage: ConnectionUsage) -> int:
+        """Return the time until steady growth reaches the limit, or 0 if that is not soon."""
+        if not usage.limit / 2 <= usage.used < usage.limit:
+            return 0
+        for count in (MIN_SAMPLES, 4 * MIN_SAMPLES, MAX_SAMPLES):
+            if len(self._samples) < count:
+                break
+            samples, step = list(self._samples)[-count:], count // 4
+            # A leak raises the minimum in every quarter of the window. A burst or a new pool does not.
+            floors = [min(it for _, it in samples[at : at + step]) for at in range(0, count, step)]
+            if all(before < after for before, after in pairwise(floors)):
+                per_ms = (floors[-1] - floors[0]) / (samples[-step][0] - samples[0][0])
+                if (left_ms := int((usage.limit - usage.used) / per_ms)) <= FORECAST_MS:
+                    return left_ms
+        return 0
+
+
+def refusal_finding(store: Store) -> CheckFinding:
+    """Return the finding for a server that refuses the monitor because it is full."""
+    return store.finding(
+        CONNECTIONS,
+        FindingSeverity.CRITICAL,
+        f"{store.service} refuses new clients because all of its connections are in use.",
+        command=_command(store),
+    )
+
+
+def own_limit_findings(
+    store: Store, limits: Sequence[tuple[CheckedObject, int]], sessions: Sequence[Session]
+) -> list[CheckFinding]:
+    """Return a finding for each role or database that has reached its own connection limit."""
+    findings: list[CheckFinding] = []
+    for about, limit in limits:
+        own = [
+            it
+            for it in sessions
+            if it.is_client and about.name == (it.user if about.kind == "role" else it.database)
+        ]
+        if own and len(own) >= limit:
+            findings.append(
+                store.finding(
+                    CONNECTIONS,
+                    # A pool may be sized to use exactly the limit.
+                    FindingSeverity.WARNING,
+                    f"The {about.kind} {about.name} of {store.service} has "
+                    f"{counted(len(own), 'connection')} and a limit of {limit}, so further ones "
+                    "are refused.",
+                    about=about,
+                    command=_command(store),
+                    value=len(own),
+                    limit=limit,
+                    affected=(it.service for it in own),
+                )
+            )
+    return findings
+
+
+def _finding(
+    store: Store,
+    severity: FindingSeverity,
+    summary: str,
+    usage: ConnectionUsage,
+    sessions: Sequence[Session],
+) -> CheckFinding:
+    clients: defaultdict[str, list[Session]] = defaultdict(list)
+    for it in sessions:
+        if it.is_client:
+            clients[it.client].append(it)
+    ranked = sorted(clients.items(), key=lambda it: -len(it[1]))
+    about = store.server
+    if ranked:
+        name, own = ranked[0]
+        summary += f". The client {name} holds {len(own)} of them"
+        ((program, count),) = Counter(it.application for it in own).most_common(1)
+        if program not in ("", name):
+            summary += f", {count} under the name {program}"
+        if 2 * len(own) > usage.used:
+            about = CheckedObject("client", name)
+    return store.finding(
+        CONNECTIONS,
+        severity,
+        f"{summary}.",
+        about=about,
+        command=_command(store),
+        value=usage.used,
+        limit=usage.limit,
+        affected=(it.service for it in sessions),
+        details=(
+            f"{name}: {counted(len(own), 'connection')}, {sum(not it.is_active for it in own)} idle"
+            for name, own in ranked
+        ),
+    )
+
+
+def _command(store: Store) -> str:
+    if store.type is StoreType.REDIS:
+        return store.command("client", "list")
+    return store.sql(
+        "SELECT usename, application_name, client_addr, state, count(*) FROM pg_stat_activity "
+        "GROUP BY 1, 2, 3, 4 ORDER BY 5 DESC",
+        "SHOW PROCESSLIST",
+    )

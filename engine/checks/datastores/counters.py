@@ -1,0 +1,105 @@
+"""The checks for transaction ids and generated keys that run out. No I/O."""
+
+from collections.abc import Sequence
+
+import msgspec
+
+from engine.checks.datastores.settings import StoreType
+from engine.checks.datastores.store import Store
+from engine.checks.datastores.wording import MAX_FINDINGS_PER_CHECK
+from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.core.types import FaultKind
+
+MAX_AGE = 2**31 - 1
+WARNING_AGE = 1_500_000_000
+CRITICAL_AGE = MAX_AGE - 12_000_000
+"""PostgreSQL stops writing 3 million ids before the limit (1 million before version 14)."""
+WARNING_SHARE = 0.8
+CRITICAL_SHARE_LEFT = 1e-6
+"""About 2,000 values of a 32-bit key."""
+
+WRAPAROUND = Check(
+    id="postgres.wraparound",
+    title="PostgreSQL is running out of transaction ids",
+    why="PostgreSQL stops accepting writes until the database has been vacuumed.",
+    condition="Warning if the oldest transaction or multixact id is 1.5 billion ids old. Critical "
+    "with 12 million ids left.",
+    unit="transactions",
+    fault=FaultKind.USED_UP,
+)
+KEYS = Check(
+    id="database.keys",
+    title="A sequence or an auto-increment column is running out of values",
+    why="Every insert into the table fails once the values are used up.",
+    condition="Warning at 80 % of the range of the sequence or of its column. Critical with a "
+    "millionth of the range left.",
+    unit="values",
+    permission="SELECT on the sequences (PostgreSQL); REFERENCES on the tables (MySQL)",
+    fault=FaultKind.USED_UP,
+)
+
+
+class KeyRange(msgspec.Struct, frozen=True):
+    """A sequence or an auto-increment column."""
+
+    name: str
+    """The name with its database, such as ``shop.public.orders_id_seq``."""
+    last: int
+    maximum: int
+    database: str = ""
+
+
+def wraparound_findings(store: Store, database: str, age: int) -> list[CheckFinding]:
+    """Return a finding if ``age``, that of the oldest id in ``database``, is dangerous."""
+    if age < WARNING_AGE:
+        return []
+    return [
+        store.finding(
+            WRAPAROUND,
+            FindingSeverity.CRITICAL if age >= CRITICAL_AGE else FindingSeverity.WARNING,
+            f"The database {database} of {store.service} has {max(0, MAX_AGE - age):,} transaction "
+            "ids left before wraparound. It needs a vacuum.",
+            about=CheckedObject("database", database),
+            command=store.sql(
+                "SELECT datname, age(datfrozenxid), mxid_age(datminmxid) FROM pg_database"
+            ),
+            value=age,
+            limit=MAX_AGE,
+        )
+    ]
+
+
+def key_findings(store: Store, keys: Sequence[KeyRange]) -> list[CheckFinding]:
+    """Return a finding for each of the keys that are nearest to their maximum."""
+    scarce = [it for it in keys if it.last >= WARNING_SHARE * it.maximum > 0]
+    scarce.sort(key=lambda it: -it.last / it.maximum)
+    return [
+        store.finding(
+            KEYS,
+            FindingSeverity.CRITICAL
+            if it.maximum - it.last <= CRITICAL_SHARE_LEFT * it.maximum
+            else FindingSeverity.WARNING,
+            f"The key {it.name} of {store.service} has {max(0, it.maximum - it.last):,} of "
+            f"{it.maximum:,} values left.",
+            about=CheckedObject("sequence", it.name),
+            command=_key_command(store, it),
+            # Reports are encoded with signed 64-bit integers.
+            value=min(it.last, 2**63 - 1),
+            limit=min(it.maximum, 2**63 - 1),
+        )
+        for it in scarce[:MAX_FINDINGS_PER_CHECK]
+    ]
+
+
+def _key_command(store: Store, key: KeyRange) -> str:
+    if store.type is StoreType.MYSQL:
+        return store.command(
+            "-e",
+            "SELECT TABLE_SCHEMA, TABLE_NAME, AUTO_INCREMENT FROM information_schema.TABLES "
+            "ORDER BY 3 DESC LIMIT 10",
+        )
+    # psql takes a name that contains "=" or is a URL for a connection string.
+    name = key.database.replace("\\", "\\\\").replace("'", "\\'")
+    database = name if name.isidentifier() else f"dbname='{name}'"
+    statement = "SELECT * FROM pg_sequences ORDER BY last_value DESC NULLS LAST LIMIT 10"
+    return store.command("-d", database, "-c", statement)

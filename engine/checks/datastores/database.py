@@ -1,0 +1,83 @@
+"""Combines the checks that PostgreSQL and MySQL share. No I/O."""
+
+import msgspec
+
+from engine.checks.datastores import connections, counters, latency, locks, replication, sessions
+from engine.checks.datastores.connections import ConnectionHistory, ConnectionUsage
+from engine.checks.datastores.debounce import Debouncer
+from engine.checks.datastores.read_only import READ_ONLY, WriteHistory, WriteState
+from engine.checks.datastores.replication import ReplicationState
+from engine.checks.datastores.sessions import Session
+from engine.checks.datastores.store import Store
+from engine.checks.model import CheckedObject, CheckFinding
+
+DATABASE_CHECKS = (
+    locks.BLOCKED,
+    connections.CONNECTIONS,
+    sessions.LONG_TRANSACTION,
+    sessions.SLOW_QUERIES,
+    READ_ONLY,
+    replication.REPLICATION,
+    counters.KEYS,
+    latency.RESPONSE_TIME,
+    latency.NETWORK_DELAY,
+)
+WRITE_PAUSE_MS = 4_000
+"""How long writes may be stopped without a report. A switchover stops them for a moment."""
+
+
+class DatabaseReading(msgspec.Struct, frozen=True, kw_only=True):
+    """The state of a SQL server at one time."""
+
+    sessions: tuple[Session, ...]
+    usage: ConnectionUsage
+    writes: WriteState = WriteState()
+    replication: ReplicationState = ReplicationState()
+    own_limits: tuple[tuple[CheckedObject, int], ...] = ()
+    """The roles and databases that have a connection limit of their own."""
+    keys: tuple[counters.KeyRange, ...] = ()
+
+    @property
+    def is_notable(self) -> bool:
+        """Whether a finding may name clients, so that it is worth looking up their services."""
+        return (
+            2 * self.usage.used >= self.usage.limit
+            or any(not it.role or it.is_for_owner for it in self.writes.settings)
+            or any(
+                it.waits_for
+                or it.transaction_ms >= sessions.NOTABLE_TRANSACTION_MS
+                or (it.is_active and it.state_ms >= sessions.SLOW_QUERY_MS)
+                for it in self.sessions
+                if it.is_client
+            )
+        )
+
+
+class DatabaseHistory:
+    """What the checks remember about one SQL server."""
+
+    def __init__(self) -> None:
+        self._locks = locks.LockHistory()
+        self._connections = ConnectionHistory()
+        self._writes = WriteHistory()
+        self._write_pause = Debouncer(WRITE_PAUSE_MS)
+        self._replication = Debouncer(replication.SETTLE_MS)
+
+    def findings(
+        self, store: Store, reading: DatabaseReading, now_ms: int, *, deep: bool, once: bool
+    ) -> list[CheckFinding]:
+        """Record a reading and return its findings."""
+        current = reading.sessions
+        unwritable = self._writes.findings(store, reading.writes, current, now_ms)
+        unwritable += replication.stalled_commit_findings(store, current)
+        lagging = replication.replication_findings(store, reading.replication)
+        return [
+            *self._locks.findings(store, current, now_ms),
+            *self._connections.findings(store, reading.usage, current, now_ms, once=once),
+            *connections.own_limit_findings(store, reading.own_limits, current),
+            *sessions.long_transaction_findings(store, current),
+            *sessions.slow_query_findings(store, current, is_troubled=deep or once),
+            *self._write_pause.apply(unwritable, now_ms, once=once),
+            *self._replication.apply(lagging, now_ms, once=once),
+            *counters.key_findings(store, reading.keys),
+        ]

@@ -1,0 +1,1 @@
+"""Shells that find data stores, connect to them and read their state."""

@@ -1,0 +1,283 @@
+"""Decides where and as whom to connect to a data store, and opens the connection."""
+
+import re
+import socket
+import ssl
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+
+from engine.checks.collector import CheckUnavailableError, ServiceTarget
+from engine.checks.datastores.read import processes
+from engine.checks.datastores.read.credentials import configured_password, load_account
+from engine.checks.datastores.read.processes import ServerProcess
+from engine.checks.datastores.read.sockets import Endpoint, open_socket
+from engine.checks.datastores.settings import (
+    DEFAULT_PORTS,
+    DatastoreConfig,
+    StoreType,
+    split_address,
+)
+from engine.checks.datastores.store import Store
+from engine.core.installation import COMMAND
+
+TIMEOUT_S = 5.0
+"""Timeout for connecting and for each response."""
+CLIENT_NAME = "incident-commander"
+"""The name under which the monitor's connections appear in a store."""
+MAX_ENDPOINTS = 3
+_WILDCARDS = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 - Not a listener.
+_RABBITMQ_OTHER_PORTS = frozenset({1883, 4369, 5552, 5671, 5672, 15674, 15675, 15692, 25672, 61613})
+
+ConnectionT = TypeVar("ConnectionT")
+
+
+class StoreError(Exception):
+    """A store cannot be reached, or has rejected a command."""
+
+    def __init__(self, message: str, code: str = "") -> None:
+        """Give the store's message and its error code, if it sent one."""
+        super().__init__(message)
+        self.code = code
+
+
+class AccessDeniedError(StoreError):
+    """A store has rejected the login, or the account lacks a privilege."""
+
+
+class StoreFullError(StoreError):
+    """A store has refused the connection because it has too many."""
+
+
+class Login(msgspec.Struct, frozen=True, kw_only=True):
+    """One way to log in to a store."""
+
+    endpoint: Endpoint
+    user: str = ""
+    password: str = ""
+    is_administrator: bool = False
+    """Whether this is the access that the local administrator has without a password."""
+
+    def __repr__(self) -> str:
+        return f"Login({self.user}, {self.endpoint})"
+
+
+class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
+    """Everything that is needed to connect to one store as it runs now."""
+
+    service: str
+    type: StoreType
+    config: DatastoreConfig
+    server: ServerProcess | None
+    endpoints: tuple[Endpoint, ...]
+    """The store's addresses, Unix sockets first."""
+    credentials_dir: Path | None = None
+
+    @property
+    def port(self) -> int:
+        """The store's TCP port, or 0 if it has none."""
+        return next((it.port for it in self.endpoints if it.port), 0)
+
+    def account_logins(self) -> list[Login]:
+        """Return the logins with the configured or the stored account."""
+        user, password = self.config.user, configured_password(self.config)
+        if not (user or password):
+            stored = load_account(self.credentials_dir, self.service)
+            if stored is None or stored.type is not self.type:
+                return []
+            user, password = stored.user, stored.password
+        endpoints = self.endpoints
+        if self.type is StoreType.POSTGRES:
+            # Distributions allow only peer authentication on the Unix socket.
+            endpoints = tuple(sorted(endpoints, key=lambda it: bool(it.path)))
+        return [Login(endpoint=it, user=user, password=password) for it in endpoints]
+
+    def administrator_logins(self) -> list[Login]:
+        """Return the logins that need no password. There are none if the settings name an account."""
+        if self.config.user or self.config.password_file or self.config.password_env:
+            return []
+        if self.type is StoreType.REDIS:
+            return [Login(endpoint=it, is_administrator=True) for it in self.endpoints]
+        if self.type is StoreType.RABBITMQ or self.server is None:
+            return []
+        user = "root" if self.type is StoreType.MYSQL else _postgres_superuser(self.server)
+        local = [it for it in self.endpoints if it.path][:1]
+        return [Login(endpoint=it, user=user, is_administrator=True) for it in local]
+
+    def connect(
+        self,
+        driver: Callable[["StoreAccess", Login], ConnectionT],
+        logins: Sequence[Login] | None = None,
+    ) -> ConnectionT:
+        """Return a connection with the first of ``logins`` that works. By default, accounts come first.
+
+        Raises:
+            StoreError: No login works.
+        """
+        errors: list[StoreError] = []
+        if logins is None:
+            logins = self.account_logins() + self.administrator_logins()
+        for login in logins:
+            try:
+                return driver(self, login)
+            except StoreError as error:
+                errors.append(error)
+        # A full server may still admit its administrator, so all logins are tried first.
+        for kind in (StoreFullError, AccessDeniedError, StoreError):
+            if worst := next((it for it in errors if isinstance(it, kind)), None):
+                raise worst
+        raise AccessDeniedError("there is no monitoring account")
+
+    def open_socket(self, login: Login) -> socket.socket:
+        """Connect to the login's endpoint.
+
+        Raises:
+            StoreError: The connection failed.
+        """
+        is_peer = login.is_administrator and self.type is StoreType.POSTGRES
+        try:
+            return open_socket(login.endpoint, TIMEOUT_S, self.server if is_peer else None)
+        except PermissionError as error:
+            raise AccessDeniedError(f"this user may not connect to it ({error.strerror})") from None
+        except OSError as error:
+            raise StoreError(f"cannot connect ({error.strerror or error})") from None
+
+    def tls_context(self, login: Login) -> ssl.SSLContext | None:
+        """Return the TLS settings for a login, or None for a plain connection."""
+        if not self.config.tls or login.endpoint.path:
+            return None
+        try:
+            context = ssl.create_default_context(cafile=self.config.ca_file or None)
+        except OSError as error:
+            raise StoreError(f"ca_file {self.config.ca_file} cannot be read ({error})") from None
+        if not self.config.verify_tls:
+            context.check_hostname = False
+            context.verify_mode = ssl.CERT_NONE
+        return context
+
+    def how_to_grant(self) -> str:
+        """Return the sentence that tells the user how to give the monitor access."""
+        table = f"[checks.datastore.{self.service}]"
+        if self.config.user or self.config.address:
+            return f"Check user and password_file in {table}, and the account's privileges."
+        return (
+            f"Run `{COMMAND} connect` as root to create a monitoring account, or set user and "
+            f"password_file in {table}."
+        )
+
+    def describe(self) -> Store:
+        """Return the store with the command that starts its client."""
+        server = self.server
+        program = {
+            StoreType.POSTGRES: "psql",
+            StoreType.MYSQL: "mariadb" if server and server.program == "mariadbd" else "mysql",
+            StoreType.REDIS: "valkey-cli" if server and "valkey" in server.program else "redis-cli",
+            StoreType.RABBITMQ: "rabbitmqctl",
+        }[self.type]
+        words = [program, *self._client_options()]
+        if server and not self.config.address:
+            owner = processes.user_name(server) if self.type is StoreType.POSTGRES else ""
+            user = ("-u", owner) if owner else ()
+            if server.container:
+                words[:0] = ("docker", "exec", "-i", *user, server.container)
+            elif self.type is not StoreType.REDIS:
+                words[:0] = ("sudo", *user)
+        return Store(self.service, self.type, tuple(words))
+
+    def _client_options(self) -> list[str]:
+        if self.type is StoreType.RABBITMQ:
+            return []
+        options: list[str] = []
+        if self.config.address and (host := self.endpoints[0].host):
+            options += ("-h", host)
+        if self.port not in (0, DEFAULT_PORTS[self.type]):
+            options += ("-P" if self.type is StoreType.MYSQL else "-p", str(self.port))
+        if self.type is StoreType.POSTGRES:
+            if self.config.address and self.config.user:
+                options += ("-U", self.config.user, "-d", self.config.database)
+            elif self.server and (name := _image_superuser(self.server)):
+                options += ("-U", name, "-d", self.config.database)
+        elif self.type is StoreType.MYSQL and self.config.address and self.config.user:
+            options += ("-u", self.config.user, "-p")
+        return options
+
+
+def locate(
+    service: str,
+    kind: StoreType,
+    config: DatastoreConfig,
+    services: Sequence[ServiceTarget],
+    credentials_dir: Path | None,
+) -> StoreAccess:
+    """Find the current addresses of a store.
+
+    Raises:
+        CheckUnavailableError: The store does not run, or its address is unknown.
+    """
+    target = next((it for it in services if it.name == service), ServiceTarget(name=service))
+    server = processes.find_server(target, services)
+    endpoints: list[Endpoint] = []
+    if config.address:
+        endpoints = [_configured_endpoint(config.address, kind)]
+    elif server is not None:
+        endpoints = _listening_endpoints(server)
+    elif not target.pids and (url := re.fullmatch(r"tcp://([^/@]+:\d+)/?", target.health_url)):
+        endpoints = [_configured_endpoint(url[1], kind)] * (kind is not StoreType.RABBITMQ)
+    if not endpoints:
+        if server is None:
+            problem = f"{service} has no server process on this machine. If it runs elsewhere"
+        elif kind is StoreType.RABBITMQ:
+            problem = (
+                f"{service} has no management API. Run `rabbitmq-plugins enable "
+                "rabbitmq_management`. If the plugin is enabled"
+            )
+        else:
+            problem = f"{service} does not accept connections yet. If it has started"
+        raise CheckUnavailableError(f"{problem}, set address in [checks.datastore.{service}].")
+    return StoreAccess(
+        service=service,
+        type=kind,
+        config=config,
+        server=server,
+        endpoints=tuple(endpoints),
+        credentials_dir=credentials_dir,
+    )
+
+
+def _configured_endpoint(address: str, kind: StoreType) -> Endpoint:
+    if address.startswith("/"):
+        return Endpoint(path=address)
+    host, port = split_address(address)
+    return Endpoint(host=host, port=port or DEFAULT_PORTS[kind])
+
+
+def _listening_endpoints(server: ServerProcess) -> list[Endpoint]:
+    listeners = processes.tcp_listeners(server)
+    paths = processes.unix_listeners(server)
+    if server.type is StoreType.RABBITMQ:
+        listeners, paths = [it for it in listeners if it[1] not in _RABBITMQ_OTHER_PORTS], []
+    # The cluster bus of Redis and the X protocol of MySQL are on higher ports than the main one.
+    listeners.sort(key=lambda it: (it[1] != DEFAULT_PORTS[server.type], it[1]))
+    if not processes.socket_inodes(server.pid) and len({port for _, port in listeners}) > 1:
+        # The listeners were selected by user, so another port may belong to another server.
+        is_host = processes.network_of(server.pid) == processes.network_of("self")
+        listeners = [it for it in listeners if not is_host or it[1] == DEFAULT_PORTS[server.type]]
+    endpoints = [Endpoint(path=it) for it in paths if "mysqlx" not in Path(it).name][:1]
+    endpoints += [
+        Endpoint(host=_WILDCARDS.get(host, host), port=port, network_pid=server.pid)
+        for host, port in listeners
+        if port == listeners[0][1]
+    ]
+    return endpoints[:MAX_ENDPOINTS]
+
+
+def _image_superuser(server: ServerProcess) -> str:
+    """Return the superuser's name if it was chosen with the official image's ``POSTGRES_USER``."""
+    name = re.search(r"(?:^|\0)POSTGRES_USER=([^\0]+)", processes.proc_text(server.pid, "environ"))
+    return name[1] if name else ""
+
+
+def _postgres_superuser(server: ServerProcess) -> str:
+    return _image_superuser(server) or processes.user_name(server) or "postgres"

@@ -1,0 +1,225 @@
+"""The part that all collectors of data stores share: one connection that is kept open."""
+
+import time
+from abc import abstractmethod
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import Generic, Protocol, TypeVar
+
+from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, CollectorResult
+from engine.checks.datastores.connections import CONNECTIONS, refusal_finding
+from engine.checks.datastores.latency import (
+    NETWORK_DELAY,
+    NETWORK_THRESHOLDS,
+    RESPONSE_THRESHOLDS,
+    LatencyHistory,
+    network_findings,
+    response_findings,
+)
+from engine.checks.datastores.read.access import (
+    AccessDeniedError,
+    Login,
+    StoreAccess,
+    StoreError,
+    StoreFullError,
+    locate,
+)
+from engine.checks.datastores.read.clients import ClientDirectory
+from engine.checks.datastores.read.socket_tables import tcp_connections
+from engine.checks.datastores.settings import PRODUCT_NAMES, DatastoreConfig, StoreType
+from engine.checks.datastores.store import Store
+from engine.checks.model import CheckFinding, CollectorStatus
+
+RETRY_DENIED_MS = 900_000
+"""Time until a rejected login is repeated. Each attempt writes an error to the store's log."""
+BUSY_CONNECTION_MS = 10_000
+"""A connection's round-trip time counts if it has sent data within this time."""
+DIRECTORY_MS = 60_000
+"""How long the owners of addresses and ports are reused while the network is fast."""
+REST_FACTOR = 200
+"""An expensive reading rests for this multiple of its duration, which limits its load to 0.5 %."""
+
+
+class StoreConnection(Protocol):
+    """An open connection to a store."""
+
+    def ping(self) -> None:
+        """Run the cheapest command that the server itself must respond to."""
+
+    def close(self) -> None:
+        """Close the connection. This never fails."""
+
+
+ConnectionT = TypeVar("ConnectionT", bound=StoreConnection)
+ValueT = TypeVar("ValueT")
+
+
+class PacedReading(Generic[ValueT]):
+    """The last result of an expensive reading, which is repeated less often than the cheap ones."""
+
+    def __init__(self, initial: ValueT, interval_ms: int, deep_interval_ms: int) -> None:
+        self._value = initial
+        self._intervals_ms = (interval_ms, deep_interval_ms)
+        self._read_ms: int | None = None
+        self._rest_ms = 0
+        self.error: StoreError | None = None
+        """Why the last attempt failed. The value is then that of an earlier attempt."""
+
+    def get(self, context: CheckContext, read: Callable[[], ValueT]) -> ValueT:
+        """Return the last result, after calling ``read`` if it is due."""
+        wait_ms = max(self._intervals_ms[context.deep], self._rest_ms)
+        if self._read_ms is None or not 0 <= context.now_ms - self._read_ms < wait_ms:
+            started = time.monotonic()
+            try:
+                self._value, self.error = read(), None
+            except StoreError as error:
+                self.error = error
+            self._read_ms = context.now_ms
+            elapsed_ms = int((time.monotonic() - started) * 1000)
+            # On a busy machine most of the time is spent waiting, so the rest has an upper limit.
+            self._rest_ms = min(REST_FACTOR * elapsed_ms, 10 * self._intervals_ms[context.deep])
+        return self._value
+
+
+class StoreCollector(Collector, Generic[ConnectionT]):
+    """A collector that keeps one connection, so that it can still read a store that is full."""
+
+    type: StoreType
+    permission: str
+    """The privileges that the account needs."""
+    interval_s = 5.0
+    timeout_s = 20.0
+
+    def __init__(self, service: str, config: DatastoreConfig, credentials_dir: Path | None) -> None:
+        self.name = f"{PRODUCT_NAMES[self.type]} {service}"
+        self.service = service
+        self.store = Store(service, self.type)
+        self._config = config
+        self._credentials_dir = credentials_dir
+        self._open: tuple[StoreAccess, ConnectionT] | None = None
+        self._denied: tuple[list[Login], int, AccessDeniedError] | None = None
+        self._response = LatencyHistory(RESPONSE_THRESHOLDS)
+        self._network = LatencyHistory(NETWORK_THRESHOLDS)
+        self._directory: tuple[int, ClientDirectory] | None = None
+
+    @abstractmethod
+    def open(self, access: StoreAccess, login: Login) -> ConnectionT:
+        """Log in to the store.
+
+        Raises:
+            StoreError: The login failed.
+        """
+
+    @abstractmethod
+    def read(
+        self, connection: ConnectionT, access: StoreAccess, context: CheckContext
+    ) -> CollectorResult:
+        """Read the store and return its findings.
+
+        Raises:
+            StoreError: The store cannot be read.
+        """
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        if self._open is not None:
+            try:
+                return self.read(self._open[1], self._open[0], context)
+            except StoreError:
+                # The store may have been restarted, with another process and address.
+                self.close()
+        name = self.store.service
+        access = locate(name, self.type, self._config, context.services, self._credentials_dir)
+        self.store = access.describe()
+        try:
+            self._open = (access, self._connect(access, context.now_ms))
+            return self.read(self._open[1], access, context)
+        except StoreError as error:
+            self.close()
+            if isinstance(error, StoreFullError) and CONNECTIONS.id in self.checks:
+                others = [it for it in self.checks if it != CONNECTIONS.id]
+                return CollectorResult(
+                    (refusal_finding(self.store),), unavailable=self.unavailable(others, error)
+                )
+            if isinstance(error, AccessDeniedError):
+                reason = f"No access to {name}: {error}. {access.how_to_grant()}"
+                raise CheckUnavailableError(reason, self.permission) from None
+            raise CheckUnavailableError(f"{name} cannot be read: {error}.") from None
+
+    def close(self) -> None:
+        if self._open is not None:
+            self._open[1].close()
+            self._open = None
+
+    def _connect(self, access: StoreAccess, now_ms: int) -> ConnectionT:
+        logins = access.account_logins() + access.administrator_logins()
+        if self._denied is not None:
+            rejected, at_ms, error = self._denied
+            if rejected == logins and 0 <= now_ms - at_ms < RETRY_DENIED_MS:
+                raise AccessDeniedError(str(error))
+        try:
+            return access.connect(self.open, logins)
+        except AccessDeniedError as denial:
+            self._denied = (logins, now_ms, denial)
+            raise
+
+    def unavailable(
+        self, checks: Sequence[str], error: Exception | None, permission: str = ""
+    ) -> tuple[CollectorStatus, ...]:
+        """Return the status of checks that could not run, or nothing if there is no error."""
+        if error is None:
+            return ()
+        status = CollectorStatus(
+            name=self.name,
+            checks=tuple(checks),
+            service=self.service,
+            error=f"{self.store.service} cannot be read completely: {error}.",
+            permission=permission if isinstance(error, AccessDeniedError | PermissionError) else "",
+        )
+        return (status,)
+
+    def latency(
+        self, connection: ConnectionT, access: StoreAccess, context: CheckContext
+    ) -> CollectorResult:
+        """Time a trivial query, and read the round-trip times of the callers' connections."""
+        elapsed_ms = _ping_ms(connection)
+        if elapsed_ms >= RESPONSE_THRESHOLDS.warning_ms:
+            # This process may have been the one that was delayed.
+            elapsed_ms = min(elapsed_ms, _ping_ms(connection))
+        findings = response_findings(
+            self.store, self._response, elapsed_ms, context.now_ms, once=context.once
+        )
+        try:
+            findings += self._network_findings(access, context)
+        except OSError as error:
+            missing = self.unavailable([NETWORK_DELAY.id], error, NETWORK_DELAY.permission)
+            return CollectorResult(tuple(findings), unavailable=missing)
+        return CollectorResult(tuple(findings))
+
+    def _network_findings(self, access: StoreAccess, context: CheckContext) -> list[CheckFinding]:
+        if context.once or not access.port:
+            return []
+        if access.server is None:
+            # The store is on another host, so only the callers' ends of the connections are here.
+            return []
+        busy = [
+            it
+            for it in tcp_connections(access.server.pid, port=access.port)
+            if it.last_sent_ms <= BUSY_CONNECTION_MS
+        ]
+        if self._directory is None or not 0 <= context.now_ms - self._directory[0] < DIRECTORY_MS:
+            directory = ClientDirectory(context.services, access.server, access.port)
+            self._directory = (context.now_ms, directory)
+        # Other clients, such as a laptop that downloads a dump, may be far away.
+        round_trips = [
+            (name, it.round_trip_ms)
+            for it in busy
+            if (name := self._directory[1].service_at(it.peer_address, it.peer_port))
+        ]
+        pid = access.server.pid
+        return network_findings(self.store, self._network, round_trips, pid, context.now_ms)
+
+
+def _ping_ms(connection: StoreConnection) -> float:
+    started = time.monotonic()
+    connection.ping()
+    return (time.monotonic() - started) * 1000

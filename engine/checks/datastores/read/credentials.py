@@ -1,0 +1,76 @@
+"""Stores and loads the passwords of monitoring accounts."""
+
+import os
+from pathlib import Path
+from urllib.parse import quote
+
+import msgspec
+
+from engine.checks.collector import CheckUnavailableError
+from engine.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import read_bounded_bytes, read_bounded_text
+from engine.core.io.files import replace_file
+
+MAX_FILE_BYTES = 16 << 10
+"""Enough for the longest passwords, which are the tokens of cloud databases."""
+
+
+class StoredAccount(msgspec.Struct, frozen=True):
+    """A monitoring account that ``connect`` has set up."""
+
+    type: StoreType
+    user: str
+    password: str
+
+    def __repr__(self) -> str:
+        return f"StoredAccount({self.type}, {self.user})"
+
+
+def account_file(directory: Path, service: str, suffix: str = "json") -> Path:
+    """Return the path of a service's file in the credentials directory."""
+    return directory / f"{quote(service, safe='')}.{suffix}"
+
+
+def load_account(directory: Path | None, service: str) -> StoredAccount | None:
+    """Return the stored account of a service, or None if there is no readable one."""
+    if directory is None:
+        return None
+    try:
+        data = read_bounded_bytes(account_file(directory, service), MAX_FILE_BYTES, "delete it")
+        return msgspec.json.decode(data, type=StoredAccount)
+    except (OSError, Malformed, msgspec.DecodeError):
+        return None
+
+
+def save_account(directory: Path, service: str, account: StoredAccount) -> None:
+    """Store an account so that only the directory's owner can read it."""
+    directory.mkdir(mode=0o700, exist_ok=True)
+    data = msgspec.json.encode(account)
+    replace_file(account_file(directory, service), data, mode=0o600, durable=True)
+
+
+def configured_password(config: DatastoreConfig) -> str:
+    """Return the password that the settings refer to, or an empty string if they refer to none.
+
+    Raises:
+        CheckUnavailableError: The file or the variable is missing.
+    """
+    if config.password_env:
+        if config.password_env not in os.environ:
+            raise CheckUnavailableError(
+                f"The variable {config.password_env} (password_env) is not set. Set it, or use "
+                "password_file."
+            )
+        return os.environ[config.password_env]
+    if not config.password_file:
+        return ""
+    try:
+        path = Path(config.password_file)
+        return read_bounded_text(path, MAX_FILE_BYTES, "keep only the password in it").rstrip(
+            "\r\n"
+        )
+    except (OSError, Malformed) as error:
+        raise CheckUnavailableError(
+            f"password_file cannot be read: {error}", f"read access to {config.password_file}"
+        ) from None

@@ -1,0 +1,290 @@
+"""The collector for PostgreSQL 12 and later."""
+
+import time
+from collections.abc import Sequence
+from contextlib import closing
+from functools import lru_cache, partial
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from engine.checks.collector import CheckContext, CollectorResult
+from engine.checks.datastores.connections import ConnectionUsage
+from engine.checks.datastores.counters import KEYS, WRAPAROUND, KeyRange, wraparound_findings
+from engine.checks.datastores.database import DATABASE_CHECKS, DatabaseHistory, DatabaseReading
+from engine.checks.datastores.read.access import (
+    TIMEOUT_S,
+    AccessDeniedError,
+    Login,
+    StoreAccess,
+    StoreError,
+)
+from engine.checks.datastores.read.base import PacedReading, StoreCollector
+from engine.checks.datastores.read.clients import ClientDirectory
+from engine.checks.datastores.read.postgres_connection import PostgresConnection
+from engine.checks.datastores.read.processes import proc_text
+from engine.checks.datastores.read_only import ReadOnlySetting, WriteState
+from engine.checks.datastores.replication import (
+    ARCHIVING,
+    REPLICATION,
+    SLOT,
+    ReplicationLink,
+    ReplicationState,
+)
+from engine.checks.datastores.sessions import MAX_SESSIONS, LockKind, Session
+from engine.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.checks.datastores.sql_text import MAX_STATEMENT_CHARS, mask_literals
+from engine.checks.model import CheckedObject
+
+MAX_WAITERS = 200
+"""Maximum number of sessions whose blockers are looked up. Each lookup locks the lock table briefly."""
+MAX_DATABASES_PER_RUN = 8
+"""Maximum number of databases whose sequences are read in one run. The others follow in later runs."""
+MAX_SEQUENCES = 1_000
+"""Maximum number of sequences read in one database, narrowest first. Reading one takes a lock slot."""
+_READ_ONLY = "default_transaction_read_only"
+_LOCK_KINDS = {
+    "advisory": LockKind.ADVISORY,
+    "relation": LockKind.TABLE,
+    "object": LockKind.TABLE,
+}
+
+_SESSIONS = f"""
+SELECT pid, (extract(epoch FROM backend_start) * 1000)::bigint, usename, datname, application_name,
+  host(client_addr), client_port, backend_type = 'client backend', state = 'active',
+  (extract(epoch FROM now() - state_change) * 1000)::bigint,
+  (extract(epoch FROM now() - xact_start) * 1000)::bigint,
+  backend_xid IS NOT NULL, left(query, CASE state WHEN 'idle' THEN 80 ELSE {MAX_STATEMENT_CHARS} END),
+  wait_event_type, wait_event
+FROM pg_stat_activity WHERE pid <> pg_backend_pid() AND datname IS NOT NULL
+ORDER BY xact_start NULLS LAST LIMIT {MAX_SESSIONS}"""  # noqa: S608 - Only constants.
+# pg_locks.waitstart exists from version 14.
+_WAITS = f"""
+SELECT pid, (pg_blocking_pids(pid))[1:{MAX_WAITERS}], waited FROM (
+  SELECT pid, (extract(epoch FROM now() - (to_jsonb(l) ->> 'waitstart')::timestamptz) * 1000)::bigint
+  FROM pg_locks l WHERE NOT granted ORDER BY 2 DESC LIMIT {MAX_WAITERS}) w (pid, waited)"""  # noqa: S608
+_SERVER = f"""
+SELECT pg_has_role('pg_read_all_stats', 'USAGE'), pg_is_in_recovery(),
+  current_setting('max_connections')::int - current_setting('superuser_reserved_connections')::int
+    - coalesce(current_setting('reserved_connections', true)::int, 0),
+  CASE WHEN current_setting('{_READ_ONLY}')::bool THEN
+    (SELECT source IN ('configuration file', 'command line', 'global') FROM pg_settings
+     WHERE name = '{_READ_ONLY}') END,
+  (SELECT json_agg(x) FROM (
+    SELECT json_build_array(d.datname, r.rolname, s.setrole IN (SELECT datdba FROM pg_database))
+    FROM pg_db_role_setting s LEFT JOIN pg_database d ON d.oid = s.setdatabase
+      LEFT JOIN pg_roles r ON r.oid = s.setrole, unnest(s.setconfig) c
+    WHERE c ~* '^{_READ_ONLY}=(on|t|y|1)' LIMIT 100) t (x))"""  # noqa: S608
+_OWN_LIMITS = """
+SELECT 'role', rolname, rolconnlimit FROM pg_roles WHERE rolconnlimit >= 0 AND NOT rolsuper UNION ALL
+SELECT 'database', datname, datconnlimit FROM pg_database WHERE datconnlimit >= 0 LIMIT 100"""
+_OLDEST = """
+SELECT datname, greatest(age(datfrozenxid), CASE WHEN datminmxid::text <> '0' THEN mxid_age(datminmxid) END)
+FROM pg_database ORDER BY 2 DESC LIMIT 1"""
+# The replay lag would include a replica's intended delay, which only the replica knows.
+_REPLICAS = """
+SELECT concat_ws(' at ', nullif(application_name, ''), host(client_addr)),
+  coalesce(extract(epoch FROM flush_lag) * 1000, 0)::bigint
+FROM pg_stat_replication WHERE state <> 'backup' LIMIT 100"""
+_RECEIVER = """
+SELECT current_setting('primary_conninfo') <> '' AND NOT EXISTS (
+    SELECT FROM pg_stat_wal_receiver WHERE status = 'streaming'),
+  CASE WHEN pg_last_wal_receive_lsn() > pg_last_wal_replay_lsn() THEN (extract(epoch FROM
+    now() - pg_last_xact_replay_timestamp() - current_setting('recovery_min_apply_delay')::interval
+  ) * 1000)::bigint END"""
+_SLOTS = """
+SELECT slot_name, (CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn()
+  ELSE pg_current_wal_lsn() END - restart_lsn)::bigint
+FROM pg_replication_slots WHERE NOT active AND restart_lsn IS NOT NULL ORDER BY 2 DESC LIMIT 100"""
+_ARCHIVER = """
+SELECT last_failed_wal, failed_count FROM pg_stat_archiver
+WHERE current_setting('archive_mode') <> 'off'
+  AND last_failed_time > coalesce(last_archived_time, '-infinity')"""
+_DATABASES = """
+SELECT datname FROM pg_database
+WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2
+  AND datname NOT IN ('rdsadmin', 'cloudsqladmin', 'azure_maintenance') ORDER BY 1 LIMIT 1000"""
+_SEQUENCES = f"""
+SELECT name, readable, last, maximum FROM (
+  SELECT name, readable, CASE WHEN readable THEN pg_sequence_last_value(id) END, maximum FROM (
+    SELECT s.seqrelid, n.nspname || '.' || c.relname, has_sequence_privilege(s.seqrelid, 'SELECT, USAGE'),
+      least(s.seqmax, CASE a.atttypid WHEN 'int2'::regtype THEN 32767 WHEN 'int4'::regtype THEN 2147483647 END)
+    FROM pg_sequence s JOIN pg_class c ON c.oid = s.seqrelid JOIN pg_namespace n ON n.oid = c.relnamespace
+      LEFT JOIN pg_depend d ON d.classid = 'pg_class'::regclass AND d.objid = s.seqrelid
+        AND d.refclassid = 'pg_class'::regclass AND d.deptype IN ('a', 'i')
+      LEFT JOIN pg_attribute a ON a.attrelid = d.refobjid AND a.attnum = d.refobjsubid
+    WHERE s.seqincrement > 0 AND NOT s.seqcycle AND c.relpersistence = 'p'
+    ORDER BY 4 LIMIT {MAX_SEQUENCES}) s (id, name, readable, maximum)) t (name, readable, last, maximum)
+WHERE NOT readable OR last > maximum / 2 ORDER BY readable, last::float / maximum DESC LIMIT 20"""  # noqa: S608
+
+_masked = lru_cache(maxsize=256)(mask_literals)
+
+
+class _Background(msgspec.Struct, frozen=True):
+    """The readings that change slowly."""
+
+    replication: ReplicationState = ReplicationState()
+    own_limits: tuple[tuple[CheckedObject, int], ...] = ()
+    oldest: tuple[str, int] = ("", 0)
+
+
+class PostgresCollector(StoreCollector[PostgresConnection]):
+    """Reads the sessions, locks, replication and counters of one PostgreSQL server."""
+
+    type = StoreType.POSTGRES
+    permission = "a role that is a member of pg_monitor"
+    checks = tuple(it.id for it in (*DATABASE_CHECKS, SLOT, ARCHIVING, WRAPAROUND))
+
+    def __init__(self, service: str, config: DatastoreConfig, credentials_dir: Path | None) -> None:
+        super().__init__(service, config, credentials_dir)
+        self._history = DatabaseHistory()
+        self._background = PacedReading(_Background(), 30_000, 10_000)
+        self._sequences = PacedReading[None](None, 120_000, 15_000)
+        self._keys: dict[str, list[KeyRange] | StoreError] = {}
+        """The result for each database, least recently read first."""
+
+    def open(self, access: StoreAccess, login: Login) -> PostgresConnection:
+        _leave_if_stopping(access)
+        return PostgresConnection(access, login)
+
+    def read(
+        self, connection: PostgresConnection, access: StoreAccess, context: CheckContext
+    ) -> CollectorResult:
+        _leave_if_stopping(access)
+        latency = self.latency(connection, access, context)
+        ((may_read, is_replica, limit, is_read_only, scoped),) = connection.query(_SERVER)
+        if not may_read:
+            raise AccessDeniedError(f"the role {connection.login.user} lacks pg_monitor")
+        settings = [ReadOnlySetting(_READ_ONLY)] * bool(is_read_only)
+        settings += [
+            ReadOnlySetting(_READ_ONLY, database or "", role or "", is_owner)
+            for database, role, is_owner in scoped or ()
+        ]
+        sessions = read_sessions(connection)
+        usage = ConnectionUsage(1 + sum(it.is_client for it in sessions), limit)
+        background = self._background.get(
+            context, partial(_read_background, connection, access.service, is_replica)
+        )
+        if usage.used < limit - 1 and not is_replica:
+            self._sequences.get(context, partial(self._read_keys, connection, access))
+        results = list(self._keys.values())
+        reading = DatabaseReading(
+            sessions=tuple(sessions),
+            usage=usage,
+            writes=WriteState(is_replica, tuple(dict.fromkeys(settings))),
+            replication=background.replication,
+            own_limits=background.own_limits,
+            keys=tuple(key for it in results if isinstance(it, list) for key in it),
+        )
+        if reading.is_notable:
+            directory = ClientDirectory(context.services, access.server, access.port)
+            named = tuple(directory.name_sessions(sessions))
+            reading = msgspec.structs.replace(reading, sessions=named)
+        findings = self._history.findings(
+            self.store, reading, context.now_ms, deep=context.deep, once=context.once
+        )
+        key_error = next(
+            (it for it in results if isinstance(it, StoreError)), self._sequences.error
+        )
+        slow_checks = [it.id for it in (REPLICATION, SLOT, ARCHIVING, WRAPAROUND)]
+        return CollectorResult(
+            (*findings, *wraparound_findings(self.store, *background.oldest), *latency.findings),
+            unavailable=latency.unavailable
+            + self.unavailable([KEYS.id], key_error, "SELECT on all sequences")
+            + self.unavailable(slow_checks, self._background.error, self.permission),
+        )
+
+    def _read_keys(self, connection: PostgresConnection, access: StoreAccess) -> None:
+        names = [name for (name,) in connection.query(_DATABASES)]
+        self._keys = {name: it for name, it in self._keys.items() if name in names}
+        due = [it for it in names if it not in self._keys] + list(self._keys)
+        # Grants on sequences would appear in every dump and break restores on other servers, so the
+        # monitoring account has none. The local administrator's access is used where it exists.
+        logins = [connection.login]
+        if not connection.login.is_administrator:
+            logins += access.administrator_logins()
+        deadline = time.monotonic() + TIMEOUT_S
+        for name in due[:MAX_DATABASES_PER_RUN]:
+            earlier = self._keys.pop(name, None)
+            # A rejected login writes an error to the server's log, so it is not repeated.
+            usable = logins[:1] if isinstance(earlier, AccessDeniedError) else logins
+            try:
+                self._keys[name] = access.connect(partial(_read_sequences, name), usable)
+            except StoreError as error:
+                # A migration may hold a lock on a sequence for a while.
+                is_passing = isinstance(earlier, list) and error.code == "55P03"
+                self._keys[name] = earlier if earlier is not None and is_passing else error
+            if time.monotonic() > deadline:
+                break
+
+
+def _leave_if_stopping(access: StoreAccess) -> None:
+    """Give up the connection during a smart shutdown, which waits until all clients have left."""
+    if access.server and "\nstopping" in proc_text(access.server.pid, "cwd/postmaster.pid"):
+        raise StoreError("the server is shutting down")
+
+
+def read_sessions(connection: PostgresConnection) -> list[Session]:
+    """Return the sessions other than this one, with the blockers of those that wait for a lock."""
+    sessions = [_session(row) for row in connection.query(_SESSIONS)]
+    if not any(it.waits_for for it in sessions):
+        return sessions
+    waits = {pid: (blockers, waited) for pid, blockers, waited in connection.query(_WAITS)}
+    for index, it in enumerate(sessions):
+        if it.waits_for:
+            blockers, waited_ms = waits.get(it.id, ((), 0))
+            sessions[index] = msgspec.structs.replace(
+                it,
+                waits_for=it.waits_for if blockers else None,
+                blocked_by=tuple(blockers),
+                waiting_ms=it.state_ms if waited_ms is None else max(0, waited_ms),
+            )
+    return sessions
+
+
+def _session(row: Sequence[Any]) -> Session:
+    pid, started_ms, user, database, application, address, port, is_client, is_active = row[:9]
+    state_ms, transaction_ms, has_written, statement, wait_type, wait = row[9:]
+    return Session(
+        id=pid,
+        started_ms=started_ms or 0,
+        user=user or "",
+        database=database or "",
+        application=application or "",
+        address=address or "",
+        port=max(0, port or 0),
+        is_client=bool(is_client),
+        is_active=bool(is_active),
+        state_ms=max(0, state_ms or 0),
+        transaction_ms=0 if transaction_ms is None else max(1, transaction_ms),
+        has_written=has_written,
+        statement=_masked(statement or ""),
+        waits_for=_LOCK_KINDS.get(wait, LockKind.ROW) if wait_type == "Lock" else None,
+        waits_for_replica=wait == "SyncRep",
+    )
+
+
+def _read_background(connection: PostgresConnection, service: str, is_replica: bool) -> _Background:
+    links = [ReplicationLink(name, lag_ms) for name, lag_ms in connection.query(_REPLICAS)]
+    if is_replica:
+        ((is_stopped, lag_ms),) = connection.query(_RECEIVER)
+        stopped = "it is not connected to its primary" if is_stopped else ""
+        links.append(ReplicationLink(service, max(0, lag_ms or 0), stopped))
+    slots = tuple((name, max(0, size or 0)) for name, size in connection.query(_SLOTS))
+    unarchived, failures = next(iter(connection.query(_ARCHIVER)), ("", 0))
+    ((database, age),) = connection.query(_OLDEST)
+    return _Background(
+        ReplicationState(tuple(links), slots, unarchived, failures),
+        tuple((CheckedObject(kind, name), it) for kind, name, it in connection.query(_OWN_LIMITS)),
+        (database, age),
+    )
+
+
+def _read_sequences(database: str, access: StoreAccess, login: Login) -> list[KeyRange]:
+    """Read one database's sequences on a short connection. A lasting one would block ``DROP DATABASE``."""
+    with closing(PostgresConnection(access, login, database)) as connection:
+        rows = connection.query(_SEQUENCES)
+    if not all(readable for _, readable, _, _ in rows):
+        raise AccessDeniedError(f"{login.user} may not read the sequences in {database}")
+    return [KeyRange(f"{database}.{name}", last, limit, database) for name, _, last, limit in rows]

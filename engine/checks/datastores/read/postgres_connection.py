@@ -1,0 +1,91 @@
+"""A connection to PostgreSQL with timeouts, through pg8000."""
+
+from contextlib import suppress
+from typing import Any
+
+from engine.checks.datastores.read.access import (
+    CLIENT_NAME,
+    AccessDeniedError,
+    Login,
+    StoreAccess,
+    StoreError,
+    StoreFullError,
+)
+
+_SESSION_SETTINGS = (
+    "SET statement_timeout = 3000; SET lock_timeout = 500; "
+    # Otherwise a database's owner could replace the functions that a superuser's session calls.
+    "SET search_path = pg_catalog, pg_temp"
+)
+_TOO_MANY_CONNECTIONS = "53300"
+_DENIED = ("28000", "28P01", "42501", "3D000")
+
+
+class PostgresConnection:
+    """One PostgreSQL session. All methods raise ``StoreError``."""
+
+    def __init__(self, access: StoreAccess, login: Login, database: str = "") -> None:
+        import pg8000.native
+
+        self.login = login
+        self._errors = (pg8000.native.Error, OSError, ValueError, KeyError)
+        context = access.tls_context(login)
+        opened = access.open_socket(login)
+        try:
+            self._connection: Any = pg8000.native.Connection(
+                login.user or CLIENT_NAME,
+                host=login.endpoint.host,
+                database=database or access.config.database,
+                password=login.password or None,
+                sock=opened,
+                # None uses TLS if the server offers it, as psql does.
+                ssl_context=context or (False if login.endpoint.path else None),
+                application_name=CLIENT_NAME,
+                startup_params={"client_encoding": "UTF8"},
+            )
+        except AttributeError:
+            # This is how pg8000 fails if the server asks for SCRAM and there is no password.
+            opened.close()
+            raise AccessDeniedError(f"the role {login.user} needs a password") from None
+        except self._errors as error:
+            opened.close()
+            raise _store_error(error) from None
+        try:
+            self.execute(_SESSION_SETTINGS)
+        except StoreError:
+            self.close()
+            raise
+
+    def query(self, statement: str) -> list[list[Any]]:
+        """Run a statement in a read-only transaction and return its rows."""
+        # A session-wide setting would hide the server's own default_transaction_read_only.
+        return self.execute(f"SET TRANSACTION READ ONLY; {statement}")
+
+    def execute(self, statement: str, **parameters: object) -> list[list[Any]]:
+        """Run a statement that may change something. Parameters are written as ``:name``."""
+        try:
+            return self._connection.run(statement, **parameters) or []
+        except self._errors as error:
+            raise _store_error(error) from None
+
+    def ping(self) -> None:
+        self.execute("SELECT 1")
+
+    def close(self) -> None:
+        with suppress(*self._errors):
+            self._connection.close()
+
+
+def _store_error(error: Exception) -> StoreError:
+    fields = error.args[0] if error.args else None
+    if not isinstance(fields, dict):
+        kind = AccessDeniedError if "no password" in str(error) else StoreError
+        return kind(str(error.__cause__ or error))
+    code, message = str(fields.get("C", "")), str(fields.get("M", ""))
+    # The same code is used if only the monitor's own role or database is at its limit.
+    if code == _TOO_MANY_CONNECTIONS and fields.get("R") not in (
+        "InitializeSessionUserId",
+        "CheckMyDatabase",
+    ):
+        return StoreFullError(message, code)
+    return (AccessDeniedError if code in _DENIED else StoreError)(message, code)

@@ -1,0 +1,124 @@
+"""Opens sockets to a data store, also in its network namespace or as its operating-system user."""
+
+import os
+import socket
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import msgspec
+
+from engine.checks.datastores.read.processes import (
+    ServerProcess,
+    is_on_attached_network,
+    local_addresses,
+    network_of,
+)
+
+_CLONE_NEWNET = 0x40000000
+_CONNECT_AS_USER = """
+import os, socket, sys
+descriptor, uid, gid = map(int, sys.argv[1:4])
+os.chdir(os.path.dirname(sys.argv[4]))
+os.setgroups([]); os.setgid(gid); os.setuid(uid)
+sys.exit(socket.socket(fileno=descriptor).connect_ex(os.path.basename(sys.argv[4])))
+"""
+
+
+class Endpoint(msgspec.Struct, frozen=True, kw_only=True):
+    """The address of a store: a Unix socket, or a host and a port."""
+
+    path: str = ""
+    host: str = ""
+    port: int = 0
+    network_pid: int = 0
+    """A process in whose network namespace ``host`` is valid. 0 for this process's namespace."""
+
+
+def socket_in_network(pid: int, family: int, kind: int, protocol: int = 0) -> socket.socket:
+    """Create a socket in the network namespace of process ``pid``.
+
+    Raises:
+        OSError: The process is gone, or this process may not enter the namespace.
+    """
+    if not pid or network_of(pid) == network_of("self"):
+        return socket.socket(family, kind, protocol)
+
+    def create() -> socket.socket:
+        import ctypes  # os.setns needs Python 3.12.
+
+        with Path(f"/proc/{pid}/ns/net").open("rb") as namespace:
+            if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), _CLONE_NEWNET):
+                raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+        return socket.socket(family, kind, protocol)
+
+    # Only the calling thread enters the namespace, and that thread ends here.
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(create).result()
+
+
+def open_socket(
+    endpoint: Endpoint, timeout_s: float, as_owner_of: ServerProcess | None = None
+) -> socket.socket:
+    """Connect to ``endpoint``.
+
+    With ``as_owner_of``, root connects to a Unix socket as that server's user, as ``sudo -u`` would.
+
+    Raises:
+        OSError: The connection failed.
+    """
+    if not endpoint.path and not endpoint.network_pid:
+        return socket.create_connection((endpoint.host, endpoint.port), timeout_s)
+    if endpoint.path:
+        opened = socket.socket(socket.AF_UNIX)
+    else:
+        family = socket.AF_INET6 if ":" in endpoint.host else socket.AF_INET
+        try:
+            opened = socket_in_network(endpoint.network_pid, family, socket.SOCK_STREAM)
+        except PermissionError:
+            addresses = filter(is_on_attached_network, local_addresses(endpoint.network_pid))
+            if (address := next(addresses, None)) is None:
+                raise
+            return socket.create_connection((address, endpoint.port), timeout_s)
+    try:
+        if endpoint.path and as_owner_of and as_owner_of.uid and os.geteuid() == 0:
+            _connect_as(opened, endpoint.path, as_owner_of, timeout_s)
+            opened.settimeout(timeout_s)
+        else:
+            opened.settimeout(timeout_s)
+            _connect(opened, endpoint)
+    except BaseException:
+        opened.close()
+        raise
+    return opened
+
+
+def _connect(opened: socket.socket, endpoint: Endpoint) -> None:
+    if not endpoint.path:
+        opened.connect((endpoint.host, endpoint.port))
+        return
+    # With the prefix /proc/PID/root, the path may exceed the 107 bytes of a socket address.
+    descriptor = os.open(endpoint.path, os.O_PATH)
+    try:
+        opened.connect(f"/proc/self/fd/{descriptor}")
+    finally:
+        os.close(descriptor)
+
+
+def _connect_as(opened: socket.socket, path: str, server: ServerProcess, timeout_s: float) -> None:
+    """Connect the socket in a child process, because changing the user would affect all threads."""
+    numbers = map(str, (opened.fileno(), server.uid, server.gid))
+    try:
+        code = subprocess.run(
+            [sys.executable, "-I", "-S", "-c", _CONNECT_AS_USER, *numbers, path],
+            pass_fds=[opened.fileno()],
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=timeout_s,
+            check=False,
+        ).returncode
+    except subprocess.TimeoutExpired:
+        raise TimeoutError("timed out") from None
+    if code:
+        raise OSError(code, os.strerror(code))

@@ -1,0 +1,143 @@
+"""The checks of replication, replication slots and WAL archiving. No I/O."""
+
+from collections.abc import Sequence
+
+import msgspec
+
+from engine.checks.datastores.sessions import Session
+from engine.checks.datastores.settings import StoreType
+from engine.checks.datastores.store import Store
+from engine.checks.datastores.wording import MAX_FINDINGS_PER_CHECK, counted, duration, size
+from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.core.types import FaultKind
+
+SETTLE_MS = 60_000
+"""How long a replication problem must last. A restart of the other server takes less."""
+MAX_LAG_MS = 300_000
+SLOT_BYTES = 1 << 30
+COMMIT_WAIT_MS = 10_000
+_PERMISSION = "pg_monitor (PostgreSQL); REPLICATION CLIENT (MySQL); SLAVE MONITOR (MariaDB)"
+
+REPLICATION = Check(
+    id="datastore.replication",
+    title="Replication has stopped or lags behind",
+    why="The replica serves old data, and a failover to it would lose recent writes.",
+    condition="Warning if replication has been stopped, or over 5 minutes behind, for 1 minute. "
+    "Critical if commits have waited 10 s for a synchronous replica.",
+    unit="milliseconds",
+    permission=_PERMISSION,
+    fault=FaultKind.HANG,
+)
+SLOT = Check(
+    id="postgres.replication_slot",
+    title="An unused replication slot retains WAL",
+    why="PostgreSQL keeps all WAL for the slot until the disk is full.",
+    condition="Information for an inactive slot. Warning if it has retained 1 GiB for 1 minute.",
+    unit="bytes",
+    permission="pg_monitor",
+    fault=FaultKind.LEAK,
+)
+ARCHIVING = Check(
+    id="postgres.archiving",
+    title="WAL archiving fails",
+    why="Point-in-time recovery misses recent writes, and WAL accumulates until the disk is full.",
+    condition="Warning if the latest attempt to archive has been a failure for 1 minute.",
+    unit="failures",
+    permission="pg_monitor",
+    fault=FaultKind.FAILED,
+)
+
+
+class ReplicationLink(msgspec.Struct, frozen=True):
+    """One replication connection, as either of its ends reports it."""
+
+    replica: str
+    lag_ms: int = 0
+    """The lag beyond any configured delay."""
+    stopped: str = ""
+    """Why replication does not run. Empty if it runs."""
+
+
+class ReplicationState(msgspec.Struct, frozen=True):
+    """The replication of one server."""
+
+    links: tuple[ReplicationLink, ...] = ()
+    inactive_slots: tuple[tuple[str, int], ...] = ()
+    """The name and the retained bytes of each slot without a consumer."""
+    unarchived: str = ""
+    """The WAL file that cannot be archived, if there is one."""
+    archive_failures: int = 0
+
+
+def replication_findings(store: Store, state: ReplicationState) -> list[CheckFinding]:
+    """Return the present problems. The caller holds them back for ``SETTLE_MS``."""
+    findings = [
+        store.finding(
+            REPLICATION,
+            FindingSeverity.WARNING,
+            f"Replication to {it.replica} has stopped: {it.stopped}."
+            if it.stopped
+            else f"The replica {it.replica} is {duration(it.lag_ms)} behind its primary.",
+            about=CheckedObject("replica", it.replica),
+            command=_command(store, is_on_replica=it.replica == store.service),
+            value=it.lag_ms,
+            limit=MAX_LAG_MS,
+        )
+        for it in state.links
+        if it.stopped or it.lag_ms >= MAX_LAG_MS
+    ][:MAX_FINDINGS_PER_CHECK]
+    findings += [
+        store.finding(
+            SLOT,
+            FindingSeverity.WARNING if retained >= SLOT_BYTES else FindingSeverity.INFO,
+            f"The replication slot {name} of {store.service} is inactive and retains "
+            f"{size(retained)} of WAL.",
+            about=CheckedObject("slot", name),
+            command=store.sql("SELECT * FROM pg_replication_slots"),
+            value=retained,
+            limit=SLOT_BYTES,
+        )
+        for name, retained in state.inactive_slots[:MAX_FINDINGS_PER_CHECK]
+    ]
+    if state.unarchived:
+        findings.append(
+            store.finding(
+                ARCHIVING,
+                FindingSeverity.WARNING,
+                f"{store.service} cannot archive the WAL file {state.unarchived}.",
+                command=store.sql("SELECT * FROM pg_stat_archiver"),
+                value=state.archive_failures,
+            )
+        )
+    return findings
+
+
+def stalled_commit_findings(store: Store, sessions: Sequence[Session]) -> list[CheckFinding]:
+    """Return a finding if commits wait for a synchronous replica that does not confirm them.
+
+    A statement's age includes its work before the commit, so the caller also holds the finding back.
+    """
+    waiting = [it for it in sessions if it.waits_for_replica]
+    longest_ms = max((it.state_ms for it in waiting), default=0)
+    if longest_ms < COMMIT_WAIT_MS:
+        return []
+    return [
+        store.finding(
+            REPLICATION,
+            FindingSeverity.CRITICAL,
+            f"{store.service} has held {counted(len(waiting), 'commit')} for up to "
+            f"{duration(longest_ms)}, because no synchronous replica confirms writes.",
+            command=_command(store, is_on_replica=False),
+            value=longest_ms,
+            limit=COMMIT_WAIT_MS,
+            affected=(it.service for it in waiting),
+        )
+    ]
+
+
+def _command(store: Store, *, is_on_replica: bool) -> str:
+    if store.type is StoreType.REDIS:
+        return store.command("info", "replication")
+    if is_on_replica:
+        return store.sql("SELECT * FROM pg_stat_wal_receiver", "SHOW REPLICA STATUS")
+    return store.sql("SELECT * FROM pg_stat_replication", "SHOW STATUS LIKE 'Rpl_semi_sync%'")

@@ -1,0 +1,191 @@
+"""The sessions of a store, and the checks for long transactions and slow queries. No I/O."""
+
+from collections import defaultdict
+from collections.abc import Sequence
+from enum import StrEnum
+
+import msgspec
+
+from engine.checks.datastores.sql_text import summarise, verb_of
+from engine.checks.datastores.store import SQL_PERMISSION, Store
+from engine.checks.datastores.wording import MAX_FINDINGS_PER_CHECK, counted, duration, listed
+from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.core.types import FaultKind
+
+MAX_SESSIONS = 2_000
+"""Maximum number of sessions read at a time. Those in a transaction come first."""
+NOTABLE_TRANSACTION_MS = 60_000
+IDLE_TRANSACTION_MS = 600_000
+LONG_TRANSACTION_MS = 6 * 3_600_000
+SLOW_QUERY_MS = 2_000
+PILED_UP_MS = 10_000
+PILED_UP_QUERIES = 3
+
+_MAINTENANCE_VERBS = frozenset({
+    "ALTER", "ANALYZE", "AUTOVACUUM", "BACKUP", "CLUSTER", "COPY", "CREATE", "DROP", "FLUSH", "LOCK",
+    "OPTIMIZE", "REFRESH", "REINDEX", "RENAME", "TRUNCATE", "VACUUM",
+})  # fmt: skip
+_BACKUP_PROGRAMS = ("pg_dump", "pg_restore", "pg_basebackup", "pgbackrest", "barman", "wal-g")
+
+LONG_TRANSACTION = Check(
+    id="database.long_transaction",
+    title="A database transaction has been open for a long time",
+    why="An open transaction keeps its locks and prevents the removal of old row versions.",
+    condition="Information after 1 minute. Warning after 10 minutes without a statement, or after "
+    "6 hours. Backups and maintenance statements are only information.",
+    unit="milliseconds",
+    permission=SQL_PERMISSION,
+    fault=FaultKind.LOCKED,
+)
+SLOW_QUERIES = Check(
+    id="database.slow_queries",
+    title="Database queries are slow",
+    why="Each slow query occupies a connection and a worker of its caller.",
+    condition="Information for a query that has run for 2 s. Warning if 3 queries of the same form "
+    "have each run for 10 s while something else is wrong.",
+    unit="milliseconds",
+    permission=SQL_PERMISSION,
+    fault=FaultKind.SLOW,
+)
+
+
+class LockKind(StrEnum):
+    """What a session waits for."""
+
+    ROW = "row"
+    TABLE = "table"
+    """A table lock or a metadata lock."""
+    ADVISORY = "advisory"
+    """A lock that the application defines. Waiting for one is often intended."""
+
+
+class Session(msgspec.Struct, frozen=True, kw_only=True):
+    """One client connection or background worker of a store."""
+
+    id: int
+    started_ms: int = 0
+    """When the session began. For MySQL, which reuses ids only after a restart, when the server did."""
+    user: str = ""
+    database: str = ""
+    application: str = ""
+    address: str = ""
+    """The client's IP address or host name. Empty for a Unix socket."""
+    port: int = 0
+    service: str = ""
+    """The monitored service that opened the connection, if it is known."""
+    is_client: bool = True
+    is_active: bool = False
+    """Whether a statement is running."""
+    state_ms: int = 0
+    """How long the statement has been running, or else how long the session has been idle."""
+    transaction_ms: int = 0
+    """The age of the open transaction, or 0 if there is none."""
+    has_written: bool = False
+    statement: str = ""
+    """The current or last statement, with its literals masked."""
+    waits_for: LockKind | None = None
+    waiting_ms: int = 0
+    blocked_by: tuple[int, ...] = ()
+    """The sessions that hold the lock or are ahead in its queue. Empty if the server does not tell."""
+    waits_for_replica: bool = False
+
+    @property
+    def object(self) -> CheckedObject:
+        return CheckedObject("session", str(self.id), self.started_ms)
+
+    @property
+    def is_maintenance(self) -> bool:
+        """Whether the session runs a backup, a schema change or housekeeping."""
+        return (
+            not self.is_client
+            or self.application.lower().startswith(_BACKUP_PROGRAMS)
+            or verb_of(self.statement) in _MAINTENANCE_VERBS
+        )
+
+    @property
+    def client(self) -> str:
+        """The most recognisable name of the client."""
+        if self.service or self.application:
+            return self.service or self.application
+        return "@".join(filter(None, (self.user, self.address))) or "a local client"
+
+    def describe(self) -> str:
+        """Return a text such as ``4711 (psql, ALTER TABLE issues, idle in transaction for 48 s)``."""
+        if self.waits_for:
+            state = f"waiting for {duration(self.waiting_ms)}"
+        elif self.is_active:
+            state = f"running for {duration(self.state_ms)}"
+        else:
+            idle = "idle in transaction" if self.transaction_ms else "idle"
+            state = f"{idle} for {duration(self.state_ms)}"
+        client = self.client
+        if self.application not in ("", client):
+            client = f"{self.application} of {client}"
+        return f"{self.id} ({', '.join(filter(None, (client, summarise(self.statement), state)))})"
+
+
+def session_command(store: Store, session: Session) -> str:
+    """Return the command that shows one session."""
+    return store.sql(
+        f"SELECT * FROM pg_stat_activity WHERE pid = {session.id:d}",  # noqa: S608 - A number.
+        f"SELECT * FROM information_schema.PROCESSLIST WHERE ID = {session.id:d}",  # noqa: S608
+    )
+
+
+def long_transaction_findings(store: Store, sessions: Sequence[Session]) -> list[CheckFinding]:
+    """Return a finding for each of the oldest open transactions."""
+    findings = [
+        store.finding(
+            LONG_TRANSACTION,
+            FindingSeverity.WARNING if _is_forgotten(it) else FindingSeverity.INFO,
+            f"Session {it.describe()} has had a transaction open for {duration(it.transaction_ms)}.",
+            about=it.object,
+            command=session_command(store, it),
+            value=it.transaction_ms,
+            details=filter(None, [it.statement]),
+        )
+        for it in sessions
+        if it.is_client and not it.waits_for and it.transaction_ms >= NOTABLE_TRANSACTION_MS
+    ]
+    return sorted(findings, key=lambda it: (-it.severity, -it.value))[:MAX_FINDINGS_PER_CHECK]
+
+
+def _is_forgotten(session: Session) -> bool:
+    if session.application.lower().startswith(_BACKUP_PROGRAMS):
+        return False
+    if not session.is_active and session.state_ms >= IDLE_TRANSACTION_MS:
+        return True
+    return session.transaction_ms >= LONG_TRANSACTION_MS and not session.is_maintenance
+
+
+def slow_query_findings(
+    store: Store, sessions: Sequence[Session], *, is_troubled: bool
+) -> list[CheckFinding]:
+    """Return a finding for each form of statement that runs slowly without waiting for a lock.
+
+    Parallel reports are slow on healthy servers too, so a warning needs ``is_troubled``.
+    """
+    forms: defaultdict[str, list[Session]] = defaultdict(list)
+    for it in sessions:
+        is_slow = it.is_active and it.state_ms >= SLOW_QUERY_MS and it.statement
+        if is_slow and not (it.waits_for or it.waits_for_replica or it.is_maintenance):
+            forms[it.statement].append(it)
+    findings: list[CheckFinding] = []
+    for statement, group in sorted(forms.items(), key=lambda it: -len(it[1])):
+        slowest = max(group, key=lambda it: it.state_ms)
+        is_piled_up = sum(it.state_ms >= PILED_UP_MS for it in group) >= PILED_UP_QUERIES
+        findings.append(
+            store.finding(
+                SLOW_QUERIES,
+                FindingSeverity.WARNING if is_piled_up and is_troubled else FindingSeverity.INFO,
+                f"{store.service} has been running {counted(len(group), 'query', 'queries')} of "
+                f"{listed(it.client for it in group)} ({summarise(statement)}) for up to "
+                f"{duration(slowest.state_ms)}.",
+                about=CheckedObject("query", statement[:120]),
+                command=session_command(store, slowest),
+                value=slowest.state_ms,
+                affected=(it.service for it in group),
+                details=[statement],
+            )
+        )
+    return findings[:MAX_FINDINGS_PER_CHECK]

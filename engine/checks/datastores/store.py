@@ -1,0 +1,63 @@
+"""The store that a reading comes from, and how its findings are built. No I/O."""
+
+import shlex
+from collections.abc import Iterable
+
+import msgspec
+
+from engine.checks.datastores.settings import StoreType
+from engine.checks.datastores.wording import MAX_DETAILS
+from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+
+SQL_PERMISSION = "pg_monitor (PostgreSQL); PROCESS and SELECT on performance_schema (MySQL)"
+
+
+class Store(msgspec.Struct, frozen=True):
+    """One data store server."""
+
+    service: str
+    type: StoreType
+    client: tuple[str, ...] = ()
+    """The command with which an administrator starts the store's own client."""
+
+    @property
+    def server(self) -> CheckedObject:
+        """The object of findings that concern the whole server."""
+        return CheckedObject("server", self.service)
+
+    def command(self, *words: str) -> str:
+        """Return the shell command that runs the store's client with further arguments."""
+        return shlex.join((*self.client, *words))
+
+    def sql(self, postgres: str, mysql: str = "") -> str:
+        """Return the shell command that runs the statement in this store's dialect."""
+        if self.type is StoreType.POSTGRES:
+            return self.command("-c", postgres)
+        return self.command("-e", mysql)
+
+    def finding(
+        self,
+        check: Check,
+        severity: FindingSeverity,
+        summary: str,
+        *,
+        about: CheckedObject | None = None,
+        command: str = "",
+        value: int = 0,
+        limit: int = 0,
+        affected: Iterable[str] = (),
+        details: Iterable[str] = (),
+    ) -> CheckFinding:
+        """Return a finding of this store. By default it is about the whole server."""
+        return CheckFinding(
+            check=check.id,
+            severity=severity,
+            object=about or self.server,
+            summary=summary,
+            next_command=command,
+            service=self.service,
+            affected=tuple(sorted(set(affected) - {"", self.service})),
+            value=value,
+            limit=limit,
+            details=tuple(details)[:MAX_DETAILS],
+        )

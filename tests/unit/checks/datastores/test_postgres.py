@@ -1,0 +1,192 @@
+"""The PostgreSQL collector against a real server."""
+
+import signal
+import threading
+from contextlib import closing, suppress
+
+import pg8000.native
+import pytest
+
+from engine.checks.collector import CheckUnavailableError
+from engine.checks.datastores.settings import DatastoreConfig
+from engine.checks.model import CheckedObject, FindingSeverity
+from tests.unit.checks.datastores.servers import OWNER, Monitor, postgres, until
+
+pytestmark = pytest.mark.fleet
+
+
+class Server:
+    def __init__(self, process, port):
+        self.pid, self.port = process.pid, port
+        self.admin = pg8000.native.Connection(OWNER.pw_name, "127.0.0.1", "postgres", port)
+        self.clients = []
+        self.threads = []
+
+    def client(self, name="", user="app"):
+        self.clients.append(
+            pg8000.native.Connection(
+                user, "127.0.0.1", "shop", self.port, application_name=name or None
+            )
+        )
+        return self.clients[-1]
+
+    def close_clients(self):
+        while self.threads:
+            self.threads.pop().join()
+        while self.clients:
+            with suppress(pg8000.native.Error, OSError):
+                self.clients.pop().close()
+
+    def count(self, condition):
+        return self.admin.run(f"SELECT count(*) FROM pg_stat_activity WHERE {condition}")[0][0]
+
+    def start_waiting(self, statement, name=""):
+        def run(connection):
+            with suppress(pg8000.native.Error, OSError):
+                connection.run(statement)
+
+        before = self.count("wait_event_type = 'Lock'")
+        self.threads.append(threading.Thread(target=run, args=[self.client(name)]))
+        self.threads[-1].start()
+        until(lambda: self.count("wait_event_type = 'Lock'") > before)
+
+
+@pytest.fixture(scope="module")
+def started():
+    with postgres() as (process, port):
+        server = Server(process, port)
+        server.admin.run("CREATE ROLE app LOGIN")
+        with closing(server.admin):
+            yield server
+
+
+@pytest.fixture
+def server(started):
+    started.admin.run("CREATE DATABASE shop OWNER app")
+    with closing(started.client()) as client:
+        client.run("CREATE TABLE issues (id serial, title text); INSERT INTO issues DEFAULT VALUES")
+    yield started
+    started.admin.run("DROP DATABASE shop WITH (FORCE)")
+    started.close_clients()
+
+
+@pytest.fixture
+def monitor(server):
+    with closing(Monitor(server.pid)) as monitor:
+        yield monitor
+
+
+def test_a_healthy_server_is_read_without_settings_and_has_no_findings(monitor):
+    assert monitor.run(once=True) == []
+    assert monitor.unavailable == []
+
+
+def test_the_root_blocker_is_named_when_queries_queue_behind_a_waiting_alter(server, monitor):
+    holder = server.client("psql")
+    ((pid,),) = holder.run("SELECT pg_backend_pid()")
+    holder.run("BEGIN; SELECT * FROM issues WHERE title = 'secret'")
+    server.start_waiting("ALTER TABLE issues ADD note text", "migrate")
+    for _ in range(2):
+        server.start_waiting("SELECT * FROM issues WHERE title = 'secret'")
+
+    (finding,) = until(monitor.alerts)
+
+    assert (finding.check, finding.severity) == ("database.blocked", FindingSeverity.CRITICAL)
+    assert (finding.object.name, finding.value, finding.affected) == (str(pid), 2, ("web",))
+    assert finding.object.started_ms > 0
+    assert "idle in transaction" in finding.summary
+    assert "ALTER TABLE issues" in finding.summary
+    assert "secret" not in repr(finding)
+
+
+def fill(server):
+    clients = []
+    with suppress(pg8000.native.DatabaseError):
+        while len(clients) < 30:
+            clients.append(server.client("report"))
+    return clients
+
+
+def test_a_full_server_is_still_read_and_its_largest_client_is_named(server, monitor):
+    monitor.run()
+    clients = fill(server)
+    finding = monitor.find("datastore.connections")
+    assert finding.severity is FindingSeverity.CRITICAL
+    assert finding.object == CheckedObject("client", "web")
+    assert f"{len(clients)} under the name report" in finding.summary
+
+
+def test_a_server_that_refuses_the_monitor_as_full_is_a_finding(server):
+    clients = fill(server)
+    settings = {"db": DatastoreConfig(user="app")}
+    with closing(Monitor(server.pid, settings)) as monitor:
+        (finding,) = monitor.run()
+    assert clients
+    assert (finding.check, finding.severity) == ("datastore.connections", FindingSeverity.CRITICAL)
+    assert "database.blocked" in monitor.unavailable[0].checks
+
+
+@pytest.mark.parametrize(
+    ("scope", "kind"), [("SYSTEM", "server"), ("DATABASE shop", "database"), ("ROLE app", "role")]
+)
+def test_becoming_read_only_is_critical_until_it_is_undone(server, monitor, scope, kind):
+    with closing(server.client()):
+        monitor.run()
+        server.admin.run("SET default_transaction_read_only = off")
+        server.admin.run(f"ALTER {scope} SET default_transaction_read_only = on")
+        server.admin.run("SELECT pg_reload_conf()")
+        try:
+            (finding,) = until(monitor.alerts)
+        finally:
+            server.admin.run(f"ALTER {scope} RESET default_transaction_read_only")
+            server.admin.run("SELECT pg_reload_conf()")
+    assert (finding.object.kind, finding.severity) == (kind, FindingSeverity.CRITICAL)
+    until(lambda: not monitor.alerts())
+
+
+def test_a_sequence_is_limited_by_the_type_of_its_column(server, monitor):
+    with closing(server.client()) as client:
+        client.run("ALTER SEQUENCE issues_id_seq AS bigint")
+        client.run("SELECT setval('issues_id_seq', 2147483647)")
+    finding = monitor.find("database.keys")
+    assert finding.object.name == "shop.public.issues_id_seq"
+    assert (finding.severity, finding.limit) == (FindingSeverity.CRITICAL, 2**31 - 1)
+
+
+def test_an_inactive_replication_slot_is_reported(server, monitor):
+    server.admin.run("SELECT pg_create_physical_replication_slot('old', true)")
+    try:
+        assert monitor.find("postgres.replication_slot").object.name == "old"
+    finally:
+        server.admin.run("SELECT pg_drop_replication_slot('old')")
+
+
+def test_a_role_without_pg_monitor_does_not_count_as_healthy(server):
+    with (
+        closing(Monitor(server.pid, {"db": DatastoreConfig(user="app")})) as monitor,
+        pytest.raises(CheckUnavailableError) as raised,
+    ):
+        monitor.run()
+    assert "pg_monitor" in raised.value.permission
+
+
+def test_the_monitor_reconnects_after_its_session_was_ended(server, monitor):
+    monitor.run()
+    server.admin.run(
+        "SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity "
+        "WHERE application_name = 'incident-commander'"
+    )
+    assert monitor.alerts() == []
+
+
+def test_the_monitor_does_not_hold_up_a_smart_shutdown():
+    with postgres() as (process, _), closing(Monitor(process.pid)) as monitor:
+        monitor.run()
+        process.send_signal(signal.SIGTERM)
+
+        def has_stopped():
+            with suppress(CheckUnavailableError):
+                monitor.run()
+            return process.poll() is not None
+
+        until(has_stopped)
