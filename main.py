@@ -31,7 +31,7 @@ from engine._compat.command_aliases import (
     renamed_flags,
 )
 from engine.cli import CommandError
-from engine.cli.program import INSTALLED, NAME, VERSION, platform_error, rename_output
+from engine.cli.program import INSTALLED, NAME, VERSION, platform_error, use_utf8_output
 from engine.core.net.url_passwords import mask_url_passwords
 
 if TYPE_CHECKING:
@@ -1048,5 +1048,5 @@ def main(arguments: list[str]) -> int:
 
 
 if __name__ == "__main__":
-    rename_output(first_words())
+    use_utf8_output()
     sys.exit(main(sys.argv[1:]))

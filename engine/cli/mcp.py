@@ -140,7 +140,6 @@ def _serve(args: argparse.Namespace) -> int:
         sys.stdout.reconfigure(encoding="utf-8", newline="\n")
     while line := sys.stdin.buffer.readline(MAX_BYTES + 2):
         if line.strip():
-            # Write as text, so that an installed copy replaces ``main.py`` with its command name.
             sys.stdout.write(server.answer(line).decode())
             sys.stdout.flush()
     return 0

@@ -57,8 +57,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def _add_window_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--for", dest="span", type=parse_maintenance_duration, default=3_600, metavar="TIME",
-                        help=("end the maintenance window after this time, such as 30m or 1h30m (default: 1h)"))  # fmt: skip
+    parser.add_argument(
+        "--for",
+        dest="span",
+        type=parse_maintenance_duration,
+        default=3_600,
+        metavar="TIME",
+        help="end the maintenance window after this time, such as 30m or 1h30m (default: 1h)",
+    )
     add_renamed_flag(
         parser,
         "--reason",

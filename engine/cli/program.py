@@ -1,7 +1,7 @@
-"""Makes the program's output use the command name that the user actually runs.
+"""The program's name, its output encoding and the platforms that it supports.
 
-Messages in the code say ``main.py``, which does not exist in an installed copy. There the name is
-replaced in everything written to standard output and standard error.
+``ProgramNameRewriter`` and ``rename_output`` remain only because they were released. The program does
+not use them: its messages contain ``engine.core.installation.COMMAND``.
 """
 
 import io
@@ -21,6 +21,7 @@ __all__ = [
     "ProgramNameRewriter",
     "platform_error",
     "rename_output",
+    "use_utf8_output",
 ]
 
 NAME = COMMAND
@@ -54,16 +55,19 @@ class ProgramNameRewriter(io.TextIOWrapper):
         return len(text)
 
 
+def use_utf8_output() -> None:
+    """Switch standard output and error to UTF-8 on Windows, where a pipe uses the locale's code page."""
+    if sys.platform == "win32":
+        for stream in (sys.stdout, sys.stderr):
+            stream.reconfigure(encoding="utf-8")
+
+
 def rename_output(commands: Iterable[str]) -> None:
     """Make standard output and error print the installed program's name instead of ``main.py``.
 
     On Windows, also switch both streams to UTF-8.
     """
-    if sys.platform == "win32":
-        for stream in (sys.stdout, sys.stderr):
-            stream.reconfigure(
-                encoding="utf-8"
-            )  # A pipe would otherwise use the locale's code page.
+    use_utf8_output()
     if not INSTALLED:
         return
     names = tuple(commands)
