@@ -19,7 +19,7 @@ _MESSAGE_PART = re.compile(
         | (?<=did\ you\ mean\ )'\w+' | (?<=unknown\ field\ )'\w+' | '\w+'(?=\ stands\ here\ too))
     | '[^']*' | "[^"]*" | `[^`]*` | resources\.[\w-]+ | [\w.-]*/[\w./-]*  # Values, not keys.
     | (?P<word>(?<![\w-])(?:dial(?=s?\b)|(?:knob|objective|within_s|most_replicas)\b)
-        | (?:^|(?<=[:,]\ ))\w+(?=[:,]|\ is\ |\ has\ |\ begins\ ))
+        | (?:^|(?<=[:,]\ ))\w+(?=[:,]|\ is\ |\ has\ |\ must\ |\ begins\ ))
     """,
     re.VERBOSE,
 )

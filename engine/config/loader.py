@@ -452,7 +452,7 @@ def _settings_error(settings: EngineSettings, manifest: Manifest) -> str:
         if getattr(settings, table) is not None:
             return f"[{table}] is set both here and in {settings.policy}; remove one of the two"
     if settings.promise is not None and settings.promise.query and not settings.prometheus:
-        return "[probe]: a query needs a Prometheus server; add [[prometheus]]"
+        return "promise: a query needs a Prometheus server; add [[prometheus]]"
     for service, binding in on_this_machine(settings.resources).items():
         commands = dict(binding.commands) if isinstance(binding, CommandBinding) else {}
         for dial in binding.dial:

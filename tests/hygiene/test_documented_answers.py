@@ -36,7 +36,7 @@ def test_the_log_line_in_the_manual_is_understood(capsys: pytest.CaptureFixture[
     manual = (REPOSITORY / "docs/how-to/llm.md").read_text()
     [command] = [it for it in manual.splitlines() if " ask --line " in it]
 
-    assert main.main([*shlex.split(command)[1:], "--no-model"]) == 0
+    assert main.main([*shlex.split(command)[1:], "--no-llm"]) == 0
 
     assert capsys.readouterr().out.startswith("It says that ")
 

@@ -72,7 +72,7 @@ def test_the_demo_runs_without_a_network_on_a_read_only_root(
         wait_until(lambda: "drill over:" in machine.run("docker", "logs", name), STORY_S)
         told = machine.run("docker", "logs", name)
         assert "drill over: ✓ passed" in told
-        assert "incident-commander verify" in told
+        assert "incident-commander admin verify" in told
         machine.run("docker", "stop", "--time=30", name)
         assert machine.run("docker", "inspect", "--format={{.State.ExitCode}}", name) != "137"
     finally:
@@ -114,7 +114,7 @@ def test_installing_requires_a_settings_file_that_outlives_the_container(
     done = subprocess.run(lost, capture_output=True, text=True, check=False)
 
     assert done.returncode == 2
-    assert "in this container alone" in done.stderr
+    assert "exists only inside this container" in done.stderr
 
 
 def test_the_compose_file_watches_what_runs_beside_it(
@@ -140,4 +140,4 @@ def _watches(machine: DockerMachine, part: str) -> None:
         ).stdout
 
     wait_until(lambda: "Orders is ok" in says("ask", "is orders all right?"), 90)
-    wait_until(lambda: "5 of 5 agents are well" in says("doctor"), 30)
+    wait_until(lambda: "5 of 5 agents are healthy" in says("doctor"), 30)

@@ -166,7 +166,7 @@ class Director:
             packet = Vote(it.sign(vote(*it.head, liar, view, number, digest)))
         for target in map(int, where):
             self.wire.append(Posted(liar, target, encode_packet(packet)))
-        self.said.append(f"{by} says {self.wording.packet(packet)} to {' '.join(where)}")
+        self.said.append(f"{by} sends {self.wording.packet(packet)} to {' '.join(where)}")
 
     # --- the wire ----------------------------------------------------------------------------
 
@@ -246,7 +246,7 @@ class Director:
         for effect in machine.replica.step(event):
             self._carry_out(place, effect, done)
         if done:
-            opening = f"{place} hears {because}: " if because else f"{place}: "
+            opening = f"{place} receives {because}: " if because else f"{place}: "
             self.said.append(opening + "; ".join(done))
 
     def _carry_out(self, place: int, effect: Effect, done: list[str]) -> None:
@@ -257,7 +257,7 @@ class Director:
                 machine.records.extend(effect.records)
             case Compact():
                 machine.records = list(effect.records)
-                done.append("forgets what the checkpoint covers")
+                done.append("discards the log up to the checkpoint")
             case Broadcast():
                 self._post(place, range(len(ids)), effect.frame, done)
             case Send():
@@ -276,7 +276,7 @@ class Director:
             case ReportEvidence():
                 done.append(self.wording.evidence(effect.evidence))
             case PacketTrace() if effect.refused:
-                done.append(f"refused, {effect.refused}")
+                done.append(f"rejected, {effect.refused}")
             case _:
                 pass
 
@@ -293,9 +293,9 @@ class Director:
         if isinstance(packet, Vote):
             signer = self.speaker.committee.read(packet.frame).replica
         if signer != source:
-            done.append(f"passes on {words} of {signer}{whom}")
+            done.append(f"forwards {words} of {signer}{whom}")
         elif not words.startswith("status"):
-            done.append(f"says {words}{whom}")
+            done.append(f"sends {words}{whom}")
 
 
 def _split(words: list[str], at: str) -> tuple[list[str], list[str]]:

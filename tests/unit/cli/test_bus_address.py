@@ -35,7 +35,7 @@ def test_servers_come_from_the_option_or_else_from_the_environment(
 
 @pytest.mark.parametrize("text", ["http://a:4222", "nats://a", "a:4222", "nats://u:secret@a:4222"])
 def test_anything_else_is_refused_and_a_password_is_not_repeated(text: str) -> None:
-    with pytest.raises(argparse.ArgumentTypeError, match="is no server of a bus") as refused:
+    with pytest.raises(argparse.ArgumentTypeError, match="is not a bus server URL") as refused:
         bus_servers(text)
 
     assert "secret" not in str(refused.value)
@@ -44,11 +44,11 @@ def test_anything_else_is_refused_and_a_password_is_not_repeated(text: str) -> N
 def test_an_external_bus_and_a_private_directory_must_be_given_together(tmp_path: Path) -> None:
     at, bus = ("--run-dir", str(tmp_path)), ("--bus", "nats://a:4222")
 
-    with pytest.raises(CommandError, match="belong together"):
+    with pytest.raises(CommandError, match="must be used together"):
         paths_of(parsed(*at, *bus))
-    with pytest.raises(CommandError, match="belong together"):
+    with pytest.raises(CommandError, match="must be used together"):
         paths_of(parsed(*at, "--private-dir", str(tmp_path)))
-    with pytest.raises(CommandError, match="no such folder"):
+    with pytest.raises(CommandError, match="no such directory"):
         paths_of(parsed(*at, *bus, "--private-dir", str(tmp_path / "none")))
 
     paths = paths_of(parsed(*at, *bus, "--private-dir", str(tmp_path / "..")))
@@ -70,4 +70,4 @@ def test_an_operator_is_given_with_a_public_key(
     for wrong in (key, f"ana={key[:-2]}", "ana=key"):
         with pytest.raises(SystemExit):
             parser.parse_args(["--operator", wrong])
-        assert "it looks like ana=" in capsys.readouterr().err
+        assert "Use NAME=KEY" in capsys.readouterr().err

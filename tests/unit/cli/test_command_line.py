@@ -112,7 +112,7 @@ def test_finding_says_glyph_word_and_remedy() -> None:
 
     assert format_finding(finding, plain=False).splitlines() == [
         "✗ missing  NATS             no binary found",
-        "  mend:    make venv",
+        "  fix:     make venv",
     ]
     assert "✗" not in format_finding(finding, plain=True)
 
@@ -127,7 +127,7 @@ def test_what_works_on_the_engines_machine_only_says_so(
         main.main(line.split())
 
     assert left.value.code == 2
-    assert "works on the engine's own machine only" in capsys.readouterr().err
+    assert "works only on the engine's host" in capsys.readouterr().err
 
 
 def test_a_console_question_is_answered_from_the_local_data_directory(

@@ -44,7 +44,7 @@ async def test_a_command_takes_effect_even_if_its_epoch_ended_before_the_first_p
 async def test_a_command_in_an_ongoing_epoch_reports_where_it_will_take_effect(
     tmp_path: Path,
 ) -> None:
-    with pytest.raises(CommandError, match="it is ordered and counts after entry"):
+    with pytest.raises(CommandError, match="is recorded and takes effect after ledger entry"):
         await _order(Run(tmp_path), within_s=0)
 
 
@@ -74,11 +74,11 @@ async def test_a_command_that_needs_another_role_is_rejected_before_any_submissi
     for module in (submit, policy):
         monkeypatch.setattr(module, "fetch_config_status", responding)
     async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
-        with pytest.raises(CommandError, match="takes the duty to govern, and yours is to respond"):
+        with pytest.raises(CommandError, match="requires the role admin, but your role is responder"):
             await _trust(
                 OperatorClient(run.paths), "payments", EVERY_REPAIR, Policy.AUTO, anyway=True
             )
-        with pytest.raises(CommandError, match="takes the duty to govern"):
+        with pytest.raises(CommandError, match="requires the role admin"):
             await policy._apply_policy(run.paths, WANTED, 5)
 
     assert capsys.readouterr().out == ""

@@ -24,8 +24,8 @@ def test_a_missing_secret_is_reported_with_its_path(tmp_path: Path) -> None:
     )
 
     assert [it.name for it in found if it.status is DoctorStatus.MISSING] == [
-        "tell slack",
-        "tell pagerduty",
+        "notify slack",
+        "notify pagerduty",
     ]
     assert str(tmp_path / "slack-bot-token") in found[0].mend
 
@@ -36,7 +36,7 @@ def test_optional_improvements_are_not_failures(secrets: Path) -> None:
     )
 
     assert {it.status for it in found} == {DoctorStatus.OK, DoctorStatus.OPTIONAL}
-    assert any("nobody can answer there" in it.detail for it in found)
+    assert any("responders cannot acknowledge in Slack" in it.detail for it in found)
 
 
 def test_a_secret_in_the_environment_gets_the_advice_to_use_a_file(
@@ -58,7 +58,7 @@ def test_a_paging_step_without_a_recipient_is_reported(secrets: Path) -> None:
 
     (wrong,) = [it for it in examine_notify(tell) if it.status is DoctorStatus.MISSING]
 
-    assert "1 of those in page names nobody" in wrong.detail
+    assert "without a recipient are skipped (1 in page)" in wrong.detail
 
 
 def test_a_configuration_that_pages_nobody_is_reported(secrets: Path) -> None:
@@ -68,7 +68,7 @@ def test_a_configuration_that_pages_nobody_is_reported(secrets: Path) -> None:
         if it.status is DoctorStatus.MISSING
     ]
 
-    assert "nobody is woken" in wrong.detail
+    assert "nobody is paged" in wrong.detail
 
 
 def test_an_escalation_command_makes_a_paging_channel_unnecessary(secrets: Path) -> None:
@@ -79,5 +79,5 @@ def test_an_escalation_command_makes_a_paging_channel_unnecessary(secrets: Path)
             it.detail for it in examine_notify(tell, handover) if it.status is DoctorStatus.MISSING
         ]
 
-    assert missing(EscalationConfig()) == ["nobody is woken: nothing in [notify] pages"]
+    assert missing(EscalationConfig()) == ["nobody is paged: [notify] has no paging channel"]
     assert missing(EscalationConfig(command=("page",))) == []

@@ -112,7 +112,7 @@ def test_an_installed_copy_fetches_what_is_missing_once_and_leaves_its_environme
 ) -> None:
     ensure(["shop"], ["little_thing"], install=True)
 
-    assert "little_thing missing (extra shop): fetching them into" in capfd.readouterr().out
+    assert "little_thing missing (extra shop): downloading them into" in capfd.readouterr().out
     # Child processes find the package too.
     place = subprocess.run(
         [sys.executable, "-c", "import little_thing; print(little_thing.__file__)"],
@@ -132,7 +132,7 @@ def test_an_unreachable_index_is_reported_and_leaves_no_partial_install(pinned: 
     pinned.unlink()
 
     with pytest.raises(
-        CommandError, match="Run it again where this machine reaches its package index"
+        CommandError, match="Retry when this machine can reach its package index"
     ):
         ensure(["shop"], ["little_thing"], install=True)
 
@@ -144,7 +144,7 @@ def test_a_read_only_location_suggests_an_alternative(
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(pinned))
 
-    with pytest.raises(CommandError, match=r"XDG_CACHE_HOME, or: .*somebodys-name\[shop\]"):
+    with pytest.raises(CommandError, match=r"XDG_CACHE_HOME to a writable directory, or run: .*somebodys-name\[shop\]"):
         ensure(["shop"], ["little_thing"], install=True)
 
 

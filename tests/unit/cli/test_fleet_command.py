@@ -47,16 +47,16 @@ def test_an_alias_is_written_below_its_service_and_nothing_else_changes(
     assert [it for it in before.splitlines() if it not in config.read_text().splitlines()] == [
         'aliases = ["prices"]    # of old'
     ]
-    assert f"where a run goes on: main.py fleet set {config.name}" in capsys.readouterr().out
+    assert f"to a running instance: main.py fleet set {config.name}" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(
     ("words", "why"),
     [
-        (["orders"], "who is called what?"),
-        (["cart", "basket"], "no service 'cart'; there are orders, pricing"),
-        (["orders", "prices"], "prices is pricing already"),
-        (["orders", "a", "--config", "none.toml"], "--config names your settings"),
+        (["orders"], "a service and an alias are required"),
+        (["cart", "basket"], "unknown service 'cart'. Known services: orders, pricing"),
+        (["orders", "prices"], "prices is already a name of pricing"),
+        (["orders", "a", "--config", "none.toml"], "select your settings file with --config"),
     ],
 )
 def test_an_invalid_alias_is_reported_and_nothing_is_written(

@@ -37,7 +37,7 @@ def test_a_node_at_a_terminal_logs_plain_text(capsys: pytest.CaptureFixture[str]
         ),
         (
             {"url": "file:///srv/ours.whl"},
-            "copy /srv/ours.whl there, then: uv tool install ./ours.whl",
+            "copy /srv/ours.whl to that machine, then run: uv tool install ./ours.whl",
         ),
     ],
 )

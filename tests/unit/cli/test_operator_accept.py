@@ -109,22 +109,22 @@ async def test_accepting_an_invitation_creates_a_valid_personal_key(
         operators = inviting.court.council.genesis.operators
         assert (known.person, known.url) == (ANA, invitation.url)
         assert operators[ANA] == engines.signer("shop").public_key
-        assert "you are ana there" in capsys.readouterr().out
+        assert "you are registered as the operator ana" in capsys.readouterr().out
 
         own = operators[ANA]
         for again in (invitation, msgspec.structs.replace(invitation, until_ms=1)):
             await accept(again.word, None)
-            assert "you are ana there already" in capsys.readouterr().out
+            assert "you are already registered as the operator ana" in capsys.readouterr().out
         assert operators[ANA] == engines.signer("shop").public_key == own
 
         inviting.court.say(OPERATOR, KeyRevoked(inviting.court.command(), ANA))
         inviting.court.begin_epoch()
-        with pytest.raises(CommandError, match="was used, withdrawn or damaged, or is over: ask"):
+        with pytest.raises(CommandError, match="already used, or is revoked, damaged or expired; ask"):
             await accept(invitation.word, None)
 
     forget("shop")
     assert engines.names() == []
-    with pytest.raises(CommandError, match="no engine is called 'shop'"):
+    with pytest.raises(CommandError, match="no saved engine is named 'shop'"):
         forget("shop")
 
 
@@ -153,12 +153,12 @@ async def test_an_invalid_invitation_leaves_no_files_and_submits_nothing(
     async with web, inviting.open() as invitation:
         plain = f"127.0.0.1:{web.sockets[0].getsockname()[1]}"
         for change, why in (
-            ({"until_ms": 1}, "this invitation is over: ask for another one: main.py operator"),
-            ({"fingerprint": b"x" * 32}, "another certificate than the engine that invited you"),
+            ({"until_ms": 1}, "has expired; ask an admin for a new invitation: main.py access invite"),
+            ({"fingerprint": b"x" * 32}, "certificate does not match the invitation"),
             ({"address": "127.0.0.2:1"}, "nobody listens at the engine's address; is the"),
             ({"address": plain}, "whoever answers there is no engine; is the engine up at that"),
-            ({"seed": b"x" * 32}, "was used, withdrawn or damaged, or is over"),
-            ({"cluster": Digest(b"x" * 32)}, "is damaged, or for another engine than that at 127"),
+            ({"seed": b"x" * 32}, "already used, or is revoked, damaged or expired"),
+            ({"cluster": Digest(b"x" * 32)}, "is damaged, or is not for the engine at 127"),
         ):
             with pytest.raises(CommandError, match=why):
                 await accept(msgspec.structs.replace(invitation, **change).word, None)

@@ -26,7 +26,7 @@ def test_without_an_instance_or_a_key_the_error_explains_how_to_get_one(
     monkeypatch.setattr(remote, "SavedEngines", lambda: SavedEngines(tmp_path))
 
     with pytest.raises(
-        CommandError, match=r"engine --config FILE, .* main.py operator invite NAME"
+        CommandError, match=r"engine --config FILE, .* main.py access invite NAME"
     ):
         select_engine(make_parser("freeze").parse_args(["freeze"]))
 
@@ -44,7 +44,7 @@ async def test_an_older_instance_must_be_upgraded_first_and_stays_closed(
         ["operator", "invite", "ana", "--listen", "127.0.0.2:0"]
     )
     async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
-        with pytest.raises(CommandError, match=r"older release.*; first: main.py upgrade"):
+        with pytest.raises(CommandError, match=r"older ledger format.* First run: main.py admin upgrade"):
             await operator._invite(run.paths, args)
     assert not run.paths.stream_listen.exists()
 
@@ -60,5 +60,5 @@ async def test_the_command_for_the_other_machine_uses_the_installed_program_name
         await operator._invite(run.paths, args)
 
     said = capsys.readouterr().out
-    assert re.search(r"until \d\d:\d\d \S+:\n\n  incident-commander operator accept ana@127", said)
+    assert re.search(r"before \d\d:\d\d \S+:\n\n  incident-commander access accept ana@127", said)
     assert "ADDRESS" not in said

@@ -55,7 +55,7 @@ async def test_the_invitations_of_a_revoked_admin_are_voided_and_their_guests_li
     assert list(amendments_of(instance.council.genesis).invitations) == ["dora"]
     said = capsys.readouterr().out
     assert "voided invitations: cem\n" in said
-    assert f"{OTHER_OPERATOR} invited ben (govern)" in said
+    assert f"{OTHER_OPERATOR} invited ben (admin)" in said
 
 
 async def test_in_format_3_every_open_invitation_is_voided_also_a_late_one(
@@ -77,7 +77,7 @@ async def test_in_format_3_every_open_invitation_is_voided_also_a_late_one(
     assert not amendments_of(instance.council.genesis).invitations
     said = capsys.readouterr().out
     assert "not recorded: cem, dora, late" in said
-    assert "check that you know them: ben (govern)" in said
+    assert "check that you know them: ben (admin)" in said
 
 
 async def test_an_invitation_is_for_a_responder_by_default(

@@ -61,7 +61,7 @@ def test_client_commands_work_and_the_rest_report_that_they_need_linux(
     assert f"{tmp_path}/secrets/operator.key: cannot read the key" in told[commands[4]]
     assert "missing" not in told[commands[5]]
     assert "= 0" in told[commands[5]]
-    assert "main.py up: this needs Linux, and here is" in told[commands[6]]
+    assert "main.py up: this command needs Linux, but this machine runs" in told[commands[6]]
     assert all("usage: " in told[it] for it in commands[7:])
     assert "internal error" not in said
 

@@ -88,8 +88,8 @@ async def test_progress_is_printed_until_the_new_epoch_has_started(tmp_path: Pat
     assert run.court.council.rules == standing.rules == WANTED
     assert (standing.epoch, standing.since_epoch, standing.since_entry) == (1, 1, 49)
     assert [line.rpartition(" (")[0] for line in (run.told[0], run.told[-1])] == [
-        "asks for limits.attempts 2",
-        f"in force from epoch 1, entry 49 on: {CHANGES}",
+        "requesting: limits.attempts 2",
+        f"active from epoch 1, ledger entry 49: {CHANGES}",
     ]
 
 
@@ -98,7 +98,7 @@ async def test_the_active_policy_is_not_submitted_again(tmp_path: Path) -> None:
 
     await run.order(DRILL_RULES)
 
-    assert run.told == ["this is the policy in force, since epoch 0"]
+    assert run.told == ["this policy has been active since epoch 0"]
     assert run.court.council.changes.boundary is None
 
 
@@ -107,7 +107,7 @@ async def test_a_change_that_the_state_machine_ignores_reports_the_reason(tmp_pa
     run.another_says(run.court.replaced(COMMUNICATION))
     run.number = 100
 
-    with pytest.raises(CommandError, match="does not count the order: an epoch is about to begin"):
+    with pytest.raises(CommandError, match="rejected the change: a new epoch is about to begin"):
         await run.order()
 
 
@@ -117,31 +117,31 @@ async def test_a_change_superseded_by_another_is_reported(tmp_path: Path) -> Non
 
     def answer(raw: bytes) -> str:
         said = counted(raw)
-        if "ordered by" in "".join(run.told):
+        if "recorded by" in "".join(run.told):
             run.another_says(run.court.configured(Rules(limits=Limits(attempts=9))))
         return said
 
     run.replacements.answer = answer  # type: ignore[method-assign]
 
-    with pytest.raises(CommandError, match="another policy was ordered after it"):
+    with pytest.raises(CommandError, match="a later policy change replaced this one"):
         await run.order()
 
 
 async def test_a_pending_change_reports_what_it_waits_for(tmp_path: Path) -> None:
     run = Run(tmp_path)
 
-    with pytest.raises(CommandError, match="in time: the order is not in the log yet"):
+    with pytest.raises(CommandError, match="timed out .*: the change is not in the ledger yet"):
         await run.order(within_s=0)
     # The change is now committed, and the same command resumes from there.
-    with pytest.raises(CommandError, match="in time: it is ordered and takes its course"):
+    with pytest.raises(CommandError, match="timed out .*: the change is recorded and will still"):
         await run.order(within_s=0)
-    assert run.told[-1] == "ordered by entry 0; epoch 0 ends with entry 0"
+    assert run.told[-1] == "recorded by ledger entry 0; the change takes effect when epoch 0 ends at entry 0"
 
 
 async def test_without_an_engine_one_line_says_so(tmp_path: Path) -> None:
     run = Run(tmp_path)
 
-    with pytest.raises(CommandError, match=r"the engine of .*run does not answer; is it up\?"):
+    with pytest.raises(CommandError, match=r"the engine of .*run does not respond\. Check that it is running"):
         await PolicyChangeRequest(run.paths, WANTED, run.told.append).carry_out(1)
 
 
@@ -150,13 +150,13 @@ def test_show_prints_the_policy_its_epoch_and_pending_changes() -> None:
 
     lines = list(format_policy_status(standing))
 
-    assert lines[0] == (f"in force    {WANTED.digest.hex()[:12]}: low auto, medium auto, high auto")
-    assert lines[1] == "since       epoch 1, from entry 49 on"
+    assert lines[0] == (f"active      {WANTED.digest.hex()[:12]}: low auto, medium auto, high auto")
+    assert lines[1] == "since       epoch 1, ledger entry 49"
     assert "limits      attempts 2, repeats 1, actions_per_ten_minutes 8" in lines
-    assert lines[-2] == f"ordered     {DRILL_RULES.digest.hex()[:12]}: limits.attempts 4 (was 2)"
-    assert lines[-1] == "from        epoch 3 on, after entry 576 (now 400)"
+    assert lines[-2] == f"pending     {DRILL_RULES.digest.hex()[:12]}: limits.attempts 4 (was 2)"
+    assert lines[-1] == "from        epoch 3, after ledger entry 576 (now 400)"
     assert list(format_policy_status(PolicyStatus(0, 1, WANTED.digest, WANTED, 0, 1)))[-1] == (
-        "ordered     nothing else"
+        "pending     none"
     )
 
 
@@ -164,10 +164,10 @@ def test_show_prints_the_policy_its_epoch_and_pending_changes() -> None:
     ("text", "why"),
     [
         (None, "cannot read the policy: No such file or directory"),
-        ("[automation", "no TOML"),
+        ("[automation", "invalid TOML"),
         ("[automation]\nlow = 'always'", "`$.automation.low`; modes are observe, ask and auto"),
         ("[limits]\nattempts = 0", "Expected `int` >= 1 - at `$.limits.attempts`"),
-        ("[handover]\nwebhook = 'https://a.example'", "[handover]: it stays what"),
+        ("[handover]\nwebhook = 'https://a.example'", "[handover] cannot be changed"),
     ],
 )
 def test_an_invalid_file_gives_one_line_with_its_name_location_and_fix(
@@ -203,13 +203,13 @@ def test_omitted_settings_that_loosen_the_policy_are_reported_and_confirmed_at_a
     for stream in ("stdin", "stdout"):
         monkeypatch.setattr(f"sys.{stream}.isatty", lambda: True)
     monkeypatch.setattr("builtins.input", lambda _: "")
-    with pytest.raises(CommandError, match="nothing was ordered"):
+    with pytest.raises(CommandError, match="the policy was not changed"):
         _confirm_looser_defaults(DRY_RUN_RULES, read_rules(file), _omitted_risks(file))
 
 
 def test_set_without_a_file_says_how(capsys: pytest.CaptureFixture[str]) -> None:
     assert main.main(["policy", "set"]) == 2
-    assert "as in: set policy.toml" in capsys.readouterr().err
+    assert "Example: policy set policy.toml" in capsys.readouterr().err
 
 
 def test_the_file_may_contain_the_escalation_settings_of_the_instance(
@@ -223,5 +223,5 @@ def test_the_file_may_contain_the_escalation_settings_of_the_instance(
 
     main.main(["policy", "set", str(file), "--run-dir", str(run.paths.root)])
 
-    assert "does not answer" in capsys.readouterr().err
+    assert "does not respond" in capsys.readouterr().err
     assert read_rules(file).ordered == Rules(limits=Limits(attempts=2))

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from engine.cli.program import ProgramNameRewriter, platform_error, rename_output
+from engine.cli.program import ProgramNameRewriter, platform_error, use_utf8_output
 
 
 @pytest.mark.parametrize(
@@ -37,7 +37,7 @@ def test_a_pipe_on_windows_gets_every_letter(monkeypatch: pytest.MonkeyPatch) ->
     for name in ("stdout", "stderr"):
         monkeypatch.setattr(sys, name, io.TextIOWrapper(written, encoding="cp1252"))
 
-    rename_output([])
+    use_utf8_output()
     sys.stdout.write("gateway→orders")
     sys.stdout.flush()
 
@@ -49,16 +49,16 @@ def test_a_pipe_on_windows_gets_every_letter(monkeypatch: pytest.MonkeyPatch) ->
     [
         ("linux", (3, 11), ""),
         ("linux", (3, 14), ""),
-        ("linux", (3, 10), "this needs Python 3.11 to 3.14, and here is 3.10"),
-        ("linux", (3, 15), "this needs Python 3.11 to 3.14, and here is 3.15"),
-        ("darwin", (3, 12), "this needs Linux, and here is macOS"),
-        ("win32", (3, 12), "this needs Linux, and here is Windows"),
+        ("linux", (3, 10), "Python 3.11 to 3.14 is required, but this is Python 3.10"),
+        ("linux", (3, 15), "Python 3.11 to 3.14 is required, but this is Python 3.15"),
+        ("darwin", (3, 12), "this command needs Linux, but this machine runs macOS"),
+        ("win32", (3, 12), "this command needs Linux, but this machine runs Windows"),
     ],
 )
 def test_another_platform_or_python_is_one_sentence(
     platform: str, version: tuple[int, int], reason: str
 ) -> None:
-    assert platform_error(platform, version).partition(": ")[0] == reason
+    assert platform_error(platform, version).partition(". ")[0] == reason
 
 
 def test_ui_clients_do_not_need_linux() -> None:

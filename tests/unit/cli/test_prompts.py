@@ -47,4 +47,4 @@ def test_the_default_is_used_and_printed_when_prompting_is_off(
 
     assert TerminalPrompter(take_defaults=True).agreed("Write it?", default=True)
     assert terminal.asked == []
-    assert capsys.readouterr().out == "Write it? yes (taken; nobody was asked)\n"
+    assert capsys.readouterr().out == "Write it? yes (default, not prompted)\n"

@@ -112,7 +112,7 @@ def test_a_command_writable_by_other_users_is_rejected_with_the_fix(folder: Path
     ctl.write_text("#!/bin/sh\n")
     ctl.chmod(0o777)
 
-    with pytest.raises(Malformed, match=f"others can write {ctl}; run: chmod go-w {ctl}"):
+    with pytest.raises(Malformed, match=f"other users can write to {ctl}; run: chmod go-w {ctl}"):
         read_settings(_write(folder, _local(f'restart = ["{ctl}"]')))
 
 
@@ -134,7 +134,7 @@ def test_an_instance_stores_its_settings_and_the_files_pinned_by_its_genesis(fol
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ("fleet = [", "no TOML"),
+        ("fleet = [", "invalid TOML"),
         ("fleet = 3", r"Expected `str`, got `int` - at `\$.fleet`"),
         ("unknown = 1\nfleet = 'fleet.toml'", "unknown field"),
         (GOOD.replace("orders]", "payments]"), "'payments' is not in fleet.toml"),
@@ -143,26 +143,26 @@ def test_an_instance_stores_its_settings_and_the_files_pinned_by_its_genesis(fol
             GOOD.replace('service = "orders"\nmetric', 'service = "cart"\nmetric'),
             "'cart' is not in",
         ),
-        (GOOD.replace('kind = "queue"', 'kind = "errors"'), "kind is memory, disk"),
+        (GOOD.replace('kind = "queue"', 'kind = "errors"'), "kind must be memory, disk"),
         (GOOD.replace("limit = 10000", "limit = 0"), "> 0"),
         (
             GOOD.replace('"ecs"', '"upstart"'),
-            "'upstart' is unknown; it is one of asg, command, compose, docker, ecs",
+            "'upstart' is unknown; use one of asg, command, compose, docker, ecs",
         ),
-        (GOOD.replace('type = "ecs"', ""), "resources.orders: there is no type; it is one of"),
+        (GOOD.replace('type = "ecs"', ""), "resources.orders: type is missing; use one of"),
         (
             GOOD.replace("cluster", "clusterx"),
             "'clusterx'; did you mean 'cluster'. ecs takes cluster",
         ),
         (_local('restart = "/bin/ctl restart"'), r'write \["/bin/ctl","restart"\]'),
-        (_local('restart = ["ctl", "restart"]'), "restart begins with 'ctl'; write its absolute"),
+        (_local('restart = ["ctl", "restart"]'), "restart begins with 'ctl'; use the program's absolute"),
         (_local(""), "resources.orders: missing required field `restart`"),
-        (_local('restart = ["/bin/true"]\nroll_back = ["/bin/true", "1"]'), 'no "{release}"'),
+        (_local('restart = ["/bin/true"]\nroll_back = ["/bin/true", "1"]'), 'must contain the placeholder "{release}"'),
         (
             _local('restart = ["/bin/no-such"]'),
             "resources.orders: restart: /bin/no-such: no such file",
         ),
-        ("fleet = 'fleet.toml'\nresources = 3", "resources is no table"),
+        ("fleet = 'fleet.toml'\nresources = 3", "resources must be a table"),
         (f"{GOOD}{ROTA}", "mon-fir.*see docs/how-to/notifications.md for the form"),
         ("fleet = 'nowhere.toml'", "nowhere.toml: cannot read the manifest"),
     ],
@@ -233,7 +233,7 @@ def test_a_separate_manifest_can_use_unnormalised_names(folder: Path) -> None:
     assert (manifest.service[0].name, manifest.objective.subject) == ("order-service",) * 2
     assert read_manifest(paths.manifest) == manifest
     (folder / "fleet.toml").write_text(f"agents = 5\n{FLEET.replace('orders', 'Orders')}")
-    with pytest.raises(Malformed, match=r"fleet.toml: a manifest has .* remove 'agents'"):
+    with pytest.raises(Malformed, match=r"fleet.toml: a fleet file may contain only .* remove 'agents'"):
         read_settings(path)
 
 
@@ -255,28 +255,28 @@ def test_settings_beside_a_separate_manifest_can_use_unnormalised_names(folder: 
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ("agents = 5", r"there is no service; write \[\[service\]\]"),
-        ("service = 3", "service is no list"),
-        ("service = [3]", "service 1 is no table"),
-        ("[[service]]\nkind = 'http'", "service 1 has no name; write name ="),
+        ("agents = 5", r"no services are defined. Add a \[\[service\]\]"),
+        ("service = 3", "service must be a list"),
+        ("service = [3]", "service 1 must be a table"),
+        ("[[service]]\nkind = 'http'", "service 1 has no name. Add one, such as name ="),
         ("[[service]]\nname = 3", "service 1 has no name"),
         ("[[service]]\nname = 'a'\n[[service]]\nname = 'A'", "'a' is listed twice"),
-        ("[[service]]\nname = 'a'\ncalls = 'b'", r"calls is no list; write calls = \["),
-        ("[[service]]\nname = 'a'\ncalls = ['b']", "call to 'b', which is no service"),
+        ("[[service]]\nname = 'a'\ncalls = 'b'", r"calls must be a list, such as calls = \["),
+        ("[[service]]\nname = 'a'\ncalls = ['b']", "call goes to 'b', which is not a service"),
         ("[[service]]\nname = 'a'\nhealthy = 'x'", "unknown field `healthy`"),
-        ("fleet = 'fleet.toml'\n[[service]]\nname = 'a'", "'service' stands here too; remove one"),
+        ("fleet = 'fleet.toml'\n[[service]]\nname = 'a'", "'service' cannot be set here, .*; remove one"),
         ("[health]\nb = 'http://h/'\n[[service]]\nname = 'a'", "'b' is not in any"),
         (
             "[[service]]\nname = 'a'\nhealth = 'http://h/'\n[health]\na = 'http://h/'",
-            r"health of 'a' stands in its \[\[service\]\] and in \[health\]",
+            r"health of 'a' is set both in its \[\[service\]\] and in \[health\]",
         ),
         (
             "[[service]]\nname = 'a'\n[health]\na = 'http://h/'\nA = 'http://h/'",
-            "'A' stands twice in .health., with two spellings",
+            "'A' appears twice in .health., with two spellings",
         ),
         (
             "policy = 'p.toml'\n[automation]\nlow = 'auto'\n[[service]]\nname = 'a'",
-            r"\[automation\] stands here and in p.toml",
+            r"\[automation\] is set both here and in p.toml",
         ),
     ],
 )

@@ -48,7 +48,7 @@ async def test_a_changed_health_url_is_reloaded_but_unchanged_settings_are_not(
     said = edited(file, paths, f"{promise}{FLEET}{page}")
     assert not has_live_changes(paths, read_settings(file)[0])
 
-    assert said == ["taken up within seconds: health, promise"]
+    assert said == ["reloaded within seconds: health, promise"]
     await asyncio.wait_for(changed.wait(), 5)
     heeding.cancel()
 
@@ -73,9 +73,9 @@ def test_a_change_that_must_be_applied_or_needs_a_restart_is_reported_with_its_c
     said = edited(file, paths, f'agents = 7\n[automation]\nlow = "ask"\n{FLEET}')
 
     assert said == [
-        f"not in force yet: automation; order it: main.py policy set {file}",
+        f"not applied yet: automation. To apply: main.py policy set {file}",
         (
-            "counts from the next start of the engine on: agents; "
-            f"start it anew: end it, then main.py engine --config {file}"
+            "takes effect after an engine restart: agents. "
+            f"To restart: stop the engine, then main.py serve engine --config {file}"
         ),
     ]

@@ -121,8 +121,8 @@ def test_both_spellings_in_one_file_are_an_error(more: str, named: str, tmp_path
         ('<by channel> = "mail", ', "", "field `<by channel>` - at `$.<tell notify>.page[1]`"),
         ('url = "http://127.0.0.1:8080/"', 'query = "1"', "<promise probe>: a query needs"),
         ('"admitted"', '"x"', "resources.models: <dial parameter> 1: <knob name> 'x' is unknown"),
-        ('"{value}"', '"x"', "<turn set> has no"),
-        ('["/bin/echo", "100"]', '"echo 1"', "<read get> is a line"),
+        ('"{value}"', '"x"', "<turn set> must contain"),
+        ('["/bin/echo", "100"]', '"echo 1"', "<read get> must be a list"),
         ("values =", "x =", "takes <knob name>, <read get>, <turn set>, values"),
         (
             '"compose", project = "shop", service',

@@ -97,9 +97,20 @@ def test_the_mode_changes_and_the_comments_stay(mark: str, end: str) -> None:
     edited = with_mode(_styled(TEXT, mark, end), "auto") or ""
 
     wanted = TEXT.replace("'ask'", "'auto'").replace("'observe'", "'auto'")
-    wanted = wanted.replace("# agreed", "# it repairs alone; else: observe, ask # agreed")
+    wanted = wanted.replace("# agreed", "# fixes run automatically; other modes: observe, ask # agreed")
     assert edited == _styled(wanted, mark, end)
     assert is_last_requested_mode(edited, "auto")
+
+
+def test_the_mode_comment_of_an_older_release_is_recognised_and_replaced() -> None:
+    modes = 'low = "ask"\nmedium = "ask"\nhigh = "observe"\n'
+    old = f"[automation]  # it asks before it does anything; else: observe, auto\n{modes}"
+
+    assert is_last_requested_mode(old, "ask")
+    assert with_mode(old, "ask") == old
+    edited = with_mode(old, "auto") or ""
+    assert edited.startswith("[automation]  # fixes run automatically; other modes: observe, ask\n")
+    assert not is_last_requested_mode(edited, "ask")
 
 
 @pytest.mark.parametrize(

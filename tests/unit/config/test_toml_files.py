@@ -25,18 +25,18 @@ def test_a_file_in_a_legacy_code_page_is_rejected_with_the_line_number(tmp_path:
     path = tmp_path / "settings.toml"
     path.write_bytes(b"a = 1\n" + TEXT.encode("cp1252"))
 
-    with pytest.raises(Malformed, match=r"settings\.toml: line 2 is no UTF-8; save the file"):
+    with pytest.raises(Malformed, match=r"settings\.toml: line 2 is not valid UTF-8\. Save the file"):
         read_toml(path)
 
 
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ("#" * (MAX_BYTES + 1), "longer than 1 MiB; leave out"),
-        ("a=[" + "1," * MAX_PARTS + "]", f"{MAX_PARTS} are read: leave some out"),
-        ("\n" + "a." * (MAX_DOTS + 1) + "a=1", f"line 2: a key with over {MAX_DOTS} dots"),
-        ('["a"' + ' . "b c"' * (MAX_DOTS + 1) + "]", f"line 1: a key with over {MAX_DOTS} dots"),
-        ("a = " + "1" * 5_000, "no TOML"),
+        ("#" * (MAX_BYTES + 1), "larger than 1 MiB; remove what"),
+        ("a=[" + "1," * MAX_PARTS + "]", f"the limit is {MAX_PARTS}; remove some"),
+        ("\n" + "a." * (MAX_DOTS + 1) + "a=1", f"line 2: a key has more than {MAX_DOTS} dots"),
+        ('["a"' + ' . "b c"' * (MAX_DOTS + 1) + "]", f"line 1: a key has more than {MAX_DOTS} dots"),
+        ("a = " + "1" * 5_000, "invalid TOML"),
     ],
     ids=["long", "many parts", "dots", "quoted dots", "long number"],
 )

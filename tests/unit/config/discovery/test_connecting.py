@@ -252,7 +252,7 @@ def test_finding_no_calls_is_reported_with_the_consequence_and_the_fix() -> None
 
     (said,) = calls_lines([], [ORDERS, cart])
 
-    assert "known late or never" in said
+    assert "may be slow or impossible" in said
     assert said.endswith('calls = ["NAME"]')
     assert not [*calls_lines([], [ORDERS])]
     assert [*calls_lines([CALL], [ORDERS, cart])] == [*calls_lines([CALL])]
@@ -271,9 +271,9 @@ def test_the_first_large_enough_range_of_consecutive_free_ports_is_chosen() -> N
 def test_the_table_shows_available_actions_and_missing_telemetry() -> None:
     rows = list(table_lines([ORDERS, DB], Metrics("", services=frozenset({"db\x1b[31m"}))))
 
-    assert rows[1].split("  ")[-1] == "restarted"
-    assert "status, health page, log" in rows[1]
-    assert "watched only" in rows[2]
+    assert rows[1].split("  ")[-1] == "restart"
+    assert "status, health endpoint, log" in rows[1]
+    assert "monitored only" in rows[2]
     assert "metrics" in rows[2]
 
 

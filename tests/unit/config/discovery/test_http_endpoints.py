@@ -290,8 +290,8 @@ async def test_the_entry_point_of_a_cluster_is_the_service_with_an_ingress(serve
     found = await _used_there([watcher, worker, web], _call(worker, web), _call(watcher, worker))
 
     assert found == DiscoveredEntryPoint(_at(page), "web", within="http://web.shop.svc/")
-    assert [it.partition(" answers")[0] for it in probe_lines(found)] == [
-        f"people use {_at(page)}, which web"
+    assert list(probe_lines(found)) == [
+        f"[probe] monitors {_at(page)}, which web serves"
     ]
 
 
@@ -317,7 +317,7 @@ async def test_a_cluster_internal_entry_point_is_reported_and_monitored_from_ins
     assert found is not None
     assert (found.service, found.is_reached) == ("web", False)
     (said,) = probe_lines(found)
-    assert said.startswith("web answers people only within its cluster, at http://web.shop.svc/: ")
+    assert said.startswith("web is reachable only inside its cluster, at http://web.shop.svc/: ")
     assert for_in_cluster_engine(found) == DiscoveredEntryPoint(
         "http://web.shop.svc/", "web", within="http://web.shop.svc/"
     )
@@ -403,7 +403,7 @@ async def test_an_unreachable_address_is_reported_but_not_monitored(serve: Serve
     assert found is not None
     assert (found.url, found.is_reached) == (_at(down), False)
     (said,) = probe_lines(found)
-    assert said.startswith(f"people use {_at(down)}, where web does not answer this machine: ")
+    assert said.startswith(f"web serves {_at(down)}, but does not respond to this machine: ")
 
 
 async def test_an_in_cluster_engine_probes_a_local_only_url_by_its_cluster_name() -> None:

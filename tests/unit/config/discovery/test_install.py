@@ -84,7 +84,7 @@ def test_permissions_are_requested_only_for_discovered_services_that_need_them()
     assert '["a.service"].indexOf' in text
     assert "b.service" not in text
     assert "file=/run/s.sock\nchmod=0700\nchown=ops" in text
-    assert permissions_text(services, "root") == "root may do all that is needed"
+    assert permissions_text(services, "root") == "root already has all required permissions"
 
 
 def test_compose_and_cluster_get_the_engine_with_its_settings() -> None:
@@ -242,12 +242,12 @@ def test_a_running_instance_reports_settings_that_have_not_taken_effect_yet(tmp_
     config.write_text(one.replace("'1'", "'2'"))
     assert pending_settings(paths, config) == PendingSettings()
     config.write_text(one.replace("program = 'a'", "program = 'b'"))
-    assert pending_settings(paths, config).fleet == ("a: another what restarts it",)
+    assert pending_settings(paths, config).fleet == ("a: changed resource",)
     config.write_text(f"{one.replace('observe', 'ask')}\n[[service]]\nname = 'b'")
 
     assert list(pending_settings(paths, config).lines(config)) == [
-        f"not in force yet: looks after from now on: b; order it: main.py fleet set {config}",
-        f"not in force yet: automation.low ask (was observe); order it: main.py policy set {config}",
+        f"not applied yet: now monitored: b. To apply: main.py fleet set {config}",
+        f"not applied yet: automation.low ask (was observe). To apply: main.py policy set {config}",
     ]
 
 

@@ -68,7 +68,7 @@ def test_a_log_held_open_by_a_child_is_found_and_data_files_are_ignored(
 
 
 def test_a_missing_log_is_reported(start: Started) -> None:
-    assert start("").missing == ("log (it writes no file)",)
+    assert start("").missing == ("log (no log file found)",)
 
 
 def test_a_supervisors_settings_are_not_attributed_to_its_programs(

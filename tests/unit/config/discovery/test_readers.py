@@ -63,7 +63,7 @@ def test_a_supervisord_program_that_may_exit_immediately_is_a_job() -> None:
     )
 
     assert [(it.name, it.job, it.state) for it in found] == [
-        ("report", True, "has done its work"),
+        ("report", True, "completed"),
         ("import", True, "down (exited)"),
         ("front", False, "down (exited)"),
         ("mariadb", False, "down (exited)"),
@@ -106,7 +106,7 @@ def test_systemd_oneshots_with_a_user_installed_timer_are_jobs() -> None:
     found = from_systemd.services("\n\n".join(units))
 
     assert [(it.name, it.job, it.state) for it in found] == [
-        ("nightly", True, "has done its work"),
+        ("nightly", True, "completed"),
         ("dump", True, "down (exit-code)"),
     ]
 

@@ -82,25 +82,25 @@ def containers() -> list[dict[str, Any]]:
 
 
 async def test_a_missing_failing_or_garbled_tool_is_reported_in_one_line(tools: Tools) -> None:
-    assert (await discover_containers()).said == "there is no docker here"
+    assert (await discover_containers()).said == "docker is not installed"
     denied = f"permission denied while trying to connect to http://me:{PASSWORD}@h"
     for code, said, expected, mend in [
-        (1, denied, "it refuses: this user has no rights", "usermod"),
+        (1, denied, "permission denied for this user", "usermod"),
         (
             1,
             f"Cannot connect to the Docker daemon at tcp://me:{PASSWORD}@h",
-            "nobody answers",
+            "cannot connect",
             "start",
         ),
-        (1, "failed to connect to the docker API at unix:///run/d.sock", "nobody answers", "start"),
-        (3, PASSWORD, "docker ended with code 3", "docker"),
+        (1, "failed to connect to the docker API at unix:///run/d.sock", "cannot connect", "start"),
+        (3, PASSWORD, "docker exited with code 3", "docker"),
     ]:
         tools.say("docker", {"ps": (code, said)})
         looked = await discover_containers()
         assert (looked.answered, looked.said) == (False, expected)
         assert mend in looked.mend
     tools.say("docker", {"ps": (0, "a"), "inspect": (0, "no JSON")})
-    assert (await discover_containers()).said == "it prints no JSON"
+    assert (await discover_containers()).said == "the output is not JSON"
 
 
 async def test_a_tool_that_hangs_is_killed(tools: Tools) -> None:
@@ -108,7 +108,7 @@ async def test_a_tool_that_hangs_is_killed(tools: Tools) -> None:
     path.write_text(f"#!{sys.executable} -S\nimport time\ntime.sleep(60)")
     path.chmod(0o755)
 
-    with pytest.raises(ToolQueryError, match=r"slow does not answer within 0.3 s"):
+    with pytest.raises(ToolQueryError, match=r"slow did not respond within 0.3 s"):
         await query_tool("slow", within_s=0.3)
 
 
@@ -137,8 +137,8 @@ async def test_a_cluster_is_queried_in_its_context_and_reports_our_permissions(
 
     looked = await discover_workloads(context)
 
-    assert looked.said.endswith("1 service in 1 namespace; may look, and restart nothing")
-    assert looked.mend == "main.py connect --rights"
+    assert looked.said.endswith("1 service in 1 namespace; read-only access")
+    assert looked.mend == "main.py connect --print-permissions"
 
 
 KUBECTL = """#!{python} -S
@@ -167,21 +167,21 @@ async def test_a_user_who_may_read_one_namespace_sees_that_namespace(tools: Tool
 
     may_read("shop")
     looked = await discover_workloads(context)
-    found = "prod at k8s.example.com as bob: 1 service in 1 namespace; may look and restart"
-    assert looked.said.startswith(f"{found}; which namespaces there are it may not read: name")
+    found = "prod at k8s.example.com as bob: 1 service in 1 namespace; can read and restart"
+    assert looked.said.startswith(f"{found}; no permission to list namespaces")
     assert (await discover_workloads(context, ["data"])).mend.endswith(
         "--user=bob --namespace=data"
     )
     may_read("shop", "empty")
     nothing = await discover_workloads(context, ["empty"])
-    assert nothing.said == "prod at k8s.example.com as bob: no service of yours in empty"
+    assert nothing.said == "prod at k8s.example.com as bob: no services found in empty"
     may_read()
     looked = await discover_workloads(context)
-    assert (looked.answered, looked.said.startswith("prod: bob may not read")) == (False, True)
+    assert (looked.answered, looked.said.startswith("prod: bob has no permission to read")) == (False, True)
     assert looked.mend == "main.py connect --namespace NAME"
     may_read("data")
     looked = await discover_workloads(msgspec.structs.replace(context, namespace="data"))
-    assert "no service of yours in data; which" in looked.said
+    assert "no services found in data; no permission to list" in looked.said
     assert looked.mend == "main.py connect --namespace NAME"
 
 
@@ -237,13 +237,13 @@ async def test_unreadable_kinds_are_listed_beside_the_readable_ones(tools: Tools
     looked = await discover_workloads(context)
     assert (looked.answered, looked.said) == (
         False,
-        "prod: bob may not read deployments, statefulsets, daemonsets, cronjobs, jobs",
+        "prod: bob has no permission to read deployments, statefulsets, daemonsets, cronjobs, jobs",
     )
 
     _strict(tools, hidden=["statefulsets"], may_patch=["deployments.apps"])
     looked = await discover_workloads(context)
     assert [it.name for it in looked.services] == ["orders"]
-    assert looked.said.endswith("; may look and restart; bob may not read statefulsets")
+    assert looked.said.endswith("; can read and restart; bob has no permission to read statefulsets")
     assert "--clusterrole=view --user=bob" in looked.mend
 
 
@@ -252,12 +252,12 @@ async def test_permission_to_restart_only_named_workloads_is_recognised(tools: T
 
     _strict(tools, hidden=[], may_patch=["deployments.apps/orders", "statefulsets.apps/db"])
     looked = await discover_workloads(context)
-    assert (looked.said.rpartition("; ")[2], looked.mend) == ("may look and restart", "")
+    assert (looked.said.rpartition("; ")[2], looked.mend) == ("can read and restart", "")
 
     _strict(tools, hidden=[], may_patch=["deployments.apps/orders"])
     looked = await discover_workloads(context)
-    assert looked.said.endswith("; may look and restart, but not db")
-    assert looked.mend == "main.py connect --rights"
+    assert looked.said.endswith("; can read and restart, but cannot restart db")
+    assert looked.mend == "main.py connect --print-permissions"
 
 
 # --- the whole command -------------------------------------------------------------------------------
@@ -298,8 +298,8 @@ def test_a_remote_docker_host_is_skipped_unless_the_user_confirms(
 
     assert _connect("--yes") == 1
     said = capsys.readouterr()
-    assert "Look at Docker on far.example.com too?" in said.out
-    assert "no service was found here" in said.err
+    assert "Also discover services in Docker on far.example.com?" in said.out
+    assert "no services were found on this machine" in said.err
     assert not Path("mine.toml").exists()
     assert _connect("--yes", "--remote") == 0
 
@@ -313,7 +313,7 @@ def test_a_file_that_defines_its_fleet_is_accepted_although_nothing_runs_locally
 
     assert _connect("--yes") == 0
     assert Path("mine.toml").read_text() == text
-    assert "nothing can be restarted" in capsys.readouterr().out
+    assert "cannot be restarted" in capsys.readouterr().out
 
 
 def test_a_file_that_is_not_a_settings_file_is_left_unchanged(
@@ -323,7 +323,7 @@ def test_a_file_that_is_not_a_settings_file_is_left_unchanged(
     Path("mine.toml").write_text("[tool.ruff]\nline-length = 100\n")
 
     assert _connect("--yes") == 2
-    assert "or name another file to write" in capsys.readouterr().err
+    assert "or choose another settings file" in capsys.readouterr().err
     assert Path("mine.toml").stat().st_size == 30
 
 
@@ -380,7 +380,7 @@ def test_the_user_facing_service_is_derived_from_the_configured_probe_url(
     capsys.readouterr()
 
     assert _connect_cluster(tools, *items) == 0
-    assert "people use http://10.0.0.12/, which stock answers: " in capsys.readouterr().out
+    assert "[probe] monitors http://10.0.0.12/, which stock serves" in capsys.readouterr().out
     file.write_text(f'{file.read_text()}service = "orders"\n')
     assert _connect_cluster(tools, *items) == 0
-    assert "people use http://10.0.0.12/, which orders answers: " in capsys.readouterr().out
+    assert "[probe] monitors http://10.0.0.12/, which orders serves" in capsys.readouterr().out
