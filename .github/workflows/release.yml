@@ -106,7 +106,7 @@ jobs:
         with:
           persist-credentials: false
       - run: docker build --tag built .
-      - name: It mends a service of its shop, without a network and on a root that cannot be written
+      - name: The demo fixes a service, without a network and on a read-only root file system
         run: docker run --rm --network none --read-only built drill kill-payments
       - name: Publish it under the name of its processor
         env:

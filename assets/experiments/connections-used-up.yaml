@@ -1,7 +1,7 @@
 title: a client from outside takes all connections of the database
 description: >-
-  Somebody who makes reports opens sessions and leaves them idle, until the database has none left for the
-  services. Those are well, and starting them anew leads to nothing.
+  A reporting job opens sessions and leaves them idle, until the database has no connections left for the
+  services. The services are healthy, so restarting them does not help.
 configuration:
   service: postgres
 steady-state-hypothesis:

@@ -1,7 +1,7 @@
 title: the password of a service for its database has expired
 description: >-
-  The database refuses the service from one moment to the next. It is well otherwise, and started anew it
-  is refused again: people have to renew the password.
+  The database suddenly rejects the password of an otherwise healthy service. A restart does not
+  help: a person has to renew the password.
 configuration:
   service: payments
 steady-state-hypothesis:

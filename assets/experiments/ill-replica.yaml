@@ -1,7 +1,7 @@
 title: one of a service's two runs stands still; the other carries on
 description: >-
-  Half of the connections go to a run that accepts them and never answers. The service itself is well, and
-  starting it anew costs more than leaving that run out.
+  Half of the connections go to a replica that accepts them and never responds. The service itself is healthy, and
+  restarting it costs more than routing around that replica.
 configuration:
   service: payments
 steady-state-hypothesis:

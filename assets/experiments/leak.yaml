@@ -1,7 +1,7 @@
-title: "a release leaks open files: to be mended before customers notice"
+title: "a release leaks open files: it must be fixed before customers notice"
 description: >-
-  A release opens some five files a second and closes none. Nobody notices until the service may
-  open no more, a minute later; whoever looks at what runs out has the time to mend it.
+  A release opens about five files per second and closes none. Requests fail only when the service reaches its
+  limit, a minute later, so a forecast of the open files leaves time for a fix.
 configuration:
   service: orders
   release: 1.3.0

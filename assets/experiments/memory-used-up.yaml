@@ -1,7 +1,7 @@
-title: a release keeps what it was asked until the kernel kills it for want of memory
+title: a release leaks memory on every request until the kernel kills it
 description: >-
-  All is well for some ten seconds; then the process is gone with signal 9. Started anew it would go the same
-  way.
+  The service is healthy for about ten seconds, and is then killed with signal 9. After a restart it would be
+  killed again.
 configuration:
   service: payments
   release: 1.5.0

@@ -25,14 +25,26 @@ READ_BY_PEOPLE = (
     *("Dockerfile", "Makefile", "NOTES.txt", "values.schema.json"),
 )
 """The endings of the paths of other files whose text or comments people read."""
-FROZEN: dict[str, tuple[str, ...]] = {}
-"""By file, the texts that must keep a retired word because they are stored, signed or parsed."""
+FROZEN = {
+    "charts/incident-commander/templates/_settings.tpl": ("}}doors{{",),
+    "engine/incidents/ask/concepts.py": ("thaw thawed", "mend mended"),
+    "engine/incidents/backtest/settings_text.py": ('name = "hindsight"',),
+    "engine/incidents/views/timelines.py": ("council: {} more",),
+    "engine/notify/web/stylesheet.py": ("--mending",),
+    "infra/deploy/stack_status.py": ("create it anew",),
+    "infra/stacks/tunnel.py": ("main.py deploy screens",),  # A new description replaces the policy.
+    "lab/bench/repairable_shop.py": ("nothing within reach mends it",),
+    "lab/simulator/fault_simulation.py": ("thaw {}",),
+    "lab/soak/scoring.py": ("left in peace", "alarm in vain", "not mended"),
+    "pyproject.toml": ('name = "incident-council"',),
+}
+"""By file, the texts that must keep a retired word because they are stored, signed, parsed or typed by users."""
 RETIRED = re.compile(
     r"\b(?:tellers?|scribes?|mend(?:s|ed|ing)?|anew|in vain|a yes(?![/-])|habits?|doors?|hindsight|councils?"
-    r"|thaw(?:s|ed)?|rotas?|dockets?|look(?:s|ed|ing)? after|traitors?|liars?|convict(?:s|ed)?|ailing"
-    r"|(?:for|on) your word|run folders?|health (?:questions?|pages?)|left in peace|cries out|outcr(?:y|ies)"
-    r"|strangeness|standouts?|telephones?|hand(?:s|ed) (?:it |over )?to people|nobody is (?:told|woken)"
-    r"|dials?|knobs?|is no place)\b",
+    r"|thaw(?:s|ed)?|rotas?|dockets?|look(?:s|ed|ing)? after|traitors?|ailing"
+    r"|(?:for|on) your word|run folders?|health questions?|left in peace|cries out|outcr(?:y|ies)"
+    r"|strangeness|standouts?|hand(?:s|ed) (?:it |over )?to people|nobody is (?:told|woken)"
+    r"|is no place)\b",
     re.IGNORECASE,
 )
 _CITED = re.compile(

@@ -303,7 +303,7 @@ async def _by_name(
             continue
         for name, path in product(names, COMMON_HEALTH_PATHS):
             page = await _fetch_url(session, f"{url}{path}", name)
-            if await _is_health_page(session, RequestTarget(f"{url}{path}", name), page):
+            if await _is_health_endpoint(session, RequestTarget(f"{url}{path}", name), page):
                 return msgspec.structs.replace(service, health=f"{url}{path}", host=name)
     return service
 
@@ -320,7 +320,7 @@ async def _with_own_endpoint(
     for path in COMMON_HEALTH_PATHS[COMMON_HEALTH_PATHS.index(url.path) :]:
         page = f"{url.scheme}://{url.netloc}{path}"
         mine = await _fetch_url(session, page)
-        if mine is None or not await _is_health_page(session, RequestTarget(page), mine):
+        if mine is None or not await _is_health_endpoint(session, RequestTarget(page), mine):
             continue
         theirs = await asyncio.gather(*(_fetch_url(session, f"{it}{path}") for it in others))
         if not any(
@@ -337,7 +337,7 @@ async def _fetch_url(
     return await fetch(session, RequestTarget(url, host))
 
 
-async def _is_health_page(
+async def _is_health_endpoint(
     session: aiohttp.ClientSession, target: RequestTarget, page: PageResponse | None
 ) -> bool:
     """Check whether ``page`` is a real health response: HTTP 200, and not a catch-all HTML page."""

@@ -119,7 +119,9 @@ async def test_accepting_an_invitation_creates_a_valid_personal_key(
 
         inviting.court.say(OPERATOR, KeyRevoked(inviting.court.command(), ANA))
         inviting.court.begin_epoch()
-        with pytest.raises(CommandError, match="already used, or is revoked, damaged or expired; ask"):
+        with pytest.raises(
+            CommandError, match="already used, or is revoked, damaged or expired; ask"
+        ):
             await accept(invitation.word, None)
 
     forget("shop")
@@ -153,10 +155,13 @@ async def test_an_invalid_invitation_leaves_no_files_and_submits_nothing(
     async with web, inviting.open() as invitation:
         plain = f"127.0.0.1:{web.sockets[0].getsockname()[1]}"
         for change, why in (
-            ({"until_ms": 1}, "has expired; ask an admin for a new invitation: main.py access invite"),
+            (
+                {"until_ms": 1},
+                "has expired; ask an admin for a new invitation: main.py access invite",
+            ),
             ({"fingerprint": b"x" * 32}, "certificate does not match the invitation"),
-            ({"address": "127.0.0.2:1"}, "nobody listens at the engine's address; is the"),
-            ({"address": plain}, "whoever answers there is no engine; is the engine up at that"),
+            ({"address": "127.0.0.2:1"}, "the engine was refused. Check that the engine"),
+            ({"address": plain}, "is not an engine. Check that the engine is running at that"),
             ({"seed": b"x" * 32}, "already used, or is revoked, damaged or expired"),
             ({"cluster": Digest(b"x" * 32)}, "is damaged, or is not for the engine at 127"),
         ):
@@ -165,7 +170,7 @@ async def test_an_invalid_invitation_leaves_no_files_and_submits_nothing(
         other = SavedEngine("wss://10.0.0.5:1", ANA, Digest(b"o" * 32))
         engines.begin("shop", other)
         engines.remember("shop", other)
-        with pytest.raises(Malformed, match="another engine is called shop here already"):
+        with pytest.raises(Malformed, match="another engine is already saved as shop"):
             await accept(invitation.word, None)
 
     assert inviting.heard == []
