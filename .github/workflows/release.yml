@@ -85,7 +85,7 @@ jobs:
           incident-commander console --plain --replay ledger.sqlite | tee "$RUNNER_TEMP/story"
           grep "closed" "$RUNNER_TEMP/story"
           incident-commander up 2>&1 | tee "$RUNNER_TEMP/refusal" || true
-          grep "this needs Linux" "$RUNNER_TEMP/refusal"
+          grep "this command needs Linux" "$RUNNER_TEMP/refusal"
 
   image:
     needs: [test, screens]

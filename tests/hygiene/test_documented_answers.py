@@ -38,7 +38,7 @@ def test_the_log_line_in_the_manual_is_understood(capsys: pytest.CaptureFixture[
 
     assert main.main([*shlex.split(command)[1:], "--no-llm"]) == 0
 
-    assert capsys.readouterr().out.startswith("It says that ")
+    assert capsys.readouterr().out.startswith("This log line means that ")
 
 
 def test_the_postmortem_in_the_manual_matches_the_start_of_the_real_one(

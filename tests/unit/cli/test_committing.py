@@ -74,7 +74,9 @@ async def test_a_command_that_needs_another_role_is_rejected_before_any_submissi
     for module in (submit, policy):
         monkeypatch.setattr(module, "fetch_config_status", responding)
     async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
-        with pytest.raises(CommandError, match="requires the role admin, but your role is responder"):
+        with pytest.raises(
+            CommandError, match="requires the role admin, but your role is responder"
+        ):
             await _trust(
                 OperatorClient(run.paths), "payments", EVERY_REPAIR, Policy.AUTO, anyway=True
             )

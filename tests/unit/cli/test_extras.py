@@ -131,9 +131,7 @@ def test_an_installed_copy_fetches_what_is_missing_once_and_leaves_its_environme
 def test_an_unreachable_index_is_reported_and_leaves_no_partial_install(pinned: Path) -> None:
     pinned.unlink()
 
-    with pytest.raises(
-        CommandError, match="Retry when this machine can reach its package index"
-    ):
+    with pytest.raises(CommandError, match="Retry when this machine can reach its package index"):
         ensure(["shop"], ["little_thing"], install=True)
 
     assert not list((pinned.parents[1] / "cache" / "incident-commander" / "extras").iterdir())
@@ -144,7 +142,10 @@ def test_a_read_only_location_suggests_an_alternative(
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(pinned))
 
-    with pytest.raises(CommandError, match=r"XDG_CACHE_HOME to a writable directory, or run: .*somebodys-name\[shop\]"):
+    with pytest.raises(
+        CommandError,
+        match=r"XDG_CACHE_HOME to a writable directory, or run: .*somebodys-name\[shop\]",
+    ):
         ensure(["shop"], ["little_thing"], install=True)
 
 

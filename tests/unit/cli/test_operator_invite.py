@@ -25,9 +25,7 @@ def test_without_an_instance_or_a_key_the_error_explains_how_to_get_one(
     monkeypatch.setattr(remote, "live_instances", list)
     monkeypatch.setattr(remote, "SavedEngines", lambda: SavedEngines(tmp_path))
 
-    with pytest.raises(
-        CommandError, match=r"engine --config FILE, .* main.py access invite NAME"
-    ):
+    with pytest.raises(CommandError, match=r"engine --config FILE, .* main.py access invite NAME"):
         select_engine(make_parser("freeze").parse_args(["freeze"]))
 
 
@@ -44,7 +42,9 @@ async def test_an_older_instance_must_be_upgraded_first_and_stays_closed(
         ["operator", "invite", "ana", "--listen", "127.0.0.2:0"]
     )
     async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
-        with pytest.raises(CommandError, match=r"older ledger format.* First run: main.py admin upgrade"):
+        with pytest.raises(
+            CommandError, match=r"older ledger format.* First run: main.py admin upgrade"
+        ):
             await operator._invite(run.paths, args)
     assert not run.paths.stream_listen.exists()
 

@@ -130,18 +130,23 @@ async def test_a_change_superseded_by_another_is_reported(tmp_path: Path) -> Non
 async def test_a_pending_change_reports_what_it_waits_for(tmp_path: Path) -> None:
     run = Run(tmp_path)
 
-    with pytest.raises(CommandError, match="timed out .*: the change is not in the ledger yet"):
+    with pytest.raises(CommandError, match=r"timed out .*: the change is not in the ledger yet"):
         await run.order(within_s=0)
     # The change is now committed, and the same command resumes from there.
-    with pytest.raises(CommandError, match="timed out .*: the change is recorded and will still"):
+    with pytest.raises(CommandError, match=r"timed out .*: the change is recorded and will still"):
         await run.order(within_s=0)
-    assert run.told[-1] == "recorded by ledger entry 0; the change takes effect when epoch 0 ends at entry 0"
+    assert (
+        run.told[-1]
+        == "recorded by ledger entry 0; the change takes effect when epoch 0 ends at entry 0"
+    )
 
 
 async def test_without_an_engine_one_line_says_so(tmp_path: Path) -> None:
     run = Run(tmp_path)
 
-    with pytest.raises(CommandError, match=r"the engine of .*run does not respond\. Check that it is running"):
+    with pytest.raises(
+        CommandError, match=r"the engine of .*run does not respond\. Check that it is running"
+    ):
         await PolicyChangeRequest(run.paths, WANTED, run.told.append).carry_out(1)
 
 

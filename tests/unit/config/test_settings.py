@@ -155,9 +155,15 @@ def test_an_instance_stores_its_settings_and_the_files_pinned_by_its_genesis(fol
             "'clusterx'; did you mean 'cluster'. ecs takes cluster",
         ),
         (_local('restart = "/bin/ctl restart"'), r'write \["/bin/ctl","restart"\]'),
-        (_local('restart = ["ctl", "restart"]'), "restart begins with 'ctl'; use the program's absolute"),
+        (
+            _local('restart = ["ctl", "restart"]'),
+            "restart begins with 'ctl'; use the program's absolute",
+        ),
         (_local(""), "resources.orders: missing required field `restart`"),
-        (_local('restart = ["/bin/true"]\nroll_back = ["/bin/true", "1"]'), 'must contain the placeholder "{release}"'),
+        (
+            _local('restart = ["/bin/true"]\nroll_back = ["/bin/true", "1"]'),
+            'must contain the placeholder "{release}"',
+        ),
         (
             _local('restart = ["/bin/no-such"]'),
             "resources.orders: restart: /bin/no-such: no such file",
@@ -233,7 +239,9 @@ def test_a_separate_manifest_can_use_unnormalised_names(folder: Path) -> None:
     assert (manifest.service[0].name, manifest.objective.subject) == ("order-service",) * 2
     assert read_manifest(paths.manifest) == manifest
     (folder / "fleet.toml").write_text(f"agents = 5\n{FLEET.replace('orders', 'Orders')}")
-    with pytest.raises(Malformed, match=r"fleet.toml: a fleet file may contain only .* remove 'agents'"):
+    with pytest.raises(
+        Malformed, match=r"fleet.toml: a fleet file may contain only .* remove 'agents'"
+    ):
         read_settings(path)
 
 
@@ -264,7 +272,10 @@ def test_settings_beside_a_separate_manifest_can_use_unnormalised_names(folder: 
         ("[[service]]\nname = 'a'\ncalls = 'b'", r"calls must be a list, such as calls = \["),
         ("[[service]]\nname = 'a'\ncalls = ['b']", "call goes to 'b', which is not a service"),
         ("[[service]]\nname = 'a'\nhealthy = 'x'", "unknown field `healthy`"),
-        ("fleet = 'fleet.toml'\n[[service]]\nname = 'a'", "'service' cannot be set here, .*; remove one"),
+        (
+            "fleet = 'fleet.toml'\n[[service]]\nname = 'a'",
+            "'service' cannot be set here, .*; remove one",
+        ),
         ("[health]\nb = 'http://h/'\n[[service]]\nname = 'a'", "'b' is not in any"),
         (
             "[[service]]\nname = 'a'\nhealth = 'http://h/'\n[health]\na = 'http://h/'",

@@ -97,7 +97,9 @@ def test_the_mode_changes_and_the_comments_stay(mark: str, end: str) -> None:
     edited = with_mode(_styled(TEXT, mark, end), "auto") or ""
 
     wanted = TEXT.replace("'ask'", "'auto'").replace("'observe'", "'auto'")
-    wanted = wanted.replace("# agreed", "# fixes run automatically; other modes: observe, ask # agreed")
+    wanted = wanted.replace(
+        "# agreed", "# fixes run automatically; other modes: observe, ask # agreed"
+    )
     assert edited == _styled(wanted, mark, end)
     assert is_last_requested_mode(edited, "auto")
 

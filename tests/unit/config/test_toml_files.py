@@ -25,7 +25,9 @@ def test_a_file_in_a_legacy_code_page_is_rejected_with_the_line_number(tmp_path:
     path = tmp_path / "settings.toml"
     path.write_bytes(b"a = 1\n" + TEXT.encode("cp1252"))
 
-    with pytest.raises(Malformed, match=r"settings\.toml: line 2 is not valid UTF-8\. Save the file"):
+    with pytest.raises(
+        Malformed, match=r"settings\.toml: line 2 is not valid UTF-8\. Save the file"
+    ):
         read_toml(path)
 
 
@@ -35,7 +37,10 @@ def test_a_file_in_a_legacy_code_page_is_rejected_with_the_line_number(tmp_path:
         ("#" * (MAX_BYTES + 1), "larger than 1 MiB; remove what"),
         ("a=[" + "1," * MAX_PARTS + "]", f"the limit is {MAX_PARTS}; remove some"),
         ("\n" + "a." * (MAX_DOTS + 1) + "a=1", f"line 2: a key has more than {MAX_DOTS} dots"),
-        ('["a"' + ' . "b c"' * (MAX_DOTS + 1) + "]", f"line 1: a key has more than {MAX_DOTS} dots"),
+        (
+            '["a"' + ' . "b c"' * (MAX_DOTS + 1) + "]",
+            f"line 1: a key has more than {MAX_DOTS} dots",
+        ),
         ("a = " + "1" * 5_000, "invalid TOML"),
     ],
     ids=["long", "many parts", "dots", "quoted dots", "long number"],

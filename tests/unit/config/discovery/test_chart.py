@@ -173,7 +173,10 @@ def test_a_user_defined_ingest_section_is_left_unchanged() -> None:
         ({"settings": ""}, "--set-file settings=incident-commander.toml"),
         ({"settings": "name = "}, "settings: invalid TOML: toml: line 1"),
         ({"settings": SETTINGS.replace("prod", "test", 1)}, "in several clusters (prod, test)"),
-        ({"settings": f'policy = "a.toml"\n{SETTINGS}'}, 'policy = "a.toml" refers to another file'),
+        (
+            {"settings": f'policy = "a.toml"\n{SETTINGS}'},
+            'policy = "a.toml" refers to another file',
+        ),
         ({"image": {}}, "--set image.repository=REGISTRY/incident-commander"),
         ({"image": {"repository": "registry.test/a:1"}}, "at '/image/repository'"),
         ({"imgae": {}}, "additional properties 'imgae' not allowed"),

@@ -290,9 +290,7 @@ async def test_the_entry_point_of_a_cluster_is_the_service_with_an_ingress(serve
     found = await _used_there([watcher, worker, web], _call(worker, web), _call(watcher, worker))
 
     assert found == DiscoveredEntryPoint(_at(page), "web", within="http://web.shop.svc/")
-    assert list(probe_lines(found)) == [
-        f"[probe] monitors {_at(page)}, which web serves"
-    ]
+    assert list(probe_lines(found)) == [f"[probe] monitors {_at(page)}, which web serves"]
 
 
 async def test_an_api_behind_an_ingress_is_probed_at_its_kubernetes_probe_path(

@@ -177,7 +177,10 @@ async def test_a_user_who_may_read_one_namespace_sees_that_namespace(tools: Tool
     assert nothing.said == "prod at k8s.example.com as bob: no services found in empty"
     may_read()
     looked = await discover_workloads(context)
-    assert (looked.answered, looked.said.startswith("prod: bob has no permission to read")) == (False, True)
+    assert (looked.answered, looked.said.startswith("prod: bob has no permission to read")) == (
+        False,
+        True,
+    )
     assert looked.mend == "main.py connect --namespace NAME"
     may_read("data")
     looked = await discover_workloads(msgspec.structs.replace(context, namespace="data"))
@@ -243,7 +246,9 @@ async def test_unreadable_kinds_are_listed_beside_the_readable_ones(tools: Tools
     _strict(tools, hidden=["statefulsets"], may_patch=["deployments.apps"])
     looked = await discover_workloads(context)
     assert [it.name for it in looked.services] == ["orders"]
-    assert looked.said.endswith("; can read and restart; bob has no permission to read statefulsets")
+    assert looked.said.endswith(
+        "; can read and restart; bob has no permission to read statefulsets"
+    )
     assert "--clusterrole=view --user=bob" in looked.mend
 
 
