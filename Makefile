@@ -13,13 +13,13 @@ CHECKED := $(SOURCE) hatch_build.py tests
 # What Qt and VTK need of Debian or Ubuntu, beside their wheels, to show a window on a screen that is none.
 SCREEN := xvfb libgl1 libegl1 libgl1-mesa-dri libopengl0 libxkbcommon-x11-0 libxcb-cursor0 libxcb-icccm4 libxcb-image0 \
 	libxcb-keysyms1 libxcb-randr0 libxcb-render-util0 libxcb-shape0 libxcb-xfixes0 libxcb-xinerama0 libxcb-xkb1
-# The real counterparts of the telemetry doors.
+# The real servers that the telemetry adapters are tested against.
 SERVERS := prometheus prometheus-alertmanager
 PIN_EXTRAS := shop dev window aws deploy meaning
 EVERYTHING := $(VENV)/.everything
 # Quick, and it compiles nothing; where only pip was told of an index, pip does it.
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check --require-hashes --no-compile
-# Who sets it means folders that cannot be written; ours can, and each process would compile all that it imports anew.
+# This variable is meant for read-only directories. With it, each process would recompile every module that it imports.
 unexport PYTHONDONTWRITEBYTECODE
 install = $(BIN)/uv pip install --quiet --python $(BIN)/python --require-hashes $(1) || $(PIP) $(1)
 # A tenth of the CDK's library is used. Compiled, it is imported in 0.6 s of processor time instead of 4.7, and the
@@ -125,7 +125,7 @@ coverage: $(EVERYTHING)
 	@echo "== the consensus core: every line, every branch"
 	@$(BIN)/python -m pytest $(CORE_TESTS) -n 2 --cov --cov-config=tests/consensus.coveragerc
 
-# The tests of the window start a virtual screen themselves, those of the doors a Prometheus, if the system has them.
+# The window tests start a virtual screen, and the telemetry tests start Prometheus, if these are installed.
 screen:
 	@if ! command -v dpkg-query >/dev/null; then \
 		command -v Xvfb >/dev/null || { echo "the window's tests need a virtual screen: install Xvfb" >&2; exit 1; }; \

@@ -84,8 +84,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         help="send notifications as configured in the [notify] section of FILE (default: send none)",
     )
-    parser.add_argument(
-        "--models",
+    add_renamed_flag(
+        parser,
+        "--llm",
+        dest="models",
         metavar="FILE",
         help="answer questions with the LLM in the [llm] section of FILE (default: no LLM)",
     )

@@ -255,7 +255,7 @@ class NotifyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             zone = ZoneInfo(self.zone) if self.zone else None
         except (ValueError, OSError, LookupError):
             raise ValueError(
-                f"timezone: unknown time zone {self.zone!r}; write it like Europe/London"
+                f"zone: unknown time zone {self.zone!r}; write it like Europe/London"
             ) from None
         if not self.quiet:
             return False
@@ -263,7 +263,7 @@ class NotifyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             begins, ends = (time.fromisoformat(it.strip()) for it in self.quiet.split("-"))
         except ValueError:
             raise ValueError(
-                f"quiet_hours: {self.quiet!r} is not a valid time range; write it like 22:00-07:00"
+                f"quiet: {self.quiet!r} is not a valid time range; write it like 22:00-07:00"
             ) from None
         # Compare local wall-clock times, so that the hours stay correct across DST changes.
         now = datetime.fromtimestamp(now_ms / 1_000, zone).time()

@@ -248,7 +248,7 @@ async def _running_engine(folder: Path, names: Sequence[str]) -> AsyncGenerator[
         folder / "busy.toml",
     )
     services = "".join(f'[[service]]\nname = "{name}"\nrelease = "1"\n' for name in names)
-    config.write_text(f'name = "busy"\n[doors]\nport = {port}\n{services}')
+    config.write_text(f'name = "busy"\n[ingest]\nport = {port}\n{services}')
     argv = (sys.executable, str(MAIN), "engine", "--config", str(config))
     with (folder / "engine.log").open("wb") as output:
         engine = await asyncio.create_subprocess_exec(

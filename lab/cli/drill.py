@@ -69,8 +69,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="test whether 200 malicious texts in logs, changes and runbooks can mislead the agents; "
         "takes a minute and needs no fleet",
     )
-    parser.add_argument(
-        "--models",
+    add_renamed_flag(
+        parser,
+        "--llm",
+        dest="models",
         type=Path,
         metavar="FILE",
         help="also test the LLM in the [llm] section of FILE; needs --poison",
@@ -128,8 +130,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="write an HTML and a Markdown comparison of the policies to this directory; resumes an "
         "interrupted comparison",
     )
-    parser.add_argument(
-        "--at-once",
+    add_renamed_flag(
+        parser,
+        "--parallel",
+        dest="at_once",
         type=int,
         default=1,
         metavar="N",
@@ -247,7 +251,7 @@ async def _compare(args: argparse.Namespace, plans: list[ExperimentPlan]) -> int
     if not plans or not 0 < args.cap < float("inf"):
         raise CommandError("--repeat and --cap must be greater than 0", exit_code=2)
     if args.at_once < 1:
-        raise CommandError("--at-once must be 1 or more", exit_code=2)
+        raise CommandError("--parallel must be 1 or more", exit_code=2)
     size = swarm_size_for(args.agents, args.against_swarm)
     setting = ComparisonSettings(args.cap, size, args.against_swarm)
     kept = ComparisonRunStore(Path(args.report), setting)

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from engine._compat.command_aliases import renamed_values
 from engine.cli import CommandError
 from engine.cli.parallel import parallel_map
-from engine.cli.renamed_arguments import RenamedChoice
+from engine.cli.renamed_arguments import RenamedChoice, add_renamed_flag
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER, Objective
 from engine.core.codec import Malformed
 from engine.core.installation import COMMAND
@@ -71,8 +71,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help=f"evaluate this method (default: {OWN.name}). "
         + "; ".join(f"{renamed.get(it.name, it.name)}: {it.summary}" for it in METHODS.values()),
     )
-    parser.add_argument(
-        "--objective",
+    add_renamed_flag(
+        parser,
+        "--slo",
+        dest="objective",
         metavar="PERMILLE/MS",
         help="also alert on the burn rate of this SLO: PERMILLE of 1,000 requests succeed within MS "
         "milliseconds (default: no SLO)",
@@ -171,7 +173,7 @@ def _onsets(path: Path | None) -> Mapping[str, float]:
 
 
 def _objective(text: str | None) -> Objective | None:
-    """Parse the SLO given as ``--objective PERMILLE/MS``.
+    """Parse the SLO given as ``--slo PERMILLE/MS``.
 
     Raises:
         Malformed: The text has the wrong format.
@@ -180,7 +182,7 @@ def _objective(text: str | None) -> Objective | None:
         return None
     written = _OBJECTIVE.fullmatch(text)
     if written is None:
-        raise Malformed(f"--objective {text}: expected PERMILLE/MS, such as 990/1000")
+        raise Malformed(f"--slo {text}: expected PERMILLE/MS, such as 990/1000")
     return Objective(EXTERNAL_CALLER, int(written[1]), int(written[2]), hold_ms=HOLD_MS)
 
 

@@ -26,7 +26,7 @@ def first_line(answer: CitedAnswer) -> str:
 def attribution_line(written: LlmAnswer) -> str:
     """Return the line that names the LLM that wrote the text and its cost."""
     cost = f"{written.cost_usd:.4f} dollars" if written.cost_usd else "free"
-    return f"written by {short_name(written.model)}, {cost}; use --no-model for the built-in answer"
+    return f"written by {short_name(written.model)}, {cost}; use --no-llm for the built-in answer"
 
 
 def template_with_llm_story(written: LlmAnswer) -> str:
