@@ -231,12 +231,12 @@ def test_rules_are_read_back_as_they_were_written(
         ("fleet.toml", 'name = "cart"', 'name = "cart\\n"', "name"),
         ("fleet.toml", 'callee = "cart"', 'callee = "basket"', "no service of the fleet"),
         ("fleet.toml", 'protocol = "tcp"', 'protocol = "udp"', "'udp'"),
-        ("fleet.toml", 'kind = "redis"', 'kind = "rediss"', "kinds are"),
+        ("fleet.toml", 'kind = "redis"', 'kind = "rediss"', "has the unknown kind"),
         ("fleet.toml", "availability_permille = 990", "availability_permille = 0", "permille"),
         ("genesis.json", '"n": 5', '"n": 6', "n is 6 but 5 agents are listed"),
-        ("genesis.json", '"f": 1', '"f": 2', "cannot stay live"),
-        ("genesis.json", '"diagnosis-1"', '"detection-1"', "'detection-1' is named twice"),
-        ("genesis.json", '"alice"', '"actuator"', "'actuator' is named twice"),
+        ("genesis.json", '"f": 1', '"f": 2', "cannot tolerate"),
+        ("genesis.json", '"diagnosis-1"', '"detection-1"', "'detection-1' is used twice"),
+        ("genesis.json", '"alice"', '"actuator"', "'actuator' is used twice"),
     ],
 )
 def test_nonsense_is_refused_with_its_reason(
@@ -270,5 +270,5 @@ def test_two_agents_with_one_key_are_refused(tmp_path: Path) -> None:
     genesis = msgspec.structs.replace(COURT.genesis, agents=(first, twin, *others))
     genesis_file.write(genesis, tmp_path / "genesis.json")
 
-    with pytest.raises(Malformed, match="two share a key"):
+    with pytest.raises(Malformed, match="two members have the same key"):
         genesis_file.read(tmp_path / "genesis.json")

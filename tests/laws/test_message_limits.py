@@ -29,7 +29,7 @@ from tests.parser_limits import assert_held_at_its_limit
 @pytest.mark.parametrize(
     ("data", "most_values", "why"),
     [
-        (b"[" + b"[]," * 50 + b"[]]", 64, "102 values are over the limit of 64"),
+        (b"[" + b"[]," * 50 + b"[]]", 64, "102 values exceed the limit of 64"),
         (b"[" * 65 + b"]" * 65, 1_000, "nested more than 64 deep"),
         (b"[" * 90, 1_000, "nested more than 64 deep"),
     ],

@@ -71,7 +71,7 @@ def template_of(level: str, line: str) -> str:
     ("level", "line", "every_s", "remedy"),
     [
         ("error", THROWN, 3, "look at the log of catalog"),
-        ("critical", TIMEOUT, 30, "find what its workers wait for, or allow it more of them"),
+        ("critical", TIMEOUT, 30, "find what the workers are waiting for, or add more workers"),
     ],
 )
 def test_a_repeated_exception_is_escalated_with_its_log_line(

@@ -48,7 +48,7 @@ def test_a_new_release_that_does_not_start_is_escalated_although_the_old_one_ser
     words = until_people_have_it(swarm, 60)
 
     assert words == (
-        "payments: its orchestrator names what is at fault; create what is missing, or correct its name: "
+        "payments: its orchestrator names what is at fault; create the missing object or key, or correct its name: "
         "kubectl describe secret (“Secret payments-key does not exist, or lacks a key”)"
     )
     (incident,) = swarm.incidents
@@ -88,7 +88,7 @@ def test_a_new_release_that_exits_at_once_is_suspected_once_its_log_shows_the_ca
         swarm.court.council, window, swarm.stream.now_ms, {PAYMENTS: binding}
     )
     back = "kubectl --context prod --namespace shop rollout undo deployment/payments"
-    assert alarm.remedy == f"take its new release back: {back}"
+    assert alarm.remedy == f"roll back the new release: {back}"
     complain(swarm)
     swarm.stream.live(1, window)
     (alarm,) = escalation_alarms(
@@ -133,8 +133,8 @@ def test_nothing_is_restarted_while_the_clusters_controllers_are_down() -> None:
 
     words = until_people_have_it(swarm, 60)
 
-    assert "look at kube-controller-manager: kubectl describe lease" in words
-    assert "Controllers of the cluster do not work: nothing that is ordered" in words
+    assert "check kube-controller-manager: kubectl describe lease" in words
+    assert "Controllers of the cluster are down, so no changes" in words
 
 
 def test_a_service_that_is_down_because_of_a_missing_secret_is_not_restarted() -> None:
@@ -171,6 +171,6 @@ def test_suggested_commands_target_the_namespace_and_roll_back_a_new_release() -
     assert said(OrchestratorFindingKind.ENDS, "Deployment orders", undo) == undo
     assert said(OrchestratorFindingKind.NO_IMAGE, "Deployment orders", undo) == undo
     missing = said(OrchestratorFindingKind.MISSING, "Secret key", undo)
-    assert missing == f"{tool} describe secret; or take its new release back: {undo}"
+    assert missing == f"{tool} describe secret; or roll back the new release: {undo}"
     controllers = said(OrchestratorFindingKind.NOT_CARRIED_OUT, "Controllers")
     assert controllers.startswith("kubectl --context prod describe lease")

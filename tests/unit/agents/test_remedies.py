@@ -143,7 +143,7 @@ def test_a_parameter_change_that_changes_nothing_and_permanent_load_shedding_are
     (claim, *_) = diagnosis.rank(window, SHOP, now_ms).hypotheses
     plan = action_catalogue.plan((action,), claim, SHOP, now_ms + 9_000)
 
-    assert "turns something" in action_catalogue.plan_rejection_reason(plan, SHOP)
+    assert "sets a parameter" in action_catalogue.plan_rejection_reason(plan, SHOP)
 
 
 @pytest.mark.parametrize(("is_own", "wanted"), [(False, FlushCache), (True, None)])

@@ -42,7 +42,7 @@ def test_a_second_different_answer_is_refused_also_after_a_restart(tmp_path: Pat
     say(tmp_path / "spoken", 1)
     spoken = StatementFile(tmp_path / "spoken")
 
-    with pytest.raises(ValueError, match="something else was said before"):
+    with pytest.raises(ValueError, match="a different vote is already recorded"):
         spoken.remember("answer 0", answer(0, AssessmentVerdict.REJECT))
 
     assert spoken.recall("answer 0") == answer(0)
@@ -88,7 +88,7 @@ def test_damage_before_the_last_record_is_found_wherever_it_is(
     content[place] ^= data.draw(st.integers(1, 255))
     path.write_bytes(content)
 
-    with pytest.raises(Malformed, match="might contradict itself: give it a new key"):
+    with pytest.raises(Malformed, match="could cast a conflicting one. Give it a new key"):
         StatementFile(path)
 
 

@@ -238,7 +238,7 @@ def test_callers_of_a_manually_stopped_service_are_not_restarted(
         (
             ProcessLifecycle(ProcessLifecycleState.DEAD, T + 20_000, again=True),
             False,
-            "starting it again by itself",
+            "already restarting it",
         ),
         (ProcessLifecycle(ProcessLifecycleState.DEAD, T + 20_000), False, ""),
         (
@@ -256,7 +256,7 @@ def test_callers_of_a_manually_stopped_service_are_not_restarted(
         (
             ProcessLifecycle(ProcessLifecycleState.STOPPED, T + 20_000, Who.PERSON),
             False,
-            "somebody has stopped it",
+            "it was stopped manually",
         ),
         (BEFORE, True, ""),
     ],
@@ -316,7 +316,7 @@ def test_a_completed_job_is_not_run_again() -> None:
 
     found = detection.anomalies(window, fleet, now_ms)
     assert not [it for it in found if it.signal.kind is SignalKind.LIVENESS]
-    assert restart_block_reason(window, job, now_ms) == "it has done its work"
+    assert restart_block_reason(window, job, now_ms) == "it has finished its job"
 
 
 # --- a server that exits with code 0 --------------------------------------------------------------

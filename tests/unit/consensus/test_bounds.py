@@ -75,7 +75,7 @@ def test_a_submission_is_rejected_with_a_reason_when_too_many_are_pending(
 
     said = [_refusals(list(backup.replica.step(Submit(backup.submission(it))))) for it in (1, 2, 3)]
 
-    assert said == [[], [], ["too many submissions wait"]]
+    assert said == [[], [], ["too many submissions are waiting"]]
     assert backup.replica.pending == 2
 
 
@@ -158,7 +158,7 @@ def test_a_padded_checkpoint_makes_no_view_change_longer() -> None:
     backup.replica.step(Submit(backup.submission(2)))
     said = [decode_packet(it.frame) for it in backup.wait(2_000) if isinstance(it, Broadcast)]
 
-    assert (refused, taken) == ("checkpoint proof of more votes than a quorum", "")
+    assert (refused, taken) == ("checkpoint proof has more votes than a quorum", "")
     votes = [it for it in said if isinstance(it, Vote)]
     changes = [backup.speaker.committee.open(it.frame) for it in votes]
     assert [it.stable for it in changes if isinstance(it, ViewChange)][:1] == [proof]
@@ -176,8 +176,8 @@ def test_an_oversized_view_change_message_is_rejected_unverified_and_is_not_evid
     ]
 
     assert [_refusals(effects) for effects in said] == [
-        ["longer than a view-change can be"],
-        ["longer than a new-view can be"],
+        ["view-change exceeds the size limit"],
+        ["new-view exceeds the size limit"],
     ]
     assert not any(isinstance(it, ReportEvidence) for effects in said for it in effects)
 

@@ -35,7 +35,7 @@ def test_a_chain_digest_commits_to_batches_and_their_positions_but_not_to_votes(
 
 
 def test_entries_begin_at_one(speaker: Speaker) -> None:
-    with pytest.raises(InvalidProof, match="numbers begin at 1"):
+    with pytest.raises(InvalidProof, match="numbers must start at 1"):
         check_entry(speaker.entry(0, b"x"), speaker.committee)
 
 
@@ -44,9 +44,9 @@ def test_an_entry_is_proved_by_commits_for_it_and_by_nothing_else(speaker: Speak
     check_entry(good, speaker.committee)
 
     for vote, why in (
-        (speaker.prepare(3, 0, 5, speaker.digest((b"x",))), "is no COMMIT for this batch"),
-        (speaker.commit(3, 0, 5, CHAIN), "is no COMMIT for this batch"),
-        (speaker.commit(3, 0, 6, speaker.digest((b"x",))), "is for another place"),
+        (speaker.prepare(3, 0, 5, speaker.digest((b"x",))), "not a COMMIT for this batch"),
+        (speaker.commit(3, 0, 5, CHAIN), "not a COMMIT for this batch"),
+        (speaker.commit(3, 0, 6, speaker.digest((b"x",))), "for another view or entry"),
         (good.commits[3][:-1] + b"?", "is not signed by its sender"),
         (good.commits[2], "3 replicas committed it, 4 are needed"),
     ):
@@ -81,5 +81,5 @@ def test_a_quorum_at_one_head_seals_a_ledger_and_nothing_else_counts(speaker: Sp
     with pytest.raises(InvalidProof, match="the ledger ends at 6"):
         verify_seal(seal, 6, CHAIN, speaker.genesis, members.verifier)
     torn = msgspec.structs.replace(seal, statuses=seal.statuses[:3])
-    with pytest.raises(InvalidProof, match="no quorum of 4"):
+    with pytest.raises(InvalidProof, match="not signed by a quorum of 4"):
         verify_seal(torn, 7, CHAIN, speaker.genesis, members.verifier)

@@ -74,7 +74,7 @@ def test_the_cache_of_one_epoch_is_not_used_in_the_next() -> None:
     following = committee.amended(charter)
 
     assert following is committee.amended(charter)
-    with pytest.raises(FrameRejected, match="of another epoch"):
+    with pytest.raises(FrameRejected, match="from another epoch"):
         following.open(good)
 
 

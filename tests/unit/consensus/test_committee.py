@@ -43,7 +43,7 @@ def test_a_submission_with_an_impossibly_high_counter_is_rejected(
 ) -> None:
     frame = speaker.members.signed(OPERATOR, counter, speaker.members.note(1))
 
-    with pytest.raises(FrameRejected, match="impossible counter"):
+    with pytest.raises(FrameRejected, match="counter is out of range"):
         speaker.committee.open_submission(frame)
 
 

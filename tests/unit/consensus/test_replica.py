@@ -58,25 +58,25 @@ def _refusals(it: Backup) -> dict[str, tuple[int, Packet]]:
     agent = it.speaker.members.submission(1, AuthorId("agent-3"))
     return {
         "batch does not fit": (0, ProposalPacket(it.speaker.pre_prepare(0, 1, digest), (two,))),
-        "batch of 0": (0, it.proposal(1)),
-        "batch of 65": (0, it.proposal(1, *(it.submission(n) for n in range(1, 66)))),
+        "batch size: 0": (0, it.proposal(1)),
+        "batch size: 65": (0, it.proposal(1, *(it.submission(n) for n in range(1, 66)))),
         "repeats": (0, it.proposal(1, one, one)),
         "another cluster or epoch": (0, it.proposal(1, foreign)),
-        "signature of the submission": (0, it.proposal(1, agent[:-1] + b"?")),
+        "signature on the submission": (0, it.proposal(1, agent[:-1] + b"?")),
         "malformed submission": (0, it.proposal(1, b"garbage")),
         "outside the window": (0, it.proposal(129, one)),
-        "another than its signer": (2, it.proposal(1, one)),
-        "another than the primary": (
+        "sender is not the signer": (2, it.proposal(1, one)),
+        "not from the primary": (
             2,
             ProposalPacket(it.speaker.pre_prepare(0, 1, digest, by=2), (one,)),
         ),
-        "prepare of the primary": (0, Vote(it.speaker.prepare(0, 0, 1, digest))),
+        "primary must not send a prepare": (0, Vote(it.speaker.prepare(0, 0, 1, digest))),
         "signature does not fit": (2, Vote(it.speaker.prepare(2, 0, 1, digest)[:-1] + b"?")),
-        "kept until": (2, Vote(it.speaker.prepare(2, 5, 1, digest))),
+        "buffered until": (2, Vote(it.speaker.prepare(2, 5, 1, digest))),
         "wrong primary": (2, Vote(it.speaker.sign(NewView(*it.speaker.head, 2, 1, (), ())))),
-        "not for replicas": (2, Vote(it.speaker.sign(OrderedReply(*it.speaker.head, 2, 1, ())))),
-        "from no peer": (1, Fetch(1, 1)),
-        "of no member": (2, Vote(encode_as_stranger(it))),
+        "for clients, not replicas": (2, Vote(it.speaker.sign(OrderedReply(*it.speaker.head, 2, 1, ())))),
+        "not a peer": (1, Fetch(1, 1)),
+        "not a member": (2, Vote(encode_as_stranger(it))),
         "without a quorum": (2, StableCheckpointPacket(it.speaker.stable(64, A, voters=3))),
         "0 replicas committed": (2, Entries((it.speaker.entry(1, one, voters=0),))),
     }
@@ -250,7 +250,7 @@ def test_a_replica_is_ready_once_a_quorum_has_reported_and_none_is_ahead(backup:
 
 def test_a_non_member_cannot_be_a_replica() -> None:
     it = Speaker()
-    with pytest.raises(ValueError, match="no agent of this cluster"):
+    with pytest.raises(ValueError, match="not an agent of this cluster"):
         Replica(
             it.committee, AgentId(AuthorId("x")), it.members.operator, ConsensusSettings(), ReplicaStartState()
         )  # fmt: skip

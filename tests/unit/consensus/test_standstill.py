@@ -9,7 +9,7 @@ def test_a_corrupted_copy_of_a_verified_header_does_not_get_into_a_proof() -> No
     backup = Backup()
     good = backup.proposal(1, backup.submission(1))
     spoiled = ProposalPacket(good.frame[:-1] + bytes([good.frame[-1] ^ 1]), good.batch)
-    assert "does not fit its digest" in backup.refusal(
+    assert "does not match its digest" in backup.refusal(
         0, ProposalPacket(good.frame, (backup.submission(2),))
     )
 

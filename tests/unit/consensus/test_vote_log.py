@@ -66,13 +66,13 @@ def test_a_log_can_be_replaced_and_appended_to(path: Path) -> None:
 
 
 def test_lost_votes_beside_a_ledger_stop_the_agent(tmp_path: Path) -> None:
-    with pytest.raises(VotesDamaged, match="the votes are gone"):
+    with pytest.raises(VotesDamaged, match="the vote log is missing"):
         VoteLog(tmp_path / "votes", may_begin=False)
 
 
 def test_a_file_that_is_not_a_vote_log_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "votes").write_bytes(b"something else")
-    with pytest.raises(VotesDamaged, match="no vote log"):
+    with pytest.raises(VotesDamaged, match="not a vote log"):
         VoteLog(tmp_path / "votes")
 
 

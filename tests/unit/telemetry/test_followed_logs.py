@@ -244,7 +244,7 @@ def test_unparsed_lines_are_shown_with_the_setting_that_would_parse_them(tmp_pat
     (state,) = register.states(1_000)
     assert (
         state.setting
-        == r"in its [[log]]: level = 'sev:(\w)' finds no word for a level there; fit it to such a line"
+        == r"in its [[log]]: level = 'sev:(\w)' captures no level word in these lines; adjust the pattern"
     )
 
 

@@ -100,7 +100,7 @@ async def test_a_missing_tool_is_named() -> None:
     await asyncio.wait([running])
 
     assert log.trouble == (
-        "/nowhere/docker ended: cannot be started: No such file or directory; is it installed?"
+        "/nowhere/docker exited: cannot be started: No such file or directory; check that it is installed"
     )
 
 
@@ -233,4 +233,4 @@ def test_a_log_that_is_readable_again_drops_its_earlier_error() -> None:
     (after,) = register.states(2_000)
 
     assert (before.speaks, before.why) == (False, "kubectl ended: the actuator does not answer")
-    assert (after.speaks, after.why) == (None, "no line since we look")
+    assert (after.speaks, after.why) == (None, "no lines since monitoring began")

@@ -101,15 +101,15 @@ def test_nothing_is_overwritten_and_no_partial_recording_is_left(
     (tmp_path / "there").mkdir()
     with pytest.raises(Malformed, match="exists already"):
         export_recording(tape, SHOP, *buffer_time_range(tape), tmp_path / "there")
-    with pytest.raises(Malformed, match="holds no metrics"):
+    with pytest.raises(Malformed, match="there are no metrics"):
         export_recording(tape, SHOP, 1.0, 2.0, tmp_path / "empty")
     assert sorted(path.name for path in tmp_path.iterdir() if path.is_dir()) == ["there"]
 
 
 def test_a_damaged_buffer_is_recreated_and_a_reader_gets_an_error(tmp_path: Path) -> None:
     path = tmp_path / "tape.sqlite"
-    path.write_bytes(b"no tape" * 999)
-    with pytest.raises(Malformed, match="no tape of an engine"):
+    path.write_bytes(b"telemetry buffer is missing" * 999)
+    with pytest.raises(Malformed, match="the telemetry buffer is missing or damaged"):
         buffer_time_range(path)
     tape = TelemetryBuffer(path)
     tape.see(HealthObservation(START * 1_000, "payments", HealthCheckResult.WELL))

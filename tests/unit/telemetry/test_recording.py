@@ -70,10 +70,10 @@ def test_a_byte_order_mark_is_no_part_of_any_file(tmp_path: Path) -> None:
         ("x,a,cpu,1", "not a time"),
         ("1,a,cpu", "not a time"),
         ("1,a,cpu,1,2", "not a time"),
-        ("1,a,cpu,nan", "a number that is none"),
+        ("1,a,cpu,nan", "a number is invalid"),
         ("1,a,,1", "no name"),
-        ("-1,a,cpu,1", "do not ascend"),
-        ("nan,a,cpu,1", "a number that is none"),
+        ("-1,a,cpu,1", "not in ascending order"),
+        ("nan,a,cpu,1", "a number is invalid"),
         ("1,stranger,cpu,1", "'stranger' is not among"),
         ('1,a,"cpu,1', "unexpected end"),
     ],
@@ -114,7 +114,7 @@ def test_a_torn_file_is_named(tmp_path: Path) -> None:
     packed = (folder / "metrics.csv.gz").read_bytes()
     (folder / "metrics.csv.gz").write_bytes(packed[: len(packed) // 2])
 
-    with pytest.raises(Malformed, match=r"metrics\.csv\.gz: .*pack the file again"):
+    with pytest.raises(Malformed, match=r"metrics\.csv\.gz: .*compress the file again"):
         list(read(folder).points())
 
 

@@ -111,7 +111,7 @@ def test_too_many_in_flight_spans_are_rejected(
     write(5_000)
     assert played(folder) == 60
     write(50_000)
-    with pytest.raises(Malformed, match=rf"{SPANS}:20: 20 spans are under way at once"):
+    with pytest.raises(Malformed, match=rf"{SPANS}:20: 20 spans are open at once"):
         played(folder)
 
 

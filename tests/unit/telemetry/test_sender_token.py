@@ -32,7 +32,7 @@ def test_the_token_can_come_from_an_environment_variable(
     assert sender_token(paths, variable="SENDERS") == TOKEN
 
 
-@pytest.mark.parametrize(("value", "why"), [("", "is not set"), ("secret", "no token of 32")])
+@pytest.mark.parametrize(("value", "why"), [("", "is not set"), ("secret", "token of at least 32")])
 def test_a_variable_without_a_valid_token_gives_the_fix_and_hides_its_value(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, value: str, why: str
 ) -> None:

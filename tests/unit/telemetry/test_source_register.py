@@ -54,15 +54,15 @@ def test_a_failure_is_reported_until_the_source_delivers_again() -> None:
 
 def test_an_unknown_service_is_reported_by_name() -> None:
     register = SourceRegister()
-    source = register.add("door /v1/metrics")
+    source = register.add("ingest /v1/metrics")
 
     source.took(points("basket"), NOW_MS, NAMES)
-    row = source_rows(register, NOW_MS)["door /v1/metrics"]
+    row = source_rows(register, NOW_MS)["ingest /v1/metrics"]
     assert (row.health, row.left_out) == (Health.WARN, 1)
-    assert row.why == "'basket' is no service of the manifest, which has orders, payments"
+    assert row.why == "'basket' is not a monitored service; the monitored services are orders, payments"
 
     source.took(points("basket", "Orders"), NOW_MS + RECENT_DROP_MS, NAMES)
-    row = source_rows(register, NOW_MS + RECENT_DROP_MS)["door /v1/metrics"]
+    row = source_rows(register, NOW_MS + RECENT_DROP_MS)["ingest /v1/metrics"]
     assert (row.health, row.left_out) == (Health.OK, 2), "counted, and no reason to worry"
 
 
@@ -90,13 +90,13 @@ def test_a_log_reports_why_it_yields_nothing(tmp_path: Path) -> None:
     logs = FollowedLogs([FollowedLog("L", "orders", LogFormat.JOURNALD, Tail(path))], register)
 
     assert list(logs.poll(NOW_MS)) == []
-    assert "is the path right" in source_rows(register, NOW_MS)["log L"].why
+    assert "check the path" in source_rows(register, NOW_MS)["log L"].why
 
     path.write_text('{"MESSAGE": "disk is full", "PRIORITY": "3"}\nplain words\n\n')
     (batch,) = logs.poll(NOW_MS)
     row = source_rows(register, NOW_MS)["log L"]
     assert (len(batch.records), row.taken, row.left_out) == (1, 1, 1)
-    assert row.why == "lines that are no journald; see format in [[log]]"
+    assert row.why == "lines are not in the format journald; check format in [[log]]"
 
 
 def test_changed_settings_leave_no_stale_sources_behind() -> None:

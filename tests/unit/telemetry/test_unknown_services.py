@@ -64,7 +64,7 @@ def test_a_name_that_sends_a_lot_is_asked_about_with_the_likeliest_service() -> 
 def test_the_address_in_spans_takes_precedence_over_the_name() -> None:
     (row,) = asked(*spans("booking-api", reached="localhost:8002")).values()
 
-    assert (row.service, row.why) == ("web", "it answers at localhost:8002, as web does")
+    assert (row.service, row.why) == ("web", "it serves requests at localhost:8002, as web does")
 
 
 def test_the_call_graph_distinguishes_two_candidate_services() -> None:

@@ -57,5 +57,5 @@ def test_arbitrary_bytes_parse_as_a_bundle_or_raise_malformed(data: bytes) -> No
 
 @pytest.mark.parametrize("data", [b"", encode((b"",) * (MAX_PAYLOADS + 1)), encode(("text",))])
 def test_a_bundle_that_the_bundler_would_not_produce_is_malformed(data: bytes) -> None:
-    with pytest.raises(Malformed, match="no bundle"):
+    with pytest.raises(Malformed, match="invalid message bundle"):
         split_bundle(data)

@@ -70,7 +70,7 @@ async def test_a_missing_key_is_named(paths: DataPaths) -> None:
 async def test_no_member_can_connect_with_another_members_key(paths: DataPaths) -> None:
     paths.bus_member("actuator").write_text(paths.bus_member("engine").read_text())
 
-    with pytest.raises(Malformed, match="two share a key"):
+    with pytest.raises(Malformed, match="two processes have the same bus key"):
         await prepare_server(paths, place("bus-1"), 0.0)
 
 

@@ -51,7 +51,7 @@ def test_a_published_key_is_read_back_and_a_wrong_character_is_detected(tmp_path
 
     other = "A" if key.public[20] != "A" else "B"
     path.write_text(key.public[:20] + other + key.public[21:])
-    with pytest.raises(Malformed, match="a letter wrong"):
+    with pytest.raises(Malformed, match="wrong checksum"):
         read_bus_key(path)
 
 

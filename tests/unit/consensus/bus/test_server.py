@@ -58,7 +58,7 @@ def test_a_second_start_keeps_port_and_passwords(paths: DataPaths) -> None:
 
 @pytest.mark.parametrize("name", ["a.b", "*", ">", "", "a b"])
 def test_an_invalid_user_name_is_rejected(paths: DataPaths, name: str) -> None:
-    with pytest.raises(ValueError, match="cannot be a word of a subject"):
+    with pytest.raises(ValueError, match="is not valid in a bus subject"):
         server.prepare(paths, [name])
 
 
@@ -75,5 +75,5 @@ def test_a_missing_or_garbled_credential_is_refused(tmp_path: Path) -> None:
         read_credential(tmp_path / "nobody.json")
     (tmp_path / "garbled.json").write_text("{}")
     (tmp_path / "garbled.json").chmod(0o600)
-    with pytest.raises(Malformed, match="no bus credential"):
+    with pytest.raises(Malformed, match="invalid bus credential"):
         read_credential(tmp_path / "garbled.json")

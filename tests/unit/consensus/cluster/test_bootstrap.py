@@ -81,7 +81,7 @@ async def test_a_key_that_never_arrives_is_named(
     monkeypatch.setattr(bootstrap, "WAIT_S", 0.05)
     publish(paths, *EVERYONE[1:])
 
-    with pytest.raises(Malformed, match=r"detection-1\.pub did not come within"):
+    with pytest.raises(Malformed, match=r"detection-1\.pub did not appear within"):
         await found_shop(paths)
 
 
@@ -110,12 +110,12 @@ async def test_a_policy_or_a_manifest_that_genesis_does_not_pin_is_refused(
     await found_shop(paths)
 
     write_rules(Rules(), paths.policy)
-    with pytest.raises(Malformed, match=r"policy\.toml: not what the genesis pins"):
+    with pytest.raises(Malformed, match=r"policy\.toml: the file does not match its hash in the genesis"):
         load_genesis_files(paths.genesis, paths.policy, paths.manifest)
 
     write_rules(DRILL_RULES, paths.policy)
     paths.manifest.write_text(paths.manifest.read_text().replace("5000", "1000"))
-    with pytest.raises(Malformed, match=r"fleet\.toml: not what the genesis pins"):
+    with pytest.raises(Malformed, match=r"fleet\.toml: the file does not match its hash in the genesis"):
         load_genesis_files(paths.genesis, paths.policy, paths.manifest)
 
 
@@ -130,7 +130,7 @@ async def test_a_process_refuses_to_sign_with_a_key_that_the_genesis_does_not_li
 
     with pytest.raises(Malformed, match="not the key of actuator"):
         check_key(genesis, ACTUATOR, Ed25519Signer.generate(), key)
-    with pytest.raises(Malformed, match="mallory is nobody"):
+    with pytest.raises(Malformed, match="mallory is not a member"):
         check_key(genesis, AuthorId("mallory"), Ed25519Signer.generate(), key)
 
 
@@ -149,7 +149,7 @@ def test_swarm_size_is_limited_to_what_consensus_supports() -> None:
     f = (n - 1) // 3
 
     assert settings_for(n, f).checked_for(n, f).checkpoint_period >= 1
-    with pytest.raises(ValueError, match=f"too many: what more than {MAX_AGENTS} say"):
+    with pytest.raises(ValueError, match=f"too many: with more than {MAX_AGENTS} say"):
         agent_roster(MAX_AGENTS + 5)
 
 
@@ -164,7 +164,7 @@ async def test_a_process_with_its_own_directory_keeps_the_first_genesis_it_saw(
 
     genesis_file.write(msgspec.structs.replace(first, nonce=bytes(32)), paths.genesis)
 
-    with pytest.raises(Malformed, match=r"not the one that .* keeps; put the original back"):
+    with pytest.raises(Malformed, match=r"differs from its copy in .* Restore the original file"):
         await wait_for_genesis(shared)
     genesis_file.write(first, paths.genesis)
     assert (await wait_for_genesis(shared))[0] == first

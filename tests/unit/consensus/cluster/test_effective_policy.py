@@ -112,7 +112,7 @@ def test_a_field_at_its_default_is_not_in_the_bytes_that_are_pinned() -> None:
 
 
 def test_a_cluster_from_a_later_release_is_rejected_with_the_fix() -> None:
-    with pytest.raises(Malformed, match="founded by a later release"):
+    with pytest.raises(Malformed, match="bootstrapped by a newer release"):
         genesis_catalogue(LATER.digest)
 
 
@@ -127,7 +127,7 @@ def test_a_replica_that_does_not_support_the_next_epoch_does_not_start_it() -> N
         charter, begins=charter.begins._replace(amendments=amendments), catalogue=LATER.digest
     )
 
-    with pytest.raises(Malformed, match="start it anew with a later release"):
+    with pytest.raises(Malformed, match="Restart with a newer release"):
         counted.following(beyond)
 
 
@@ -138,7 +138,7 @@ def test_format_1_accepts_no_newer_operation_except_its_upgrade() -> None:
     counted = first_changes()
 
     assert counted.order(1, OPERATOR, 0, FleetReplaced(command(), encode(SMALLER))) == (
-        "this cluster is of format 1; upgrade it first"
+        "the cluster uses format 1, which does not support this change. Run main.py admin upgrade first"
     )
     assert counted.order(2, OPERATOR, 0, CatalogueUpgraded(command(), encode(NEWEST))) == ""
     charter = counted.charter(bytes(32))
@@ -146,7 +146,7 @@ def test_format_1_accepts_no_newer_operation_except_its_upgrade() -> None:
     assert counted.boundary == 192
     assert charter.catalogue == NEWEST.digest
     assert describe_epoch_changes(charter, counted.constitution, DRILL_RULES) == (
-        "repairs and rules of format 4"
+        "upgraded to format 4"
     )
     following = counted.following(charter)
     assert following.order(193, OPERATOR, 1, FleetReplaced(command(), encode(SMALLER))) == ""
@@ -159,7 +159,7 @@ def test_an_upgrade_can_be_withdrawn_only_before_it_takes_effect() -> None:
     assert counted.order(2, OPERATOR, 0, CatalogueUpgraded(command("back"), encode(FIRST))) == ""
     assert counted.charter(bytes(32)).catalogue == FIRST.digest
 
-    assert "no way back" in changes().order(
+    assert "cannot be downgraded" in changes().order(
         1, OPERATOR, 0, CatalogueUpgraded(command(), encode(FIRST))
     )
 
@@ -197,11 +197,11 @@ def test_fleet_and_catalogue_changes_take_effect_in_the_next_epoch() -> None:
         ),
         (
             CatalogueUpgraded(command(), encode(Catalogue(2, ()))),
-            "an action is listed twice, or none is",
+            "the action catalogue is empty or lists an action twice",
         ),
-        (CatalogueUpgraded(command(), encode(LATER)), "fold 99 is in force"),
+        (CatalogueUpgraded(command(), encode(LATER)), "uses format 99"),
         (KeyRevoked(command(), GRACE), "no such operator"),
-        (KeyRevoked(command(), OPERATOR), "nobody dismisses himself"),
+        (KeyRevoked(command(), OPERATOR), "cannot revoke your own key"),
     ],
 )
 def test_an_invalid_command_gives_the_reason_and_changes_nothing(order, why) -> None:
@@ -228,7 +228,7 @@ def test_a_service_joins_as_monitored_only_once_enough_agents_have_seen_it() -> 
 
     assert counted.order(1, AGENTS[0], 0, MAILER) == ""
     assert counted.boundary is None
-    assert counted.order(2, AGENTS[0], 0, MAILER) == "this agent has said so"
+    assert counted.order(2, AGENTS[0], 0, MAILER) == "this agent has already reported this"
     assert counted.order(3, AGENTS[1], 0, MAILER) == ""
     now = law(counted, counted.charter(bytes(32)))
 
@@ -253,10 +253,10 @@ def test_a_service_joins_as_enough_agents_describe_it_and_not_as_one_does() -> N
 def test_a_single_agent_or_an_invalid_name_adds_no_service() -> None:
     counted = changes()
 
-    assert "no name for a service" in counted.order(
+    assert "invalid service name" in counted.order(
         1, AGENTS[0], 0, ServiceDiscovered(ServiceName("rm -rf /"))
     )
-    assert counted.order(2, OPERATOR, 0, MAILER) == "its author has no authority for it"
+    assert counted.order(2, OPERATOR, 0, MAILER) == "the signer is not authorized to make this change"
     counted.order(3, AGENTS[0], 0, MAILER)
     assert counted.order(4, AGENTS[1], 0, ServiceDiscovered(ServiceName("other"))) == ""
     assert counted.boundary is None

@@ -66,7 +66,7 @@ def test_changes_up_to_one_window_before_the_boundary_are_included_and_later_one
     assert counted.order(64, OPERATOR, 0, order(DETECTION)) == ""
     why = counted.order(65, OPERATOR, 0, order(AGENTS[1]))
 
-    assert why == "an epoch is about to begin; order it again in that one"
+    assert why == "a new epoch is about to begin; order it again in the new epoch"
     assert set(counted.pending) == {COMMUNICATION, DETECTION}
 
 
@@ -76,20 +76,20 @@ def test_a_later_key_change_for_an_agent_replaces_the_earlier_one() -> None:
     counted.order(2, OPERATOR, 0, order(key="two"))
 
     assert counted.pending == {COMMUNICATION: order(key="two")}
-    assert counted.order(3, OPERATOR, 0, order(key="one")) == "not a new Ed25519 key"
+    assert counted.order(3, OPERATOR, 0, order(key="one")) == "the key is not an Ed25519 key, or was used before"
 
 
 @pytest.mark.parametrize(
     ("author", "epoch", "change", "why"),
     [
-        (AGENTS[0], 0, {}, "its author has no authority for it"),
+        (AGENTS[0], 0, {}, "the signer is not authorized to make this change"),
         (OPERATOR, 1, {}, "of another cluster or epoch"),
         (OPERATOR, 0, {"agent": AgentId(AuthorId("stranger-1"))}, "no such agent"),
-        (OPERATOR, 0, {"public_key": b"k" * 31}, "not a new Ed25519 key"),
-        (OPERATOR, 0, {"public_key": signer_of(OPERATOR).public_key}, "not a new Ed25519 key"),
-        (OPERATOR, 0, {"claim": bytes(64)}, "nobody proves to hold this key"),
-        (OPERATOR, 0, {"agent": DETECTION}, "nobody proves to hold this key"),
-        (OPERATOR, 0, {"command": CommandId("c" * 2000)}, "a text has 2000 characters"),
+        (OPERATOR, 0, {"public_key": b"k" * 31}, "the key is not an Ed25519 key, or was used before"),
+        (OPERATOR, 0, {"public_key": signer_of(OPERATOR).public_key}, "the key is not an Ed25519 key, or was used before"),
+        (OPERATOR, 0, {"claim": bytes(64)}, "the sender did not prove to hold this key"),
+        (OPERATOR, 0, {"agent": DETECTION}, "the sender did not prove to hold this key"),
+        (OPERATOR, 0, {"command": CommandId("c" * 2000)}, "a text field has 2000 characters"),
     ],
 )
 def test_a_rejected_key_change_gives_the_reason_and_changes_nothing(
@@ -105,7 +105,7 @@ def test_a_rejected_key_change_gives_the_reason_and_changes_nothing(
 
 
 def test_a_proof_of_key_possession_for_another_epoch_is_rejected() -> None:
-    assert changes().order(1, OPERATOR, 0, order(epoch=1)) == "nobody proves to hold this key"
+    assert changes().order(1, OPERATOR, 0, order(epoch=1)) == "the sender did not prove to hold this key"
 
 
 def test_the_number_of_changes_per_epoch_is_limited() -> None:
@@ -115,7 +115,7 @@ def test_the_number_of_changes_per_epoch_is_limited() -> None:
 
     why = counted.order(MAX_CHANGES + 1, OPERATOR, 0, order(key="more"))
 
-    assert why == f"{MAX_CHANGES} changes wait for the next epoch"
+    assert why == f"{MAX_CHANGES} changes already wait for the next epoch"
 
 
 def test_the_next_epoch_config_changes_only_the_key() -> None:
@@ -158,7 +158,7 @@ def test_a_key_of_an_older_epoch_cannot_be_reused() -> None:
 
     assert old in following.used
     back = msgspec.structs.replace(order(epoch=1), public_key=old)
-    assert following.order(193, OPERATOR, 1, back) == "not a new Ed25519 key"
+    assert following.order(193, OPERATOR, 1, back) == "the key is not an Ed25519 key, or was used before"
 
 
 # --- policy changes -------------------------------------------------------------------------------
@@ -196,7 +196,7 @@ def test_a_policy_and_a_key_change_in_one_epoch() -> None:
     assert charter.rules == CAREFUL
     assert charter.agent_keys()[COMMUNICATION] == order().public_key
     assert describe_epoch_changes(charter, Court().genesis, DRILL_RULES) == (
-        "another key for communication-1; policy limits.attempts 2 (was 4), limits.repeats 2 (was 1)"
+        "new key for communication-1; policy limits.attempts 2 (was 4), limits.repeats 2 (was 1)"
     )
 
 
@@ -210,7 +210,7 @@ def test_a_policy_carries_over_to_later_epochs() -> None:
     second = following.charter(bytes(32))
 
     assert (second.rules, second.policy) == (CAREFUL, CAREFUL.digest)
-    assert describe_epoch_changes(second, first, DRILL_RULES) == "another key for communication-1"
+    assert describe_epoch_changes(second, first, DRILL_RULES) == "new key for communication-1"
 
 
 def test_the_last_policy_change_wins_and_a_change_can_be_withdrawn() -> None:
@@ -225,7 +225,7 @@ def test_the_last_policy_change_wins_and_a_change_can_be_withdrawn() -> None:
     charter = counted.charter(bytes(32))
     assert charter.policy == Court().genesis.policy
     assert describe_epoch_changes(charter, Court().genesis, DRILL_RULES) == (
-        "what was ordered was taken back"
+        "the pending changes were reverted"
     )
 
 
@@ -235,15 +235,15 @@ SECRET = EscalationConfig(webhook="https://hooks.example/secret")
 @pytest.mark.parametrize(
     ("author", "epoch", "rules", "why"),
     [
-        (AGENTS[0], 0, encode(CAREFUL), "its author has no authority for it"),
+        (AGENTS[0], 0, encode(CAREFUL), "the signer is not authorized to make this change"),
         (OPERATOR, 1, encode(CAREFUL), "of another cluster or epoch"),
         (OPERATOR, 0, b"", "no policy: Input data was truncated"),
         (OPERATOR, 0, b"x" * 5000, "no policy: 5000 bytes; 2048 are allowed"),
         (OPERATOR, 0, encode({"automation": {"low": "always"}}), "no policy: Invalid enum value"),
         (OPERATOR, 0, encode({"limits": {"attempts": 0}}), "no policy: Expected `int` >= 1"),
         (OPERATOR, 0, encode({}), "no policy: not the canonical encoding of Rules"),
-        (OPERATOR, 0, encode(DRILL_RULES), "this policy is in force, or ordered, already"),
-        (OPERATOR, 0, encode(Rules(handover=SECRET)), "no policy: handover: how people are told"),
+        (OPERATOR, 0, encode(DRILL_RULES), "this policy is already in effect or pending"),
+        (OPERATOR, 0, encode(Rules(handover=SECRET)), "invalid policy: [handover] cannot be changed"),
     ],
 )
 def test_a_rejected_policy_gives_the_reason_and_changes_nothing(
@@ -264,7 +264,7 @@ def test_a_policy_that_is_already_pending_is_rejected() -> None:
 
     why = counted.order(2, OPERATOR, 0, configured(command="again"))
 
-    assert why == "this policy is in force, or ordered, already"
+    assert why == "this policy is already in effect or pending"
     assert len(counted.ordered) == 1
 
 
@@ -277,7 +277,7 @@ def test_a_replica_resumed_mid_epoch_derives_the_same_config_as_the_others() -> 
     for each in (counted, resumed):
         assert each.order(20, OPERATOR, 0, configured()) == ""
         assert (
-            each.order(21, OPERATOR, 0, order(key="more")) == "16 changes wait for the next epoch"
+            each.order(21, OPERATOR, 0, order(key="more")) == "16 changes already wait for the next epoch"
         )
 
     assert resumed.charter(bytes(32)) == counted.charter(bytes(32))
@@ -292,7 +292,7 @@ def test_an_epoch_config_whose_rules_do_not_match_its_policy_digest_is_invalid()
 
     assert decode(whole, EpochConfig) == charter
     assert tampered != whole
-    with pytest.raises(Malformed, match="its rules are not those of its policy"):
+    with pytest.raises(Malformed, match="the epoch's rules do not match its policy hash"):
         decode(tampered, EpochConfig)
 
 

@@ -87,11 +87,11 @@ def test_edits_can_turn_any_fleet_into_any_other() -> None:
 @pytest.mark.parametrize(
     ("edit", "why"),
     [
-        (Edit((), b"", b""), "a fleet has no such place"),
-        (Edit(("nonsense",), b"", b""), "a fleet has no such place"),
+        (Edit((), b"", b""), "no such fleet setting"),
+        (Edit(("nonsense",), b"", b""), "no such fleet setting"),
         (Edit(("service", "gone", "release"), b"", encode("2")), "there is no gone any more"),
-        (Edit(("service", "payments", "nonsense"), b"", encode("2")), "no such place"),
-        (Edit(("service", "payments", "release", "x"), b"", encode("2")), "no such place"),
+        (Edit(("service", "payments", "nonsense"), b"", encode("2")), "no such fleet setting"),
+        (Edit(("service", "payments", "release", "x"), b"", encode("2")), "no such fleet setting"),
         (Edit(("service", "new"), b"", b"\xc1"), "no value"),
         (Edit(("service", "new"), b"", encode({"name": "rm -rf"})), "service new"),
         (Edit(("earns_trust",), encode(False), encode("maybe")), "earns_trust"),
@@ -144,4 +144,4 @@ def test_an_edit_with_a_different_bootstrap_fleet_is_rejected() -> None:
 
     why = court.say(OPERATOR, FleetEdited(court.command(), encode(edits)))[0].note
 
-    assert why == "not the fleet that this cluster was founded with"
+    assert why == "the list of services differs from the one that this cluster was bootstrapped with"

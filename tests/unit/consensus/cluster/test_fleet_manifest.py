@@ -52,7 +52,7 @@ def test_an_invalid_name_is_reported_with_a_replacement_that_matches_telemetry(
 
 def test_a_name_without_latin_letters_is_reported_without_a_replacement(tmp_path: Path) -> None:
     with pytest.raises(
-        Malformed, match="change the name '注文': a name has up to 64 small letters"
+        Malformed, match="change the name '注文': a name can have up to 64 lower-case letters"
     ):
         read_manifest(written(tmp_path, "注文"))
 

@@ -89,7 +89,7 @@ def test_a_revoked_operator_issues_no_key_before_the_epoch_ends(court: Court) ->
         court.appointed(AuthorId("cem"), OperatorRole.GOVERN),
         KeyRevoked(court.command(), OPERATOR),
     ):
-        assert "no authority" in court.ignored(ANA, order)
+        assert "not authorized" in court.ignored(ANA, order)
 
 
 def test_an_operator_who_accepted_stays_and_keeps_the_issuer(court: Court) -> None:
@@ -123,7 +123,7 @@ def test_format_3_records_no_issuer() -> None:
     court.say(OPERATOR, order)
 
     assert court.council.changes.ordered == [order]
-    assert "later format" in court.ignored(OPERATOR, token(court))
+    assert "newer format" in court.ignored(OPERATOR, token(court))
     assert list(msgspec.to_builtins(court.begin_epoch().amendments)) == ["invitations"]
 
 

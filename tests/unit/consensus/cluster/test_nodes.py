@@ -107,7 +107,7 @@ def test_an_executor_acts_only_on_services_of_its_own_node() -> None:
     elsewhere.open()
     elsewhere.decide(restart("catalog"))
     elsewhere.certify()
-    assert "not at the place" in elsewhere.ignored(
+    assert "not on this executor's node" in elsewhere.ignored(
         NORTH, StepExecuted(elsewhere.certificate_name, 0, OutcomeKind.DONE)
     )
 
@@ -143,7 +143,7 @@ def test_a_role_is_granted_once_and_can_be_revoked() -> None:
     again = MemberEnrolled(
         court.command(), NORTH, EnrolledRole.HANDS, *court.key_of(NORTH, "other")
     )
-    assert "this name is somebody's" in court.say(OPERATOR, again)[0].note
+    assert "this name is invalid or already in use" in court.say(OPERATOR, again)[0].note
     ordered(court, OPERATOR, KeyRevoked(court.command(), NORTH))
 
     assert NORTH not in court.genesis.author_keys()
@@ -171,8 +171,8 @@ def test_a_one_time_key_can_do_nothing_else() -> None:
     court = Court()
     is_apart(court)
 
-    assert "no authority" in court.ignored(ANA, KeyRevoked(court.command(), OPERATOR))
-    assert "no authority" in court.ignored(
+    assert "not authorized" in court.ignored(ANA, KeyRevoked(court.command(), OPERATOR))
+    assert "not authorized" in court.ignored(
         ANA, InvitationAccepted(AuthorId("eve"), *court.key_of(AuthorId("eve")))
     )
 
@@ -186,7 +186,7 @@ def test_an_invitation_expires_when_two_agents_report_it() -> None:
     ordered(court, DIAGNOSIS, InvitationExpired(ANA))
 
     assert ANA not in court.genesis.author_keys()
-    assert "nobody is invited" in court.say(PREDICTION, InvitationExpired(ANA))[0].note
+    assert "there is no invitation" in court.say(PREDICTION, InvitationExpired(ANA))[0].note
 
 
 def test_an_invitation_withdrawn_before_use_is_invalid() -> None:
@@ -210,9 +210,9 @@ def test_an_older_format_rejects_newer_commands_and_fleets_that_its_agents_canno
     def why(operation) -> str:
         return court.council.changes.order(1, OPERATOR, 0, operation)
 
-    assert why(invited) == "this cluster is of format 2; upgrade it first"
+    assert why(invited) == "the cluster uses format 2, which does not support this change. Run main.py admin upgrade first"
     assert why(FleetReplaced(court.command(), encode(AT_NORTH))) == (
-        "this cluster is of format 2; upgrade it first"
+        "the cluster uses format 2, which does not support this change. Run main.py admin upgrade first"
     )
 
 

@@ -70,7 +70,7 @@ def test_a_copy_without_its_archives_reports_what_is_missing(kept: Kept, tmp_pat
     kept.ledger.close()
     shutil.copy(kept.path, copy)
 
-    with pytest.raises(Malformed, match=r"ledger\.archive belongs to this ledger, copy it to"):
+    with pytest.raises(Malformed, match=r"ledger\.archive is part of this ledger: copy it to"):
         read_database(copy)
     with pytest.raises(LedgerDamaged, match="entries 1 to 8 are in ledger"):
         open_ledger(copy).read(1, 1)
@@ -90,7 +90,7 @@ def test_an_archive_name_cannot_point_outside_its_directory(kept: Kept) -> None:
     with sqlite3.connect(kept.path) as database:
         database.execute("UPDATE archives SET file = '../../secret'")
 
-    with pytest.raises(Malformed, match="is no archive of entries"):
+    with pytest.raises(Malformed, match="is not a valid ledger archive"):
         read_database(kept.path)
 
 
@@ -138,7 +138,7 @@ def test_pruning_keeps_the_newest_archives_and_reports_the_count(kept: Kept) -> 
     assert again.begins == (8, kept.notary.chain(kept.entries[:8]))
     assert list(again.read_all()) == kept.entries[8:]
     assert again.head[0] == 30
-    with pytest.raises(Malformed, match="it begins after entry 8"):
+    with pytest.raises(Malformed, match="starts after entry 8"):
         read_database(kept.path)
 
 

@@ -51,7 +51,7 @@ def test_the_verify_command_reports_the_epoch_change(chronicle: Chronicle) -> No
     found = list(verify(path, chronicle.notary.keys))
 
     assert any(
-        "epoch 1 from entry 49 on" in line and "another key for communication-1" in line
+        "epoch 1 from entry 49 on" in line and "new key for communication-1" in line
         for line in found
     )
     assert parse_export(path.read_text()).entries == tuple(chronicle.entries)
@@ -60,17 +60,17 @@ def test_the_verify_command_reports_the_epoch_change(chronicle: Chronicle) -> No
 Attack = Callable[[Chronicle], list[LedgerEntry]]
 ATTACKS: dict[str, tuple[Attack, str]] = {
     "an entry of the second epoch signed by the first": (
-        lambda it: [*it.entries[:48], it.entry(49, 0)], "of another epoch",
+        lambda it: [*it.entries[:48], it.entry(49, 0)], "from another epoch",
     ),
     "the replaced key among its signers": (
         lambda it: [*it.entries[:48], it.entry(49, 1, voters=(0, 1, 2, 4), old=True)],
         "is not signed by its sender",
     ),
     "the second epoch before its time": (
-        lambda it: [*it.entries[:47], it.entry(48, 1)], "of another epoch",
+        lambda it: [*it.entries[:47], it.entry(48, 1)], "from another epoch",
     ),
     "the order for it left out": (
-        lambda it: [it.entry(1, 0), *it.entries[1:]], "of another epoch",
+        lambda it: [it.entry(1, 0), *it.entries[1:]], "from another epoch",
     ),
 }  # fmt: skip
 
@@ -225,7 +225,7 @@ def test_a_policy_change_is_replayed_from_the_genesis_alone(tmp_path: Path) -> N
     found = list(verify(path, chronicle.notary.keys))
 
     assert any(
-        "another key for communication-1; policy automation.low ask (was auto)" in line
+        "new key for communication-1; policy automation.low ask (was auto)" in line
         for line in found
     )
     assert any("1 incidents, 1 certificates" in line for line in found)
@@ -275,5 +275,5 @@ def test_an_epoch_config_with_altered_rules_is_rejected_with_or_without_their_di
         read_epoch_configs(path, chronicle.genesis, VERIFIER)
     write_epoch_proofs(path, [began])
     path.write_bytes(path.read_bytes().replace(b'"low": "ask"', b'"low": "auto"'))
-    with pytest.raises(Malformed, match="its rules are not those of its policy"):
+    with pytest.raises(Malformed, match="the epoch's rules do not match its policy hash"):
         read_epoch_configs(path, chronicle.genesis, VERIFIER)

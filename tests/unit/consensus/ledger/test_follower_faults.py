@@ -174,7 +174,7 @@ async def test_a_follower_with_a_full_buffer_reports_it_and_fetches_the_rest_lat
 
         assert 0 < len(it.delivered) < 10
         assert it.follower.fault is not None
-        assert "stopped following" in it.follower.fault.why
+        assert "stopped receiving entries" in it.follower.fault.why
 
         disk.repair()
         await it.assert_complete()

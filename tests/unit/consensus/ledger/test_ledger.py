@@ -166,10 +166,10 @@ def _lies(it: Written) -> dict[str, tuple[list[LedgerEntry], Seal | None, str]]:
         "a batch replaced": (replaced, it.seal_over(replaced), "entry 2"),
         "two batches swapped": (_swapped(it.entries), it.seal, "entry 1"),
         "the tail cut": (it.entries[:4], it.seal, "entries are missing"),
-        "the tail cut and the seal with it": (it.entries[:4], None, "no seal at 4"),
-        "the head cut": (it.entries[1:], it.seal, "stands where 1 is due"),
-        "one left out": ([*it.entries[:2], *it.entries[3:]], it.seal, "where 3 is due"),
-        "one twice": ([*it.entries[:2], *it.entries[1:]], it.seal, "where 3 is due"),
+        "the tail cut and the seal with it": (it.entries[:4], None, "no seal .* at entry 4"),
+        "the head cut": (it.entries[1:], it.seal, "where entry 1 was expected"),
+        "one left out": ([*it.entries[:2], *it.entries[3:]], it.seal, "where entry 3 was expected"),
+        "one twice": ([*it.entries[:2], *it.entries[1:]], it.seal, "where entry 3 was expected"),
         "too few votes": (few, it.seal_over(few), "3 replicas committed it, 4 are needed"),
         "another cluster's certificate": (_with_pasted(it), it.seal, "another cluster"),
         "a seal without a quorum": (it.entries, it.seal_over(it.entries, voters=3), "no quorum"),
@@ -192,7 +192,7 @@ def test_a_batch_that_its_author_never_signed_is_refused(written: Written) -> No
     forged = written.speaker.members.submission(9)[:-1] + b"?"
     entries = [written.speaker.entry(1, forged)]
 
-    with pytest.raises(InvalidProof, match="entry 1: signature of the submission does not fit"):
+    with pytest.raises(InvalidProof, match="entry 1: invalid signature on the submission"):
         written.verify(parse_export(written.export(entries, written.seal_over(entries))))
 
 
@@ -209,7 +209,7 @@ def test_a_key_that_is_not_the_trusted_one_is_refused(written: Written) -> None:
     export = parse_export(written.export(written.entries, written.seal))
     keys = written.genesis.author_keys()
 
-    with pytest.raises(InvalidProof, match="agent-2 has another key"):
+    with pytest.raises(InvalidProof, match="key of agent-2 differs"):
         written.verify(export, {**keys, AuthorId("agent-2"): bytes(32)})
     with pytest.raises(InvalidProof, match="the key of operator is not among the trusted"):
         written.verify(export, {k: v for k, v in keys.items() if k != "operator"})
@@ -238,5 +238,5 @@ def test_an_invalid_export_is_rejected_with_the_line_number(text: str, why: str)
 
 def test_nothing_may_follow_the_seal(written: Written) -> None:
     text = written.export(written.entries, written.seal)
-    with pytest.raises(Malformed, match="line 8: nothing may follow"):
+    with pytest.raises(Malformed, match="line 8: unexpected data after the seal"):
         parse_export(text + text.splitlines()[1])

@@ -20,9 +20,9 @@ def test_the_disk_alarm_lasts_until_the_ledger_is_complete() -> None:
 def test_a_ledger_fault_is_one_alarm_that_survives_a_restart() -> None:
     alarms = SelfMonitor()
     (first,) = alarms.step(replace(HEALTHY, ledger="cannot write", entries_missing=True), 0, 0)
-    (second,) = alarms.step(replace(CATCHING_UP, ledger="stopped following"), 0, 1)
+    (second,) = alarms.step(replace(CATCHING_UP, ledger="stopped receiving entries"), 0, 1)
 
-    assert (second.id, second.kind, second.why) == (first.id, "ledger", "stopped following")
+    assert (second.id, second.kind, second.why) == (first.id, "ledger", "stopped receiving entries")
     restarted = SelfMonitor([second])
     assert restarted.step(CATCHING_UP, 0, 2) == (second,)
     assert restarted.step(HEALTHY, 0, 3) == ()

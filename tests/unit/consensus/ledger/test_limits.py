@@ -83,7 +83,7 @@ def test_a_malicious_archive_is_rejected(tmp_path: Path, data: bytes) -> None:
 
 def test_an_archive_that_declares_a_size_over_the_limit_is_rejected(tmp_path: Path) -> None:
     told = ArchiveFile(1, 1 << 62, "ledger.archive/000000000001-000000000008")
-    with pytest.raises(Malformed, match="is no archive of entries"):
+    with pytest.raises(Malformed, match="is not a valid ledger archive"):
         read_archive(tmp_path / "ledger.sqlite", told)
 
 
@@ -106,7 +106,7 @@ def test_long_entries_make_shorter_archives(
 
 def test_data_of_exactly_the_maximum_size_is_decompressed() -> None:
     assert decompress_bounded(compress_bytes(bytes(1_000)), 1_000) == bytes(1_000)
-    with pytest.raises(Malformed, match="unpacked it has over"):
+    with pytest.raises(Malformed, match="the decompressed data exceeds"):
         decompress_bounded(compress_bytes(bytes(1_001)), 1_000)
 
 
@@ -152,7 +152,7 @@ SELECT i sequence_number, x'00' entry, x'00' chain, 0 received_ns, 0 received_ms
     ("change", "why"),
     [
         ("UPDATE entries SET entry = zeroblob(30000000) WHERE sequence_number = 3", "too big"),
-        (ENDLESS, "it has a view"),
+        (ENDLESS, "it contains the view"),
     ],
     ids=["a huge row", "rows without end"],
 )
@@ -186,10 +186,10 @@ def test_a_proof_of_many_small_parts_is_checked_in_time(tmp_path: Path) -> None:
         )
         return path
 
-    assert_held_at_its_limit(refused(read_any, "no certificate and no evidence"), build)
+    assert_held_at_its_limit(refused(read_any, "a certificate or evidence"), build)
     path = tmp_path / "long"
     path.write_bytes(bytes(MAX_PROOF_BYTES + 1))
-    refused(read_any, "longer than 4 MiB; no certificate is")(path)
+    refused(read_any, "larger than 4 MiB; the file is not a ledger")(path)
 
 
 def test_a_genesis_of_many_operators_is_read_in_time(tmp_path: Path) -> None:

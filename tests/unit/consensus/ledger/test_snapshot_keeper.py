@@ -169,7 +169,7 @@ def test_a_damaged_snapshot_causes_a_full_replay_and_a_log_message(swarm: Swarm,
     assert again.folded == len(swarm.entries)
     assert again.replay.state() == swarm.one.replay.state()
     assert said[0]["event"] == "snapshot_not_used"
-    assert "the whole ledger is folded" in said[0]["remedy"]
+    assert "the whole ledger is replayed" in said[0]["remedy"]
     # The snapshot that the log proves is rewritten at once.
     assert again.keeper.kept == 2 * PERIOD
 
@@ -241,7 +241,7 @@ def test_a_truncated_ledger_cannot_be_used_without_its_snapshot(swarm: Swarm) ->
     start_ledger_from_snapshot(swarm.one.store.path, store, [swarm.court.genesis])
     snapshot_path(store.path).unlink()
 
-    with pytest.raises(LedgerDamaged, match="have to be moved away together"):
+    with pytest.raises(LedgerDamaged, match="Move both .* and the ledger away"):
         SnapshotKeeper(Replay(swarm.court.new_council()), store, period=PERIOD).start()
 
 

@@ -213,7 +213,7 @@ def test_recomputed_chain_does_not_hide_a_change(notary: Notary, ask: Ask) -> No
 
     # ``export`` recomputes the chain from the changed entries.
     assert (
-        "entry 3: a commit vote is no COMMIT for this batch" in ask(notary.export(entries)).finding
+        "entry 3: invalid commit vote: not a COMMIT for this batch" in ask(notary.export(entries)).finding
     )
 
 
@@ -222,7 +222,7 @@ def test_swapped_batches_are_found(notary: Notary, ask: Ask) -> None:
     third, fourth = entries[2], entries[3]
     entries[2:4] = [with_batch(third, *fourth.batch), with_batch(fourth, *third.batch)]
 
-    assert "entry 3: a commit vote" in ask(notary.export(entries)).finding
+    assert "entry 3: invalid commit vote" in ask(notary.export(entries)).finding
 
 
 def test_missing_end_is_found(notary: Notary, ask: Ask) -> None:
@@ -233,7 +233,7 @@ def test_missing_end_is_found_without_the_seal_too(notary: Notary, ask: Ask) -> 
     path = notary.export()
     path.write_text("".join(export_lines(notary.genesis, notary.entries[:-1], None)))
 
-    assert "no seal at" in ask(path).finding
+    assert "no seal (the signed end of the ledger) at" in ask(path).finding
     accepted = ask(path, "--unsealed")
     assert accepted.code == 0
     assert "its end is NOT sealed" in "\n".join(accepted.lines)
@@ -266,13 +266,13 @@ def test_a_seal_with_too_few_signatures_is_found(notary: Notary, ask: Ask) -> No
     entries = notary.entries[:-1]
 
     assert (
-        "no quorum of 4 signed the seal"
+        "is not signed by a quorum of 4"
         in ask(notary.export(entries, notary.seal(entries, voters=3))).finding
     )
 
 
 def test_missing_beginning_is_found(notary: Notary, ask: Ask) -> None:
-    assert "entry 2 stands where 1 is due" in ask(notary.export(notary.entries[1:])).finding
+    assert "entry 2 where entry 1 was expected" in ask(notary.export(notary.entries[1:])).finding
 
 
 def test_entry_committed_by_too_few_is_found(notary: Notary, ask: Ask) -> None:
@@ -318,7 +318,7 @@ def report(notary: Notary, operation: StepExecuted | UndoStepExecuted) -> Submis
 def test_action_without_a_certificate_is_found(notary: Notary, ask: Ask) -> None:
     path = resigned(notary, report(notary, StepExecuted(Digest(bytes(32)), 0, OutcomeKind.DONE)))
 
-    assert "no complete certificate has that name" in ask(path).finding
+    assert "no complete certificate has that hash" in ask(path).finding
 
 
 def test_action_before_its_certificate_was_complete_is_found(tmp_path: Path, ask: Ask) -> None:
@@ -330,7 +330,7 @@ def test_action_before_its_certificate_was_complete_is_found(tmp_path: Path, ask
     court.certify(AGENTS[3])
     other = Notary(court, tmp_path / "early")
 
-    assert "no complete certificate has that name" in ask(other.export(), trust=other.keys).finding
+    assert "no complete certificate has that hash" in ask(other.export(), trust=other.keys).finding
 
 
 def test_an_undo_that_was_not_requested_is_found(tmp_path: Path, ask: Ask) -> None:
@@ -339,7 +339,7 @@ def test_an_undo_that_was_not_requested_is_found(tmp_path: Path, ask: Ask) -> No
     court.say(ACTUATOR, UndoStepExecuted(court.certificate_name, 0, OutcomeKind.DONE))
     other = Notary(court, tmp_path / "undone")
 
-    assert "nobody had ordered that" in ask(other.export(), trust=other.keys).finding
+    assert "no undo was requested" in ask(other.export(), trust=other.keys).finding
 
 
 @pytest.mark.parametrize("name", ["policy.toml", "fleet.toml"])
@@ -354,7 +354,7 @@ def test_another_policy_is_found(notary: Notary, ask: Ask) -> None:
     path = notary.export()
     write_rules(Rules(), notary.folder / "policy.toml")
 
-    assert "policy.toml: not what the genesis pins" in ask(path).finding
+    assert "policy.toml: the file does not match its hash in the genesis" in ask(path).finding
 
 
 def test_only_real_signers_are_listed_and_terminal_escapes_are_removed(
@@ -401,14 +401,14 @@ def test_another_clusters_certificate_is_found(notary: Notary, ask: Ask, tmp_pat
     write_proof(certificate, path)
     assert "another cluster's" in ask(path).finding
     write_proof(pasted, path)
-    assert "was made under" in ask(path).finding or "valid signatures" in ask(path).finding
+    assert "was signed under" in ask(path).finding or "valid signatures" in ask(path).finding
 
 
 def test_certificate_for_another_plan_is_found(notary: Notary, ask: Ask, tmp_path: Path) -> None:
     path = tmp_path / "certificate.json"
     write_proof(msgspec.structs.replace(first_certificate(notary), plan=restart()), path)
 
-    assert "does not name this plan" in ask(path).finding
+    assert "does not match the plan" in ask(path).finding
 
 
 def test_certificate_with_too_few_signatures_is_found(

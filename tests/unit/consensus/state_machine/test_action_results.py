@@ -103,14 +103,14 @@ def test_report_on_an_incomplete_certificate_is_ignored() -> None:
     court.decide(restart())
     court.certify(*AGENTS[:3])
 
-    assert court.act()[0].note == "no complete certificate has this name"
+    assert court.act()[0].note == "no complete certificate has this hash"
     assert court.status() is IncidentStatus.DECIDED
 
 
 def test_first_report_wins() -> None:
     court = acted()
 
-    assert court.act(OutcomeKind.UNKNOWN)[0].note == "this step was reported before"
+    assert court.act(OutcomeKind.UNKNOWN)[0].note == "this step was already reported"
     assert court.attempt.outcomes == {0: OutcomeKind.DONE}
 
 

@@ -443,7 +443,7 @@ def test_operation_without_authority_leaves_no_trace(kind: type[Operation]) -> N
 
     reason = court.ignored(STRANGER, row.operation(court, STRANGER))
 
-    assert reason == "its author has no authority for it"
+    assert reason == "the signer is not authorized for this operation"
 
 
 AGENT_OPERATIONS = [kind for kind, office in AUTHOR_KIND_OF.items() if office is AuthorKind.AGENT]
@@ -458,7 +458,7 @@ def test_a_quarantined_agent_is_ignored(kind: type[Operation]) -> None:
 
     reason = court.ignored(culprit, row.operation(court, culprit))
 
-    assert reason == "its author is convicted"
+    assert reason == "the signer is quarantined"
 
 
 @pytest.mark.parametrize(

@@ -95,7 +95,7 @@ def test_a_backup_may_take_a_step_only_after_two_agents_report_its_timeout(
     court.elapse(step, PREDICTION)
     after = court.say(deputy, operation)
 
-    assert before == still == "another role's duty, and its time is not over"
+    assert before == still == "another role is responsible for this step and has not timed out"
     assert after[0].kind != "ignored"
 
 
@@ -134,7 +134,7 @@ def test_author_proposes_once_in_an_attempt() -> None:
 
     reason = court.ignored(RESOLUTION, PlanProposed(CHECKOUT, 1, restart(pid=1)))
 
-    assert reason == "this agent has proposed in this attempt"
+    assert reason == "this agent has already proposed a plan in this attempt"
 
 
 def test_the_same_plan_is_proposed_only_once() -> None:
@@ -145,7 +145,7 @@ def test_the_same_plan_is_proposed_only_once() -> None:
 
     reason = court.ignored(DIAGNOSIS, PlanProposed(CHECKOUT, 1, restart()))
 
-    assert reason == "the same plan was put to the council in this attempt"
+    assert reason == "the same plan was already proposed in this attempt"
 
 
 def test_the_same_action_on_the_same_process_instance_is_not_tried_again() -> None:
@@ -155,7 +155,7 @@ def test_the_same_action_on_the_same_process_instance_is_not_tried_again() -> No
 
     same = court.ignored(RESOLUTION, PlanProposed(CHECKOUT, 2, restart()))
 
-    assert same == "this action on this run was tried before in this incident"
+    assert same == "this action was already tried on this process instance in this incident"
     court.propose(restart(pid=4712))
     assert court.status() is IncidentStatus.PROPOSED
 
@@ -207,7 +207,7 @@ def test_plan_is_refused_as_soon_as_its_threshold_is_out_of_reach(
     assert court.attempt.number == 1
     happenings = court.assess(AGENTS[rejects - 1], verdict)
 
-    assert happenings[-1].note == "refused by the council"
+    assert happenings[-1].note == "the agents rejected the plan"
     assert court.attempt.number == 2
     assert court.status() is IncidentStatus.OPEN
 
@@ -437,7 +437,7 @@ def test_an_operators_rejection_of_the_last_plan_ends_the_attempt() -> None:
         PlanRejected(court.command(), CHECKOUT, court.incident.version, plan_digest(restart())),
     )
 
-    assert happenings[-1].note == "refused by an operator"
+    assert happenings[-1].note == "an operator rejected the plan"
     assert court.attempt.number == 2
 
 
@@ -543,7 +543,7 @@ def test_signature_over_another_body_is_ignored() -> None:
     court.decide(restart())
     other = msgspec.structs.replace(court.certification(AGENTS[0]), body=NO_DIGEST)
 
-    assert court.ignored(AGENTS[0], other) == "another body than the fold's"
+    assert court.ignored(AGENTS[0], other) == "the signature is for a different certificate body"
 
 
 def test_signature_for_an_earlier_attempt_is_harmless() -> None:

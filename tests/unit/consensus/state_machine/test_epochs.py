@@ -37,7 +37,7 @@ def test_a_key_replacement_is_accepted_and_reported_with_the_epochs_end() -> Non
     happenings = court.say(OPERATOR, court.replaced(COMMUNICATION))
 
     assert [it.kind for it in happenings] == ["replaced", "changing"]
-    assert happenings[1].note == "communication-1: epoch ends at 48"
+    assert happenings[1].note == "communication-1: takes effect after entry 48"
 
 
 def test_a_quarantine_ends_when_the_offending_key_is_replaced() -> None:
@@ -51,7 +51,7 @@ def test_a_quarantine_ends_when_the_offending_key_is_replaced() -> None:
 
     assert court.council.convicted == set()
     assert court.council.genesis.epoch == 1
-    assert happenings[0].note == "epoch 1: another key for communication-1"
+    assert happenings[0].note == "epoch 1: new key for communication-1"
 
 
 def test_another_agents_quarantine_outlives_the_epoch() -> None:
@@ -131,7 +131,7 @@ def test_a_policy_change_reports_the_epochs_end_and_the_new_epoch_reports_the_ch
 
     assert [(it.kind, it.note) for it in ordered] == [
         ("configured", ""),
-        ("changing", "policy: epoch ends at 48"),
+        ("changing", "policy: takes effect after entry 48"),
     ]
     (told,) = [it.note for it in begun]
     assert told == (

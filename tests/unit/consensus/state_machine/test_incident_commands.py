@@ -57,7 +57,7 @@ def test_an_acknowledgement_expires_once_enough_agents_report_it() -> None:
     happenings = court.say(AGENTS[1], CommandExpired(OPERATOR, CommandId("mine")))
 
     assert court.incident.acknowledged is None
-    assert happenings[-1].note == "nobody ended it in that time"
+    assert happenings[-1].note == "the acknowledgement expired before the incident was resolved"
 
 
 def test_a_manually_closed_incident_is_marked_ended_and_not_recovered() -> None:
@@ -86,7 +86,7 @@ def test_an_incident_cannot_be_closed_while_an_action_is_in_progress() -> None:
         ),
     )
 
-    assert why == "an action is under way"
+    assert why == "an action is in progress"
 
 
 def test_the_notifier_may_only_acknowledge_and_add_notes() -> None:
@@ -102,7 +102,7 @@ def test_the_notifier_may_only_acknowledge_and_add_notes() -> None:
     ended = IncidentClosedManually(
         CommandId("c"), CHECKOUT, court.incident.version, ManualResolution.MENDED
     )
-    assert court.ignored(TELLER, ended) == "its author has no authority for it"
+    assert court.ignored(TELLER, ended) == "the signer is not authorized for this operation"
 
 
 def test_an_operator_may_issue_only_the_commands_of_their_role() -> None:
@@ -124,7 +124,7 @@ def test_no_incident_is_opened_for_a_service_under_maintenance() -> None:
 
     opened = IncidentOpened(IncidentKey("shop/payments#1"), (ANOMALY,))
 
-    assert court.ignored(DETECTION, opened) == "people work on it"
+    assert court.ignored(DETECTION, opened) == "the service is in a maintenance window"
     court.say(OPERATOR, MaintenanceEnded(CommandId("done"), (PAYMENTS,)))
     assert court.say(DETECTION, opened)[0].kind == "opened"
 
@@ -137,10 +137,10 @@ def test_an_incident_attributed_to_maintenance_is_paused() -> None:
     court.say(OPERATOR, MaintenanceStarted(PAUSE, (PAYMENTS,), 9_000))
 
     assert court.ignored(RESOLUTION, PlanProposed(CHECKOUT, 1, restart())) == (
-        "people work on a service that it acts on"
+        "the plan acts on a service that is in a maintenance window"
     )
     assert court.ignored(PREDICTION, StepTimedOut(CHECKOUT, 1, IncidentStep.PLAN)) == (
-        "people work on it: it waits for them"
+        "steps do not time out during a maintenance window"
     )
 
 
@@ -169,7 +169,7 @@ def test_a_maintenance_window_expires_once_enough_agents_report_it() -> None:
     happenings = court.say(AGENTS[1], CommandExpired(OPERATOR, PAUSE))
 
     assert not court.council.planned
-    assert happenings[-1].note == "payments, cart: the planned time is over"
+    assert happenings[-1].note == "payments, cart: the maintenance window has expired"
 
 
 def test_only_services_of_the_fleet_can_be_put_under_maintenance() -> None:

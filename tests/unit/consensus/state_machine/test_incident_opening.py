@@ -83,12 +83,12 @@ def elapsed_corroboration() -> StepTimedOut:
 @pytest.mark.parametrize(
     ("key", "reason"),
     [
-        ("shop/checkout#2", "not the next running number"),
-        ("shop/checkout#01", "not the next running number"),
-        ("mall/checkout#1", "not the next running number"),
-        ("shop/#1", "its subject is neither the objective nor a service"),
-        ("shop/nothing#1", "its subject is neither the objective nor a service"),
-        ("", "not the next running number"),
+        ("shop/checkout#2", "the incident number is not the next in sequence"),
+        ("shop/checkout#01", "the incident number is not the next in sequence"),
+        ("mall/checkout#1", "the incident number is not the next in sequence"),
+        ("shop/#1", "the incident is about neither the SLO nor a monitored service"),
+        ("shop/nothing#1", "the incident is about neither the SLO nor a monitored service"),
+        ("", "the incident number is not the next in sequence"),
     ],
 )
 def test_claim_needs_the_next_number_and_a_known_subject(key: str, reason: str) -> None:
@@ -96,7 +96,7 @@ def test_claim_needs_the_next_number_and_a_known_subject(key: str, reason: str) 
 
 
 def test_claim_without_an_anomaly_is_ignored() -> None:
-    assert Court().ignored(DETECTION, IncidentOpened(CHECKOUT, ())) == "names no anomaly"
+    assert Court().ignored(DETECTION, IncidentOpened(CHECKOUT, ())) == "the report lists no anomaly"
 
 
 def test_subject_has_one_open_incident() -> None:
@@ -105,7 +105,7 @@ def test_subject_has_one_open_incident() -> None:
 
     reason = court.ignored(DIAGNOSIS, claim(court, "checkout"))
 
-    assert reason == "an incident about this subject is open"
+    assert reason == "an incident is already open for this service or SLO"
 
 
 def test_number_is_not_given_twice() -> None:
@@ -126,7 +126,7 @@ def test_a_byzantine_agent_cannot_use_up_all_incident_slots() -> None:
 
     reason = court.ignored(DETECTION, claim(court, SUBJECTS[MAX_CLAIMS_PER_AGENT]))
 
-    assert reason == "this agent's earlier claims wait for a second witness"
+    assert reason == "this agent's earlier reports are still unconfirmed"
     court.say(DIAGNOSIS, claim(court, SUBJECTS[MAX_CLAIMS_PER_AGENT]))
     assert len(court.council.open_incidents) == MAX_CLAIMS_PER_AGENT + 1
 
@@ -165,7 +165,7 @@ def test_an_operation_over_the_size_limits_is_ignored() -> None:
     long = NoteAdded(court.command(), CHECKOUT, "x" * (MAX_TEXT + 1))
     wide = IncidentOpened(court.council.next_key("redis"), (ANOMALY,) * (MAX_ITEMS + 1))
 
-    assert court.ignored(OPERATOR, long) == "a text has 241 characters; 240 are allowed"
+    assert court.ignored(OPERATOR, long) == "a text field has 241 characters; the limit is 240"
     assert court.ignored(DETECTION, wide) == "a list has 33 elements; 32 are allowed"
 
 

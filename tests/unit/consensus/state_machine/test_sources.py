@@ -58,7 +58,7 @@ def test_agents_that_never_saw_the_symptom_cannot_resolve_the_incident() -> None
 def test_an_agent_that_has_not_cleared_its_symptoms_cannot_report_recovery() -> None:
     court = opened()
 
-    assert "heard no good" in court.ignored(DETECTION, IncidentRecovered(CHECKOUT, 1))
+    assert "has not recovered yet" in court.ignored(DETECTION, IncidentRecovered(CHECKOUT, 1))
     court.say(DETECTION, SymptomSourcesCleared(CHECKOUT, (PAGE,)))
     assert court.say(DETECTION, IncidentRecovered(CHECKOUT, 1))[0].kind == "recovered"
 
@@ -86,10 +86,10 @@ def test_one_byzantine_agent_cannot_keep_an_incident_open() -> None:
 def test_a_report_with_no_new_symptom_source_is_ignored() -> None:
     court = opened()
 
-    assert "names nothing" in court.ignored(DETECTION, SymptomSourcesCited(CHECKOUT, (PAGE,)))
-    assert "names nothing" in court.ignored(DIAGNOSIS, SymptomSourcesCleared(CHECKOUT, (PAGE,)))
+    assert "the report lists no" in court.ignored(DETECTION, SymptomSourcesCited(CHECKOUT, (PAGE,)))
+    assert "the report lists no" in court.ignored(DIAGNOSIS, SymptomSourcesCleared(CHECKOUT, (PAGE,)))
     nowhere = SymptomSource(SourceKind.ALERT, ServiceName("nowhere"))
-    assert "names nothing of the fleet" in court.ignored(
+    assert "lists no new alert or check of a monitored service" in court.ignored(
         DIAGNOSIS, SymptomSourcesCited(CHECKOUT, (nowhere,))
     )
 
@@ -129,7 +129,7 @@ def test_a_plan_whose_target_process_is_gone_is_replanned_without_using_an_attem
         proposal = court.propose(restart(pid=pid))
         outdated = PlanOutdated(CHECKOUT, proposal.digest)
         court.say(DETECTION, outdated)
-        assert "has said so" in court.ignored(DETECTION, outdated)
+        assert "has already reported this" in court.ignored(DETECTION, outdated)
         assert court.attempt.number == pid
         court.say(DIAGNOSIS, outdated)
 
@@ -183,13 +183,13 @@ def test_an_extra_failure_joins_the_newest_incident_and_is_named_in_it() -> None
 
     claim = IncidentOpened(court.council.next_key("s17"), (ANOMALY,))
     court.say(DETECTION, claim)
-    assert "has spoken" in court.ignored(DETECTION, claim)
+    assert "has already reported this" in court.ignored(DETECTION, claim)
     told = court.say(DIAGNOSIS, claim)
 
     assert [(it.kind, it.incident, it.note) for it in told][1:] == [("joined", newest.key, "s17")]
     assert len(court.council.open_incidents) == 16
     assert newest.version == version + 1
-    assert "stands for it" in court.ignored(PREDICTION, claim)
+    assert "already covers" in court.ignored(PREDICTION, claim)
 
 
 def test_older_formats_allow_at_most_16_open_incidents() -> None:
@@ -198,7 +198,7 @@ def test_older_formats_allow_at_most_16_open_incidents() -> None:
 
     claim = IncidentOpened(court.council.next_key("s17"), (ANOMALY,))
 
-    assert "16 incidents are open" in court.ignored(DETECTION, claim)
+    assert "16 incidents are already open" in court.ignored(DETECTION, claim)
 
 
 # --- formats --------------------------------------------------------------------------------------
@@ -210,7 +210,7 @@ def test_an_operation_of_a_later_format_is_ignored_until_the_upgrade() -> None:
 
     said = court.say(DIAGNOSIS, SymptomSourcesCited(CHECKOUT, (ALERT,)))
 
-    assert said[0].note == "of a later format than this cluster's"
+    assert said[0].note == "the operation needs a newer format than this cluster uses"
 
 
 def test_a_step_times_out_only_once() -> None:

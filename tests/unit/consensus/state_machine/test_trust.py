@@ -76,7 +76,7 @@ def test_format_1_still_escalates_in_observe_mode() -> None:
     happenings = court.assess(AGENTS[2])
 
     assert court.status() is IncidentStatus.HANDED_OVER
-    assert happenings[-1].note == "policy is observe"
+    assert happenings[-1].note == "the policy is set to observe"
 
 
 def test_an_observed_incident_asks_for_approval_once_the_mode_allows_it() -> None:
@@ -135,8 +135,8 @@ def test_trust_needs_the_configured_number_of_successful_repairs_in_a_row() -> N
     name = "restart-service"
     key = f"{PAYMENTS} {name}"
 
-    assert "yet; 3 must have helped" in missing_track_record({}, PAYMENTS, name)
-    assert "helped once" in missing_track_record({key: (True,)}, PAYMENTS, name)
+    assert "yet, and 3 successes in a row are required" in missing_track_record({}, PAYMENTS, name)
+    assert "worked once" in missing_track_record({key: (True,)}, PAYMENTS, name)
     assert "2 of the last 3" in missing_track_record({key: (False, True, True)}, PAYMENTS, "*")
     assert not missing_track_record({key: (True,) * REQUIRED_SUCCESSES}, PAYMENTS, "*")
     assert missing_track_record({key: (True,) * REQUIRED_SUCCESSES}, PAYMENTS, "roll-back")

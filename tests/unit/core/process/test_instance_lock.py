@@ -25,11 +25,11 @@ def holder(folder: Path) -> subprocess.Popen[bytes]:
 
 async def test_a_second_process_is_rejected_or_waits_until_the_first_exits(tmp_path: Path) -> None:
     with holder(tmp_path) as first:
-        with pytest.raises(Malformed, match="another actuator is alive; end it first"):
+        with pytest.raises(Malformed, match="another actuator is running. Stop it first"):
             await acquire_instance_lock(tmp_path, "actuator")
         first.kill()
 
         await acquire_instance_lock(tmp_path, "actuator", 10.0)
 
-    with pytest.raises(Malformed, match="another agent is alive"):
+    with pytest.raises(Malformed, match="another agent is running"):
         await acquire_instance_lock(tmp_path, "agent")

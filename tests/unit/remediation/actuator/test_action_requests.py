@@ -75,12 +75,12 @@ def test_a_valid_request_raises_no_objection() -> None:
 @pytest.mark.parametrize(
     ("forge", "reason"),
     [
-        (lambda: body_with(cluster=NO_DIGEST), "the certificate is of another cluster"),
-        (lambda: body_with(epoch=1), "the certificate is of epoch 1, not 0"),
-        (lambda: body_with(policy=NO_DIGEST), "the certificate was made under another policy"),
-        (lambda: body_with(plan=NO_DIGEST), "the certificate does not name this plan"),
-        (lambda: body_with(undo=NO_DIGEST), "the certificate does not name this plan's undo"),
-        (lambda: body_with(not_after_ms=1), "the certificate ends at another time than its plan"),
+        (lambda: body_with(cluster=NO_DIGEST), "the certificate belongs to another cluster"),
+        (lambda: body_with(epoch=1), "the certificate belongs to epoch 1, not 0"),
+        (lambda: body_with(policy=NO_DIGEST), "the certificate was signed under a different policy"),
+        (lambda: body_with(plan=NO_DIGEST), "the certificate does not match the plan"),
+        (lambda: body_with(undo=NO_DIGEST), "the certificate does not match the plan's undo"),
+        (lambda: body_with(not_after_ms=1), "the certificate has a different expiry time than its plan"),
         (
             lambda: signed(CERTIFICATE.body, CERTIFICATE.plan, *AGENTS[:3]),
             "the certificate has 3 valid signatures; the quorum is 4",
@@ -102,14 +102,14 @@ def test_a_valid_request_raises_no_objection() -> None:
         ),
         (
             lambda: certify(Court(name="other"), roll_back()),
-            "the certificate is of another cluster",
+            "the certificate belongs to another cluster",
         ),
         (
             lambda: plan_with(risk=RiskLevel.LOW),
-            "the plan has another risk than the catalogue says",
+            "the plan has a risk level that does not match the action catalogue",
         ),
-        (lambda: plan_with(undo=()), "the plan has another undo than the catalogue declares"),
-        (lambda: plan_with(actions=()), "the plan has 0 actions, not 1 to 4"),
+        (lambda: plan_with(undo=()), "the plan has an undo that does not match the action catalogue"),
+        (lambda: plan_with(actions=()), "the plan has 0 actions, but must have 1 to 4"),
     ],
 )
 def test_a_request_without_proof_is_refused(forge: Callable[[], Certificate], reason: str) -> None:
@@ -138,9 +138,9 @@ def test_changed_byte_anywhere_in_the_body_breaks_the_certificate() -> None:
         ({"frozen": True}, "automation is frozen"),
         ({"recent_actions": 8}, "too many actions in ten minutes: the policy allows 8"),
         ({"undo_begun": True}, "it is being undone, or was"),
-        ({"newest_attempt": 2}, "a later attempt of this incident was carried out"),
-        ({"now_ms": NOT_AFTER_MS}, "its time is over"),
-        ({"now_ms": NOT_AFTER_MS - 60_001}, "it ends later than policy lets a plan live"),
+        ({"newest_attempt": 2}, "a later attempt for this incident has already run"),
+        ({"now_ms": NOT_AFTER_MS}, "the plan has expired"),
+        ({"now_ms": NOT_AFTER_MS - 60_001}, "the plan expires later than the policy allows"),
     ],
 )
 def test_a_request_is_refused_while_conditions_forbid_it(
@@ -154,8 +154,8 @@ def test_a_request_is_refused_while_conditions_forbid_it(
 @pytest.mark.parametrize(
     ("mode", "reason"),
     [
-        (Policy.OBSERVE, "policy lets the swarm only observe at this risk"),
-        (Policy.ASK, "policy asks for an operator's approval, and it names none"),
+        (Policy.OBSERVE, "the policy is set to observe for this risk level"),
+        (Policy.ASK, "the policy requires approval, and the plan is not approved"),
     ],
 )
 def test_the_actuator_enforces_policy_itself(mode: Policy, reason: str) -> None:
@@ -167,15 +167,15 @@ def test_the_actuator_enforces_policy_itself(mode: Policy, reason: str) -> None:
 @pytest.mark.parametrize(
     ("conditions", "reason"),
     [
-        ({}, "nothing of it was carried out, so there is nothing to undo"),
+        ({}, "no step of the plan has run, so there is nothing to undo"),
         ({"begun_ms": NOW_MS, "frozen": True}, "automation is frozen"),
         (
             {"begun_ms": NOW_MS, "changed_since": True, "by_operator": True},
-            "something newer was done to the same service",
+            "a newer action has run on the same service",
         ),
         (
             {"begun_ms": NOW_MS - 300_001},
-            "agents may fire an undo only soon after the action; an operator still can",
+            "the agents' time limit for an undo has passed; an operator can still request it",
         ),
         ({"begun_ms": NOW_MS - 300_001, "by_operator": True}, ""),
         ({"begun_ms": NOW_MS, "now_ms": NOT_AFTER_MS + 1}, ""),
@@ -195,4 +195,4 @@ def test_an_undo_is_refused_while_conditions_forbid_it(
 def test_plan_of_another_certificate_does_not_pass() -> None:
     swapped = msgspec.structs.replace(CERTIFICATE, plan=restart())
 
-    assert proof(ActionRequest(swapped)) == "the certificate does not name this plan"
+    assert proof(ActionRequest(swapped)) == "the certificate does not match the plan"

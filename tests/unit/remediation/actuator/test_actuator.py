@@ -120,7 +120,7 @@ async def test_a_crash_after_the_report_causes_a_duplicate_report_but_no_second_
     assert machine.council.outcomes == DONE_ONCE * 2
     assert len(machine.shop.effects) == 1
     assert machine.court.act()[0].kind == "acted"
-    assert machine.court.act()[0].note == "this step was reported before"
+    assert machine.court.act()[0].note == "this step was already reported"
 
 
 async def test_an_intended_step_is_not_executed_after_it_expires(machine: Machine) -> None:
@@ -213,7 +213,7 @@ async def test_nothing_is_executed_after_the_certificate_expires(machine: Machin
     await machine.obey(ActionRequest(certify(machine.court, restart())))
 
     assert not machine.shop.effects
-    assert [it.why for it in machine.council.said] == ["its time is over"]
+    assert [it.why for it in machine.council.said] == ["the plan has expired"]
 
 
 async def test_certificate_of_another_cluster_does_nothing(machine: Machine) -> None:
@@ -341,7 +341,7 @@ async def test_a_plan_spanning_two_nodes_is_refused_and_the_reason_is_logged(
     assert not machine.shop.effects
     (said,) = machine.council.said
     assert isinstance(said, StepFailureExplained)
-    assert "several places" in said.why
+    assert "several nodes" in said.why
 
 
 async def test_a_plan_approved_for_lack_of_a_track_record_gets_the_approval_plan_lifetime(
@@ -554,7 +554,7 @@ def test_a_replayed_old_unfreeze_is_rejected(machine: Machine) -> None:
     say(old)
     say(machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f2")))[1])
 
-    assert say(old) == "refused: older than the last word"
+    assert say(old) == "refused: the command is older than the latest freeze or unfreeze"
     assert machine.journal.frozen
 
 
@@ -565,7 +565,7 @@ def test_a_replayed_old_freeze_is_rejected_after_an_unfreeze(machine: Machine) -
     assert say(old) == "frozen"
     say(machine.court.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1])
 
-    assert say(old) == "refused: obeyed and thawed before; freeze anew"
+    assert say(old) == "refused: this freeze was already applied and then lifted; send a new freeze"
     assert not machine.journal.frozen
 
 

@@ -80,7 +80,7 @@ def test_expensive_polls_are_made_less_often_and_this_is_reported(
 
     looking.look()
     assert looking.rest_s == pytest.approx(25), "2 % of a processor"
-    assert "looked at every 25 s only" in looking.status.partly
+    assert "checked only every 25 s" in looking.status.partly
 
     looking.look()
     assert looking.status.partly == ""
@@ -92,7 +92,7 @@ def test_unread_connections_are_reported(monkeypatch: pytest.MonkeyPatch) -> Non
 
     looking.look()
 
-    assert "not all of them read" in looking.status.partly
+    assert "only partly read" in looking.status.partly
 
 
 def test_a_service_is_halted_when_all_its_workers_are(

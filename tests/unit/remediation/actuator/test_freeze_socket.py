@@ -14,7 +14,7 @@ from engine.remediation.actuator.freeze_socket import (
     serve_freeze_socket,
 )
 
-NONSENSE = "refused: not a line of hexadecimal"
+NONSENSE = "refused: the request is not a line of hexadecimal digits"
 
 
 class Listener:

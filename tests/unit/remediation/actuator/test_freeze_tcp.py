@@ -45,7 +45,7 @@ async def test_a_command_is_executed_and_the_response_is_signed(at: Address) -> 
 
 
 async def test_a_response_signed_with_another_key_is_rejected(at: Address) -> None:
-    with pytest.raises(ConnectionError, match="cannot prove to be the actuator"):
+    with pytest.raises(ConnectionError, match="not signed with the actuator's key"):
         await send_remote_freeze_command(at, b"freeze", STRANGER.public_key, VERIFIER)
 
 
@@ -61,14 +61,14 @@ async def test_a_response_to_another_command_is_rejected(
         writer.close()
 
     async with await asyncio.start_server(replay, *other):
-        with pytest.raises(ConnectionError, match="cannot prove"):
+        with pytest.raises(ConnectionError, match="not signed with the actuator's key"):
             await send_remote_freeze_command(other, b"freeze again", ACTUATOR.public_key, VERIFIER)
 
 
 async def test_a_malformed_request_gets_a_signed_refusal_and_unfreezes_nothing(at: Address) -> None:
     proof, _, answer = (await say(at, b"no hexadecimal\n")).partition(" ")
 
-    assert answer == "refused: not a line of hexadecimal"
+    assert answer == "refused: the request is not a line of hexadecimal digits"
     assert len(bytes.fromhex(proof)) == 64
     assert not VERIFIER.verify(
         ACTUATOR.public_key, Domain.SUBMISSION, b"frozen", bytes.fromhex(proof)
@@ -85,7 +85,7 @@ async def test_a_machine_that_uses_all_its_connection_slots_does_not_block_other
     other[1].write(b"freeze".hex().encode() + b"\n")
     answer = (await other[0].readline()).decode().split()[1]
 
-    assert full == "refused: too many at the door; try again"
+    assert full == "refused: too many connections; try again"
     assert answer == "frozen"
     for _, writer in (*idle, other):
         writer.close()

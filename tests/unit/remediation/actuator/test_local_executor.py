@@ -148,7 +148,7 @@ async def test_a_changed_command_invalidates_an_approved_action(machine: Machine
         KEY, action
     )
 
-    assert (report.outcome, report.reason) == (OutcomeKind.NOT_DONE, "another run is live")
+    assert (report.outcome, report.reason) == (OutcomeKind.NOT_DONE, "the process instance has changed since the plan was made")
     assert machine.restarts == 0
 
 

@@ -175,8 +175,8 @@ async def test_a_command_that_outlived_its_actuator_is_awaited_and_not_run_again
     ("before", "why"),
     [
         ("exit 7", "the command failed"),
-        ("exit 0", "it still stands where it did"),
-        ("sleep 9", "the command took too long"),
+        ("exit 0", "the parameter still has its old value"),
+        ("sleep 9", "the command timed out"),
     ],
 )
 async def test_a_command_that_changed_nothing_is_reported_as_not_done(
@@ -198,9 +198,9 @@ async def test_a_value_that_is_not_allowed_reaches_no_command(machine: Machine) 
         report = await hands.perform(
             KEY, SetParameter(NAME, RuntimeParameterKind.ADMITTED, "1000", value, lapses_s=9)
         )
-        assert report.reason == "it may not be turned to that"
+        assert report.reason == "that value is not allowed for the parameter"
     no_dial = await hands.perform(KEY, SetParameter(NAME, RuntimeParameterKind.RETRIES, "3", "0"))
-    assert no_dial.reason == "this service has nothing of the kind that can be turned"
+    assert no_dial.reason == "this service has no such runtime parameter"
     session = await hands.perform(KEY, EndSession(NAME, "7", 5_000))
     assert session.reason == "there are no hands for this repair"
     assert machine.turned == []

@@ -44,7 +44,7 @@ async def test_an_agent_receives_the_status_and_notices_when_it_is_unavailable(
 async def test_a_partial_status_is_flagged_on_its_source(tmp_path: Path) -> None:
     sources = SourceRegister()
     asking = LocalStatus(tmp_path / "status.sock", lambda _: None, SystemClock(), register=sources)
-    told = ReportedFleetStatus(STATUS.services, partly="connections are looked at every 30 s only")
+    told = ReportedFleetStatus(STATUS.services, partly="connections are checked only every 30 s")
 
     async with serve_status_socket(tmp_path / "status.sock", lambda: told):
         await asking.ask()
@@ -87,7 +87,7 @@ async def test_a_hung_service_delays_no_other_and_is_not_reported_as_down(
         if binding.program == "hangs":
             await asyncio.Event().wait()
         if binding.program == "silent":
-            raise StateUnavailableError("nobody answers")
+            raise StateUnavailableError("cannot connect")
         return ObservedState(alive=True, run="7 5", pid=7, started_ms=5_000)
 
     bindings = {name: Supervisord("/run/supervisor.sock", name) for name in asked}

@@ -138,7 +138,7 @@ def test_a_claim_is_named_by_the_volume_that_another_node_holds() -> None:
     )
     bound = other("PersistentVolumeClaim", "data", spec={"volumeName": "pvc-1"})
     (complaint,) = told(workload("orders", waits(held, volumes=(claim("data"),))), bound)["orders"]
-    assert complaint.in_words == "PersistentVolumeClaim data gives no volume"
+    assert complaint.in_words == "PersistentVolumeClaim data provides no volume"
 
 
 def test_conditions_give_the_cause_when_the_events_have_expired() -> None:
@@ -194,7 +194,7 @@ def test_an_unresponsive_webhook_is_traced_to_its_service_or_its_failing_workloa
     )
     refused = workload("orders", events=(said("FailedCreate", why),))
     (complaint,) = told(refused)["orders"]
-    assert complaint.in_words.startswith("Service rules does not answer the cluster")
+    assert complaint.in_words.startswith("Service rules does not respond to admission requests")
     ends = pod(container("CrashLoopBackOff", restarts=3, last=(1, "Error")))
     behind = (workload("rules", ends), service("rules", {"app": "rules"}))
     assert blamed(refused, *behind) == "Deployment rules"
@@ -214,7 +214,7 @@ def test_a_daemonset_pod_that_fails_on_one_node_implicates_that_node() -> None:
         [json.dumps({"items": workload("net", pod(ends), *well, kind="DaemonSet")})]
     )
     first, *_ = diagnose_namespace(things, {"DaemonSet net": "net"}, NOW_MS)["net"]
-    assert first.in_words == "Node node-a fails, or throws pods out"
+    assert first.in_words == "Node node-a is failing or evicting pods"
     assert blamed(workload("orders", pod(ends), *well)) == "Deployment orders"
 
 
@@ -301,7 +301,7 @@ def test_an_init_container_that_does_not_end_keeps_its_pod_waiting() -> None:
     first = container(ready=False)
     waiting = pod(container("PodInitializing"), first=first, events=(early,))
     (complaint,) = told(workload("orders", waiting))["orders"]
-    assert complaint.in_words == "Deployment orders fails its probe (an init container goes on)"
+    assert complaint.in_words == "Deployment orders fails its probe (an init container is still running)"
 
 
 def test_each_finding_kind_is_recognised_from_its_text() -> None:
@@ -355,11 +355,11 @@ def test_stalled_controllers_are_blamed_and_a_restart_cannot_help() -> None:
 
     for complaint, *_ in judged().values():
         assert complaint.in_words == (
-            "Controllers of the cluster do not work: nothing that is ordered gets carried out"
+            "Controllers of the cluster are down, so no changes are applied"
         )
         assert not complaint.meaning.restart_may_mend
         assert remedy_for_finding(complaint.in_words).startswith(
-            "look at kube-controller-manager: kubectl"
+            "check kube-controller-manager: kubectl"
         )
     assert judged().keys() == {"orders", "mail"}
     assert not judged(now_ms=since_ms + 20_000)

@@ -71,8 +71,8 @@ def test_its_services_are_discovered_and_read_and_malformed_output_crashes_nothi
     assert 'type = "herd"' in (tmp_path / "herd.toml").read_text()
 
     copy.lists(service, before="warning: a newer herd is out\n")
-    assert "herd: what it prints cannot be read" in copy.says("doctor", "--config", "herd.toml")
-    assert "what it prints cannot be read" in copy.connects()
+    assert "herd: cannot parse the output" in copy.says("doctor", "--config", "herd.toml")
+    assert "cannot parse the output" in copy.connects()
 
 
 def test_a_settings_table_that_its_binding_rejects_is_named(tmp_path: Path, service: int) -> None:

@@ -121,42 +121,42 @@ def test_system_namespaces_are_left_out() -> None:
     [
         (
             "error: You must be logged in to the server (Unauthorized)",
-            "your login has ended: log in again",
+            "your login has expired: log in again",
             "aws sso login",
         ),
         (
             "Unable to connect to the server: getting credentials: exec: executable aws failed with exit code 255",
-            "your login has ended: log in again",
+            "your login has expired: log in again",
             "aws sso login",
         ),
         (
             "Unable to connect to the server: getting credentials: exec: executable gke-gcloud-auth-plugin not found",
-            "gke-gcloud-auth-plugin gives its tokens, and is not installed here",
+            "the credential plugin gke-gcloud-auth-plugin is not installed",
             "command -v gke-gcloud-auth-plugin",
         ),
         (
             'Error from server (Forbidden): deployments.apps is forbidden: User "jane" cannot list resource "deployments" in API group "apps" in the namespace "shop"',
-            "jane may not read deployments",
+            "jane has no permission to read deployments",
             "kubectl create rolebinding incident-commander-view --clusterrole=view --user=jane --namespace=shop",
         ),
         (
             'pods is forbidden: User "system:serviceaccount:ci:bot" cannot list resource "pods" in API group "" at the cluster scope',
-            "system:serviceaccount:ci:bot may not read pods",
+            "system:serviceaccount:ci:bot has no permission to read pods",
             "kubectl create rolebinding incident-commander-view --clusterrole=view --serviceaccount=ci:bot --namespace=shop",
         ),
         (
-            "kubectl does not answer within 10 s",
-            "kubectl does not answer within 10 s: it may be waiting for you to log in",
+            "kubectl did not respond within 10 s",
+            "kubectl did not respond within 10 s: it may be waiting for you to log in",
             "aws sso login",
         ),
         (
             "The connection to the server 127.0.0.1:6443 was refused - did you specify the right host or port? connection refused",
-            "nobody answers",
+            "cannot connect",
             "kubectl --context prod get pods",
         ),
         (
             "x509: certificate has expired or is not yet valid: current time 2020-01-01T00:00:00Z is before 2026-01-01T00:00:00Z",
-            "its certificate is not valid yet: the clock of this machine is behind",
+            "the cluster's certificate is not valid yet: this machine's clock is behind",
             "timedatectl",
         ),
     ],

@@ -133,12 +133,12 @@ async def test_a_service_with_an_env_file_is_rolled_back_unless_that_was_changed
 
     changed = {"image": "shop/api:2", "environment": {"FROM_FILE": "2"}}
     (files / "api.json").write_text(json.dumps(changed))
-    with pytest.raises(ActionRefusedError, match="was changed and not put live"):
+    with pytest.raises(ActionRefusedError, match="has undeployed changes"):
         await _roll_back(files, "1@old")
 
 
 @pytest.mark.parametrize("said", ["No such image: x", "Error: x: image not known"])
 async def test_a_missing_image_is_not_reported_as_a_docker_failure(files: Path, said: str) -> None:
     _tool(files, said)
-    with pytest.raises(ActionRefusedError, match="is not here any more"):
+    with pytest.raises(ActionRefusedError, match="is no longer on this machine"):
         await _roll_back(files, "1@gone")

@@ -78,22 +78,22 @@ def test_a_parameters_commands_are_checked_like_all_others(tmp_path: Path) -> No
     ctl.write_text("#!/bin/sh\n")
     ctl.chmod(0o777)
     (tmp_path / "prod.toml").write_text(BESIDE.replace("/bin/cp", str(ctl)))
-    with pytest.raises(Malformed, match=f"dial admitted: turn: others can write {ctl}"):
+    with pytest.raises(Malformed, match=f"dial admitted: turn: other users can write to {ctl}"):
         read_settings(tmp_path / "prod.toml")
 
 
 @pytest.mark.parametrize(
     ("change", "why"),
     [
-        ({"knob": "runs"}, "knob 'runs' is unknown; it is one of settings, replicas, route"),
+        ({"knob": "runs"}, "knob 'runs' is unknown; use one of settings, replicas, route"),
         ({"knob": "instance"}, "knob 'instance' is unknown"),
         ({"turn": "/bin/cp {value} /run"}, 'write ["/bin/cp","{value}","/run"]'),
-        ({"turn": ["/bin/cp", "150"]}, 'turn has no "{value}"'),
-        ({"read": ["cat", "/run/admitted"]}, "read begins with 'cat'; write its absolute path"),
-        ({"values": [1000]}, "values are 2 to 8"),
-        ({"values": ["1000", "--all"]}, "value '--all' could be taken for something else"),
-        ({"knob": "settings"}, "settings have no values"),
-        ({"caller": "front"}, "caller belongs to knob"),
+        ({"turn": ["/bin/cp", "150"]}, 'turn has no placeholder "{value}"'),
+        ({"read": ["cat", "/run/admitted"]}, "read begins with 'cat'; use the program's absolute path"),
+        ({"values": [1000]}, "values must list 2 to 8"),
+        ({"values": ["1000", "--all"]}, "value '--all' is not safe to pass to a command"),
+        ({"knob": "settings"}, "a settings parameter takes no values"),
+        ({"caller": "front"}, "caller is required for knob"),
         ({"value": ["1"]}, "did you mean 'values'?"),
     ],
 )
@@ -110,7 +110,7 @@ def test_each_mistake_is_one_line_with_its_location_and_fix(
 def test_a_parameter_may_be_defined_only_once() -> None:
     good = {"knob": "admitted", "read": [*READ], "turn": [*TURN], "values": [1000, 150]}
     table = {"type": "docker", "container": "orders", "dial": [good, good]}
-    with pytest.raises(Malformed, match="two dials for admitted; keep one"):
+    with pytest.raises(Malformed, match="the parameter admitted is defined twice; remove one"):
         read_resources({"orders": table})
 
 

@@ -91,7 +91,7 @@ async def test_a_forbidden_kind_is_logged_once_and_the_rest_of_the_response_is_u
     for look in looks:
         assert isinstance(look, ObservedState)
         assert look.complaints[0].thing == "MutatingWebhookConfiguration labels"
-    assert [it["why"] for it in logs] == ["it may not list jobs"]
+    assert [it["why"] for it in logs] == ["no permission to list jobs"]
     asked = (tmp_path / "asked").read_text()
     assert "secret" not in asked
     assert "deployments.apps" not in asked  # Every poll already fetches Deployments.
@@ -147,7 +147,7 @@ async def test_one_failed_query_does_not_clear_existing_findings(
 
     async def run(_argv: Sequence[str], _within_s: float) -> CompletedTool:
         if not answers[0]:
-            raise StateUnavailableError("kubectl did not answer within 15 s")
+            raise StateUnavailableError("kubectl did not respond within 15 s")
         return CompletedTool(0, answers[0], "")
 
     monkeypatch.setattr(kubernetes.tools, "run", run)

@@ -209,7 +209,7 @@ def test_a_workload_managed_by_another_tool_or_person_is_refused_with_the_next_s
         "kubectl --context prod --namespace shop rollout resume deployment/orders"
     )
     forgotten = objection_to(rollout(sets[1], tag="1.1"), back, BINDING)
-    assert forgotten.startswith("the cluster keeps no revision with 1.0@")
+    assert forgotten.startswith("the cluster has no revision with 1.0@")
 
 
 # --- rollouts in progress -------------------------------------------------------------------------
@@ -321,7 +321,7 @@ def test_a_replication_controller_is_its_own_release_and_is_left_to_operators() 
     restart = RestartService(ServiceName("old"), InstanceId(1, 1, look.release))
     binding = Kubernetes("prod", "shop", "old", kind="ReplicationController")
     said = objection_to(seen, restart, binding)
-    assert said == "its new pods come when you delete the old ones; see replicationcontroller/old"
+    assert said == "its pods are replaced only when you delete them; see replicationcontroller/old"
 
 
 # --- which pod's log is read ----------------------------------------------------------------------

@@ -42,8 +42,8 @@ def test_one_replica_can_be_added_up_to_the_configured_maximum() -> None:
     ("rollout", "action", "autoscalers", "why"),
     [
         (_rollout(), _turn(2, 3), (), ""),
-        (_rollout(), _turn(2, 3), None, "connect --rights"),
-        (_rollout(), _turn(2, 3), autoscalers_in(HPA), "sets the number, up to 6"),
+        (_rollout(), _turn(2, 3), None, "connect --print-permissions"),
+        (_rollout(), _turn(2, 3), autoscalers_in(HPA), "controls the replica count, up to 6"),
         (_rollout(**{"argocd.argoproj.io/instance": "a"}), _turn(2, 3), (), "Argo CD would undo"),
         (_rollout(paused=True), _turn(2, 3), (), "rollout status deployment/orders"),
         (_rollout(paused=True), _turn(3, 2), (), ""),

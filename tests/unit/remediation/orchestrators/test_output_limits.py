@@ -83,13 +83,13 @@ def test_an_answer_of_supervisord_is_read_in_time() -> None:
     ids=["too long", "entities"],
 )
 def test_a_response_that_is_not_from_supervisord_is_rejected(answer: bytes) -> None:
-    with pytest.raises(ValueError, match=r"over 2 MiB|words of its own"):
+    with pytest.raises(ValueError, match=r"exceeds 2 MiB|contains a DOCTYPE"):
         parse_rpc_response(answer)
 
 
 @pytest.mark.parametrize("text", ["[" * 200_000, '{"a":' * 200_000], ids=["lists", "objects"])
 def test_what_is_nested_too_deep_is_refused(text: str) -> None:
-    with pytest.raises(ValueError, match="nested too deep"):
+    with pytest.raises(ValueError, match="nested too deeply"):
         parse_json_output(text)
     assert parse_objects([text]).dropped == 1
 

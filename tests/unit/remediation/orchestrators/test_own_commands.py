@@ -109,10 +109,10 @@ def test_what_others_could_have_changed_is_not_run(tmp_path: Path) -> None:
         ("/usr/bin/env", "A=b", inside),
     ):
         assert objection_to(argv) == (
-            f"others can write {open_folder}; run: chmod go-w {open_folder}"
+            f"other users can write to {open_folder}; run: chmod go-w {open_folder}"
         )
-    assert "no absolute path" in objection_to(("/bin/sh", "ctl"))
-    assert "is no file" in objection_to((str(tmp_path),))
+    assert "not an absolute path" in objection_to(("/bin/sh", "ctl"))
+    assert "is not a regular file" in objection_to((str(tmp_path),))
     Path(ctl).chmod(0o644)
     assert f"chmod +x {ctl}" in objection_to((ctl,))
 
@@ -121,9 +121,9 @@ async def test_command_permissions_are_rechecked_before_each_run(tmp_path: Path)
     ctl = script(tmp_path / "ctl", f"touch {tmp_path}/ran")
     Path(ctl).chmod(0o777)
 
-    with pytest.raises(PermissionError, match="others can write"):
+    with pytest.raises(PermissionError, match="other users can write"):
         await change((ctl,), 5, ignore)
-    with pytest.raises(StateUnavailableError, match="others can write") as refused:
+    with pytest.raises(StateUnavailableError, match="other users can write") as refused:
         await look(CommandBinding((ctl,), (ctl,)))
 
     assert refused.value.mend == f"chmod go-w {ctl}"

@@ -42,6 +42,6 @@ def test_the_holder_of_a_port_is_reported_with_the_command_that_kills_it() -> No
         port = listener.getsockname()[1]
         said = _describe_leftovers([os.getpid()])
 
-    held = f"port {port} is held by pid {os.getpid()}, left over from the run that died"
+    held = f"port {port} is held by pid {os.getpid()}, left over from the process that exited"
     assert said == f"{held}; run: sudo kill {os.getpid()}"
     assert _describe_leftovers([0]).startswith("pid 0 goes on")

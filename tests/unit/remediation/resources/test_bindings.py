@@ -36,7 +36,7 @@ PRICING = Supervisord("/run/supervisor.sock", "pricing")
         (CTL, RedeployRelease(NAME, "2"), "/opt/ctl --to=2"),
         (CommandBinding(("/a",), ("/b",)), BACK, "nothing: no roll_back command is set"),
         (PRICING, RESTART, "supervisord restarts pricing"),
-        (PRICING, BACK, "nothing: supervisord knows no releases"),
+        (PRICING, BACK, "nothing: supervisord does not support rollbacks"),
         (EcsService("shop", "legacy"), RESTART, "ECS replaces the task of shop/legacy"),
         (LambdaAlias("f", "live"), BACK, "Lambda points f:live at version 1.4.1"),
     ],

@@ -69,7 +69,7 @@ def test_a_command_is_shown_as_it_is_typed(binding: Binding, action: Action, typ
         ({"type": "systemd", "unit": "--all"}, "unit is '--all'"),
         ({"type": "systemd", "unit": "*.service"}, "like 'orders.service'"),
         ({"type": "systemd", "unit": "a", "release_link": "current"}, "absolute path"),
-        ({"type": "systemd", "unit": "a", "release_link": "/srv/current/"}, "without a slash"),
+        ({"type": "systemd", "unit": "a", "release_link": "/srv/current/"}, "without a trailing slash"),
         ({"type": "docker", "container": "-v"}, "container is '-v'"),
         ({"type": "docker", "name": "a"}, "docker takes container"),
         ({"type": "compose", "project": "shop", "service": ""}, "service is ''"),

@@ -54,7 +54,7 @@ def test_a_rule_evaluation_error_is_reported_as_a_problem_of_the_source(name: st
     over = alertmanager.read(_message(labels=labels, status="resolved"), FLEET)
 
     assert (batch.records, batch.rejected, batch.strangers) == ((), 1, ())
-    assert "Grafana's rule 'Orders slow'" in batch.why
+    assert "Grafana rule 'Orders slow'" in batch.why
     assert (over.records, over.rejected) == ((), 0)
 
 
@@ -108,8 +108,8 @@ def test_an_alert_for_an_unknown_service_is_reported_with_its_names_and_the_know
     batch = alertmanager.read(_message(labels=SCRAPED | {"pod": "mail-0"}), FLEET)
     assert (batch.records, batch.rejected) == ((), 1)
     assert batch.why == (
-        "an alert about no service of the manifest: it has service='monitoring-kube-state-metrics', "
-        "job='kube-state-metrics', pod='mail-0'; the manifest has order-service, payments"
+        "an alert matches no monitored service: it has service='monitoring-kube-state-metrics', "
+        "job='kube-state-metrics', pod='mail-0'; the monitored services are order-service, payments"
     )
 
 

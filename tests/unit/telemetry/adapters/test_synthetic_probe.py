@@ -65,7 +65,7 @@ async def test_a_probe_that_never_passed_is_reported_and_opens_no_incident() -> 
     seen, why = await told_by("page", [(404, "")])
 
     assert seen == []
-    assert "never kept since we ask" in why
+    assert "never succeeded since monitoring began" in why
     assert "status 404" in why
 
 
