@@ -138,7 +138,7 @@ class FourReplicas(RuleBasedStateMachine):
         self.wire.apart = {self.ids[place] for place in group}
 
     @rule()
-    def mend(self) -> None:
+    def heal(self) -> None:
         self.wire.apart = set()
 
     # --- machines ------------------------------------------------------------------------------
@@ -208,7 +208,7 @@ class FourReplicas(RuleBasedStateMachine):
         """End all faults. The honest replicas are a quorum and must decide without the Byzantine one."""
         if not hasattr(self, "nodes"):
             return
-        self.mend()
+        self.heal()
         for node in self.nodes.values():
             node.restart()
             node.step(Submit(self._submission(LAST)))

@@ -229,7 +229,7 @@ def test_rules_are_read_back_as_they_were_written(
         ("fleet.toml", 'name = "cart"', 'name = "catalog"', "'catalog' is listed twice"),
         ("fleet.toml", 'name = "cart"', 'name = "../cart"', "name"),
         ("fleet.toml", 'name = "cart"', 'name = "cart\\n"', "name"),
-        ("fleet.toml", 'callee = "cart"', 'callee = "basket"', "no service of the fleet"),
+        ("fleet.toml", 'callee = "cart"', 'callee = "basket"', "not a service of the fleet"),
         ("fleet.toml", 'protocol = "tcp"', 'protocol = "udp"', "'udp'"),
         ("fleet.toml", 'kind = "redis"', 'kind = "rediss"', "has the unknown kind"),
         ("fleet.toml", "availability_permille = 990", "availability_permille = 0", "permille"),

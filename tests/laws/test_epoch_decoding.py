@@ -86,7 +86,7 @@ def test_a_file_with_invalid_content_is_named_in_the_error(tmp_path: Path, data:
             assert read(path) == ()
         except Malformed as error:
             said = str(error)
-        assert not said or (str(path) in said and "remove it" in said)
+        assert not said or (str(path) in said and "Remove the file" in said)
 
 
 def test_the_unmodified_fuzz_inputs_decode() -> None:

@@ -30,8 +30,8 @@ from tests.parser_limits import assert_held_at_its_limit
     ("data", "most_values", "why"),
     [
         (b"[" + b"[]," * 50 + b"[]]", 64, "102 values exceed the limit of 64"),
-        (b"[" * 65 + b"]" * 65, 1_000, "nested more than 64 deep"),
-        (b"[" * 90, 1_000, "nested more than 64 deep"),
+        (b"[" * 65 + b"]" * 65, 1_000, "nested more than 64 levels deep"),
+        (b"[" * 90, 1_000, "nested more than 64 levels deep"),
     ],
     ids=["many", "deep", "without end"],
 )
@@ -142,5 +142,5 @@ def test_a_header_sent_byte_by_byte_stays_within_the_limits() -> None:
 
 def test_a_table_cannot_change_more_rows_than_it_has() -> None:
     body = {Section.AT_MS: 1, Section.SERVICES: ([0] * 9, [], [])}
-    with pytest.raises(Malformed, match="more rows have changed than the 0 that there are"):
+    with pytest.raises(Malformed, match="more rows changed than the 0 in the table"):
         decode_changes(EMPTY, msgspec.msgpack.encode(body))

@@ -111,7 +111,8 @@ class IngestServer:
         self._copy = copy
         self._budget = budget
         register = register or SourceRegister()
-        self._sources = {path: register.add(f"ingest {path}", hint=HINT) for path in PATHS}
+        # A source's name is its key in the stream, so it cannot change. Clients relabel it.
+        self._sources = {path: register.add(f"door {path}", hint=HINT) for path in PATHS}
         self._reasons: set[str] = set()
         self._held_bytes = 0
         self._reading, self._reading_alerts = asyncio.Lock(), asyncio.Lock()

@@ -61,4 +61,4 @@ def test_a_stalled_worker_is_escalated() -> None:
     assert (incident.subject, incident.status) == (CATALOG, IncidentStatus.HANDED_OVER)
     window = fleet.windows[DETECTION]
     (alarm,) = escalation_alarms(fleet.court.council, window, fleet.stream.now_ms)
-    assert alarm.why == "what it has to do waits, and only gets more"
+    assert alarm.why == "the service's backlog keeps growing"

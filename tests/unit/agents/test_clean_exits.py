@@ -67,4 +67,4 @@ def test_a_database_that_exited_cleanly_is_restarted_once_pages_fail() -> None:
     assert AssessmentVerdict.REJECT not in verdicts
     (incident,) = site.court.council.open_incidents
     before = changes_before(incident, site.court.council, site.now_ms)
-    assert [it.text for it in before] == ["postgres ended by itself"]
+    assert [it.text for it in before] == ["postgres exited by itself"]

@@ -129,7 +129,7 @@ def test_a_release_that_answers_500_is_the_suspect_and_is_not_restarted(
     assert site.suspect.evidence[0].template == TYPE_ERROR[1]
     assert "starting" not in restart_block_reason(site.windows[0], SHOP, site.now_ms)
     state = Projection(site.court.council, site.windows[0]).state(site.now_ms)
-    assert "is starting" not in str(state)
+    assert "starting" not in str(state)
     site.run(35, 500, TYPE_ERROR, FRAME)
     assert site.plans == []
 

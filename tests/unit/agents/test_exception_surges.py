@@ -70,7 +70,7 @@ def template_of(level: str, line: str) -> str:
 @pytest.mark.parametrize(
     ("level", "line", "every_s", "remedy"),
     [
-        ("error", THROWN, 3, "look at the log of catalog"),
+        ("error", THROWN, 3, "check the log of catalog"),
         ("critical", TIMEOUT, 30, "find what the workers are waiting for, or add more workers"),
     ],
 )

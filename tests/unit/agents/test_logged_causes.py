@@ -234,7 +234,9 @@ def test_an_escalation_lists_the_unsuccessful_actions_and_where_to_look_next() -
 
     (alarm,) = escalation_alarms(swarm.court.council, swarm.windows[DETECTION])
 
-    assert alarm.in_words.startswith("orders: it did not help to restart orders (pid ")
+    assert alarm.in_words.startswith(
+        "orders: the failure persists after an attempt to restart orders (pid "
+    )
     (incident,) = swarm.incidents
     assert incident.last_diagnosis is not None
     nothing_left = msgspec.structs.replace(incident.last_diagnosis, hypotheses=())
@@ -247,7 +249,7 @@ def test_an_escalation_lists_the_unsuccessful_actions_and_where_to_look_next() -
     )
     swarm.windows[DETECTION].add(said)
     assert escalation_alarms(swarm.court.council, swarm.windows[DETECTION]) == [alarm]
-    assert "look at the log of orders, and at what it calls: " in alarm.in_words
+    assert "check the log of orders, and at what it calls: " in alarm.in_words
     assert "payments" in alarm.remedy
 
 

@@ -38,7 +38,7 @@ class Waiting:
     def freeze(self) -> None:
         self.court.say(OPERATOR, AutomationFrozen(self.court.command()))
 
-    def thaw(self) -> None:
+    def unfreeze(self) -> None:
         self.court.say(OPERATOR, AutomationUnfrozen(self.court.command()))
 
     def live(self, from_ms: int, seconds: int = 1) -> None:
@@ -49,7 +49,7 @@ class Waiting:
                     self.court.say(who, it)
 
     @property
-    def is_planned_anew(self) -> bool:
+    def is_planned_again(self) -> bool:
         return (self.incident.status, len(self.incident.attempts)) == (IncidentStatus.OPEN, 2)
 
 
@@ -62,23 +62,23 @@ def test_an_expired_plan_is_replanned_immediately_on_unfreeze(
     swarm.live(LATE_MS - 20_000, 20)
     assert (swarm.incident.status, len(swarm.incident.attempts)) == (IncidentStatus.PROPOSED, 1)
 
-    swarm.thaw()
+    swarm.unfreeze()
     if restarted:
         swarm.start_agents()
     swarm.live(LATE_MS)
 
-    assert swarm.is_planned_anew
+    assert swarm.is_planned_again
 
 
 def test_a_plan_whose_approval_was_requested_just_before_expiry_is_replanned() -> None:
     swarm = Waiting(Policy.ASK, frozen=True)
-    swarm.thaw()
+    swarm.unfreeze()
     swarm.live(NOT_AFTER_MS - 3_000, 3)
     assert swarm.incident.status is IncidentStatus.AWAITING_APPROVAL
 
     swarm.live(NOT_AFTER_MS, 2)
 
-    assert swarm.is_planned_anew
+    assert swarm.is_planned_again
 
 
 def test_an_approval_held_back_by_a_freeze_does_not_count_as_missing() -> None:
@@ -88,13 +88,13 @@ def test_an_approval_held_back_by_a_freeze_does_not_count_as_missing() -> None:
 
     swarm.live(NOT_AFTER_MS, 20)
 
-    assert swarm.is_planned_anew
+    assert swarm.is_planned_again
 
 
 @pytest.mark.parametrize("frozen", [False, True])
 def test_a_plan_that_is_not_approved_despite_enough_time_is_escalated(frozen: bool) -> None:
     swarm = Waiting(Policy.ASK, frozen=frozen, from_ms=NOT_AFTER_MS - 600_000)
-    swarm.thaw()
+    swarm.unfreeze()
     swarm.live(NOT_AFTER_MS - 590_000)
 
     swarm.live(NOT_AFTER_MS, 2)

@@ -48,7 +48,7 @@ def test_a_new_release_that_does_not_start_is_escalated_although_the_old_one_ser
     words = until_people_have_it(swarm, 60)
 
     assert words == (
-        "payments: its orchestrator names what is at fault; create the missing object or key, or correct its name: "
+        "payments: the orchestrator reports the cause; create the missing object or key, or correct its name: "
         "kubectl describe secret (“Secret payments-key does not exist, or lacks a key”)"
     )
     (incident,) = swarm.incidents
@@ -94,7 +94,7 @@ def test_a_new_release_that_exits_at_once_is_suspected_once_its_log_shows_the_ca
     (alarm,) = escalation_alarms(
         swarm.court.council, window, swarm.stream.now_ms, {PAYMENTS: binding}
     )
-    assert alarm.why == "what its orchestrator named is over"
+    assert alarm.why == "the problem that the orchestrator reported has cleared"
 
 
 def test_a_new_release_that_starts_slowly_gets_ten_minutes() -> None:

@@ -68,7 +68,7 @@ def test_a_second_similar_incident_is_diagnosed_with_more_confidence_and_gives_t
     seen, remembered = first.evidence
     assert seen == SEEN
     assert incident_in(remembered) == CHECKOUT
-    assert describe_reason(remembered) == f"it was like {CHECKOUT}, where that was the cause"
+    assert describe_reason(remembered) == f"similar to {CHECKOUT}, which had this cause"
     assert evidence_in_words(remembered).startswith(f"like {CHECKOUT} +0.")
 
 

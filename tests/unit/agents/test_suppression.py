@@ -132,7 +132,7 @@ def test_a_manual_restart_opens_no_incident_during_or_after_it() -> None:
 
 def test_a_new_process_of_unknown_origin_is_only_described_as_starting() -> None:
     site = Site()
-    for by, words in ((Who.PERSON, "somebody has restarted it"), (Who.UNKNOWN, "it is still")):
+    for by, words in ((Who.PERSON, "it was restarted manually"), (Who.UNKNOWN, "it is still")):
         life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, site.now_ms, by)
         site.pass_s(1, life, answer=HealthCheckResult.REFUSED)
         assert restart_block_reason(site.window, STORE, site.now_ms).startswith(words)
@@ -251,7 +251,7 @@ def test_callers_of_a_manually_stopped_service_are_not_restarted(
         (
             ProcessLifecycle(ProcessLifecycleState.RESTARTED, T + 20_000, Who.PERSON),
             True,
-            "somebody has restarted it",
+            "it was restarted manually",
         ),
         (
             ProcessLifecycle(ProcessLifecycleState.STOPPED, T + 20_000, Who.PERSON),

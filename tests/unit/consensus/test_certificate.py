@@ -47,8 +47,8 @@ def test_an_entry_is_proved_by_commits_for_it_and_by_nothing_else(speaker: Speak
         (speaker.prepare(3, 0, 5, speaker.digest((b"x",))), "not a COMMIT for this batch"),
         (speaker.commit(3, 0, 5, CHAIN), "not a COMMIT for this batch"),
         (speaker.commit(3, 0, 6, speaker.digest((b"x",))), "for another view or entry"),
-        (good.commits[3][:-1] + b"?", "is not signed by its sender"),
-        (good.commits[2], "3 replicas committed it, 4 are needed"),
+        (good.commits[3][:-1] + b"?", "vote: not signed by its sender"),
+        (good.commits[2], "3 replicas committed it, but 4 are required"),
     ):
         spoiled = msgspec.structs.replace(good, commits=(*good.commits[:3], vote))
         with pytest.raises(InvalidProof, match=why):
@@ -60,7 +60,7 @@ def test_an_entry_that_shows_more_votes_than_it_needs_is_refused(speaker: Speake
     for padding in (speaker.commit(4, 0, 5, speaker.digest((b"x",))), bytes(1000)):
         good = speaker.entry(5, b"x")
         padded = msgspec.structs.replace(good, commits=(*good.commits, padding))
-        with pytest.raises(InvalidProof, match="more votes than a quorum"):
+        with pytest.raises(InvalidProof, match="more commit votes than a quorum"):
             check_entry(padded, speaker.committee)
 
 
@@ -78,7 +78,7 @@ def test_a_quorum_at_one_head_seals_a_ledger_and_nothing_else_counts(speaker: Sp
 
     members = speaker.members
     verify_seal(seal, 7, CHAIN, speaker.genesis, members.verifier)
-    with pytest.raises(InvalidProof, match="the ledger ends at 6"):
+    with pytest.raises(InvalidProof, match="the ledger ends at entry 6"):
         verify_seal(seal, 6, CHAIN, speaker.genesis, members.verifier)
     torn = msgspec.structs.replace(seal, statuses=seal.statuses[:3])
     with pytest.raises(InvalidProof, match="not signed by a quorum of 4"):

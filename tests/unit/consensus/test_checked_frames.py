@@ -46,10 +46,10 @@ def test_a_vote_whose_signature_was_wrong_is_checked_again() -> None:
     forged = encode(Signed(envelope.payload, bytes(64)))
 
     for _ in range(2):
-        with pytest.raises(FrameRejected, match="signature does not fit"):
+        with pytest.raises(FrameRejected, match="invalid signature"):
             committee.open(forged)
     assert committee.open(good) == vote
-    with pytest.raises(FrameRejected, match="signature does not fit"):
+    with pytest.raises(FrameRejected, match="invalid signature"):
         committee.open(forged)
 
 

@@ -164,7 +164,7 @@ def test_votes_of_another_epoch_than_the_ledgers_stop_the_replica() -> None:
     other.end_epoch()
     began = EpochStartProof(other.epochs.constitution, ())  # type: ignore[arg-type]
 
-    with pytest.raises(ReplicaDiverged, match="people must look"):
+    with pytest.raises(ReplicaDiverged, match="An operator must investigate"):
         vote_log_committee(log.epochs, [began])
 
 

@@ -66,7 +66,7 @@ def test_a_vote_forwarded_before_its_batch_was_known_is_not_forwarded_again(
 ) -> None:
     good = backup.proposal(1, backup.submission(1))
     unfitting = ProposalPacket(good.frame, (backup.submission(2),))
-    assert "does not fit" in backup.refusal(0, unfitting)
+    assert "does not match its digest" in backup.refusal(0, unfitting)
     lie = Vote(backup.speaker.prepare(3, 0, 1, A))
 
     first, second = backup.hear(3, lie), backup.hear(0, good)
@@ -166,7 +166,7 @@ def test_a_view_that_begins_with_another_batch_than_was_committed_stops_the_repl
     votes = [it.view_change(by, 2, it.prepared(0, 1, A)) for by in (0, 2, 3, 4)]
     beginning = Vote(it.sign(it.new_view(2, votes, it.pre_prepare(2, 1, A))))
 
-    with pytest.raises(ReplicaDiverged, match="another batch at 1"):
+    with pytest.raises(ReplicaDiverged, match="different batch at entry 1"):
         backup.hear(2, beginning)
 
 
@@ -187,7 +187,7 @@ def test_a_message_with_an_invalid_signature_is_rejected(backup: Backup, what: s
     forged = frame[:-1] + bytes([frame[-1] ^ 1])
     packet = ProposalPacket(forged, (backup.submission(1),)) if what == "header" else Vote(forged)
 
-    assert backup.refusal(by, packet) == "signature does not fit"
+    assert backup.refusal(by, packet) == "invalid signature"
     assert (backup.replica.view, backup.replica.entered) == (0, True)
     assert backup.replica.phase == "idle"
 

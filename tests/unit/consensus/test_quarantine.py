@@ -107,7 +107,7 @@ def test_later_votes_of_a_quarantined_replica_are_not_counted() -> None:
     for by in (2, 4):
         member.hear(by, Vote(member.speaker.prepare(by, 0, 2, digest)))
     assert member.replica.phase == "pre-prepared"
-    assert "convicted" in member.refusal(4, Vote(member.speaker.prepare(4, 0, 2, digest)))
+    assert "quarantined" in member.refusal(4, Vote(member.speaker.prepare(4, 0, 2, digest)))
     member.hear(3, Vote(member.speaker.prepare(3, 0, 2, digest)))
 
     assert member.replica.phase == "prepared"
@@ -169,8 +169,8 @@ def test_a_new_view_from_a_quarantined_primary_is_rejected() -> None:
     votes = [member.speaker.view_change(by, 1) for by in (0, 2, 3, 4)]
     beginning = Vote(member.speaker.sign(member.speaker.new_view(1, votes)))
 
-    assert "convicted" in member.refusal(1, beginning)
-    assert "convicted" in member.refusal(3, beginning)
+    assert "quarantined" in member.refusal(1, beginning)
+    assert "quarantined" in member.refusal(3, beginning)
     assert (member.replica.view, member.replica.entered) == (0, True)
 
 
@@ -220,7 +220,7 @@ def test_a_restart_restores_the_quarantine() -> None:
 
     assert (again.replica.view, again.replica.entered) == (1, False)
     digest = bytes(32)
-    assert "convicted" in again.refusal(0, Vote(again.speaker.commit(0, 1, 2, digest)))
+    assert "quarantined" in again.refusal(0, Vote(again.speaker.commit(0, 1, 2, digest)))
 
 
 def test_quarantining_an_unknown_replica_has_no_effect() -> None:

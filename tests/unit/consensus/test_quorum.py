@@ -38,13 +38,13 @@ def test_five_replicas_need_four_because_sets_of_three_may_share_only_the_byzant
 
 @pytest.mark.parametrize(("n", "f"), [(n, (n - 1) // 3 + 1) for n in range(1, 32)])
 def test_there_is_no_quorum_if_too_many_replicas_are_byzantine(n: int, f: int) -> None:
-    with pytest.raises(ValueError, match=r"quorums|live"):
+    with pytest.raises(ValueError, match=r"quorums|cannot tolerate"):
         quorum_of(n, f)
 
 
 @pytest.mark.parametrize(("n", "f"), [(0, 0), (4, -1)])
 def test_an_invalid_cluster_size_has_no_quorum(n: int, f: int) -> None:
-    with pytest.raises(ValueError, match="no cluster"):
+    with pytest.raises(ValueError, match="invalid cluster size"):
         quorum_of(n, f)
 
 

@@ -51,18 +51,22 @@ def test_a_vote_is_written_before_it_is_sent(backup: Backup) -> None:
     assert kinds == [Persist, Persist, Broadcast, PacketTrace]
 
 
+def _corrupted(frame: bytes) -> bytes:
+    return frame[:-1] + bytes([frame[-1] ^ 1])
+
+
 def _refusals(it: Backup) -> dict[str, tuple[int, Packet]]:
     one, two = it.submission(1), it.submission(2)
     digest = it.speaker.digest((one,))
     foreign = Speaker(name="other").members.submission(1)
     agent = it.speaker.members.submission(1, AuthorId("agent-3"))
     return {
-        "batch does not fit": (0, ProposalPacket(it.speaker.pre_prepare(0, 1, digest), (two,))),
+        "batch does not match": (0, ProposalPacket(it.speaker.pre_prepare(0, 1, digest), (two,))),
         "batch size: 0": (0, it.proposal(1)),
         "batch size: 65": (0, it.proposal(1, *(it.submission(n) for n in range(1, 66)))),
         "repeats": (0, it.proposal(1, one, one)),
         "another cluster or epoch": (0, it.proposal(1, foreign)),
-        "signature on the submission": (0, it.proposal(1, agent[:-1] + b"?")),
+        "signature on the submission": (0, it.proposal(1, _corrupted(agent))),
         "malformed submission": (0, it.proposal(1, b"garbage")),
         "outside the window": (0, it.proposal(129, one)),
         "sender is not the signer": (2, it.proposal(1, one)),
@@ -71,18 +75,21 @@ def _refusals(it: Backup) -> dict[str, tuple[int, Packet]]:
             ProposalPacket(it.speaker.pre_prepare(0, 1, digest, by=2), (one,)),
         ),
         "primary must not send a prepare": (0, Vote(it.speaker.prepare(0, 0, 1, digest))),
-        "signature does not fit": (2, Vote(it.speaker.prepare(2, 0, 1, digest)[:-1] + b"?")),
+        "invalid signature": (2, Vote(_corrupted(it.speaker.prepare(2, 0, 1, digest)))),
         "buffered until": (2, Vote(it.speaker.prepare(2, 5, 1, digest))),
         "wrong primary": (2, Vote(it.speaker.sign(NewView(*it.speaker.head, 2, 1, (), ())))),
-        "for clients, not replicas": (2, Vote(it.speaker.sign(OrderedReply(*it.speaker.head, 2, 1, ())))),
+        "for clients, not replicas": (
+            2,
+            Vote(it.speaker.sign(OrderedReply(*it.speaker.head, 2, 1, ()))),
+        ),
         "not a peer": (1, Fetch(1, 1)),
-        "not a member": (2, Vote(encode_as_stranger(it))),
+        "not a member": (2, Vote(encode_as_non_member(it))),
         "without a quorum": (2, StableCheckpointPacket(it.speaker.stable(64, A, voters=3))),
         "0 replicas committed": (2, Entries((it.speaker.entry(1, one, voters=0),))),
     }
 
 
-def encode_as_stranger(it: Backup) -> bytes:
+def encode_as_non_member(it: Backup) -> bytes:
     speaker = it.speaker
     signer = speaker.members.operator
     return speaker.committee.sign(signer, PrePrepare(*speaker.head, 9, 0, 1, A))

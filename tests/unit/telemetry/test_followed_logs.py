@@ -230,7 +230,7 @@ def test_unparsed_lines_are_shown_with_the_setting_that_would_parse_them(tmp_pat
     (state,) = register.states(1_000)
     assert (
         state.unread
-        == "6 lines without a level, most like “q7 sev:e order <number> of <mail> refused”"
+        == "6 lines without a level, most of them like “q7 sev:e order <number> of <mail> refused”"
     )
     assert state.setting.startswith("in its [[log]]: level = ")
 
@@ -256,7 +256,7 @@ def test_an_object_without_a_level_is_shown_by_its_fields(tmp_path: Path) -> Non
     assert _grown(followed) == [("orders", "info")] * 3
 
     (state,) = register.states(1_000)
-    assert state.unread == '3 lines without a level, most like “{"how_bad":…,"msg":…}”'
+    assert state.unread == '3 lines without a level, most of them like “{"how_bad":…,"msg":…}”'
 
 
 def test_a_log_in_another_format_suggests_the_right_format(tmp_path: Path) -> None:
@@ -269,7 +269,7 @@ def test_a_log_in_another_format_suggests_the_right_format(tmp_path: Path) -> No
 
     (state,) = register.states(1_000)
     assert (state.unread, state.setting) == (
-        "1 lines left out, most like “order <number> taken”",
+        "1 lines dropped, most of them like “order <number> taken”",
         'in its [[log]]: format = "plain"',
     )
 

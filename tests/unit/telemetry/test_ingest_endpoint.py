@@ -93,5 +93,5 @@ async def test_a_wrong_protocol_is_named_without_a_stack_trace(
 
         why = {it.name: it.why for it in sources.register.states(SystemClock().unix_ms())}
 
-    assert named in why["ingest /v1/traces"]
+    assert named in why["door /v1/traces"]
     assert not [it for it in caplog.records if it.exc_info]

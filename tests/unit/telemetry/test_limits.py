@@ -108,7 +108,7 @@ def test_a_small_bomb_is_refused_before_it_is_decoded_and_the_limit_is_named(in_
     bomb = RawIngestRequest("/v1/traces", in_json, "gzip", gzip.compress(unpacked))
 
     with pytest.raises(
-        IngestRejection, match=r"over the limit of [0-9,]+; send smaller batches"
+        IngestRejection, match=r"exceed the limit of [0-9,]+; send smaller batches"
     ) as why:
         read(bomb, None)
 
@@ -147,7 +147,7 @@ def test_alerts_are_parsed_within_limits() -> None:
 
 def test_too_many_alerts_are_refused_with_the_remedy() -> None:
     body = b'{"alerts":[' + b'{"status":"firing"},' * alertmanager.MAX_VALUES + b"{}]}"
-    with pytest.raises(JsonLimitExceeded, match="over the limit of 100,000; set max_alerts"):
+    with pytest.raises(JsonLimitExceeded, match="exceed the limit of 100,000; set max_alerts"):
         alertmanager.read(body)
 
 

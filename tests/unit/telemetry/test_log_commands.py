@@ -127,13 +127,13 @@ async def test_the_actuator_forwards_a_containers_log_to_processes_without_acces
         for name in ("of container cart", "/etc/shadow")
     )
     running = [asyncio.create_task(log.run()) for log in (known, unknown)]
-    await until(lambda: "the actuator does not answer" in known.trouble)
+    await until(lambda: "the actuator is not responding" in known.trouble)
 
     async with serve_log_socket(paths, {"of container cart": argv}):
         lines: list[bytes] = []
         await until(lambda: bool(lines.extend(known.poll()) or lines))
         assert lines == [b"asked from 1"]
-        await until(lambda: "without a word" in unknown.trouble)
+        await until(lambda: "no output" in unknown.trouble)
         assert unknown.poll() == []
     await until(lambda: bool(known.trouble))
 
@@ -173,7 +173,7 @@ async def test_kubectls_own_messages_are_not_log_lines(begun: Path) -> None:
     lines = [line for line in log.poll() if line]
 
     assert lines == [b"orders: disk is full"]
-    assert log.trouble.startswith("kubectl ended: Unable to connect to the server")
+    assert log.trouble.startswith("kubectl exited: Unable to connect to the server")
 
 
 async def test_all_readers_of_a_log_share_one_process(begun: Path) -> None:
@@ -225,12 +225,12 @@ def test_a_log_that_is_readable_again_drops_its_earlier_error() -> None:
     log = CommandLog(lambda _: ["kubectl"], SystemClock())
     register = SourceRegister()
     followed = FollowedLogs([FollowedLog("of orders", "orders", LogFormat.PLAIN, log)], register)
-    log.trouble = "kubectl ended: the actuator does not answer"
+    log.trouble = "kubectl exited: the actuator is not responding"
     list(followed.poll(1_000))
     (before,) = register.states(1_000)
     log.trouble = ""
     list(followed.poll(2_000))
     (after,) = register.states(2_000)
 
-    assert (before.speaks, before.why) == (False, "kubectl ended: the actuator does not answer")
+    assert (before.speaks, before.why) == (False, "kubectl exited: the actuator is not responding")
     assert (after.speaks, after.why) == (None, "no lines since monitoring began")

@@ -27,34 +27,38 @@ START = 1_700_000_000
 
 
 @pytest.fixture
-def tape(tmp_path: Path) -> Path:
+def buffer_file(tmp_path: Path) -> Path:
     """Write ten seconds of shop telemetry, with a new release of payments in the sixth second."""
     path = tmp_path / "tape.sqlite"
-    tape = TelemetryBuffer(path)
+    buffer_file = TelemetryBuffer(path)
     for second in range(10):
         at_ms = (START + second) * 1_000
-        tape.see(LinkObservation(at_ms, "orders", "payments", requests=10 * second, errors=second))
-        tape.see(HealthObservation(at_ms + 1, "payments", HealthCheckResult.WELL))
-        tape.see(LogObservation(at_ms + 2, "payments", "error", "no card for <number>", 2))
-        tape.see(MissedScrape(at_ms + 3, "links"))
-        tape.see(LinkObservation(at_ms + 4, "orders", "not-ours", requests=1))
+        buffer_file.see(
+            LinkObservation(at_ms, "orders", "payments", requests=10 * second, errors=second)
+        )
+        buffer_file.see(HealthObservation(at_ms + 1, "payments", HealthCheckResult.WELL))
+        buffer_file.see(LogObservation(at_ms + 2, "payments", "error", "no card for <number>", 2))
+        buffer_file.see(MissedScrape(at_ms + 3, "links"))
+        buffer_file.see(LinkObservation(at_ms + 4, "orders", "not-ours", requests=1))
         changes = [ReleaseChange("1.0.0", 1)]
         if second >= 5:
             changes.append(ReleaseChange("1.1.0", (START + 5) * 1_000))
         status = ServiceStatus(
             ServiceName("payments"), alive=True, generation=None, changes=tuple(changes)
         )
-        tape.see(StatusObservation(at_ms + 5, FleetStatus((status,))))
+        buffer_file.see(StatusObservation(at_ms + 5, FleetStatus((status,))))
         span = TraceSpan(
             at_ms / 1e3, "orders", "POST /pay", "a" * 32, "b" * 16, "", 12.5, error=False
         )
-        tape.take([span], at_ms + 6)
-    tape.close()
+        buffer_file.take([span], at_ms + 6)
+    buffer_file.close()
     return path
 
 
-def test_a_recording_is_what_was_seen(tape: Path, tmp_path: Path) -> None:
-    found = export_recording(tape, SHOP, *buffer_time_range(tape), tmp_path / "incident-7")
+def test_a_recording_is_what_was_seen(buffer_file: Path, tmp_path: Path) -> None:
+    found = export_recording(
+        buffer_file, SHOP, *buffer_time_range(buffer_file), tmp_path / "incident-7"
+    )
     read = recording.read(found.folder)
     assert (read.id, read.step_s) == ("incident-7", 1.0)
     assert ("orders", "payments") in read.calls
@@ -71,38 +75,40 @@ def test_a_recording_is_what_was_seen(tape: Path, tmp_path: Path) -> None:
     assert found.unknown == 10 * 8
 
 
-def test_a_release_that_went_live_meanwhile_is_a_change(tape: Path, tmp_path: Path) -> None:
+def test_a_release_that_went_live_meanwhile_is_a_change(buffer_file: Path, tmp_path: Path) -> None:
     (change,) = recording.read(
-        export_recording(tape, SHOP, *buffer_time_range(tape), tmp_path / "r").folder
+        export_recording(buffer_file, SHOP, *buffer_time_range(buffer_file), tmp_path / "r").folder
     ).changes
     assert (change.service, change.ref, change.at_s) == ("payments", "payments@1.1.0", START + 5)
 
 
-def test_a_recording_is_cut_to_the_requested_time_range(tape: Path, tmp_path: Path) -> None:
-    read = recording.read(export_recording(tape, SHOP, START + 3, START + 4, tmp_path / "r").folder)
+def test_a_recording_is_cut_to_the_requested_time_range(buffer_file: Path, tmp_path: Path) -> None:
+    read = recording.read(
+        export_recording(buffer_file, SHOP, START + 3, START + 4, tmp_path / "r").folder
+    )
     assert START + 3 <= read.start_s < read.end_s < START + 5
     assert read.changes == ()
 
 
-def test_the_same_time_range_gives_the_same_bytes(tape: Path, tmp_path: Path) -> None:
+def test_the_same_time_range_gives_the_same_bytes(buffer_file: Path, tmp_path: Path) -> None:
     one = export_recording(
-        tape, SHOP, *buffer_time_range(tape), tmp_path / "a", identity="x"
+        buffer_file, SHOP, *buffer_time_range(buffer_file), tmp_path / "a", identity="x"
     ).folder
     two = export_recording(
-        tape, SHOP, *buffer_time_range(tape), tmp_path / "b", identity="x"
+        buffer_file, SHOP, *buffer_time_range(buffer_file), tmp_path / "b", identity="x"
     ).folder
     for path in one.iterdir():
         assert path.read_bytes() == (two / path.name).read_bytes()
 
 
 def test_nothing_is_overwritten_and_no_partial_recording_is_left(
-    tape: Path, tmp_path: Path
+    buffer_file: Path, tmp_path: Path
 ) -> None:
     (tmp_path / "there").mkdir()
-    with pytest.raises(Malformed, match="exists already"):
-        export_recording(tape, SHOP, *buffer_time_range(tape), tmp_path / "there")
+    with pytest.raises(Malformed, match="already exists"):
+        export_recording(buffer_file, SHOP, *buffer_time_range(buffer_file), tmp_path / "there")
     with pytest.raises(Malformed, match="there are no metrics"):
-        export_recording(tape, SHOP, 1.0, 2.0, tmp_path / "empty")
+        export_recording(buffer_file, SHOP, 1.0, 2.0, tmp_path / "empty")
     assert sorted(path.name for path in tmp_path.iterdir() if path.is_dir()) == ["there"]
 
 
@@ -111,18 +117,18 @@ def test_a_damaged_buffer_is_recreated_and_a_reader_gets_an_error(tmp_path: Path
     path.write_bytes(b"telemetry buffer is missing" * 999)
     with pytest.raises(Malformed, match="the telemetry buffer is missing or damaged"):
         buffer_time_range(path)
-    tape = TelemetryBuffer(path)
-    tape.see(HealthObservation(START * 1_000, "payments", HealthCheckResult.WELL))
-    tape.close()
+    buffer_file = TelemetryBuffer(path)
+    buffer_file.see(HealthObservation(START * 1_000, "payments", HealthCheckResult.WELL))
+    buffer_file.close()
     assert buffer_time_range(path) == (START, START)
 
 
 def test_records_per_second_are_bounded_and_drops_are_counted(tmp_path: Path) -> None:
     tape = TelemetryBuffer(tmp_path / "tape.sqlite")
     flood = [MetricPoint(float(START), "payments", "m", 1.0)] * (MAX_PER_SECOND + 7)
-    tape.take(flood, START * 1_000)
-    assert tape.dropped == 7
-    tape.close()
+    buffer_file.take(flood, START * 1_000)
+    assert buffer_file.dropped == 7
+    buffer_file.close()
 
 
 def test_a_gap_is_no_record_and_a_flood_of_one_line_is_bounded() -> None:

@@ -67,11 +67,11 @@ def test_a_byte_order_mark_is_no_part_of_any_file(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("row", "why"),
     [
-        ("x,a,cpu,1", "not a time"),
-        ("1,a,cpu", "not a time"),
-        ("1,a,cpu,1,2", "not a time"),
+        ("x,a,cpu,1", "expected a time"),
+        ("1,a,cpu", "expected a time"),
+        ("1,a,cpu,1,2", "expected a time"),
         ("1,a,cpu,nan", "a number is invalid"),
-        ("1,a,,1", "no name"),
+        ("1,a,,1", "name is empty"),
         ("-1,a,cpu,1", "not in ascending order"),
         ("nan,a,cpu,1", "a number is invalid"),
         ("1,stranger,cpu,1", "'stranger' is not among"),
@@ -141,7 +141,7 @@ def test_a_wrong_header_is_named(tmp_path: Path, header: dict[str, Any]) -> None
 def test_a_directory_without_recordings_is_rejected(tmp_path: Path) -> None:
     with pytest.raises(Malformed, match="no recording"):
         find(tmp_path)
-    with pytest.raises(Malformed, match="no such folder"):
+    with pytest.raises(Malformed, match="no such directory"):
         find(tmp_path / "nothing")
 
 
@@ -166,7 +166,9 @@ def test_arbitrary_bytes_are_a_recording_or_one_error(
             (folder / "recording.json").write_bytes(header)
         complaint, services = read_all(folder)
         assert services <= {"a", "b", "c"}
-        assert complaint is None or (str(folder) in complaint and ";" in complaint)
+        assert complaint is None or (
+            str(folder) in complaint and (";" in complaint or ". " in complaint)
+        )
 
 
 def read_all(folder: Path) -> tuple[str | None, set[str]]:

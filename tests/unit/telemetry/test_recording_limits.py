@@ -68,7 +68,9 @@ def test_a_line_without_end_is_refused_at_once(tmp_path: Path, name: str) -> Non
     )
 
     def refused(given: Path) -> None:
-        with pytest.raises(Malformed, match=rf"{name}:\d: over 1048576 characters|field larger"):
+        with pytest.raises(
+            Malformed, match=rf"{name}:\d: the line exceeds 1048576 characters|field larger"
+        ):
             played(given)
 
     assert_held_at_its_limit(refused, lambda _: folder)
@@ -136,5 +138,5 @@ def test_a_second_that_decompresses_without_limit_is_rejected(tmp_path: Path) ->
     with closing(sqlite3.connect(path)) as database, database:
         database.execute("INSERT INTO tape VALUES (1, 1, ?)", (zlib.compress(bytes(64 << 20)),))
 
-    with pytest.raises(Malformed, match=r"tape\.sqlite.*over 16777216 bytes"):
+    with pytest.raises(Malformed, match=r"tape\.sqlite.*exceeds 16777216 bytes"):
         list(read_buffer(path, 0, 10))

@@ -45,7 +45,7 @@ def test_a_failure_is_reported_until_the_source_delivers_again() -> None:
     source.fail("rate(cpu: unclosed left parenthesis, password=hunter22")
 
     (notice,) = silent_sources(source_rows(register, NOW_MS))
-    assert notice.startswith("Prometheus cpu is silent: rate(cpu: unclosed left parenthesis")
+    assert notice.startswith("no data from Prometheus cpu: rate(cpu: unclosed left parenthesis")
     assert "hunter22" not in notice
 
     source.spoke(NOW_MS)
@@ -54,15 +54,18 @@ def test_a_failure_is_reported_until_the_source_delivers_again() -> None:
 
 def test_an_unknown_service_is_reported_by_name() -> None:
     register = SourceRegister()
-    source = register.add("ingest /v1/metrics")
+    source = register.add("door /v1/metrics")
 
     source.took(points("basket"), NOW_MS, NAMES)
-    row = source_rows(register, NOW_MS)["ingest /v1/metrics"]
+    row = source_rows(register, NOW_MS)["door /v1/metrics"]
     assert (row.health, row.left_out) == (Health.WARN, 1)
-    assert row.why == "'basket' is not a monitored service; the monitored services are orders, payments"
+    assert (
+        row.why
+        == "'basket' is not a monitored service; the monitored services are orders, payments"
+    )
 
     source.took(points("basket", "Orders"), NOW_MS + RECENT_DROP_MS, NAMES)
-    row = source_rows(register, NOW_MS + RECENT_DROP_MS)["ingest /v1/metrics"]
+    row = source_rows(register, NOW_MS + RECENT_DROP_MS)["door /v1/metrics"]
     assert (row.health, row.left_out) == (Health.OK, 2), "counted, and no reason to worry"
 
 

@@ -55,7 +55,7 @@ def asked(
 def test_a_name_that_sends_a_lot_is_asked_about_with_the_likeliest_service() -> None:
     (row,) = asked(*spans("bookings-api", 3_464), *spans("api")).values()
 
-    assert row.text == "3,464 spans of bookings-api: which service is that? api, web"
+    assert row.text == "3,464 spans of bookings-api: which service is this? api, web"
     (row,) = asked(*spans("bookings-api", 3_464)).values()
     assert row.text == "3,464 spans of bookings-api: is that api?"
     assert (row.service, row.order) == ("api", "main.py fleet alias api bookings-api")
@@ -84,7 +84,7 @@ def test_all_telemetry_under_one_name_is_one_question() -> None:
 
     found = asked(*spans("shop-web", 1), *points, LogRecord(1.0, "shop-web", "info", "x"), alert)
     assert found[row].text == (
-        "1 span, 2 metric values, 1 log line and 1 alert of shop-web: is that web?"
+        "1 span, 2 metric values, 1 log line and 1 alert of shop-web: is this web?"
     )
 
 
@@ -134,4 +134,4 @@ def test_log_lines_and_alerts_dropped_at_ingest_are_also_asked_about() -> None:
 
     (row,) = UnknownNameQuestions(register.strangers).rows(SHOP, 1_000).values()
 
-    assert row.text == "1 log line and 1 alert of shop-web: is that web?"
+    assert row.text == "1 log line and 1 alert of shop-web: is this web?"

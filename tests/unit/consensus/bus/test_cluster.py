@@ -63,7 +63,7 @@ async def test_servers_share_a_password_that_appears_on_no_command_line(paths: D
 async def test_a_missing_key_is_named(paths: DataPaths) -> None:
     paths.bus_member("actuator").unlink()
 
-    with pytest.raises(Malformed, match=r"actuator\.bus did not come"):
+    with pytest.raises(Malformed, match=r"actuator\.bus did not appear"):
         await prepare_server(paths, place("bus-1"), 0.0)
 
 

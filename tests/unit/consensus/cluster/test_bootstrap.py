@@ -98,7 +98,7 @@ async def test_bootstrap_fails_if_two_members_share_a_key(paths: DataPaths) -> N
     publish(paths, *EVERYONE)
     publish_key(paths, AGENTS[1], signer_of(AGENTS[0]))
 
-    with pytest.raises(Malformed, match="share a key"):
+    with pytest.raises(Malformed, match="have the same key"):
         await found_shop(paths)
     assert not paths.genesis.exists()
 
@@ -110,12 +110,16 @@ async def test_a_policy_or_a_manifest_that_genesis_does_not_pin_is_refused(
     await found_shop(paths)
 
     write_rules(Rules(), paths.policy)
-    with pytest.raises(Malformed, match=r"policy\.toml: the file does not match its hash in the genesis"):
+    with pytest.raises(
+        Malformed, match=r"policy\.toml: the file does not match its hash in the genesis"
+    ):
         load_genesis_files(paths.genesis, paths.policy, paths.manifest)
 
     write_rules(DRILL_RULES, paths.policy)
     paths.manifest.write_text(paths.manifest.read_text().replace("5000", "1000"))
-    with pytest.raises(Malformed, match=r"fleet\.toml: the file does not match its hash in the genesis"):
+    with pytest.raises(
+        Malformed, match=r"fleet\.toml: the file does not match its hash in the genesis"
+    ):
         load_genesis_files(paths.genesis, paths.policy, paths.manifest)
 
 
@@ -128,7 +132,7 @@ async def test_a_process_refuses_to_sign_with_a_key_that_the_genesis_does_not_li
 
     check_key(genesis, ACTUATOR, signer_of(ACTUATOR), key)
 
-    with pytest.raises(Malformed, match="not the key of actuator"):
+    with pytest.raises(Malformed, match="does not match the key of actuator"):
         check_key(genesis, ACTUATOR, Ed25519Signer.generate(), key)
     with pytest.raises(Malformed, match="mallory is not a member"):
         check_key(genesis, AuthorId("mallory"), Ed25519Signer.generate(), key)
@@ -149,7 +153,7 @@ def test_swarm_size_is_limited_to_what_consensus_supports() -> None:
     f = (n - 1) // 3
 
     assert settings_for(n, f).checked_for(n, f).checkpoint_period >= 1
-    with pytest.raises(ValueError, match=f"too many: with more than {MAX_AGENTS} say"):
+    with pytest.raises(ValueError, match=f"too many: with more than {MAX_AGENTS}, the messages"):
         agent_roster(MAX_AGENTS + 5)
 
 

@@ -146,7 +146,7 @@ def test_format_1_accepts_no_newer_operation_except_its_upgrade() -> None:
     assert counted.boundary == 192
     assert charter.catalogue == NEWEST.digest
     assert describe_epoch_changes(charter, counted.constitution, DRILL_RULES) == (
-        "upgraded to format 4"
+        f"upgraded to format {NEWEST.label}"
     )
     following = counted.following(charter)
     assert following.order(193, OPERATOR, 1, FleetReplaced(command(), encode(SMALLER))) == ""
@@ -199,9 +199,9 @@ def test_fleet_and_catalogue_changes_take_effect_in_the_next_epoch() -> None:
             CatalogueUpgraded(command(), encode(Catalogue(2, ()))),
             "the action catalogue is empty or lists an action twice",
         ),
-        (CatalogueUpgraded(command(), encode(LATER)), "uses format 99"),
+        (CatalogueUpgraded(command(), encode(LATER)), "the cluster uses format 99"),
         (KeyRevoked(command(), GRACE), "no such operator"),
-        (KeyRevoked(command(), OPERATOR), "cannot revoke your own key"),
+        (KeyRevoked(command(), OPERATOR), "you cannot revoke your own key"),
     ],
 )
 def test_an_invalid_command_gives_the_reason_and_changes_nothing(order, why) -> None:
@@ -216,7 +216,7 @@ def test_a_catalogue_with_a_missing_undo_action_is_invalid() -> None:
         2, (ActionRule("roll-back", RiskLevel.LOW, RiskLevel.LOW, undo="deploy", proposable=True),)
     )
 
-    with pytest.raises(Malformed, match="not listed"):
+    with pytest.raises(Malformed, match="does not list"):
         decode_catalogue(encode(alone))
 
 
@@ -256,7 +256,9 @@ def test_a_single_agent_or_an_invalid_name_adds_no_service() -> None:
     assert "invalid service name" in counted.order(
         1, AGENTS[0], 0, ServiceDiscovered(ServiceName("rm -rf /"))
     )
-    assert counted.order(2, OPERATOR, 0, MAILER) == "the signer is not authorized to make this change"
+    assert (
+        counted.order(2, OPERATOR, 0, MAILER) == "the signer is not authorized to make this change"
+    )
     counted.order(3, AGENTS[0], 0, MAILER)
     assert counted.order(4, AGENTS[1], 0, ServiceDiscovered(ServiceName("other"))) == ""
     assert counted.boundary is None

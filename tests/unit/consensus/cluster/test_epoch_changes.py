@@ -76,17 +76,35 @@ def test_a_later_key_change_for_an_agent_replaces_the_earlier_one() -> None:
     counted.order(2, OPERATOR, 0, order(key="two"))
 
     assert counted.pending == {COMMUNICATION: order(key="two")}
-    assert counted.order(3, OPERATOR, 0, order(key="one")) == "the key is not an Ed25519 key, or was used before"
+    assert (
+        counted.order(3, OPERATOR, 0, order(key="one"))
+        == "the key is not an Ed25519 key, or was used before"
+    )
 
 
 @pytest.mark.parametrize(
     ("author", "epoch", "change", "why"),
     [
         (AGENTS[0], 0, {}, "the signer is not authorized to make this change"),
-        (OPERATOR, 1, {}, "of another cluster or epoch"),
+        (
+            OPERATOR,
+            1,
+            {},
+            "the change was signed for the configuration of another cluster or epoch",
+        ),
         (OPERATOR, 0, {"agent": AgentId(AuthorId("stranger-1"))}, "no such agent"),
-        (OPERATOR, 0, {"public_key": b"k" * 31}, "the key is not an Ed25519 key, or was used before"),
-        (OPERATOR, 0, {"public_key": signer_of(OPERATOR).public_key}, "the key is not an Ed25519 key, or was used before"),
+        (
+            OPERATOR,
+            0,
+            {"public_key": b"k" * 31},
+            "the key is not an Ed25519 key, or was used before",
+        ),
+        (
+            OPERATOR,
+            0,
+            {"public_key": signer_of(OPERATOR).public_key},
+            "the key is not an Ed25519 key, or was used before",
+        ),
         (OPERATOR, 0, {"claim": bytes(64)}, "the sender did not prove to hold this key"),
         (OPERATOR, 0, {"agent": DETECTION}, "the sender did not prove to hold this key"),
         (OPERATOR, 0, {"command": CommandId("c" * 2000)}, "a text field has 2000 characters"),
@@ -105,7 +123,10 @@ def test_a_rejected_key_change_gives_the_reason_and_changes_nothing(
 
 
 def test_a_proof_of_key_possession_for_another_epoch_is_rejected() -> None:
-    assert changes().order(1, OPERATOR, 0, order(epoch=1)) == "the sender did not prove to hold this key"
+    assert (
+        changes().order(1, OPERATOR, 0, order(epoch=1))
+        == "the sender did not prove to hold this key"
+    )
 
 
 def test_the_number_of_changes_per_epoch_is_limited() -> None:
@@ -158,7 +179,10 @@ def test_a_key_of_an_older_epoch_cannot_be_reused() -> None:
 
     assert old in following.used
     back = msgspec.structs.replace(order(epoch=1), public_key=old)
-    assert following.order(193, OPERATOR, 1, back) == "the key is not an Ed25519 key, or was used before"
+    assert (
+        following.order(193, OPERATOR, 1, back)
+        == "the key is not an Ed25519 key, or was used before"
+    )
 
 
 # --- policy changes -------------------------------------------------------------------------------
@@ -236,14 +260,29 @@ SECRET = EscalationConfig(webhook="https://hooks.example/secret")
     ("author", "epoch", "rules", "why"),
     [
         (AGENTS[0], 0, encode(CAREFUL), "the signer is not authorized to make this change"),
-        (OPERATOR, 1, encode(CAREFUL), "of another cluster or epoch"),
-        (OPERATOR, 0, b"", "no policy: Input data was truncated"),
-        (OPERATOR, 0, b"x" * 5000, "no policy: 5000 bytes; 2048 are allowed"),
-        (OPERATOR, 0, encode({"automation": {"low": "always"}}), "no policy: Invalid enum value"),
-        (OPERATOR, 0, encode({"limits": {"attempts": 0}}), "no policy: Expected `int` >= 1"),
-        (OPERATOR, 0, encode({}), "no policy: not the canonical encoding of Rules"),
+        (
+            OPERATOR,
+            1,
+            encode(CAREFUL),
+            "the change was signed for the configuration of another cluster or epoch",
+        ),
+        (OPERATOR, 0, b"", "invalid policy: Input data was truncated"),
+        (OPERATOR, 0, b"x" * 5000, "invalid policy: the policy has 5000 bytes; the limit is 2048"),
+        (
+            OPERATOR,
+            0,
+            encode({"automation": {"low": "always"}}),
+            "invalid policy: Invalid enum value",
+        ),
+        (OPERATOR, 0, encode({"limits": {"attempts": 0}}), "invalid policy: Expected `int` >= 1"),
+        (OPERATOR, 0, encode({}), "invalid policy: not the canonical encoding of Rules"),
         (OPERATOR, 0, encode(DRILL_RULES), "this policy is already in effect or pending"),
-        (OPERATOR, 0, encode(Rules(handover=SECRET)), "invalid policy: [handover] cannot be changed"),
+        (
+            OPERATOR,
+            0,
+            encode(Rules(handover=SECRET)),
+            "invalid policy: [handover] cannot be changed",
+        ),
     ],
 )
 def test_a_rejected_policy_gives_the_reason_and_changes_nothing(
@@ -277,7 +316,8 @@ def test_a_replica_resumed_mid_epoch_derives_the_same_config_as_the_others() -> 
     for each in (counted, resumed):
         assert each.order(20, OPERATOR, 0, configured()) == ""
         assert (
-            each.order(21, OPERATOR, 0, order(key="more")) == "16 changes already wait for the next epoch"
+            each.order(21, OPERATOR, 0, order(key="more"))
+            == "16 changes already wait for the next epoch"
         )
 
     assert resumed.charter(bytes(32)) == counted.charter(bytes(32))

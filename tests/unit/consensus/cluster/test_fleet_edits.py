@@ -45,7 +45,10 @@ def test_the_second_edit_of_the_same_value_is_rejected_with_the_current_value() 
     auto = with_spec(MANIFEST, "payments", may={"*": Policy.AUTO})
     ask = with_spec(MANIFEST, "payments", may={"*": Policy.ASK})
 
-    with pytest.raises(Malformed, match='service payments may \\* is "auto" by now'):
+    with pytest.raises(
+        Malformed,
+        match='service payments may \\* was changed by another command and is "auto" by now',
+    ):
         apply_edits(auto, edits_between(MANIFEST, ask))
 
 
@@ -89,10 +92,10 @@ def test_edits_can_turn_any_fleet_into_any_other() -> None:
     [
         (Edit((), b"", b""), "no such fleet setting"),
         (Edit(("nonsense",), b"", b""), "no such fleet setting"),
-        (Edit(("service", "gone", "release"), b"", encode("2")), "there is no gone any more"),
+        (Edit(("service", "gone", "release"), b"", encode("2")), "gone no longer exists"),
         (Edit(("service", "payments", "nonsense"), b"", encode("2")), "no such fleet setting"),
         (Edit(("service", "payments", "release", "x"), b"", encode("2")), "no such fleet setting"),
-        (Edit(("service", "new"), b"", b"\xc1"), "no value"),
+        (Edit(("service", "new"), b"", b"\xc1"), "invalid value"),
         (Edit(("service", "new"), b"", encode({"name": "rm -rf"})), "service new"),
         (Edit(("earns_trust",), encode(False), encode("maybe")), "earns_trust"),
     ],
@@ -128,7 +131,9 @@ def test_concurrent_edit_commands_all_take_effect() -> None:
         wanted = with_spec(seen, name, may={"*": Policy.AUTO})
         assert court.say(OPERATOR, court.edited(wanted))[0].kind == "edited"
     late = court.edited(with_spec(seen, names[0], may={"*": Policy.ASK}))
-    assert 'is "auto" by now' in court.say(OPERATOR, late)[0].note
+    assert (
+        'was changed by another command and is "auto" by now' in court.say(OPERATOR, late)[0].note
+    )
     court.begin_epoch()
 
     for name in names:
@@ -144,4 +149,6 @@ def test_an_edit_with_a_different_bootstrap_fleet_is_rejected() -> None:
 
     why = court.say(OPERATOR, FleetEdited(court.command(), encode(edits)))[0].note
 
-    assert why == "the list of services differs from the one that this cluster was bootstrapped with"
+    assert (
+        why == "the list of services differs from the one that this cluster was bootstrapped with"
+    )

@@ -129,7 +129,7 @@ def test_a_change_counts_when_the_nodes_executor_or_two_agents_report_it() -> No
     assert [it.kind for it in court.say(DETECTION, there)] == ["altered"]
     assert [it.kind for it in court.say(DIAGNOSIS, there)] == ["altered", "alteration"]
     assert court.council.lives == {PAYMENTS: [here], there.service: [there]}
-    assert "known" in court.ignored(PREDICTION, there)
+    assert "already recorded" in court.ignored(PREDICTION, there)
 
 
 def test_a_role_is_granted_once_and_can_be_revoked() -> None:
@@ -210,7 +210,10 @@ def test_an_older_format_rejects_newer_commands_and_fleets_that_its_agents_canno
     def why(operation) -> str:
         return court.council.changes.order(1, OPERATOR, 0, operation)
 
-    assert why(invited) == "the cluster uses format 2, which does not support this change. Run main.py admin upgrade first"
+    assert (
+        why(invited)
+        == "the cluster uses format 2, which does not support this change. Run main.py admin upgrade first"
+    )
     assert why(FleetReplaced(court.command(), encode(AT_NORTH))) == (
         "the cluster uses format 2, which does not support this change. Run main.py admin upgrade first"
     )
@@ -233,7 +236,7 @@ def test_a_service_that_has_not_joined_yet_cannot_be_changed() -> None:
     why = court.say(OPERATOR, FleetEdited(court.command(), encode(edits)))[0].note
     court.begin_epoch()
 
-    assert "there is no mailer any more" in why
+    assert "mailer no longer exists" in why
     assert court.council.manifest.spec("mailer") is not None
 
 

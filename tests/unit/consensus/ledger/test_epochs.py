@@ -51,8 +51,7 @@ def test_the_verify_command_reports_the_epoch_change(chronicle: Chronicle) -> No
     found = list(verify(path, chronicle.notary.keys))
 
     assert any(
-        "epoch 1 from entry 49 on" in line and "new key for communication-1" in line
-        for line in found
+        "epoch 1 from entry 49," in line and "new key for communication-1" in line for line in found
     )
     assert parse_export(path.read_text()).entries == tuple(chronicle.entries)
 
@@ -64,7 +63,7 @@ ATTACKS: dict[str, tuple[Attack, str]] = {
     ),
     "the replaced key among its signers": (
         lambda it: [*it.entries[:48], it.entry(49, 1, voters=(0, 1, 2, 4), old=True)],
-        "is not signed by its sender",
+        "vote: not signed by its sender",
     ),
     "the second epoch before its time": (
         lambda it: [*it.entries[:47], it.entry(48, 1)], "from another epoch",
@@ -84,7 +83,7 @@ def test_a_forged_epoch_change_is_rejected(chronicle: Chronicle, name: str) -> N
 
 
 def test_a_seal_from_the_first_epoch_cannot_seal_the_second(chronicle: Chronicle) -> None:
-    with pytest.raises(InvalidProof, match="no quorum"):
+    with pytest.raises(InvalidProof, match="not signed by a quorum"):
         verified(chronicle, chronicle.entries, chronicle.seal(epoch=0))
 
 
@@ -145,7 +144,7 @@ def test_epoch_configs_are_accepted_only_with_their_proofs(
     with pytest.raises(Malformed, match="epoch 1: checkpoint proof without a quorum"):
         read_epoch_configs(path, chronicle.genesis, VERIFIER)
     path.write_bytes(b"[1]")
-    with pytest.raises(Malformed, match="remove it"):
+    with pytest.raises(Malformed, match="Remove the file"):
         read_epoch_configs(path, chronicle.genesis, VERIFIER)
 
 
@@ -163,7 +162,7 @@ def test_a_certificate_of_a_later_epoch_needs_that_epochs_config(
     path = tmp_path / "certificate.json"
     write_proof(Certificate(body, court.proposal.plan, signatures), path)
 
-    with pytest.raises(VerificationFailed, match="only charters up to epoch 0 are proven"):
+    with pytest.raises(VerificationFailed, match="only epochs up to 0 can be verified"):
         list(verify(path, chronicle.notary.keys))
     write_epoch_proofs(tmp_path / "charters.json", [chronicle.began()])
 
@@ -229,7 +228,7 @@ def test_a_policy_change_is_replayed_from_the_genesis_alone(tmp_path: Path) -> N
         for line in found
     )
     assert any("1 incidents, 1 certificates" in line for line in found)
-    assert any("1 reports of the actuator" in line for line in found)
+    assert any("1 action reports from the actuator" in line for line in found)
 
 
 def test_playback_shows_each_epoch_with_its_own_policy(tmp_path: Path) -> None:

@@ -124,7 +124,7 @@ def test_a_torn_or_missing_file_is_one_clear_error(written: Written, tmp_path: P
     path.write_bytes(b"SQLite format 3\0" + bytes(range(256)) * 20)
     with pytest.raises(LedgerDamaged, match="cannot be used"):
         SqliteLedger(path, written.genesis)
-    with pytest.raises(LedgerDamaged, match="no ledger"):
+    with pytest.raises(LedgerDamaged, match="not a ledger"):
         open_ledger(path)
     with pytest.raises(LedgerDamaged, match="no ledger here"):
         open_ledger(tmp_path / "nothing")
@@ -170,9 +170,13 @@ def _lies(it: Written) -> dict[str, tuple[list[LedgerEntry], Seal | None, str]]:
         "the head cut": (it.entries[1:], it.seal, "where entry 1 was expected"),
         "one left out": ([*it.entries[:2], *it.entries[3:]], it.seal, "where entry 3 was expected"),
         "one twice": ([*it.entries[:2], *it.entries[1:]], it.seal, "where entry 3 was expected"),
-        "too few votes": (few, it.seal_over(few), "3 replicas committed it, 4 are needed"),
+        "too few votes": (few, it.seal_over(few), "3 replicas committed it, but 4 are required"),
         "another cluster's certificate": (_with_pasted(it), it.seal, "another cluster"),
-        "a seal without a quorum": (it.entries, it.seal_over(it.entries, voters=3), "no quorum"),
+        "a seal without a quorum": (
+            it.entries,
+            it.seal_over(it.entries, voters=3),
+            "not signed by a quorum",
+        ),
     }
 
 
@@ -218,7 +222,7 @@ def test_a_key_that_is_not_the_trusted_one_is_refused(written: Written) -> None:
 def test_a_whole_ledger_of_another_cluster_is_refused(written: Written) -> None:
     other = Written("other")
 
-    with pytest.raises(InvalidProof, match="another key"):
+    with pytest.raises(InvalidProof, match="differs from the trusted key"):
         written.verify(parse_export(other.export(other.entries, other.seal)))
 
 
@@ -227,7 +231,7 @@ def test_a_whole_ledger_of_another_cluster_is_refused(written: Written) -> None:
     [
         ("", "line 1: the genesis is missing"),
         ("{", "line 1"),
-        ('{"entry":"AA=="}', "line 1: no genesis"),
+        ('{"entry":"AA=="}', "line 1: the genesis is missing"),
         ('{"genesis":"%"}', "line 1: the genesis is damaged"),
     ],
 )

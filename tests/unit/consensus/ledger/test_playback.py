@@ -48,7 +48,9 @@ def keep(path: Path, states: list[tuple[int, ScreenState]]) -> None:
 def messages() -> list[TraceEvent]:
     return [
         TraceEvent(DETECTION, DIAGNOSIS, "status", 3, 7, b"12345678", SECOND - 5, SECOND),
-        TraceEvent(PREDICTION, DIAGNOSIS, "commit", 3, 7, b"12345678", 0, SECOND, "from an old view"),
+        TraceEvent(
+            PREDICTION, DIAGNOSIS, "commit", 3, 7, b"12345678", 0, SECOND, "from an old view"
+        ),
     ]
 
 

@@ -8,7 +8,7 @@ from tests.court import DETECTION, OPERATOR, Court, restart
 from tests.unit.consensus.ledger.notary import Notary
 
 
-def mended() -> Court:
+def resolved_incident() -> Court:
     court = Court()
     court.run_to_acted(restart())
     court.recover()
@@ -16,7 +16,7 @@ def mended() -> Court:
 
 
 def test_a_replay_reaches_the_same_state_as_the_original(tmp_path: Path) -> None:
-    court = mended()
+    court = resolved_incident()
     notary = Notary(court, tmp_path)
     replay = Replay(court.new_council())
 
@@ -27,7 +27,7 @@ def test_a_replay_reaches_the_same_state_as_the_original(tmp_path: Path) -> None
 
 
 def test_a_repeated_submission_is_applied_once(tmp_path: Path) -> None:
-    court = mended()
+    court = resolved_incident()
     notary = Notary(court, tmp_path)
     replay = Replay(court.new_council())
     batches = [entry.batch for entry in notary.entries]
@@ -47,7 +47,7 @@ def test_a_null_batch_has_no_effect(tmp_path: Path) -> None:
 
 
 def test_counters_are_those_of_the_log(tmp_path: Path) -> None:
-    court = mended()
+    court = resolved_incident()
     court.say(OPERATOR, AutomationFrozen(court.command()))
     replay = Replay(court.new_council())
     assert replay.newest_counter(DETECTION) == 0

@@ -34,7 +34,7 @@ from tests.court import AGENTS, DETECTION, Court, restart, roll_back, signer_of
 from tests.unit.consensus.ledger.notary import Notary
 
 
-def a_mended_incident() -> Court:
+def resolved_incident() -> Court:
     court = Court(probe=True)
     court.run_to_acted(roll_back())
     court.worsen()
@@ -47,7 +47,7 @@ def a_mended_incident() -> Court:
 
 @pytest.fixture
 def notary(tmp_path: Path) -> Notary:
-    return Notary(a_mended_incident(), tmp_path / "run")
+    return Notary(resolved_incident(), tmp_path / "run")
 
 
 class Answer:
@@ -64,7 +64,7 @@ class Answer:
         false = [line for line in self.lines if line.startswith("FALSE ")]
         assert (self.code, len(false)) == (1, 1), self.lines
         assert self.err.count("\n") == 1
-        assert "does not verify" in self.err
+        assert "failed verification" in self.err
         return false[0]
 
 
@@ -96,7 +96,7 @@ def test_a_complete_ledger_verifies_and_prints_a_summary(
     assert f"its keys are in {notary.keys}" in text
     assert f"{len(notary.entries)} entries, each committed by a quorum" in text
     assert "1 incidents, 2 certificates" in text
-    assert "3 reports of the actuator" in text
+    assert "3 action reports from the actuator" in text
 
 
 def test_verifying_a_database_leaves_it_as_it_is(notary: Notary, ask: Ask) -> None:
@@ -127,7 +127,7 @@ def test_without_any_keys_the_error_gives_the_fix(
 ) -> None:
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
 
-    assert "name those to trust with --trust KEYS" in ask(notary.export(), trust=None).finding
+    assert "Select the trusted keys with --trust KEYS" in ask(notary.export(), trust=None).finding
 
 
 def test_list_of_keys_may_hold_other_clusters(notary: Notary, ask: Ask) -> None:
@@ -213,7 +213,8 @@ def test_recomputed_chain_does_not_hide_a_change(notary: Notary, ask: Ask) -> No
 
     # ``export`` recomputes the chain from the changed entries.
     assert (
-        "entry 3: invalid commit vote: not a COMMIT for this batch" in ask(notary.export(entries)).finding
+        "entry 3: invalid commit vote: not a COMMIT for this batch"
+        in ask(notary.export(entries)).finding
     )
 
 
@@ -279,7 +280,10 @@ def test_entry_committed_by_too_few_is_found(notary: Notary, ask: Ask) -> None:
     entries = list(notary.entries)
     entries[4] = notary.entry(5, *entries[4].batch, voters=3)
 
-    assert "entry 5: 3 replicas committed it, 4 are needed" in ask(notary.export(entries)).finding
+    assert (
+        "entry 5: 3 replicas committed it, but 4 are required"
+        in ask(notary.export(entries)).finding
+    )
 
 
 def test_replaced_key_is_found(notary: Notary, ask: Ask) -> None:
@@ -289,13 +293,15 @@ def test_replaced_key_is_found(notary: Notary, ask: Ask) -> None:
         notary.genesis, agents=(forged, *notary.genesis.agents[1:])
     )
 
-    assert "a key was replaced, or it is another cluster's" in ask(notary.export()).finding
+    assert (
+        "A key was replaced, or the file belongs to another cluster" in ask(notary.export()).finding
+    )
 
 
 def test_another_clusters_ledger_is_rejected(notary: Notary, ask: Ask, tmp_path: Path) -> None:
     other = Notary(Court(name="other"), tmp_path / "other")
 
-    assert "is none of the 1 whose keys" in ask(other.export()).finding
+    assert "is not among the 1 trusted clusters" in ask(other.export()).finding
 
 
 # --- attacks on the policy ------------------------------------------------------------------------
@@ -347,7 +353,7 @@ def test_missing_policy_and_fleet_files_are_named(notary: Notary, ask: Ask, name
     path = notary.export()
     (notary.folder / name).unlink()
 
-    assert "no policy.toml and fleet.toml beside the ledger" in ask(path).finding
+    assert "policy.toml and fleet.toml are missing" in ask(path).finding
 
 
 def test_another_policy_is_found(notary: Notary, ask: Ask) -> None:
@@ -437,4 +443,4 @@ def test_a_missing_file_is_reported_as_missing_and_not_as_invalid(ask: Ask, tmp_
 
     assert (answer.code, answer.lines) == (1, [])
     assert f"{tmp_path / 'none'}: the file is missing" in answer.err
-    assert "does not verify" not in answer.err
+    assert "failed verification" not in answer.err

@@ -57,8 +57,16 @@ def test_a_completed_action_moves_on_to_verification() -> None:
     assert acted().incident.status is IncidentStatus.ACTED
 
 
-@pytest.mark.parametrize("outcome", [OutcomeKind.NOT_DONE, OutcomeKind.UNKNOWN])
-def test_a_not_done_or_unknown_outcome_starts_a_new_attempt(outcome: OutcomeKind) -> None:
+@pytest.mark.parametrize(
+    ("outcome", "note"),
+    [
+        (OutcomeKind.NOT_DONE, "the action was not done"),
+        (OutcomeKind.UNKNOWN, "the action has an unknown outcome"),
+    ],
+)
+def test_a_not_done_or_unknown_outcome_starts_a_new_attempt(
+    outcome: OutcomeKind, note: str
+) -> None:
     court = Court()
     court.open()
     court.decide(restart())
@@ -66,7 +74,7 @@ def test_a_not_done_or_unknown_outcome_starts_a_new_attempt(outcome: OutcomeKind
 
     happenings = court.act(outcome)
 
-    assert happenings[-1].note == f"the action is {outcome}"
+    assert happenings[-1].note == note
     assert court.attempt.number == 2
 
 
@@ -401,4 +409,4 @@ def test_the_reason_that_an_action_was_not_done_is_shown() -> None:
     court.say(ACTUATOR, StepFailureExplained(court.certificate_name, 0, "Argo CD would undo it"))
     happenings = court.act(OutcomeKind.NOT_DONE)
 
-    assert "the action is not-done: Argo CD would undo it" in [it.note for it in happenings]
+    assert "the action was not done: Argo CD would undo it" in [it.note for it in happenings]

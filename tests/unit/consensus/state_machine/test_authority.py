@@ -490,7 +490,10 @@ def test_submission_of_another_cluster_is_ignored() -> None:
 
     (happening,) = court.council.apply(1, submission, signed)
 
-    assert happening.note == "of another cluster or epoch"
+    assert (
+        happening.note
+        == "the operation was signed for the configuration of another cluster or epoch"
+    )
     assert not court.council.incidents
 
 

@@ -128,7 +128,7 @@ def test_a_tampered_proof_quarantines_no_agent(tmp_path: Path) -> None:
         path = tmp_path / f"{number}.json"
         changed: ByzantineEvidence = msgspec.structs.replace(evidence, **change)
         write_proof(changed, path)
-        with pytest.raises(VerificationFailed, match="convict nobody"):
+        with pytest.raises(VerificationFailed, match="prove no fault of any agent"):
             list(verify(path, keys))
         assert not is_valid_evidence(changed, [court.genesis], VERIFIER)
 

@@ -534,7 +534,7 @@ def test_signature_by_another_key_is_ignored() -> None:
 
     stolen = court.certification(AGENTS[1])
 
-    assert court.ignored(AGENTS[0], stolen) == "the signature does not verify"
+    assert court.ignored(AGENTS[0], stolen) == "the signature is invalid"
 
 
 def test_signature_over_another_body_is_ignored() -> None:

@@ -72,7 +72,7 @@ def test_what_is_signed_for_the_old_epoch_is_ignored_in_the_new_one() -> None:
     assert court.ignored(
         DETECTION, PlanAssessed(CHECKOUT, b"p" * 32, AssessmentVerdict.ACCEPT, 1)
     ) == (  # type: ignore[arg-type]
-        "of another cluster or epoch"
+        "the operation was signed for the configuration of another cluster or epoch"
     )
 
 

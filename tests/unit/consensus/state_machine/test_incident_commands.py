@@ -111,7 +111,7 @@ def test_an_operator_may_issue_only_the_commands_of_their_role() -> None:
     court.begin_epoch()
 
     assert court.ignored(TELLER, MaintenanceStarted(PAUSE, (PAYMENTS,), 9)) == (
-        "it takes another duty than this operator has"
+        "this operator's role does not allow the operation"
     )
 
 
@@ -174,7 +174,7 @@ def test_a_maintenance_window_expires_once_enough_agents_report_it() -> None:
 
 def test_only_services_of_the_fleet_can_be_put_under_maintenance() -> None:
     assert Court().ignored(OPERATOR, MaintenanceStarted(PAUSE, (ServiceName("nobody"),), 9)) == (
-        "no service of the fleet: nobody"
+        "not a monitored service: nobody"
     )
 
 

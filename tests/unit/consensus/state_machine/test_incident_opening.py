@@ -166,7 +166,7 @@ def test_an_operation_over_the_size_limits_is_ignored() -> None:
     wide = IncidentOpened(court.council.next_key("redis"), (ANOMALY,) * (MAX_ITEMS + 1))
 
     assert court.ignored(OPERATOR, long) == "a text field has 241 characters; the limit is 240"
-    assert court.ignored(DETECTION, wide) == "a list has 33 elements; 32 are allowed"
+    assert court.ignored(DETECTION, wide) == "a list has 33 elements; the limit is 32"
 
 
 def test_a_warning_is_kept_until_its_incident_number_is_used() -> None:

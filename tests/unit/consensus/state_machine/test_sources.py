@@ -87,7 +87,9 @@ def test_a_report_with_no_new_symptom_source_is_ignored() -> None:
     court = opened()
 
     assert "the report lists no" in court.ignored(DETECTION, SymptomSourcesCited(CHECKOUT, (PAGE,)))
-    assert "the report lists no" in court.ignored(DIAGNOSIS, SymptomSourcesCleared(CHECKOUT, (PAGE,)))
+    assert "the report lists no" in court.ignored(
+        DIAGNOSIS, SymptomSourcesCleared(CHECKOUT, (PAGE,))
+    )
     nowhere = SymptomSource(SourceKind.ALERT, ServiceName("nowhere"))
     assert "lists no new alert or check of a monitored service" in court.ignored(
         DIAGNOSIS, SymptomSourcesCited(CHECKOUT, (nowhere,))

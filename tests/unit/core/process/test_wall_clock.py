@@ -32,7 +32,7 @@ def _quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(wall_clock, "POLL_INTERVAL_S", 0.001)
 
 
-async def _begun_anew(clock: Clock, *steps_ms: int) -> int:
+async def _restart_count(clock: Clock, *steps_ms: int) -> int:
     begun = list[int]()
     heeding = asyncio.create_task(watch_wall_clock(clock, lambda: begun.append(clock.unix)))
     for step_ms in steps_ms:
@@ -47,15 +47,15 @@ async def _begun_anew(clock: Clock, *steps_ms: int) -> int:
 
 
 async def test_each_backward_jump_causes_exactly_one_reset() -> None:
-    assert await _begun_anew(Clock(), -HOUR_MS, -30_000) == 2
+    assert await _restart_count(Clock(), -HOUR_MS, -30_000) == 2
 
 
 async def test_forward_jumps_and_small_backward_steps_do_not_reset_baselines() -> None:
-    assert await _begun_anew(Clock(), HOUR_MS, -9_000, -9_000, -9_000, -9_000) == 0
+    assert await _restart_count(Clock(), HOUR_MS, -9_000, -9_000, -9_000, -9_000) == 0
 
 
 async def test_a_stall_between_two_clock_readings_causes_no_reset() -> None:
     clock = Clock()
     clock.takes_ms = 5_000
 
-    assert await _begun_anew(clock, -HOUR_MS) == 0
+    assert await _restart_count(clock, -HOUR_MS) == 0

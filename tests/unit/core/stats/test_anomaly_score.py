@@ -85,13 +85,13 @@ def test_a_seasonal_deviation_is_the_distance_from_earlier_values_at_that_phase(
 
 
 def test_surprise_grows_with_the_distance_and_is_bounded() -> None:
-    def after_habit(value: float) -> float:
+    def after_baseline(value: float) -> float:
         tail = Tail()
         for usual in noise(1_000):
             tail.surprise(usual)
         return tail.surprise(value)
 
-    near, far, beyond = after_habit(108.0), after_habit(120.0), after_habit(1e9)
+    near, far, beyond = after_baseline(108.0), after_habit(120.0), after_habit(1e9)
 
     assert 1.7 <= near < far < beyond <= MAX_SCORE
 

@@ -76,4 +76,4 @@ def test_the_probe_describes_its_burn_rate_in_words() -> None:
     for second in range(1_200):
         line = {"unix_ms": (int(START_S) + second) * 1_000, "good": 0, "bad": 5, "green": False}
         probe.add(msgspec.json.encode(line))
-    assert probe.burning() == "page: checkout burns its error budget 33.3× (1 h and 5 min)"
+    assert probe.burning() == "page: the error budget of checkout burns at 33.3× (1 h and 5 min)"

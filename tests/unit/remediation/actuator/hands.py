@@ -91,7 +91,11 @@ class Shop:
     def _change(self, key: ActionKey, action: Action) -> ExecutorReport:
         now = self.running[action.service]
         if not isinstance(action, RedeployRelease) and action.generation != now:
-            return ExecutorReport(OutcomeKind.NOT_DONE, now, "the process instance has changed since the plan was made")
+            return ExecutorReport(
+                OutcomeKind.NOT_DONE,
+                now,
+                "the process instance has changed since the plan was made",
+            )
         release = now.release if isinstance(action, RestartService) else action.to_release
         self.effects.append(key)
         after = InstanceId(now.pid + 1, now.started_ms + 1, release)

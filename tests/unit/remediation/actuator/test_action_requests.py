@@ -77,10 +77,16 @@ def test_a_valid_request_raises_no_objection() -> None:
     [
         (lambda: body_with(cluster=NO_DIGEST), "the certificate belongs to another cluster"),
         (lambda: body_with(epoch=1), "the certificate belongs to epoch 1, not 0"),
-        (lambda: body_with(policy=NO_DIGEST), "the certificate was signed under a different policy"),
+        (
+            lambda: body_with(policy=NO_DIGEST),
+            "the certificate was signed under a different policy",
+        ),
         (lambda: body_with(plan=NO_DIGEST), "the certificate does not match the plan"),
         (lambda: body_with(undo=NO_DIGEST), "the certificate does not match the plan's undo"),
-        (lambda: body_with(not_after_ms=1), "the certificate has a different expiry time than its plan"),
+        (
+            lambda: body_with(not_after_ms=1),
+            "the certificate has a different expiry time than its plan",
+        ),
         (
             lambda: signed(CERTIFICATE.body, CERTIFICATE.plan, *AGENTS[:3]),
             "the certificate has 3 valid signatures; the quorum is 4",
@@ -108,7 +114,10 @@ def test_a_valid_request_raises_no_objection() -> None:
             lambda: plan_with(risk=RiskLevel.LOW),
             "the plan has a risk level that does not match the action catalogue",
         ),
-        (lambda: plan_with(undo=()), "the plan has an undo that does not match the action catalogue"),
+        (
+            lambda: plan_with(undo=()),
+            "the plan has an undo that does not match the action catalogue",
+        ),
         (lambda: plan_with(actions=()), "the plan has 0 actions, but must have 1 to 4"),
     ],
 )
@@ -137,7 +146,7 @@ def test_changed_byte_anywhere_in_the_body_breaks_the_certificate() -> None:
     [
         ({"frozen": True}, "automation is frozen"),
         ({"recent_actions": 8}, "too many actions in ten minutes: the policy allows 8"),
-        ({"undo_begun": True}, "it is being undone, or was"),
+        ({"undo_begun": True}, "the plan is being undone or was undone"),
         ({"newest_attempt": 2}, "a later attempt for this incident has already run"),
         ({"now_ms": NOT_AFTER_MS}, "the plan has expired"),
         ({"now_ms": NOT_AFTER_MS - 60_001}, "the plan expires later than the policy allows"),

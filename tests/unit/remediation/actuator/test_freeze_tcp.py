@@ -18,7 +18,7 @@ Address = tuple[str, int]
 
 
 def obey(signed: bytes) -> str:
-    return "frozen" if signed == b"freeze" else "refused: the signature does not verify"
+    return "frozen" if signed == b"freeze" else "refused: the signature is invalid"
 
 
 @pytest.fixture

@@ -95,5 +95,5 @@ def test_file_that_is_no_journal_is_named(tmp_path: Path) -> None:
     path = tmp_path / "journal.sqlite"
     path.write_bytes(b"no database at all" * 100)
 
-    with pytest.raises(Malformed, match=r"journal\.sqlite: no journal.*restore it"):
+    with pytest.raises(Malformed, match=r"journal\.sqlite: invalid journal.*Restore it"):
         ActionJournal(path)

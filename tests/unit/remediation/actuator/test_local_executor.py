@@ -148,7 +148,10 @@ async def test_a_changed_command_invalidates_an_approved_action(machine: Machine
         KEY, action
     )
 
-    assert (report.outcome, report.reason) == (OutcomeKind.NOT_DONE, "the process instance has changed since the plan was made")
+    assert (report.outcome, report.reason) == (
+        OutcomeKind.NOT_DONE,
+        "the process instance has changed since the plan was made",
+    )
     assert machine.restarts == 0
 
 
@@ -221,7 +224,7 @@ async def test_a_service_without_a_resource_is_only_monitored() -> None:
     report = await RoutingExecutor({}).perform(KEY, action)
 
     assert report.outcome is OutcomeKind.NOT_DONE
-    assert "watched only" in report.reason
+    assert "only monitored" in report.reason
 
 
 async def test_a_deliberate_stop_is_reported_as_manual(memory: ExecutorStore) -> None:

@@ -154,7 +154,10 @@ async def test_a_value_changed_manually_in_the_meantime_is_left_alone(machine: M
 
     late = await hands.perform(ActionKey(b"\1" * 32, 0), SHED)
 
-    assert (late.outcome, late.reason) == (OutcomeKind.NOT_DONE, "it was turned meanwhile")
+    assert (late.outcome, late.reason) == (
+        OutcomeKind.NOT_DONE,
+        "the parameter has changed since the plan was made",
+    )
     assert (machine.value(), machine.turned) == ("500", ["admitted 150"])
 
 
@@ -202,7 +205,7 @@ async def test_a_value_that_is_not_allowed_reaches_no_command(machine: Machine) 
     no_dial = await hands.perform(KEY, SetParameter(NAME, RuntimeParameterKind.RETRIES, "3", "0"))
     assert no_dial.reason == "this service has no such runtime parameter"
     session = await hands.perform(KEY, EndSession(NAME, "7", 5_000))
-    assert session.reason == "there are no hands for this repair"
+    assert session.reason == "no executor supports this action"
     assert machine.turned == []
 
 

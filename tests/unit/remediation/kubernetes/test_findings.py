@@ -6,11 +6,13 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
+from engine._compat.finding_phrases import FORMER_FINDING_PHRASES
 from engine.consensus.cluster.findings import (
     FINDING_EXPLANATIONS,
     OrchestratorFinding,
     OrchestratorFindingKind,
     explanation_for,
+    in_current_wording,
     remedy_for_finding,
 )
 from engine.remediation.orchestrators.kubernetes.diagnose.findings import diagnose_namespace
@@ -301,7 +303,10 @@ def test_an_init_container_that_does_not_end_keeps_its_pod_waiting() -> None:
     first = container(ready=False)
     waiting = pod(container("PodInitializing"), first=first, events=(early,))
     (complaint,) = told(workload("orders", waiting))["orders"]
-    assert complaint.in_words == "Deployment orders fails its probe (an init container is still running)"
+    assert (
+        complaint.in_words
+        == "Deployment orders fails its probe (an init container is still running)"
+    )
 
 
 def test_each_finding_kind_is_recognised_from_its_text() -> None:
@@ -374,3 +379,16 @@ def test_stalled_controllers_are_blamed_and_a_restart_cannot_help() -> None:
     refused = said("FailedCreate", 'pods "orders-x" is forbidden: exceeded quota: shop')
     told_of = [it for title in FLEET for it in other(*title.split(), refused)[1:]]
     assert OrchestratorFindingKind.NOT_CARRIED_OUT not in kinds(*told_of)
+
+
+@pytest.mark.parametrize("kind", OrchestratorFindingKind)
+def test_a_finding_that_an_earlier_release_stored_has_the_same_remedy(
+    kind: OrchestratorFindingKind,
+) -> None:
+    finding = OrchestratorFinding(kind, "Deployment orders", detail="code 1")
+    phrase = FORMER_FINDING_PHRASES.get(kind, finding.meaning.says)
+    stored = f"Deployment orders {phrase} (code 1)"
+
+    assert in_current_wording(stored) == finding.in_words
+    assert explanation_for(stored) is finding.meaning
+    assert remedy_for_finding(stored) == remedy_for_finding(finding.in_words)

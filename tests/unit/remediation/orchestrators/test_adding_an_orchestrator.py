@@ -67,7 +67,7 @@ def test_its_services_are_discovered_and_read_and_malformed_output_crashes_nothi
     found = copy.connects()
 
     assert "restart" in found
-    assert "writes no file" not in found
+    assert "no log file found" not in found
     assert 'type = "herd"' in (tmp_path / "herd.toml").read_text()
 
     copy.lists(service, before="warning: a newer herd is out\n")

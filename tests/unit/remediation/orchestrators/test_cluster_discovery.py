@@ -103,7 +103,7 @@ def test_each_workload_is_bound_with_its_own_kind_and_jobs_as_jobs() -> None:
     )
     since = {"status": {"lastScheduleTime": "2026-12-20T03:00:00Z"}}
     (ran,) = services({"items": [workload("nightly", "CronJob") | since]}, CONTEXT)
-    assert ran.state == "has done its work"
+    assert ran.state == "completed"
     table = read_resources({"db": found["db"].resource})["db"]
     binding = Kubernetes(**{key: it for key, it in table.items() if key != "type"})  # type: ignore[arg-type]
     restart = RestartService(ServiceName("db"), InstanceId(1, 1, "1"))

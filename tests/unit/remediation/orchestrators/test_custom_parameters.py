@@ -69,7 +69,7 @@ def test_a_route_refers_to_its_caller_by_the_fleets_name_for_it(tmp_path: Path) 
     assert binding.own_dial(RuntimeParameterKind.ROUTE, "web-shop") is not None
 
     (tmp_path / "prod.toml").write_text(route)
-    with pytest.raises(Malformed, match="route of WebShop: nobody of that name calls anything"):
+    with pytest.raises(Malformed, match="route of WebShop: its caller is not a service that calls"):
         read_settings(tmp_path / "prod.toml")
 
 
@@ -78,7 +78,9 @@ def test_a_parameters_commands_are_checked_like_all_others(tmp_path: Path) -> No
     ctl.write_text("#!/bin/sh\n")
     ctl.chmod(0o777)
     (tmp_path / "prod.toml").write_text(BESIDE.replace("/bin/cp", str(ctl)))
-    with pytest.raises(Malformed, match=f"dial admitted: turn: other users can write to {ctl}"):
+    with pytest.raises(
+        Malformed, match=f"parameter admitted: turn: other users can write to {ctl}"
+    ):
         read_settings(tmp_path / "prod.toml")
 
 
@@ -89,7 +91,10 @@ def test_a_parameters_commands_are_checked_like_all_others(tmp_path: Path) -> No
         ({"knob": "instance"}, "knob 'instance' is unknown"),
         ({"turn": "/bin/cp {value} /run"}, 'write ["/bin/cp","{value}","/run"]'),
         ({"turn": ["/bin/cp", "150"]}, 'turn has no placeholder "{value}"'),
-        ({"read": ["cat", "/run/admitted"]}, "read begins with 'cat'; use the program's absolute path"),
+        (
+            {"read": ["cat", "/run/admitted"]},
+            "read begins with 'cat'; use the program's absolute path",
+        ),
         ({"values": [1000]}, "values must list 2 to 8"),
         ({"values": ["1000", "--all"]}, "value '--all' is not safe to pass to a command"),
         ({"knob": "settings"}, "a settings parameter takes no values"),

@@ -259,7 +259,7 @@ def test_a_new_release_that_never_worked_is_not_restarted(
     restart = RestartService(ServiceName("orders"), InstanceId(1, 1, release_of(template("1.1"))))
     now_ms = unix_ms("2026-12-20T07:00:00Z") + 60_000 * minutes
     objection = objection_to(seen, restart, BINDING, now_ms)
-    assert objection.endswith("undo deployment/orders leads to the one before") is refused
+    assert objection.endswith("undo deployment/orders") is refused
 
 
 # --- other kinds ------------------------------------------------------------------------------------

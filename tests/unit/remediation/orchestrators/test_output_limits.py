@@ -98,7 +98,7 @@ def test_what_is_nested_too_deep_is_refused(text: str) -> None:
     ("program", "why"),
     [
         ("import os\nwhile True: os.write(1, bytes(1 << 20))", "64 M"),
-        (f"print('{{}},' * {MAX_OBJECTS + 1})", f"{MAX_OBJECTS:,} are read"),
+        (f"print('{{}},' * {MAX_OBJECTS + 1})", f"the limit is {MAX_OBJECTS:,}"),
     ],
     ids=["without end", "many objects"],
 )

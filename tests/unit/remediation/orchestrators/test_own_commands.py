@@ -61,10 +61,10 @@ async def test_a_command_that_hangs_is_killed_with_all_its_children(tmp_path: Pa
     ctl = script(tmp_path / "ctl", f"sleep 600 & echo $! >{tmp_path}/pid; wait")
     hangs = CommandBinding((ctl,), (ctl,), within_s=CommandTimeouts(status=0.5))
 
-    with pytest.raises(CommandTimeoutError, match=r"took over 0.5 s"):
+    with pytest.raises(CommandTimeoutError, match=r"timed out after 0.5 s"):
         await change((ctl,), 0.5, ignore)
     first = int((tmp_path / "pid").read_text())
-    with pytest.raises(StateUnavailableError, match=r"took over 0.5 s"):
+    with pytest.raises(StateUnavailableError, match=r"timed out after 0.5 s"):
         await look(hangs)
     second = int((tmp_path / "pid").read_text())
 

@@ -57,7 +57,7 @@ def test_a_release_must_be_on_its_own_line_and_not_look_like_an_option(
 def test_exit_codes_follow_the_init_script_convention() -> None:
     assert state_from_command(0, "pid 7", {7: ("100", 5_000)}).started_ms == 5_000
     assert not state_from_command(3, "pid 7", {}).alive
-    with pytest.raises(StateUnavailableError, match="ended with 4"):
+    with pytest.raises(StateUnavailableError, match="exited with code 4"):
         state_from_command(4, "", {})
 
 

@@ -44,4 +44,4 @@ def test_the_holder_of_a_port_is_reported_with_the_command_that_kills_it() -> No
 
     held = f"port {port} is held by pid {os.getpid()}, left over from the process that exited"
     assert said == f"{held}; run: sudo kill {os.getpid()}"
-    assert _describe_leftovers([0]).startswith("pid 0 goes on")
+    assert _describe_leftovers([0]).startswith("pid 0 is still running")

@@ -67,9 +67,12 @@ def test_a_command_is_shown_as_it_is_typed(binding: Binding, action: Action, typ
     ("table", "why"),
     [
         ({"type": "systemd", "unit": "--all"}, "unit is '--all'"),
-        ({"type": "systemd", "unit": "*.service"}, "like 'orders.service'"),
+        ({"type": "systemd", "unit": "*.service"}, "such as 'orders.service'"),
         ({"type": "systemd", "unit": "a", "release_link": "current"}, "absolute path"),
-        ({"type": "systemd", "unit": "a", "release_link": "/srv/current/"}, "without a trailing slash"),
+        (
+            {"type": "systemd", "unit": "a", "release_link": "/srv/current/"},
+            "without a trailing slash",
+        ),
         ({"type": "docker", "container": "-v"}, "container is '-v'"),
         ({"type": "docker", "name": "a"}, "docker takes container"),
         ({"type": "compose", "project": "shop", "service": ""}, "service is ''"),

@@ -109,7 +109,7 @@ def test_one_service_account_covers_all_namespaces_with_one_applicable_file() ->
     assert (
         right.place == "kubectl --context prod apply -f -"
     )  # The file covers more than one namespace, so the command names none.
-    assert right.what.endswith("of billing and books")
+    assert right.what.endswith("in billing and books")
 
     objects = list(yaml.safe_load_all(right.text))
     kinds = [it["kind"] for it in objects]

@@ -148,7 +148,12 @@ TURNED_AWAY: dict[str, tuple[str, bytes, dict[str, str], int]] = {
     "no such door": ("/v1/profiles", b"{}", {}, 404),
     "a form unknown": ("/v1/traces", b"{}", {"Content-Type": "text/plain"}, 415),
     "a packing unknown": ("/v1/traces", b"{}", {"Content-Encoding": "br"}, 415),
-    "does not match its Content-Encoding": ("/v1/traces", b"no gzip", {"Content-Encoding": "gzip"}, 400),
+    "does not match its Content-Encoding": (
+        "/v1/traces",
+        b"no gzip",
+        {"Content-Encoding": "gzip"},
+        400,
+    ),
     "cut": ("/v1/traces", gzip.compress(b"{}" * 99)[:-9], {"Content-Encoding": "gzip"}, 400),
     "a bomb": ("/v1/traces", zlib.compress(bytes(64 << 20)), {"Content-Encoding": "deflate"}, 413),
     "giant": ("/v1/traces", bytes(listener.MAX_BODY_BYTES + 1), {}, 413),

@@ -346,10 +346,10 @@ def test_log_records_without_a_level_are_reported_with_a_fix() -> None:
     for said in ("order 7 taken", "order 8 taken", "order 9 taken", "ERROR disk is full"):
         rows.add(time_unix_nano=AT_NS).body.string_value = said
     batch = otlp.read(OtlpSignal.LOGS, request.SerializeToString(), json=False)
-    source = SourceRegister().add("ingest /v1/logs")
+    source = SourceRegister().add("door /v1/logs")
 
     source.took(batch, 1_000)
 
     assert batch.unclear == ("order 7 taken", "order 8 taken", "order 9 taken")
-    assert source.unread == "3 lines without a level, most like “order <number> taken”"
+    assert source.unread == "3 lines without a level, most of them like “order <number> taken”"
     assert source.setting.startswith("at the sender: give each record a severity")
