@@ -438,7 +438,7 @@ def test_client_messages_survive_a_round_trip(
 def test_an_oversized_command_is_malformed() -> None:
     with pytest.raises(Malformed, match="command has 20000 bytes"):
         decode_from_client(encode_message(SignedCommand("c", bytes(20_000))))
-    with pytest.raises(Malformed, match="over the limit"):
+    with pytest.raises(Malformed, match="the limit is 65536"):
         decode_from_client(b" " * 70_000)
 
 

@@ -249,7 +249,7 @@ def test_an_escalation_lists_the_unsuccessful_actions_and_where_to_look_next() -
     )
     swarm.windows[DETECTION].add(said)
     assert escalation_alarms(swarm.court.council, swarm.windows[DETECTION]) == [alarm]
-    assert "check the log of orders, and at what it calls: " in alarm.in_words
+    assert "check the log of orders and of its dependencies: " in alarm.in_words
     assert "payments" in alarm.remedy
 
 

@@ -88,7 +88,7 @@ def test_damage_before_the_last_record_is_found_wherever_it_is(
     content[place] ^= data.draw(st.integers(1, 255))
     path.write_bytes(content)
 
-    with pytest.raises(Malformed, match="could cast a conflicting one. Give it a new key"):
+    with pytest.raises(Malformed, match=r"could cast a conflicting one. Give it a new key"):
         StatementFile(path)
 
 

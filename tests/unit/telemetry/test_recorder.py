@@ -124,7 +124,7 @@ def test_a_damaged_buffer_is_recreated_and_a_reader_gets_an_error(tmp_path: Path
 
 
 def test_records_per_second_are_bounded_and_drops_are_counted(tmp_path: Path) -> None:
-    tape = TelemetryBuffer(tmp_path / "tape.sqlite")
+    buffer_file = TelemetryBuffer(tmp_path / "tape.sqlite")
     flood = [MetricPoint(float(START), "payments", "m", 1.0)] * (MAX_PER_SECOND + 7)
     buffer_file.take(flood, START * 1_000)
     assert buffer_file.dropped == 7

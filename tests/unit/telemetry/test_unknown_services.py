@@ -57,7 +57,7 @@ def test_a_name_that_sends_a_lot_is_asked_about_with_the_likeliest_service() -> 
 
     assert row.text == "3,464 spans of bookings-api: which service is this? api, web"
     (row,) = asked(*spans("bookings-api", 3_464)).values()
-    assert row.text == "3,464 spans of bookings-api: is that api?"
+    assert row.text == "3,464 spans of bookings-api: is this api?"
     assert (row.service, row.order) == ("api", "main.py fleet alias api bookings-api")
 
 

@@ -190,7 +190,10 @@ def test_fleet_and_catalogue_changes_take_effect_in_the_next_epoch() -> None:
     ("order", "why"),
     [
         (FleetReplaced(command(), b"none"), "Expected `object`"),
-        (FleetReplaced(command(), bytes(70_000)), "70000 bytes; 65536 are allowed"),
+        (
+            FleetReplaced(command(), bytes(70_000)),
+            "the list of services has 70000 bytes; the limit is 65536",
+        ),
         (
             FleetReplaced(command(), encode(msgspec.structs.replace(MANIFEST, service=()))),
             "0 services are listed",

@@ -72,7 +72,7 @@ def test_a_copy_without_its_archives_reports_what_is_missing(kept: Kept, tmp_pat
 
     with pytest.raises(Malformed, match=r"ledger\.archive is part of this ledger: copy it to"):
         read_database(copy)
-    with pytest.raises(LedgerDamaged, match="cannot read ledger.* holds entries 1 to 8"):
+    with pytest.raises(LedgerDamaged, match=r"cannot read ledger.* holds entries 1 to 8"):
         open_ledger(copy).read(1, 1)
 
     archives.copy_archives(kept.path, copy)

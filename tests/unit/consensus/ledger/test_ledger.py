@@ -126,7 +126,7 @@ def test_a_torn_or_missing_file_is_one_clear_error(written: Written, tmp_path: P
         SqliteLedger(path, written.genesis)
     with pytest.raises(LedgerDamaged, match="not a ledger"):
         open_ledger(path)
-    with pytest.raises(LedgerDamaged, match="no ledger here"):
+    with pytest.raises(LedgerDamaged, match="no ledger found"):
         open_ledger(tmp_path / "nothing")
 
 

@@ -70,7 +70,7 @@ def test_a_recording_ends_where_the_ledger_does(tmp_path: Path) -> None:
 def test_files_missing_beside_the_ledger_are_reported(tmp_path: Path) -> None:
     recording = read_recording(a_run(tmp_path))
 
-    assert [line.partition(" does not lie")[0] for line in recording.missing] == [
+    assert [line.partition(" is not next to the ledger")[0] for line in recording.missing] == [
         f"replay: {TRACE_FILE_NAME}",
         f"replay: {STATE_HISTORY_FILE_NAME}",
     ]
@@ -151,10 +151,12 @@ def test_a_damaged_file_gets_one_line_that_names_it(tmp_path: Path, name: str) -
 
 
 def test_a_ledger_without_its_policy_reports_where_to_copy_it_from(tmp_path: Path) -> None:
-    ledger = a_run(tmp_path)
-    (tmp_path / "fleet.toml").unlink()
+    folder = tmp_path / "copy"  # The parent directory is searched too, so it must be ours.
+    folder.mkdir()
+    ledger = a_run(folder)
+    (folder / "fleet.toml").unlink()
 
-    with pytest.raises(Malformed, match=r"fleet\.toml beside it; copy them"):
+    with pytest.raises(Malformed, match=r"fleet\.toml are not next to the ledger; copy them"):
         read_recording(ledger)
 
 
@@ -167,7 +169,7 @@ def test_a_policy_not_pinned_by_the_genesis_is_flagged_but_still_shown(
 
     recording = read_recording(ledger)
 
-    assert "not those that the genesis pins" in recording.missing[0]
+    assert "differs from the one recorded in the genesis" in recording.missing[0]
 
 
 def test_a_tampered_ledger_is_not_shown(tmp_path: Path) -> None:
@@ -176,7 +178,7 @@ def test_a_tampered_ledger_is_not_shown(tmp_path: Path) -> None:
         database.execute("UPDATE entries SET chain = x'00' WHERE sequence_number = 2")
     database.close()
 
-    with pytest.raises(Malformed, match="entry 2 does not fit the chain"):
+    with pytest.raises(Malformed, match="entry 2 does not match the hash chain"):
         read_recording(ledger)
 
 

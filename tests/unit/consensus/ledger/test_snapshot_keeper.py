@@ -241,7 +241,7 @@ def test_a_truncated_ledger_cannot_be_used_without_its_snapshot(swarm: Swarm) ->
     start_ledger_from_snapshot(swarm.one.store.path, store, [swarm.court.genesis])
     snapshot_path(store.path).unlink()
 
-    with pytest.raises(LedgerDamaged, match="Move both .* and the ledger away"):
+    with pytest.raises(LedgerDamaged, match=r"Move both .* and the ledger away"):
         SnapshotKeeper(Replay(swarm.court.new_council()), store, period=PERIOD).start()
 
 

@@ -405,7 +405,7 @@ def test_another_clusters_certificate_is_found(notary: Notary, ask: Ask, tmp_pat
     path = tmp_path / "certificate.json"
 
     write_proof(certificate, path)
-    assert "another cluster's" in ask(path).finding
+    assert "belongs to another cluster" in ask(path).finding
     write_proof(pasted, path)
     assert "was signed under" in ask(path).finding or "valid signatures" in ask(path).finding
 

@@ -25,7 +25,7 @@ def holder(folder: Path) -> subprocess.Popen[bytes]:
 
 async def test_a_second_process_is_rejected_or_waits_until_the_first_exits(tmp_path: Path) -> None:
     with holder(tmp_path) as first:
-        with pytest.raises(Malformed, match="another actuator is running. Stop it first"):
+        with pytest.raises(Malformed, match=r"another actuator is running. Stop it first"):
             await acquire_instance_lock(tmp_path, "actuator")
         first.kill()
 

@@ -91,7 +91,7 @@ def test_surprise_grows_with_the_distance_and_is_bounded() -> None:
             tail.surprise(usual)
         return tail.surprise(value)
 
-    near, far, beyond = after_baseline(108.0), after_habit(120.0), after_habit(1e9)
+    near, far, beyond = after_baseline(108.0), after_baseline(120.0), after_baseline(1e9)
 
     assert 1.7 <= near < far < beyond <= MAX_SCORE
 
