@@ -105,7 +105,8 @@ def _source(row: SourceRow, now_ms: int) -> DoctorFinding:
     why = f": {row.why}" if row.why else ""
     mend = (
         f"if the name belongs to one of your services: {COMMAND} fleet alias SERVICE NAME"
-        if UNKNOWN_SERVICE_MESSAGE in row.why
+        # An engine of an earlier release uses the second phrase.
+        if UNKNOWN_SERVICE_MESSAGE in row.why or "is no service of the manifest" in row.why
         else ""
     )
     return DoctorFinding(

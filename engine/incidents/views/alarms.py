@@ -14,7 +14,7 @@ from engine.agents.backlogs import growing_queue
 from engine.agents.firsthand import RELAYED_ONLY, is_relayed_only
 from engine.agents.probe_evidence import services_blocking_users
 from engine.agents.suppression import is_stopped, restart_block_reason
-from engine.consensus.cluster.findings import remedy_for_finding
+from engine.consensus.cluster.findings import in_current_wording, remedy_for_finding
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.incident_history import incident_in
 from engine.consensus.state_machine.state import IncidentLifecycleState
@@ -315,7 +315,7 @@ def _is_finding_cleared(
     if window is None or status is None or not window.knows_status(service, now_ms):
         return False
     said = (f"{it.thing} {it.meaning.says}" for it in status.complaints)
-    return not any(map(complaint.startswith, said))
+    return not any(map(in_current_wording(complaint).startswith, said))
 
 
 def _remedy_command(complaint: str, best: Hypothesis, resources: Mapping[str, Binding]) -> str:

@@ -9,6 +9,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from engine.agents.sources import alert_digest
+from engine.consensus.cluster.findings import in_current_wording
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import (
@@ -223,6 +224,6 @@ def cause_from_log_line(window: SlidingWindow | None, evidence: HypothesisEviden
     if evidence.signal.kind is SignalKind.EVENTS:
         status = window.status(service)
         told = status.complaints if status is not None else ()
-        return "" if any(it.in_words == text for it in told) else None
+        return "" if any(it.in_words == in_current_wording(text) for it in told) else None
     causes = [it.cause for it in window.logs(service, 0, 1 << 62) if it.template == text]
     return (next(filter(None, causes), "") or classify_template(evidence)) if causes else None
