@@ -4,6 +4,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from engine.checks.collector import Collector, ServiceTarget
+from engine.checks.datastores.collectors import datastore_collectors
+from engine.checks.host.collectors import host_collectors
 from engine.checks.settings import ChecksConfig
 
 
@@ -14,4 +16,5 @@ def machine_collectors(
 
     ``credentials_dir`` holds the passwords of the monitoring accounts, if there are any.
     """
-    yield from ()
+    yield from host_collectors()
+    yield from datastore_collectors(services, config.datastore, credentials_dir)

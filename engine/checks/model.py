@@ -52,6 +52,8 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
     """The kind of fault that a critical finding stands for."""
     cause: str = ""
     """The id of the same cause in ``engine.telemetry.known_causes``, if logs can show it too."""
+    opens_incident: bool = True
+    """False if a critical finding only explains an incident that something else has opened."""
     restart_helps: bool = False
     """Whether restarting the finding's service is a reasonable fix."""
     follows: tuple[str, ...] = ()

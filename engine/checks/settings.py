@@ -4,6 +4,7 @@ from fnmatch import fnmatchcase
 
 import msgspec
 
+from engine.checks.datastores.settings import DatastoreConfig
 from engine.checks.model import CheckFinding
 from engine.checks.registry import CHECKS
 
@@ -13,8 +14,10 @@ class ChecksConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     enabled: bool = True
     """False turns off all direct checks on this machine."""
+    datastore: dict[str, DatastoreConfig] = {}
+    """By service: how to connect to its data store, if that is not found automatically."""
     ignore: tuple[str, ...] = ()
-    """Findings to drop, each as ``CHECK`` or ``CHECK:OBJECT`` with ``*`` wildcards, such as ``disk.space:/mnt/scratch``."""
+    """Findings to drop, each as ``CHECK`` or ``CHECK:OBJECT`` with ``*`` wildcards, such as ``disk.filling:/mnt/scratch``."""
 
     def __post_init__(self) -> None:
         """Reject an entry of ``ignore`` that matches no check."""

@@ -1,0 +1,266 @@
+"""The checks of filesystems: space, inodes and read-only mounts. No I/O."""
+
+import re
+import shlex
+from collections.abc import Iterator, Sequence
+
+import msgspec
+from msgspec.structs import replace
+
+from engine.checks.host.trend import Trend
+from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
+from engine.checks.wording import duration, size
+from engine.core.types import FaultKind
+
+FULL_BYTES = 100 << 20
+FULL_INODES = 100
+FULL_SHARE = 0.05
+"""A small filesystem is full only below this share, because 100 MiB may be most of it."""
+PLENTY_BYTES = 20 << 30
+"""With this much free space, a high percentage alone is no risk."""
+MINUTE_MS = 60_000
+MAX_FILES = 5
+_PERMISSION = "root, to see containers' mounts and other users' files"
+
+FULL = Check(
+    id="disk.full",
+    title="A filesystem has no space or no inodes left",
+    why="Services cannot write to a full filesystem, and databases stop.",
+    condition="Less than 5 % and less than 100 MiB, or 100 inodes, are free. Critical for the root "
+    "filesystem and for one that a service writes to; otherwise a warning.",
+    unit="bytes or inodes in use",
+    permission=_PERMISSION,
+    fault=FaultKind.USED_UP,
+    cause="disk-full",
+)
+FILLING = Check(
+    id="disk.filling",
+    title="A filesystem is running out of space or inodes",
+    why="Writes will fail when the filesystem is full.",
+    condition="Warning at 90 % unless 20 GiB are free, at 70 % if steady growth fills the filesystem "
+    "within a day, and at 50 % if within 30 minutes. Critical at 80 % if within 5 minutes.",
+    unit="bytes or inodes in use",
+    permission=_PERMISSION,
+    role=CheckRole.SYMPTOM,
+    fault=FaultKind.USED_UP,
+)
+READ_ONLY = Check(
+    id="disk.read_only",
+    title="A filesystem has become read-only",
+    why="The kernel makes a filesystem read-only after I/O errors, and all writes then fail.",
+    condition="The filesystem was writable earlier, or the kernel has overridden a writable mount. "
+    "Critical for the root filesystem and for one that a service writes to; otherwise a warning.",
+    unit="",
+    fault=FaultKind.ERRORS,
+    cause="read-only",
+)
+CHECKS = (FULL, FILLING, READ_ONLY)
+
+_IGNORED_TYPES = frozenset(
+    {
+        *("autofs", "binfmt_misc", "bpf", "cgroup", "cgroup2", "configfs", "debugfs", "devpts"),
+        *("devtmpfs", "efivarfs", "erofs", "fusectl", "hugetlbfs", "iso9660", "mqueue", "nsfs"),
+        *("proc", "pstore", "ramfs", "rpc_pipefs", "securityfs", "squashfs", "sysfs", "tracefs"),
+    }
+)
+_NETWORK_TYPES = ("nfs", "cifs", "smb", "ceph", "9p", "fuse.", "glusterfs", "lustre")
+_SYSTEM_PATH = re.compile(r"/(?:proc|sys|dev(?!/shm))(?:/|$)|/etc/(?:hosts|hostname|resolv\.conf)$")
+_ESCAPE = re.compile(r"\\([0-7]{3})")
+
+
+class Mount(msgspec.Struct, frozen=True):
+    """One line of ``/proc/PID/mountinfo``."""
+
+    device: str
+    """The device number as ``major:minor``. All mounts of one filesystem share it."""
+    path: str
+    type: str
+    is_writable: bool
+    """Whether the mount was requested as writable."""
+    is_frozen: bool
+    """Whether the filesystem itself is read-only, whatever the mount requests."""
+
+    @property
+    def is_network(self) -> bool:
+        """Whether reading the filesystem's size can block, because a server or a process answers it."""
+        return self.type.startswith(_NETWORK_TYPES)
+
+
+class FileUsage(msgspec.Struct, frozen=True):
+    """A large file on a filesystem that is short of space."""
+
+    path: str
+    size_bytes: int
+    growth_bytes_per_s: int = 0
+    held_by: str = ""
+    """The process that keeps the file open although it was deleted."""
+
+
+class Filesystem(msgspec.Struct, frozen=True, kw_only=True):
+    """One reading of a filesystem."""
+
+    mount: Mount
+    total_bytes: int
+    free_bytes: int
+    """The space that users other than root can still write."""
+    total_inodes: int = 0
+    free_inodes: int = 0
+    writers: tuple[str, ...] = ()
+    """The services that write to the filesystem."""
+    container: str = ""
+    """The container in which ``mount.path`` is valid, if the host has no mount of the filesystem."""
+
+    def command(self, *words: str) -> str:
+        """Return a shell command that runs where the filesystem's path is valid."""
+        prefix = ("docker", "exec", self.container[:12]) if self.container else ()
+        return shlex.join((*prefix, *words))
+
+
+def parse_mounts(mountinfo: str) -> list[Mount]:
+    """Return the visible mounts that store data, from the text of ``/proc/PID/mountinfo``."""
+    mounts: dict[str, Mount] = {}
+    for line in mountinfo.splitlines():
+        left, _, right = line.partition(" - ")
+        fields, source = left.split(" "), right.split(" ")
+        if len(fields) < 6 or len(source) < 3:
+            continue
+        path = _ESCAPE.sub(lambda it: chr(int(it[1], 8)), fields[4])
+        mounts.pop(path, None)  # A later mount hides an earlier one at the same path.
+        if source[0] not in _IGNORED_TYPES and not _SYSTEM_PATH.match(path):
+            is_frozen = not {"ro", "emergency_ro"}.isdisjoint(source[2].split(","))
+            is_writable = "rw" in fields[5].split(",")
+            mounts[path] = Mount(fields[2], path, source[0], is_writable, is_frozen)
+    return list(mounts.values())
+
+
+class DiskEvaluator:
+    """Turns successive readings of filesystems into findings."""
+
+    def __init__(self) -> None:
+        self._trends: dict[tuple[str, str], tuple[Trend, Trend]] = {}
+        self._was_writable: set[str] = set()
+        self._filling: set[tuple[str, str]] = set()
+
+    def evaluate(
+        self, filesystems: Sequence[Filesystem], now_ms: int
+    ) -> list[tuple[Filesystem, CheckFinding]]:
+        """Return the current findings, each with its filesystem."""
+        devices = {it.mount.device for it in filesystems}
+        self._trends = {key: it for key, it in self._trends.items() if key[0] in devices}
+        self._filling &= self._trends.keys()
+        self._was_writable &= devices
+        return [(it, found) for it in filesystems for found in self._findings(it, now_ms)]
+
+    def _findings(self, disk: Filesystem, now_ms: int) -> Iterator[CheckFinding]:
+        mount = disk.mount
+        if mount.is_frozen and (mount.is_writable or mount.device in self._was_writable):
+            summary = f"The filesystem {_name(disk)} has become read-only."
+            yield _finding(
+                READ_ONLY, _failure_severity(disk), disk, summary, "dmesg -T -l err,crit"
+            )
+        if mount.is_frozen or not mount.is_writable:
+            return
+        self._was_writable.add(mount.device)
+        found = (
+            self._usage(disk, "space", disk.total_bytes, disk.free_bytes, now_ms),
+            self._usage(disk, "inodes", disk.total_inodes, disk.free_inodes, now_ms),
+        )
+        if worst := max(filter(None, found), key=_urgency, default=None):
+            yield worst
+
+    def _usage(
+        self, disk: Filesystem, resource: str, total: int, free: int, now_ms: int
+    ) -> CheckFinding | None:
+        """Judge the filesystem's ``space`` or ``inodes``, of which ``free`` of ``total`` remain."""
+        if total <= 0:
+            return None
+        key, is_space, used = (disk.mount.device, resource), resource == "space", 1 - free / total
+        trends = self._trends.setdefault(key, (Trend(2 * MINUTE_MS), Trend(60 * MINUTE_MS)))
+        for trend in trends:
+            trend.add(now_ms, free)
+        left = f"{size(free)} of {size(total)}" if is_space else f"{free:,} of {total:,} inodes"
+        options = ("-xh",) if is_space else ("-x", "--inodes")
+        command = disk.command("du", *options, "-d", "2", disk.mount.path) + " | sort -rh | head"
+        if free < min(FULL_SHARE * total, FULL_BYTES if is_space else FULL_INODES):
+            state = "is full" if is_space else "has no inodes left"
+            summary = f"The filesystem {_name(disk)} {state} ({left} free)."
+            found = _finding(FULL, _failure_severity(disk), disk, summary, command)
+            return replace(found, value=total - free, limit=total)
+        soon_ms, later_ms = (it.ms_until_empty(free) for it in trends)
+        # A warning ends only a little below its threshold, so that it does not flap.
+        is_high = used >= (0.88 if key in self._filling else 0.9)
+        severity, full_in_ms = _forecast(used, soon_ms, later_ms)
+        if severity is None and not (is_high and (free < PLENTY_BYTES or not is_space)):
+            self._filling.discard(key)
+            return None
+        self._filling.add(key)
+        forecast = f" and will be full in about {duration(full_in_ms)}" if full_in_ms else ""
+        summary = f"The filesystem {_name(disk)} is {used:.0%} used ({left} free){forecast}."
+        worst = min(severity or FindingSeverity.WARNING, _failure_severity(disk))
+        found = _finding(FILLING, worst, disk, summary, command)
+        return replace(found, value=total - free, limit=total)
+
+
+def with_files(finding: CheckFinding, files: Sequence[FileUsage]) -> CheckFinding:
+    """Add the fastest-growing and the largest of ``files`` to a finding about disk space."""
+    by_size = sorted(files, key=lambda it: -it.size_bytes)
+    growing = sorted(files, key=lambda it: -it.growth_bytes_per_s)[:2]
+    shown = list(dict.fromkeys((*(it for it in growing if it.growth_bytes_per_s > 0), *by_size)))
+    if not shown:
+        return finding
+    # A log that grows by a few bytes does not explain a full disk.
+    is_fast = shown[0].growth_bytes_per_s * 86_400 > finding.limit // 10
+    lead = (
+        f"Growing fastest: {_file(shown[0])}" if is_fast else f"Largest file: {_file(by_size[0])}"
+    )
+    details = tuple(map(_file, shown[:MAX_FILES]))
+    return replace(finding, summary=f"{finding.summary} {lead}.", details=details)
+
+
+def _forecast(
+    used: float, soon_ms: int | None, later_ms: int | None
+) -> tuple[FindingSeverity | None, int]:
+    """Return the severity and the time until full, from the short-term and the long-term forecast."""
+    if soon_ms is not None and used >= 0.8 and soon_ms <= 5 * MINUTE_MS:
+        return FindingSeverity.CRITICAL, soon_ms
+    if soon_ms is not None and used >= 0.5 and soon_ms <= 30 * MINUTE_MS:
+        return FindingSeverity.WARNING, soon_ms
+    if later_ms is not None and used >= 0.7 and later_ms <= 24 * 60 * MINUTE_MS:
+        return FindingSeverity.WARNING, later_ms
+    return None, 0
+
+
+def _urgency(finding: CheckFinding) -> tuple[bool, FindingSeverity]:
+    return finding.check == FULL.id, finding.severity
+
+
+def _file(file: FileUsage) -> str:
+    notes = [size(file.size_bytes)]
+    notes += [f"grows by {size(file.growth_bytes_per_s)}/s"] * (file.growth_bytes_per_s > 0)
+    notes += [f"deleted, but still open in {file.held_by}"] * bool(file.held_by)
+    return f"{file.path} ({', '.join(notes)})"
+
+
+def _name(disk: Filesystem) -> str:
+    owner = f" of {disk.writers[0]}" if len(disk.writers) == 1 and disk.mount.path != "/" else ""
+    return f"{disk.mount.path}{owner}"
+
+
+def _failure_severity(disk: Filesystem) -> FindingSeverity:
+    is_needed = disk.writers or disk.mount.path == "/"
+    return FindingSeverity.CRITICAL if is_needed else FindingSeverity.WARNING
+
+
+def _finding(
+    check: Check, severity: FindingSeverity, disk: Filesystem, summary: str, command: str
+) -> CheckFinding:
+    is_own = len(disk.writers) == 1 and (disk.mount.path != "/" or disk.container)
+    return CheckFinding(
+        check=check.id,
+        severity=severity,
+        object=CheckedObject("mount", disk.mount.path),
+        summary=summary,
+        next_command=command,
+        service=disk.writers[0] if is_own else "",
+        affected=() if is_own else disk.writers,
+    )

@@ -1,0 +1,115 @@
+"""The check that the host names in a service's environment resolve. No I/O."""
+
+import re
+import shlex
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+import msgspec
+
+from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.core.types import FaultKind
+
+MAX_NAMES = 8
+"""Maximum number of host names that are looked up for one service."""
+SLOW_MS = 2_000
+
+LOOKUP = Check(
+    id="dns.lookup",
+    title="A host name that a service uses does not resolve",
+    why="The service cannot open new connections to that host.",
+    condition="Host names are taken from the service's environment variables and are looked up from "
+    "inside its container. Critical if a variable's host resolved earlier and no longer does. "
+    "Warning if lookups take 2 s for a minute.",
+    unit="milliseconds",
+    permission="root, to read a service's environment and to enter its network namespace",
+    fault=FaultKind.UNREACHABLE,
+    cause="name-not-resolved",
+    opens_incident=False,
+)
+CHECKS = (LOOKUP,)
+
+_HOST = r"(?P<host>[A-Za-z][A-Za-z0-9_-]{0,62}(?:\.[A-Za-z0-9_-]{1,63}){0,8})"
+_URL = re.compile(
+    rf"(?:jdbc:)?[a-z][a-z0-9+]{{1,24}}://(?:[^/@\s]*@)?{_HOST}(?::\d+)?(?:[/?][^@]*)?"
+)
+_HOST_AND_PORT = re.compile(rf"{_HOST}(?::\d+)?")
+_HOST_VARIABLE = re.compile(r"(?:^PG|_)(?:HOST|HOSTNAME|ADDR|ADDRESS|ENDPOINT)$")
+_NOT_CALLED = re.compile(r"VIRTUAL|LETSENCRYPT|ALLOWED|PUBLIC|BIND|LISTEN|DOWNLOAD|ORIGIN|^npm_")
+"""Variables that hold the service's own name, or the origin of its image."""
+
+
+class NameLookup(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of looking up the host name in one environment variable of a service."""
+
+    service: str
+    variable: str
+    host: str
+    error: str = ""
+    took_ms: int = 0
+    container: str = ""
+
+
+def called_hosts(environment: Mapping[str, str]) -> dict[str, str]:
+    """Return the host name in each variable that holds an address. Nothing else of a value is kept."""
+    hosts: dict[str, str] = {}
+    for variable, value in environment.items():
+        is_host = _HOST_VARIABLE.search(variable)
+        match = _URL.fullmatch(value) or (_HOST_AND_PORT.fullmatch(value) if is_host else None)
+        if match and match["host"] != "localhost" and not _NOT_CALLED.search(variable):
+            hosts[variable] = match["host"]
+    return dict(list(hosts.items())[:MAX_NAMES])
+
+
+def dns_query(host: str, query_id: int, record_type: int) -> bytes:
+    """Encode a recursive DNS query (RFC 1035, section 4.1)."""
+    name = b"".join(bytes([len(it)]) + it for it in host.encode().split(b".") if it)
+    return query_id.to_bytes(2) + b"\1\0\0\1\0\0\0\0\0\0" + name + bytes((0, 0, record_type, 0, 1))
+
+
+def has_answer(response: bytes) -> bool:
+    """Check whether a DNS response reports success and contains a record or was truncated."""
+    is_success = len(response) >= 12 and not response[3] & 0x0F
+    return is_success and (any(response[6:8]) or bool(response[2] & 2))
+
+
+class DnsEvaluator:
+    """Turns successive lookups into findings. A name that never resolved may simply be unused."""
+
+    def __init__(self) -> None:
+        self._last_good: dict[tuple[str, str], str] = {}
+
+    def evaluate(
+        self, lookups: Sequence[NameLookup], services: Collection[str], *, any_down: bool
+    ) -> Iterator[CheckFinding]:
+        """Yield a finding for each failed or slow lookup.
+
+        Docker's DNS forgets a stopped container, so a failure proves nothing if the host is one of
+        the ``services``, or if the host has not changed and a service is down (``any_down``).
+        """
+        for it in lookups:
+            good = self._last_good.get((it.service, it.variable))
+            subject = f"The host name {it.host} in {it.variable} of {it.service}"
+            if not it.error:
+                self._last_good[it.service, it.variable] = it.host
+                if it.took_ms >= SLOW_MS:
+                    summary = f"{subject} takes {it.took_ms / 1_000:.1f} s to resolve."
+                    yield _finding(it, FindingSeverity.WARNING, summary)
+                continue
+            is_changed = good not in (None, it.host)
+            is_proof = it.host not in services and (is_changed or (good and not any_down))
+            before = f" The variable was {good} before." if is_changed else ""
+            severity = FindingSeverity.CRITICAL if is_proof else FindingSeverity.INFO
+            yield _finding(it, severity, f"{subject} does not resolve ({it.error}).{before}")
+
+
+def _finding(lookup: NameLookup, severity: FindingSeverity, summary: str) -> CheckFinding:
+    inside = ("docker", "exec", lookup.container[:12]) if lookup.container else ()
+    return CheckFinding(
+        check=LOOKUP.id,
+        severity=severity,
+        object=CheckedObject("hostname", lookup.host),
+        service=lookup.service,
+        summary=summary,
+        next_command=shlex.join((*inside, "getent", "hosts", lookup.host)),
+        value=lookup.took_ms,
+    )

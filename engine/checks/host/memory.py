@@ -1,0 +1,147 @@
+"""The checks of memory: the host, each service's limit, and out-of-memory kills. No I/O."""
+
+from collections import deque
+from collections.abc import Iterator
+
+import msgspec
+
+from engine.checks.host.load import Pressure
+from engine.checks.host.processes import ProgramUsage, top_memory
+from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.wording import counted, size
+from engine.core.types import FaultKind
+
+LOW_SHARE = 0.05
+THRASHING_PERCENT = 20
+KILL_MEMORY_MS = 600_000
+"""How long an out-of-memory kill is reported."""
+RECENT_KILL_MS = 60_000
+REPEATED_KILLS = 3
+
+HOST = Check(
+    id="memory.host",
+    title="The host is running out of memory",
+    why="The kernel evicts caches and swaps, and finally kills processes.",
+    condition="Warning if less than 5 % of the memory is available for 5 minutes. Critical if all "
+    "tasks also wait for memory 20 % of the time, for 15 s.",
+    unit="bytes in use",
+    fault=FaultKind.USED_UP,
+    cause="memory-used-up",
+)
+LIMIT = Check(
+    id="memory.limit",
+    title="A service is close to its memory limit",
+    why="The kernel kills a process of the service when the service reaches its limit.",
+    condition="Warning at 90 % of the cgroup's limit for 5 minutes, without the page cache.",
+    unit="bytes in use",
+    fault=FaultKind.USED_UP,
+)
+OOM_KILL = Check(
+    id="memory.oom_kill",
+    title="The kernel has killed a process for lack of memory",
+    why="The requests or jobs that the process was working on have failed.",
+    condition="Warning for 10 minutes after a kill. Critical for a minute after the third kill of "
+    "one service's processes in that time.",
+    unit="kills",
+    fault=FaultKind.USED_UP,
+    cause="memory-used-up",
+    restart_helps=True,
+    opens_incident=False,
+)
+CHECKS = (HOST, LIMIT, OOM_KILL)
+
+
+class ServiceMemory(msgspec.Struct, frozen=True, kw_only=True):
+    """The memory of a cgroup that belongs to only one service."""
+
+    service: str
+    cgroup: str
+    used_bytes: int = 0
+    limit_bytes: int = 0
+    oom_kills: int = 0
+
+
+class MemoryReading(msgspec.Struct, frozen=True, kw_only=True):
+    """One reading of the host's memory."""
+
+    total_bytes: int
+    available_bytes: int
+    pressure: Pressure = Pressure()
+    oom_kills: int = 0
+    """Kills on the whole host since it booted."""
+    services: tuple[ServiceMemory, ...] = ()
+    programs: tuple[ProgramUsage, ...] = ()
+
+    @property
+    def is_low(self) -> bool:
+        """Whether less than ``LOW_SHARE`` of the memory is available."""
+        return self.available_bytes < LOW_SHARE * self.total_bytes
+
+
+def memory_findings(reading: MemoryReading) -> Iterator[CheckFinding]:
+    """Yield the findings about memory usage. The caller holds each back until it has lasted."""
+    if reading.is_low:
+        is_thrashing = reading.pressure.last_10_s >= THRASHING_PERCENT
+        yield CheckFinding(
+            check=HOST.id,
+            severity=FindingSeverity.CRITICAL if is_thrashing else FindingSeverity.WARNING,
+            object=CheckedObject("host", "memory"),
+            summary=f"The host has only {size(reading.available_bytes)} of "
+            f"{size(reading.total_bytes)} memory available. {top_memory(reading.programs)}",
+            next_command="ps -eo pid,rss,comm --sort=-rss | head",
+            value=reading.total_bytes - reading.available_bytes,
+            limit=reading.total_bytes,
+        )
+    for it in reading.services:
+        if it.used_bytes >= 0.9 * it.limit_bytes > 0:
+            yield CheckFinding(
+                check=LIMIT.id,
+                severity=FindingSeverity.WARNING,
+                object=CheckedObject("limit", "memory"),
+                service=it.service,
+                summary=f"{it.service} uses {size(it.used_bytes)} of its memory limit of "
+                f"{size(it.limit_bytes)}.",
+                next_command="systemd-cgtop -b -n 1 -m",
+                value=it.used_bytes,
+                limit=it.limit_bytes,
+            )
+
+
+class OomKillTracker:
+    """Finds out-of-memory kills from the kernel's counters, and reports each for a while."""
+
+    def __init__(self) -> None:
+        self._counts: dict[str, int] = {}
+        self._host_count: int | None = None
+        self._kills: deque[tuple[int, str]] = deque(maxlen=256)
+
+    def evaluate(self, reading: MemoryReading, now_ms: int) -> Iterator[CheckFinding]:
+        """Yield a finding for each service with recent kills, and one for all other kills."""
+        victims = [
+            it.service
+            for it in reading.services
+            for _ in range(min(16, it.oom_kills - self._counts.get(it.cgroup, it.oom_kills)))
+        ]
+        before = reading.oom_kills if self._host_count is None else self._host_count
+        victims += [""] * min(16, reading.oom_kills - before - len(victims))
+        self._kills += ((now_ms, it) for it in victims)
+        self._counts = {it.cgroup: it.oom_kills for it in reading.services}
+        self._host_count = reading.oom_kills
+        recent = [it for it in self._kills if 0 <= now_ms - it[0] < KILL_MEMORY_MS]
+        for service in dict.fromkeys(name for _, name in recent):
+            times = [at_ms for at_ms, name in recent if name == service]
+            repeats = len(times) >= REPEATED_KILLS and now_ms - times[-1] < RECENT_KILL_MS
+            killed = counted(len(times), "process", "processes")
+            owner = f"of {service}" if service else "on this host"
+            yield CheckFinding(
+                check=OOM_KILL.id,
+                severity=FindingSeverity.CRITICAL
+                if repeats and service
+                else FindingSeverity.WARNING,
+                object=CheckedObject("limit" if service else "host", "memory"),
+                service=service,
+                summary=f"In the last 10 minutes, the kernel killed {killed} {owner} for lack of "
+                "memory.",
+                next_command="dmesg -T | grep -i 'killed process'",
+                value=len(times),
+            )

@@ -1,0 +1,1 @@
+"""Readers of /proc, cgroups and filesystems for the checks of the host."""

@@ -1,0 +1,161 @@
+"""The collector of the filesystems of the host and of its services' containers."""
+
+import os
+from collections.abc import Iterator
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from engine.checks.collector import (
+    CheckContext,
+    CheckUnavailableError,
+    Collector,
+    CollectorResult,
+    ServiceTarget,
+)
+from engine.checks.host import disks
+from engine.checks.host.disks import DiskEvaluator, Filesystem, Mount, parse_mounts, with_files
+from engine.checks.host.read import proc
+from engine.checks.host.read.large_files import LargeFileFinder
+from engine.checks.model import CheckFinding, CollectorStatus
+
+MAX_MOUNTS = 256
+"""Maximum number of filesystems that are read in one mount namespace."""
+WRITER_SCAN_MS = 60_000
+"""How often the services' open files are listed to find the filesystems that they write to."""
+
+
+class DiskCollector(Collector):
+    """Reads the space, the inodes and the state of either the local or the network filesystems."""
+
+    checks = tuple(it.id for it in disks.CHECKS)
+
+    def __init__(self, *, network: bool) -> None:
+        self.name = "network filesystems" if network else "disks"
+        self.interval_s, self.deep_interval_s = (60.0, 20.0) if network else (5.0, 2.0)
+        self._network = network
+        self._evaluator = DiskEvaluator()
+        self._finders: dict[tuple[str, str], LargeFileFinder] = {}
+        self._mounts: dict[str, list[Mount]] = {}
+        """The parsed form of each mount table that the last run read."""
+        self._writers: dict[str, set[str]] = {}
+        """For each device, the services that were seen writing to it. A crashed service stays."""
+        self._scanned: dict[str, tuple[tuple[int, ...], int]] = {}
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        """Read all filesystems, and search for large files on those that are short of space."""
+        parsed, self._mounts = self._mounts, {}
+        if not (table := proc.read("/proc/self/mountinfo")):
+            raise CheckUnavailableError("/proc/self/mountinfo cannot be read")
+        found: dict[str, tuple[str, Filesystem]] = {}
+        self._read(table, "", parsed, found)
+        denied: list[str] = []
+        for service in context.services:
+            if service.pids and not proc.link(f"/proc/{service.pids[0]}/root"):
+                denied += [service.name] * os.path.exists(f"/proc/{service.pids[0]}")  # noqa: PTH110
+                continue
+            self._note_writes(service, context.now_ms)
+            for pid, container in zip(service.pids, service.containers, strict=False):
+                table = proc.read(f"/proc/{pid}/mountinfo")
+                for device in self._read(table, f"/proc/{pid}/root", parsed, found, container):
+                    self._writers.setdefault(device, set()).add(service.name)
+        self._writers = {key: it for key, it in self._writers.items() if key in found}
+        filesystems = [
+            replace(it, writers=tuple(sorted(self._writers.get(device, ()))))
+            for device, (_, it) in found.items()
+        ]
+        judged = self._evaluator.evaluate(filesystems, context.now_ms)
+        wanted = {(it.mount.device, finding.check) for it, finding in judged}
+        self._finders = {key: it for key, it in self._finders.items() if key in wanted}
+        return CollectorResult(
+            tuple(
+                self._with_files(found[it.mount.device][0], it, finding, context.now_ms)
+                for it, finding in judged
+            ),
+            unavailable=() if self._network else tuple(_denied(context, denied)),
+        )
+
+    def _read(
+        self,
+        table: str,
+        root: str,
+        parsed: dict[str, list[Mount]],
+        found: dict[str, tuple[str, Filesystem]],
+        container: str = "",
+    ) -> list[str]:
+        """Add the filesystems of one mount table to ``found``, and return the writable devices."""
+        mounts = self._mounts[table] = parsed.get(table) or sorted(
+            parse_mounts(table), key=lambda it: (not it.is_writable, len(it.path))
+        )
+        writable: list[str] = []
+        for mount in mounts[:MAX_MOUNTS]:
+            if mount.is_network != self._network or _is_container_layer(mount, root):
+                continue
+            device = mount.device
+            if device not in found and (disk := _measure(root, mount, container)):
+                # A container's root reports the size of the host filesystem that stores its layers.
+                same = (
+                    key
+                    for key, (_, it) in found.items()
+                    if mount.type == "overlay" and it.total_inodes == disk.total_inodes
+                    if abs(it.total_bytes - disk.total_bytes) <= disk.total_bytes // 100
+                )
+                device = next(same, device)
+                found.setdefault(device, (root, disk))
+            writable += [device] * mount.is_writable
+        return writable
+
+    def _note_writes(self, service: ServiceTarget, now_ms: int) -> None:
+        """Record the devices that hold the working directory and the open files of ``service``."""
+        pids, scanned_ms = self._scanned.get(service.name, ((), 0))
+        if self._network or (pids == service.pids and 0 <= now_ms - scanned_ms < WRITER_SCAN_MS):
+            return
+        self._scanned[service.name] = (service.pids, now_ms)
+        for pid in proc.processes_of(service):
+            devices = {status.st_dev for _, status in proc.written_files(pid)}
+            if proc.link(f"/proc/{pid}/cwd") != "/":
+                with suppress(OSError):
+                    devices.add(os.stat(f"/proc/{pid}/cwd").st_dev)  # noqa: PTH116
+            for it in devices:
+                self._writers.setdefault(f"{os.major(it)}:{os.minor(it)}", set()).add(service.name)
+
+    def _with_files(
+        self, root: str, disk: Filesystem, finding: CheckFinding, now_ms: int
+    ) -> CheckFinding:
+        if finding.limit != disk.total_bytes or self._network:  # Inodes or a read-only mount.
+            return finding
+        finder = self._finders.setdefault((disk.mount.device, finding.check), LargeFileFinder())
+        return with_files(finding, finder.files(root, disk.mount.path, now_ms))
+
+
+def _is_container_layer(mount: Mount, root: str) -> bool:
+    """Check whether ``mount`` is a container's root directory as the host sees it."""
+    return not root and mount.type == "overlay" and mount.path != "/"
+
+
+def _measure(root: str, mount: Mount, container: str) -> Filesystem | None:
+    try:
+        stats = os.statvfs(root + mount.path)
+    except OSError:
+        return None  # The filesystem was unmounted, or belongs to another user's session.
+    return Filesystem(
+        mount=mount,
+        # Like df, leave out the blocks that are reserved for root.
+        total_bytes=(stats.f_blocks - stats.f_bfree + stats.f_bavail) * stats.f_frsize,
+        free_bytes=stats.f_bavail * stats.f_frsize,
+        total_inodes=stats.f_files,
+        free_inodes=stats.f_favail,
+        container=container,
+    )
+
+
+def _denied(context: CheckContext, services: list[str]) -> Iterator[CollectorStatus]:
+    for service in context.services:
+        if service.name in services and service.containers:
+            yield CollectorStatus(
+                name=f"disks of {service.name}",
+                checks=DiskCollector.checks,
+                service=service.name,
+                error="the mounts of its container cannot be read",
+                permission="root",
+            )

@@ -1,0 +1,152 @@
+"""The collector that looks up each service's host names as the service itself would."""
+
+import ctypes
+import os
+import secrets
+import socket
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+
+from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
+from engine.checks.host import dns
+from engine.checks.host.dns import DnsEvaluator, NameLookup, called_hosts, dns_query, has_answer
+from engine.checks.host.lasting import LastingFindings
+from engine.checks.host.read import proc
+from engine.checks.model import CollectorStatus
+
+MAX_SERVICES = 64
+QUERY_TIMEOUT_S = 2.5
+DNS_PORT = 53
+RETRY_UNUSED_MS = 600_000
+"""How often a name that has never resolved is looked up again. Each attempt may wait for a timeout."""
+_CLONE_NEWNET = 0x4000_0000
+_A, _AAAA = 1, 28
+
+
+class DnsCollector(Collector):
+    """Looks up the host names in the environment variables of each service."""
+
+    name = "DNS"
+    checks = (dns.LOOKUP.id,)
+    interval_s = 60.0
+    deep_interval_s = 3.0
+    timeout_s = 30.0
+
+    def __init__(self) -> None:
+        self._evaluator = DnsEvaluator()
+        self._lasting = LastingFindings(critical_ms=2_000, warning_ms=60_000)
+        self._resolved: set[tuple[str, str]] = set()
+        self._unused: dict[tuple[str, str], tuple[int, NameLookup]] = {}
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        """Look up the names of all running services, each service in a thread of its own."""
+        running = [it for it in context.services if it.pids][:MAX_SERVICES]
+        lookups: list[NameLookup] = []
+        denied: list[str] = []
+        with ThreadPoolExecutor(8) as pool:
+            runs = [
+                pool.submit(lambda it: list(self._look_up(it, context.now_ms)), it)
+                for it in running
+            ]
+            for service, run in zip(running, runs, strict=True):
+                try:
+                    lookups += run.result()
+                except PermissionError:
+                    denied.append(service.name)
+                except (FileNotFoundError, ProcessLookupError):
+                    continue  # The process has exited.
+        found = self._evaluator.evaluate(
+            lookups,
+            {it.name for it in context.services},
+            any_down=any(not it.pids and not it.is_job for it in context.services),
+        )
+        return CollectorResult(
+            self._lasting.apply(found, context.now_ms, once=context.once),
+            unavailable=tuple(
+                CollectorStatus(
+                    name=f"DNS of {it}",
+                    checks=self.checks,
+                    service=it,
+                    error="its environment or its network namespace is not accessible",
+                    permission="root",
+                )
+                for it in denied
+            ),
+        )
+
+    def _look_up(self, service: ServiceTarget, now_ms: int) -> Iterator[NameLookup]:
+        pid = service.pids[0]
+        is_apart = proc.link(f"/proc/{pid}/ns/net") != proc.link("/proc/self/ns/net")
+        for variable, host in _hosts_of(service).items():
+            key = (service.name, variable)
+            asked_ms, known = self._unused.get(key, (0, None))
+            if known is None or known.host != host or now_ms - asked_ms >= RETRY_UNUSED_MS:
+                began_s = time.monotonic()
+                known = NameLookup(
+                    service=service.name,
+                    variable=variable,
+                    host=host,
+                    error=resolve_inside(pid, host) if is_apart else _resolve_here(host),
+                    took_ms=round(1_000 * (time.monotonic() - began_s)),
+                    container="".join(service.containers[:1]),
+                )
+                self._unused.pop(key, None)
+                if not known.error:
+                    self._resolved.add(key)
+                elif key not in self._resolved:
+                    self._unused[key] = (now_ms, known)
+            yield known
+
+
+def _hosts_of(service: ServiceTarget) -> dict[str, str]:
+    """Return the host names in a service's environment, except those that this process inherited too."""
+    with open(f"/proc/{service.pids[0]}/environ", "rb") as file:  # noqa: PTH123
+        entries = file.read(proc.MAX_FILE_BYTES).decode(errors="replace").split("\0")
+    pairs = (it.partition("=") for it in entries)
+    return called_hosts({name: it for name, _, it in pairs if os.environ.get(name) != it})
+
+
+def _resolve_here(host: str) -> str:
+    try:
+        socket.getaddrinfo(host, None, type=socket.SOCK_STREAM)
+    except (OSError, UnicodeError) as error:
+        return str(getattr(error, "strerror", "") or error).lower()
+    return ""
+
+
+def resolve_inside(pid: int, host: str) -> str:
+    """Look up ``host`` with the files and the network of process ``pid``. Return the error, or "".
+
+    Raises:
+        PermissionError: This process may not enter the network namespace.
+    """
+    etc = f"/proc/{pid}/root/etc"
+    if any(host in it.partition("#")[0].split() for it in proc.read(f"{etc}/hosts").splitlines()):
+        return ""
+    rows = [it.split() for it in proc.read(f"{etc}/resolv.conf").splitlines()]
+    servers = [it[1] for it in rows if len(it) > 1 and it[0] == "nameserver"] or ["127.0.0.1"]
+    domains = [name for it in rows if it[:1] in (["search"], ["domain"]) for name in it[1:]]
+    names = [host, *(f"{host}.{it}" for it in domains[:6] if len(it) < 64)]
+    # A thread cannot safely return from another namespace, so this one is used only once.
+    with ThreadPoolExecutor(1) as thread:
+        return thread.submit(_query_inside, pid, servers[:3], names).result()
+
+
+def _query_inside(pid: int, servers: list[str], names: list[str]) -> str:
+    with open(f"/proc/{pid}/ns/net", "rb") as namespace:  # noqa: PTH123
+        if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), _CLONE_NEWNET):
+            raise PermissionError(ctypes.get_errno(), "cannot enter the network namespace")
+    for server in servers:
+        family = socket.AF_INET6 if ":" in server else socket.AF_INET
+        with suppress(OSError), socket.socket(family, socket.SOCK_DGRAM) as client:
+            socket.inet_pton(family, server)  # Reject a name, which connect() would look up.
+            client.settimeout(QUERY_TIMEOUT_S)
+            client.connect((server, DNS_PORT))
+            for name, record_type in ((it, kind) for kind in (_A, _AAAA) for it in names):
+                client.send(dns_query(name, secrets.randbits(16), record_type))
+                if has_answer(client.recv(512)):
+                    return ""
+            return "the name server has no address for it"
+    return "no name server responds"

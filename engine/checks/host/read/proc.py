@@ -1,0 +1,90 @@
+"""Small, bounded reads of ``/proc`` and of cgroups. A file that cannot be read counts as empty."""
+
+import os
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from itertools import islice
+
+from engine.checks.collector import ServiceTarget
+from engine.core.process.halted import tree_of
+
+MAX_FILE_BYTES = 1 << 20
+MAX_PROCESSES = 4_096
+"""Maximum number of processes that a scan of the whole host reads."""
+MAX_SERVICE_PROCESSES = 64
+MAX_OPEN_FILES = 256
+"""Maximum number of file descriptors that are examined in one process."""
+CGROUPS = "/sys/fs/cgroup"
+
+
+def read(path: str) -> str:
+    """Return up to ``MAX_FILE_BYTES`` of a file, or "" if the file is missing or not readable."""
+    try:
+        with open(path, "rb", opener=lambda it, flags: os.open(it, flags | os.O_NONBLOCK)) as file:
+            return (file.read(MAX_FILE_BYTES) or b"").decode(errors="replace")
+    except OSError:
+        return ""
+
+
+def number(path: str, position: int = 0) -> int:
+    """Return the whole number at ``position`` among a file's words, or 0 if there is none."""
+    words = read(path).split()
+    return int(words[position]) if len(words) > position and words[position].isdigit() else 0
+
+
+def counters(path: str) -> dict[str, int]:
+    """Return the ``name number`` lines of a file such as ``/proc/meminfo``."""
+    rows = (it.split() for it in read(path).splitlines())
+    return {it[0].rstrip(":"): int(it[1]) for it in rows if len(it) > 1 and it[1].isdigit()}
+
+
+def entries(path: str, limit: int) -> list[str]:
+    """Return up to ``limit`` numeric names in a directory, such as process ids or file descriptors."""
+    try:
+        with os.scandir(path) as found:
+            return list(islice((it.name for it in found if it.name.isdigit()), limit))
+    except OSError:
+        return []
+
+
+def link(path: str) -> str:
+    """Return the target of a symbolic link, or "" if the link is missing or not readable."""
+    try:
+        return os.readlink(path)  # noqa: PTH115
+    except OSError:
+        return ""
+
+
+def processes_of(service: ServiceTarget) -> list[int]:
+    """Return the main processes of ``service`` and their descendants."""
+    return [pid for it in service.pids for pid, _ in tree_of(it, limit=MAX_SERVICE_PROCESSES)]
+
+
+def written_files(pid: int | str) -> Iterator[tuple[str, os.stat_result]]:
+    """Yield the path and the status of each file that a process has open for writing."""
+    for name in entries(f"/proc/{pid}/fd", MAX_OPEN_FILES):
+        descriptor = f"/proc/{pid}/fd/{name}"
+        path = link(descriptor)
+        if path.startswith("/") and not path.startswith(("/dev/", "/proc/", "/sys/", "/memfd:")):
+            with suppress(OSError):
+                # The link's own mode shows how the file was opened.
+                if os.lstat(descriptor).st_mode & 0o200:
+                    yield path, os.stat(descriptor)  # noqa: PTH116
+
+
+def own_cgroups(services: Sequence[ServiceTarget]) -> dict[str, str]:
+    """Return the directory of each cgroup (version 2) that holds only one service, with its name."""
+    owners: dict[str, set[str]] = {_cgroup("self"): {"", "this program"}}
+    for service in services:
+        for pid in service.pids:
+            owners.setdefault(_cgroup(pid), set()).add(service.name)
+    return {
+        f"{CGROUPS}{path}": names.pop()
+        for path, names in owners.items()
+        if len(names) == 1 and path not in ("", "/") and ".." not in path
+    }
+
+
+def _cgroup(pid: int | str) -> str:
+    lines = read(f"/proc/{pid}/cgroup").splitlines()
+    return next((it[3:] for it in lines if it.startswith("0::")), "")

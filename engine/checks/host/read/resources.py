@@ -1,0 +1,130 @@
+"""The collector of the host's CPU, memory and I/O, and of each service's share of them."""
+
+import os
+import time
+from collections.abc import Iterator
+
+from msgspec.structs import replace
+
+from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, CollectorResult
+from engine.checks.host import load, memory, processes
+from engine.checks.host.lasting import LastingFindings
+from engine.checks.host.load import LoadReading, load_findings, parse_pressure
+from engine.checks.host.memory import MemoryReading, OomKillTracker, ServiceMemory, memory_findings
+from engine.checks.host.read import proc
+from engine.checks.host.read.scheduling import Rates, read_programs, read_service_load
+from engine.checks.model import CollectorStatus
+
+ONCE_SAMPLE_S = 1.0
+"""The time between the two readings from which a single run computes rates."""
+PROGRAMS_INTERVAL_MS = 10_000
+"""Minimum time between two scans of all processes."""
+
+
+class ResourceCollector(Collector):
+    """Reads the host's totals on every run, and all processes only when something is wrong."""
+
+    name = "CPU and memory"
+    checks = tuple(it.id for it in (*load.CHECKS, *memory.CHECKS, *processes.CHECKS))
+    interval_s = 5.0
+    deep_interval_s = 3.0
+    timeout_s = 30.0
+
+    def __init__(self) -> None:
+        self._rates, self._program_rates = Rates(), Rates()
+        self._lasting = LastingFindings(critical_ms=15_000, warning_ms=300_000)
+        self._kills = OomKillTracker()
+        self._programs: tuple[processes.ProgramUsage, ...] = ()
+        self._programs_due_ms = 0
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        """Read the load and the memory, and return the findings that have lasted."""
+        if context.once:
+            self._read(context)
+            time.sleep(ONCE_SAMPLE_S)
+        busy, used = self._read(context)
+        found = (*load_findings(busy), *memory_findings(used))
+        return CollectorResult(
+            (
+                *self._lasting.apply(found, context.now_ms, once=context.once),
+                *self._kills.evaluate(used, context.now_ms),
+                *processes.top_findings(self._programs),
+            ),
+            unavailable=tuple(_unsupported()),
+        )
+
+    def _read(self, context: CheckContext) -> tuple[LoadReading, MemoryReading]:
+        self._rates.begin()
+        cgroups = proc.own_cgroups(context.services)
+        busy, used = self._read_load(), _read_memory(cgroups)
+        is_strained = (
+            max(busy.cpu.last_10_s, 4 * busy.io.last_10_s) >= load.BUSY_PERCENT
+            or busy.load_1_min >= 4 * busy.cores
+        )
+        if not (context.deep or is_strained or used.is_low):
+            self._programs, self._programs_due_ms = (), 0
+        elif context.once or not 0 < self._programs_due_ms - context.now_ms <= PROGRAMS_INTERVAL_MS:
+            # The first scan has no rates yet, so the second follows at the next run.
+            self._programs_due_ms = context.now_ms + (PROGRAMS_INTERVAL_MS if self._programs else 0)
+            self._program_rates.begin()
+            self._programs = read_programs(context.services, self._program_rates)
+        services = tuple(
+            read_service_load(it, cgroups, self._rates, threads=is_strained)
+            for it in context.services
+        )
+        busy = replace(busy, services=services, programs=self._programs)
+        return busy, replace(used, programs=self._programs)
+
+    def _read_load(self) -> LoadReading:
+        ticks = [int(it) for it in proc.read("/proc/stat").partition("\n")[0].split()[1:9]]
+        total, stolen = self._rates.of("ticks", sum(ticks)), self._rates.of("steal", sum(ticks[7:]))
+        averages = os.getloadavg()
+        return LoadReading(
+            cores=os.cpu_count() or 1,
+            load_1_min=averages[0],
+            load_15_min=averages[2],
+            cpu=parse_pressure(proc.read("/proc/pressure/cpu"), "some"),
+            io=parse_pressure(proc.read("/proc/pressure/io"), "full"),
+            steal_share=stolen / total if total else 0.0,
+        )
+
+
+def _read_memory(cgroups: dict[str, str]) -> MemoryReading:
+    info = proc.counters("/proc/meminfo")
+    if "MemAvailable" not in info:
+        raise CheckUnavailableError("/proc/meminfo cannot be read")
+    return MemoryReading(
+        total_bytes=info["MemTotal"] << 10,
+        available_bytes=info["MemAvailable"] << 10,
+        pressure=parse_pressure(proc.read("/proc/pressure/memory"), "full"),
+        oom_kills=proc.counters("/proc/vmstat").get("oom_kill", 0),
+        services=tuple(_service_memory(name, path) for path, name in cgroups.items()),
+    )
+
+
+def _service_memory(service: str, cgroup: str) -> ServiceMemory:
+    limit = proc.number(f"{cgroup}/memory.max")
+    stat = proc.counters(f"{cgroup}/memory.stat") if limit else {}
+    return ServiceMemory(
+        service=service,
+        cgroup=cgroup,
+        used_bytes=stat.get("anon", 0) + stat.get("shmem", 0),
+        limit_bytes=limit,
+        oom_kills=proc.counters(f"{cgroup}/memory.events").get("oom_kill", 0),
+    )
+
+
+def _unsupported() -> Iterator[CollectorStatus]:
+    """Yield the checks for which this kernel provides no data."""
+    if not proc.read("/proc/pressure/io"):
+        yield CollectorStatus(
+            name="I/O pressure",
+            checks=(load.IO_PRESSURE.id,),
+            error="the kernel does not report pressure (PSI). Boot it with psi=1",
+        )
+    if not os.access(f"{proc.CGROUPS}/cgroup.controllers", os.F_OK):
+        yield CollectorStatus(
+            name="service limits",
+            checks=(load.THROTTLED.id, memory.LIMIT.id),
+            error=f"{proc.CGROUPS} is not a cgroup version 2 hierarchy",
+        )

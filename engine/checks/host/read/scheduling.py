@@ -1,0 +1,106 @@
+"""Rates of CPU use, CPU waiting and I/O, from the differences between two readings of ``/proc``."""
+
+import os
+import time
+from collections.abc import Mapping, Sequence
+
+from engine.checks.collector import ServiceTarget
+from engine.checks.host.load import ServiceLoad
+from engine.checks.host.processes import ProgramUsage, by_program
+from engine.checks.host.read import proc
+
+MAX_THREADS = 64
+"""Maximum number of threads whose waiting time is read in one process."""
+MIN_AGE_S = 60
+"""A younger process is still starting, and would use any amount of CPU."""
+MAX_GAP_S = 30.0
+"""An older reading says nothing about the present."""
+_TICKS = os.sysconf("SC_CLK_TCK")
+_PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
+
+
+class Rates:
+    """The increase per second of named counters between two rounds of readings."""
+
+    def __init__(self) -> None:
+        self._before: dict[str, int] = {}
+        self._now: dict[str, int] = {}
+        self._began_s = self._elapsed_s = 0.0
+
+    def begin(self) -> None:
+        """Start a new round. Counters that the last round did not read are forgotten."""
+        now_s = time.monotonic()
+        self._elapsed_s, self._began_s = now_s - self._began_s, now_s
+        self._before, self._now = self._now if self._elapsed_s <= MAX_GAP_S else {}, {}
+
+    def of(self, name: str, value: int) -> float:
+        """Record a counter's value and return its rate, which is 0 at its first reading."""
+        self._now[name] = value
+        return max(0, value - self._before.get(name, value)) / max(self._elapsed_s, 1e-3)
+
+
+def read_programs(services: Sequence[ServiceTarget], rates: Rates) -> tuple[ProgramUsage, ...]:
+    """Return the usage of every program on the host."""
+    owners = {str(pid): it.name for it in services for pid in proc.processes_of(it)}
+    found: list[ProgramUsage] = []
+    for pid in proc.entries("/proc", proc.MAX_PROCESSES):
+        name, fields = _stat(pid)
+        if not fields:
+            continue
+        io, pages = proc.counters(f"/proc/{pid}/io"), proc.read(f"/proc/{pid}/statm").split()
+        key, moved = f"{pid} {fields[19]}", io.get("read_bytes", 0) + io.get("write_bytes", 0)
+        found.append(
+            ProgramUsage(
+                name=name,
+                pid=int(pid),
+                service=owners.get(pid, ""),
+                cpu_cores=rates.of(f"cpu {key}", int(fields[11]) + int(fields[12])) / _TICKS,
+                memory_bytes=(int(pages[1]) - int(pages[2])) * _PAGE_BYTES if pages else 0,
+                io_bytes_per_s=round(rates.of(f"io {key}", moved)),
+            )
+        )
+    return by_program(found)
+
+
+def read_service_load(
+    service: ServiceTarget, cgroups: Mapping[str, str], rates: Rates, *, threads: bool
+) -> ServiceLoad:
+    """Return the CPU throttling of ``service`` and, with ``threads``, how long its threads waited."""
+    running = waiting = periods = throttled = quota = 0.0
+    waits_for_disk = False
+    uptime_s = time.clock_gettime(time.CLOCK_BOOTTIME)
+    is_settled = threads and not service.is_job
+    for main in service.pids if is_settled else ():
+        fields = _stat(str(main))[1]
+        is_settled &= bool(fields) and uptime_s - int(fields[19]) / _TICKS >= MIN_AGE_S
+    for pid in proc.processes_of(service) if is_settled else ():
+        waits_for_disk |= _stat(str(pid))[1][:1] == ["D"]
+        for thread in proc.entries(f"/proc/{pid}/task", MAX_THREADS):
+            if len(times := proc.read(f"/proc/{pid}/task/{thread}/schedstat").split()) > 1:
+                running += rates.of(f"run {thread}", int(times[0])) / 1e9
+                waiting += rates.of(f"wait {thread}", int(times[1])) / 1e9
+    for cgroup in (path for path, name in cgroups.items() if name == service.name):
+        if not service.is_job and (quota_us := proc.number(f"{cgroup}/cpu.max")):
+            stat = proc.counters(f"{cgroup}/cpu.stat")
+            total, held, held_us = (
+                rates.of(f"{it} {cgroup}", stat.get(it, 0))
+                for it in ("nr_periods", "nr_throttled", "throttled_usec")
+            )
+            if total and held / total > periods:
+                periods, throttled = held / total, held_us / 1e6
+                quota = quota_us / max(1, proc.number(f"{cgroup}/cpu.max", 1))
+    return ServiceLoad(
+        service=service.name,
+        running=running,
+        waiting=waiting,
+        waits_for_disk=waits_for_disk,
+        throttled_periods=periods,
+        throttled=throttled,
+        quota_cores=quota,
+    )
+
+
+def _stat(pid: str) -> tuple[str, list[str]]:
+    """Return a process's name and the fields after it in ``/proc/PID/stat``."""
+    head, _, tail = proc.read(f"/proc/{pid}/stat").rpartition(") ")
+    return head.partition("(")[2], tail.split()

@@ -1,0 +1,156 @@
+"""The collector of the kernel's tables and of the services' limits on files and tasks."""
+
+import os
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from itertools import islice
+
+from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
+from engine.checks.host import tables
+from engine.checks.host.lasting import LastingFindings
+from engine.checks.host.read import proc
+from engine.checks.host.tables import TableUsage, busiest_destination, table_findings
+from engine.checks.model import CollectorStatus
+
+MAX_COUNTED_FILES = 70_000
+MAX_SOCKET_ROWS = 100_000
+_FILE_LIMIT = re.compile(r"Max open files +(\d+)")
+_TCP_SOCKETS = re.compile(r"TCP: inuse \d+ orphan \d+ tw (\d+) alloc (\d+)")
+
+
+class TableCollector(Collector):
+    """Reads how full the tables of files, tasks, tracked connections and local ports are."""
+
+    name = "kernel tables"
+    checks = tuple(it.id for it in tables.CHECKS)
+    interval_s = 15.0
+    deep_interval_s = 5.0
+
+    def __init__(self) -> None:
+        self._lasting = LastingFindings(critical_ms=5_000, warning_ms=60_000)
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        """Read the host's tables and the limits of each service."""
+        usage = [*_host_tables(), *_ports("self", ""), *_tasks(context)]
+        denied: list[str] = []
+        for service in context.services:
+            usage += (
+                it
+                for pid in service.pids[: len(service.containers)]
+                for it in _ports(str(pid), service.name)
+            )
+            try:
+                usage += _open_files(service)
+            except PermissionError:
+                denied.append(service.name)
+        return CollectorResult(
+            self._lasting.apply(table_findings(usage), context.now_ms, once=context.once),
+            unavailable=tuple(
+                CollectorStatus(
+                    name=f"open files of {it}",
+                    checks=(tables.PROCESS_FILES.id,),
+                    service=it,
+                    error="its processes belong to another user",
+                    permission="root",
+                )
+                for it in denied
+            ),
+        )
+
+
+def _host_tables() -> Iterator[TableUsage]:
+    conntrack, kernel = "/proc/sys/net/netfilter/nf_conntrack", "/proc/sys/kernel"
+    threads = "".join(proc.read("/proc/loadavg").split()[3:4]).partition("/")[2]
+    yield TableUsage(
+        check=tables.KERNEL_TABLE.id,
+        name="conntrack",
+        entries="tracked connections (conntrack)",
+        used=proc.number(f"{conntrack}_count"),
+        limit=proc.number(f"{conntrack}_max"),
+        command="ss -s",
+    )
+    yield TableUsage(
+        check=tables.KERNEL_TABLE.id,
+        name="files",
+        entries="open files",
+        used=proc.number("/proc/sys/fs/file-nr"),
+        limit=proc.number("/proc/sys/fs/file-nr", 2),
+        command="sysctl fs.file-nr",
+    )
+    yield TableUsage(
+        check=tables.KERNEL_TABLE.id,
+        name="threads",
+        entries="processes and threads",
+        used=int(threads or 0),
+        limit=min(proc.number(f"{kernel}/threads-max"), proc.number(f"{kernel}/pid_max")),
+        command="ps -eo nlwp,pid,comm --sort=-nlwp | head",
+    )
+
+
+def _ports(pid: str, service: str) -> Iterator[TableUsage]:
+    """Yield the use of local ports in a process's network namespace, if it has enough sockets to matter."""
+    port_range = "/proc/sys/net/ipv4/ip_local_port_range"
+    ports = range(proc.number(port_range), proc.number(port_range, 1) + 1)
+    counts = _TCP_SOCKETS.search(proc.read(f"/proc/{pid}/net/sockstat"))
+    is_shared = service and proc.link(f"/proc/{pid}/ns/net") == proc.link("/proc/self/ns/net")
+    if (
+        is_shared
+        or not counts
+        or sum(map(int, counts.groups())) < tables.WARNING_SHARE * len(ports)
+    ):
+        return
+    destination, used = busiest_destination(islice(_socket_rows(pid), MAX_SOCKET_ROWS), ports)
+    inside = f"nsenter -t {pid} -n " if service else ""
+    yield TableUsage(
+        check=tables.KERNEL_TABLE.id,
+        name="ports",
+        entries=f"local ports in use for connections to {destination}",
+        used=used,
+        limit=len(ports),
+        command=f"{inside}ss -s",
+        service=service,
+    )
+
+
+def _socket_rows(pid: str) -> Iterator[str]:
+    for table in ("tcp", "tcp6"):
+        with suppress(OSError), open(f"/proc/{pid}/net/{table}") as rows:  # noqa: PTH123
+            yield from rows
+
+
+def _tasks(context: CheckContext) -> Iterator[TableUsage]:
+    for cgroup, service in proc.own_cgroups(context.services).items():
+        yield TableUsage(
+            check=tables.SERVICE_TASKS.id,
+            name="tasks",
+            entries="processes and threads",
+            used=proc.number(f"{cgroup}/pids.current"),
+            limit=proc.number(f"{cgroup}/pids.max"),
+            command="ps -eo nlwp,pid,comm --sort=-nlwp | head",
+            service=service,
+        )
+
+
+def _open_files(service: ServiceTarget) -> Iterator[TableUsage]:
+    """Yield the open files of each process of ``service``.
+
+    Raises:
+        PermissionError: The processes belong to another user.
+    """
+    for pid in proc.processes_of(service):
+        with (
+            suppress(FileNotFoundError, ProcessLookupError),
+            os.scandir(f"/proc/{pid}/fd") as files,
+        ):
+            used = sum(1 for _ in islice(files, MAX_COUNTED_FILES))
+            if limit := _FILE_LIMIT.search(proc.read(f"/proc/{pid}/limits")):
+                yield TableUsage(
+                    check=tables.PROCESS_FILES.id,
+                    name="files",
+                    entries=f"open files in process {pid}",
+                    used=used,
+                    limit=int(limit[1]),
+                    command=f"ls -l /proc/{pid}/fd | tail",
+                    service=service.name,
+                )

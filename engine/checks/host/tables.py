@@ -1,0 +1,108 @@
+"""The checks of kernel tables: open files, processes, tracked connections and local ports. No I/O."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from ipaddress import ip_address
+
+import msgspec
+
+from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.core.types import FaultKind
+
+WARNING_SHARE = 0.8
+CRITICAL_SHARE = 0.98
+_CONDITION = "Warning at 80 % of the limit for a minute. Critical at 98 % for 5 s."
+
+KERNEL_TABLE = Check(
+    id="kernel.table",
+    title="A kernel table is nearly full",
+    why="New connections, files or processes fail when the table of tracked connections "
+    "(conntrack), open files, threads or local ports is full.",
+    condition=_CONDITION,
+    unit="entries",
+    fault=FaultKind.USED_UP,
+    cause="kernel-limit",
+)
+PROCESS_FILES = Check(
+    id="process.files",
+    title="A process is close to its limit of open files",
+    why="The process cannot accept connections or open files at its limit.",
+    condition=_CONDITION,
+    unit="files",
+    permission="root, or the user of the service",
+    fault=FaultKind.USED_UP,
+    cause="files-used-up",
+    restart_helps=True,
+    follows=("database.blocked",),
+)
+SERVICE_TASKS = Check(
+    id="process.tasks",
+    title="A service is close to its limit of processes and threads",
+    why="The service cannot start a process or a thread at its limit.",
+    condition=_CONDITION,
+    unit="tasks",
+    fault=FaultKind.USED_UP,
+    cause="threads-used-up",
+    restart_helps=True,
+    follows=("database.blocked",),
+)
+CHECKS = (KERNEL_TABLE, PROCESS_FILES, SERVICE_TASKS)
+
+
+class TableUsage(msgspec.Struct, frozen=True, kw_only=True):
+    """The number of entries in one table with a fixed size."""
+
+    check: str
+    name: str
+    """A name that stays the same between readings, such as ``conntrack``."""
+    entries: str
+    """What the table holds, in the plural, such as ``tracked connections``."""
+    used: int
+    limit: int
+    command: str
+    service: str = ""
+
+
+def table_findings(tables: Iterable[TableUsage]) -> Iterator[CheckFinding]:
+    """Yield a finding for each table that is nearly full, the fullest last."""
+    full = (it for it in tables if it.used >= WARNING_SHARE * it.limit > 0)
+    for it in sorted(full, key=lambda it: it.used / it.limit):
+        is_full = it.used >= CRITICAL_SHARE * it.limit
+        yield CheckFinding(
+            check=it.check,
+            severity=FindingSeverity.CRITICAL if is_full else FindingSeverity.WARNING,
+            object=CheckedObject("limit", it.name),
+            service=it.service,
+            summary=f"{it.service or 'The host'} has {it.used:,} {it.entries}; the limit is "
+            f"{it.limit:,}.",
+            next_command=it.command,
+            value=it.used,
+            limit=it.limit,
+        )
+
+
+def busiest_destination(rows: Iterable[str], ports: range) -> tuple[str, int]:
+    """Return the destination that takes the most local ``ports``, and their number.
+
+    ``rows`` are the lines of ``/proc/net/tcp`` and ``tcp6``. Linux reuses a local port for different
+    destinations, so the ports run out for one destination at a time. Closed connections to the
+    loopback address are not counted, because Linux reuses their ports at once.
+    """
+    counts: Counter[str] = Counter()
+    closed: Counter[str] = Counter()
+    for fields in map(str.split, rows):
+        if len(fields) > 3 and ":" in fields[1] and int(fields[1].rpartition(":")[2], 16) in ports:
+            (closed if fields[3] == "06" else counts)[fields[2]] += 1
+    named = Counter({_address(it): count for it, count in counts.most_common(8)})
+    for it, count in closed.most_common(8):
+        if not (name := _address(it)).startswith(("127.", "::1 ", "::ffff:127.", "::ffff:7f")):
+            named[name] += count
+    return next(iter(named.most_common(1)), ("", 0))
+
+
+def _address(written: str) -> str:
+    """Convert the kernel's hexadecimal, little-endian ``ADDRESS:PORT`` to text."""
+    address, _, port = written.partition(":")
+    raw = bytes.fromhex(address)
+    ordered = b"".join(raw[at : at + 4][::-1] for at in range(0, len(raw), 4))
+    return f"{ip_address(ordered)} port {int(port, 16)}"

@@ -1,0 +1,237 @@
+import os
+import resource
+import subprocess
+import sys
+
+import pytest
+
+from engine.checks.collector import CheckContext, ServiceTarget
+from engine.checks.host.clock import ClockEvaluator, ClockReading
+from engine.checks.host.collectors import host_collectors
+from engine.checks.host.disks import DiskEvaluator, Filesystem, Mount, parse_mounts, with_files
+from engine.checks.host.dns import DnsEvaluator, NameLookup, called_hosts
+from engine.checks.host.lasting import LastingFindings
+from engine.checks.host.load import LoadReading, Pressure, ServiceLoad, load_findings
+from engine.checks.host.memory import MemoryReading, OomKillTracker, ServiceMemory, memory_findings
+from engine.checks.host.processes import ProgramUsage, by_program
+from engine.checks.host.read.large_files import LargeFileFinder
+from engine.checks.host.read.scheduling import Rates, read_programs
+from engine.checks.host.read.tables import TableCollector
+from engine.checks.host.tables import busiest_destination
+from engine.checks.model import FindingSeverity
+from engine.checks.registry import CHECKS
+
+INFO, WARNING, CRITICAL = FindingSeverity
+MIB, GIB = 1 << 20, 1 << 30
+
+
+def disk(free, total=10 * GIB, path="/data", writers=("db",), frozen=False, **more):
+    mount = Mount("8:1", path, "ext4", True, frozen)
+    return Filesystem(mount=mount, total_bytes=total, free_bytes=free, writers=writers, **more)
+
+
+def judge(*readings, every_ms=5_000):
+    evaluator, found = DiskEvaluator(), []
+    for at, reading in enumerate(readings):
+        found = [it for _, it in evaluator.evaluate([reading], at * every_ms)]
+    return found
+
+
+def kinds(findings):
+    return [(it.check, it.severity) for it in findings]
+
+
+@pytest.mark.parametrize(
+    ("reading", "expected"),
+    [
+        (disk(5 * GIB), []),
+        (disk(GIB // 2), [("disk.filling", WARNING)]),
+        (disk(50 * GIB, total=1_000 * GIB), []),
+        (disk(50 * MIB), [("disk.full", CRITICAL)]),
+        (disk(50 * MIB, writers=()), [("disk.full", WARNING)]),
+        (disk(60 * MIB, total=64 * MIB), []),
+        (disk(5 * GIB, total_inodes=9_000, free_inodes=0), [("disk.full", CRITICAL)]),
+        (disk(0, frozen=True), [("disk.read_only", CRITICAL)]),
+    ],
+)
+def test_one_reading_of_a_filesystem(reading, expected):
+    assert kinds(judge(reading)) == expected
+
+
+def test_a_shared_full_disk_is_not_blamed_on_one_service():
+    (own,), (shared,) = judge(disk(0)), judge(disk(0, writers=("db", "web")))
+    assert (own.service, own.affected) == ("db", ())
+    assert (shared.service, shared.affected) == ("", ("db", "web"))
+
+
+def test_steady_growth_is_forecast_and_a_single_large_write_is_not():
+    (finding,) = judge(*(disk(2_000 * MIB - step * 25 * MIB) for step in range(25)))
+    assert (finding.check, finding.severity) == ("disk.filling", CRITICAL)
+    assert "will be full in about 4 min" in finding.summary
+    assert not judge(*[disk(6 * GIB)] * 12, *[disk(1_400 * MIB)] * 12)
+    slowly = (disk(2_500 * MIB - step * 10 * MIB) for step in range(20))
+    assert kinds(judge(*slowly, every_ms=180_000)) == [("disk.filling", WARNING)]
+
+
+def test_a_path_stays_one_argument_of_the_next_command():
+    (finding,) = judge(disk(0, path="/a b; reboot", container="0123456789abcdef"))
+    assert finding.next_command.startswith("docker exec 0123456789ab du -xh -d 2 '/a b; reboot' |")
+
+
+def test_only_visible_mounts_that_store_data_are_read():
+    table = (
+        "1 0 8:1 / / rw,relatime shared:1 - ext4 /dev/sda1 ro,errors=remount-ro\n"
+        "2 1 0:5 / /proc rw - proc proc rw\n"
+        "3 1 7:0 / /snap/core ro - squashfs /dev/loop0 ro\n"
+        "4 1 8:2 / /my\\040data rw - xfs /dev/sda2 rw\n"
+        "5 4 0:9 / /my\\040data rw - nfs4 nas:/x rw\n"
+        "6 1 8:1 /x /etc/hosts rw - ext4 /dev/sda1 rw\nnonsense\n"
+    )
+    mounts = [(it.path, it.is_frozen, it.is_network) for it in parse_mounts(table)]
+    assert mounts == [("/", True, False), ("/my data", False, True)]
+
+
+def test_the_search_finds_large_growing_and_deleted_files_and_follows_no_links(tmp_path):
+    (data := tmp_path / "data").mkdir()
+    (tmp_path / "outside").write_bytes(os.urandom(3 * MIB))
+    (data / "link").symlink_to(tmp_path)
+    (data / "dump.sql").write_bytes(os.urandom(2 * MIB))
+    finder = LargeFileFinder()
+    with (data / "app.log").open("wb", buffering=0) as log:
+        log.write(os.urandom(MIB))
+        finder.files("", str(data), 1_000)
+        log.write(os.urandom(MIB // 2))
+        (data / "app.log").unlink()
+        files = [it for it in finder.files("", str(data), 11_000) if str(tmp_path) in it.path]
+    assert [it.path for it in files] == [str(data / "dump.sql"), str(data / "app.log")]
+    summary = with_files(judge(disk(0))[0], files).summary
+    assert f"Growing fastest: {data}/app.log" in summary
+    assert f"pid {os.getpid()}" in summary
+
+
+def test_a_busy_host_is_overloaded_only_if_a_service_is_starved():
+    def judged(**service):
+        programs = by_program(ProgramUsage(name="xz", pid=it, cpu_cores=0.1) for it in range(19))
+        reading = LoadReading(
+            cores=2,
+            load_1_min=20,
+            cpu=Pressure(99),
+            services=(ServiceLoad(service="web", **service),),
+            programs=programs,
+        )
+        return list(load_findings(reading))
+
+    assert kinds(judged(running=0.01, waiting=0.1)) == [("host.overloaded", INFO)]
+    (finding,) = judged(running=0.1, waiting=0.9)
+    assert (finding.severity, finding.affected) == (CRITICAL, ("web",))
+    assert "xz (19 processes) uses 190% of a core" in finding.summary
+    throttled = judged(running=0.1, waiting=0.9, throttled_periods=1, throttled=0.9)
+    assert kinds(throttled) == [("host.overloaded", INFO), ("cpu.throttled", CRITICAL)]
+
+
+def test_a_finding_reaches_each_severity_only_after_it_has_lasted():
+    def low(pressure):
+        return memory_findings(
+            MemoryReading(total_bytes=GIB, available_bytes=MIB, pressure=Pressure(pressure))
+        )
+
+    lasting = LastingFindings(critical_ms=15_000, warning_ms=300_000)
+    steps = [(0, 0), (290, 0), (300, 0), (310, 50), (325, 50), (330, 0)]
+    seen = [lasting.apply(low(it), at * 1_000, once=False)[0].severity for at, it in steps]
+    assert seen == [INFO, INFO, WARNING, WARNING, CRITICAL, WARNING]
+
+
+def test_only_new_oom_kills_are_reported_and_each_only_once():
+    def judged(at_s, host, web):
+        services = (ServiceMemory(service="web", cgroup="/web", oom_kills=web),)
+        reading = MemoryReading(total_bytes=1, available_bytes=1, oom_kills=host, services=services)
+        return [
+            (it.service, it.value, it.severity) for it in tracker.evaluate(reading, at_s * 1000)
+        ]
+
+    tracker = OomKillTracker()
+    assert judged(0, 40, 7) == []
+    assert judged(5, 42, 8) == [("web", 1, WARNING), ("", 1, WARNING)]
+    assert judged(10, 44, 10)[0] == ("web", 3, CRITICAL)
+    assert judged(700, 44, 10) == []
+
+
+def test_local_ports_are_counted_for_each_destination():
+    rows = [f"0: 0100000A:{40_000 + it:04X} 0200000A:1538 06" for it in range(5)]
+    rows += [f"0: 0100007F:{41_000 + it:04X} 0100007F:0050 06" for it in range(9)]
+    rows += ["sl local_address rem_address st", "0: 0100000A:0050 0300000A:9C40 01"]
+    assert busiest_destination(rows, range(32_768, 61_000)) == ("10.0.0.2 port 5432", 5)
+
+
+def test_a_real_process_at_its_file_limit_is_found():
+    script = "import os\ntry:\n while True: os.dup(0)\nexcept OSError: print(flush=True); input()"
+    with subprocess.Popen(
+        [sys.executable, "-c", script],
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_NOFILE, (40, 40)),
+    ) as child:
+        child.stdout.readline()
+        services = (ServiceTarget(name="api", pids=(child.pid,)),)
+        result = TableCollector().collect(CheckContext(now_ms=1, services=services, once=True))
+        owned = [it.pid for it in read_programs(services, Rates()) if it.service == "api"]
+        child.kill()
+    (finding,) = (it for it in result.findings if it.check == "process.files")
+    assert (finding.service, finding.severity, finding.value) == ("api", CRITICAL, 40)
+    assert owned == [child.pid]
+
+
+def test_only_host_names_are_taken_from_an_environment():
+    environment = {
+        "DATABASE_URL": "postgres://app:s3cret@db.internal:5432/app?sslmode=require",
+        "ODD_URL": "redis://user:pa/ss@cache",
+        "REDIS_HOST": "cache:6379",
+        "PGHOST": "/var/run/postgresql",
+        "VIRTUAL_HOST": "www.example.org",
+        "API_HOST": "10.0.0.1",
+        "PASSWORD": "hunter2",
+        "HOSTNAME": "abc123",
+    }
+    assert called_hosts(environment) == {"DATABASE_URL": "db.internal", "REDIS_HOST": "cache"}
+
+
+@pytest.mark.parametrize(
+    ("before", "now", "any_down", "severity"),
+    [
+        (None, "unused.example", False, INFO),
+        ("db", "postgres", True, CRITICAL),
+        ("db", "db", False, INFO),
+        ("db-alias", "db-alias", True, INFO),
+        ("api.example", "api.example", False, CRITICAL),
+    ],
+)
+def test_a_failed_lookup_is_a_cause_only_if_nothing_else_explains_it(
+    before, now, any_down, severity
+):
+    def judged(host, error):
+        lookup = NameLookup(service="web", variable="DB_HOST", host=host, error=error)
+        return list(evaluator.evaluate([lookup], {"web", "db"}, any_down=any_down))
+
+    evaluator = DnsEvaluator()
+    assert before is None or not judged(before, "")
+    assert [it.severity for it in judged(now, "not found")] == [severity]
+
+
+def test_the_clock_warns_when_it_jumps_or_loses_its_synchronisation():
+    def judged(unix_s, uptime_s, synchronised):
+        reading = ClockReading(unix_s * 1_000, uptime_s * 1_000, synchronised)
+        return [(it.severity, it.value) for it in evaluator.evaluate(reading, once=False)]
+
+    evaluator = ClockEvaluator()
+    assert judged(1_000, 0, False) == [(INFO, 0)]
+    assert judged(1_030, 30, True) == []
+    assert judged(960, 60, True) == [(WARNING, 100_000)]
+    assert judged(1_860, 960, False) == [(WARNING, 0)]
+
+
+def test_the_local_collectors_run_here_and_report_only_their_registered_checks():
+    for collector in host_collectors():
+        assert set(collector.checks) <= CHECKS.keys()
+        if collector.name not in ("network filesystems", "clock"):
+            result = collector.collect(CheckContext(now_ms=1, deep=True))
+            assert {it.check for it in result.findings} <= set(collector.checks)
