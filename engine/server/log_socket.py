@@ -1,4 +1,4 @@
-"""The actuator's socket for streaming logs that need privileged access.
+"""The actuator's socket for streaming the logs of containers and the journal.
 
 Docker's socket and cluster credentials grant control as well as read access, so agents do not hold
 them. A client sends the name of a configured log and a start time in Unix seconds. It then receives
@@ -7,19 +7,17 @@ other client input is ignored.
 """
 
 import asyncio
-from collections.abc import Mapping
-from contextlib import (
-    AbstractAsyncContextManager,
-    nullcontext,
-)
+from collections.abc import AsyncGenerator, Mapping
+from contextlib import asynccontextmanager, nullcontext
 
 import structlog
 
 from engine.core.paths import DataPaths
 from engine.core.process.socket_file import run_until_disconnect, serve_socket
+from engine.server.access_log_taps import LogTap
 from engine.server.shared_log import SharedLog
 from engine.telemetry.actuator_logs import parse_log_request
-from engine.telemetry.log_commands import Argv
+from engine.telemetry.log_commands import Argv, LogOpener
 
 __all__ = ["serve_log_socket"]
 
@@ -30,11 +28,21 @@ MAX_CONNECTIONS = 2_048
 log = structlog.get_logger()
 
 
-def serve_log_socket(
-    paths: DataPaths, logs: Mapping[str, Argv]
-) -> AbstractAsyncContextManager[None]:
-    """Serve logs on a Unix socket. ``logs`` maps each log's name to the command that prints it."""
-    shared = {name: SharedLog(argv) for name, argv in logs.items()}
+@asynccontextmanager
+async def serve_log_socket(
+    paths: DataPaths,
+    logs: Mapping[str, Argv],
+    openers: Mapping[str, LogOpener] | None = None,
+    taps: Mapping[str, LogTap] | None = None,
+) -> AsyncGenerator[None]:
+    """Serve logs on a Unix socket. ``logs`` maps each log's name to the command that prints it.
+
+    A log in ``openers`` is opened without its command. A log in ``taps`` is followed all the time.
+    """
+    openers, taps = openers or {}, taps or {}
+    shared = {
+        name: SharedLog(argv, openers.get(name), taps.get(name)) for name, argv in logs.items()
+    }
     callers = 0
 
     async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -53,4 +61,11 @@ def serve_log_socket(
         finally:
             callers -= 1
 
-    return serve_socket(paths.log_socket, attend, shared=True) if logs else nullcontext()
+    tapped = [asyncio.create_task(shared[name].follow_for_tap()) for name in taps]
+    try:
+        async with serve_socket(paths.log_socket, attend, shared=True) if logs else nullcontext():
+            yield
+    finally:
+        for task in tapped:
+            task.cancel()
+        await asyncio.gather(*tapped, return_exceptions=True)

@@ -5,15 +5,20 @@ further configuration.
 """
 
 import os
+import shlex
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
+from engine.checks.traffic.streams import AccessLogStream
 from engine.config.loader import EngineSettings, LogFile
 from engine.core.clock import Clock
 from engine.remediation.orchestrators.base_binding import OrchestratorBinding
+from engine.remediation.orchestrators.docker.binding import Compose, Docker
 from engine.remediation.orchestrators.registry import logs_module
 from engine.remediation.orchestrators.systemd.binding import Systemd
+from engine.server.access_log_taps import JournalTap, LogTap, StreamTap, recent_lines_command
+from engine.server.docker_log_stream import DockerLogs
 from engine.telemetry.actuator_logs import log_of_actuator
 from engine.telemetry.adapters.log_lines import LogFormat
 from engine.telemetry.followed_logs import FollowedLog
@@ -25,6 +30,7 @@ from engine.telemetry.log_commands import (
     LogOpener,
     docker_logs,
     fixed_command,
+    journalctl,
 )
 from engine.telemetry.log_rotation import tail_of
 
@@ -49,7 +55,16 @@ class LogSources:
         """
         self._actuator = actuator
         self.behind_rights: dict[str, Argv] = {}
-        """Commands for container logs, by name. They are privileged: reading access also allows changes."""
+        """The log commands that the actuator runs for all readers, by name.
+
+        Those for containers are privileged: reading access also allows changes.
+        """
+        self.openers: dict[str, LogOpener] = {}
+        """How the actuator opens some of those logs without starting their command."""
+        self.taps: dict[str, LogTap] = {}
+        """For each of those logs, the reader that fills ``access_streams``."""
+        self.access_streams: list[AccessLogStream] = []
+        self._docker = DockerLogs()
         self.logs: list[FollowedLog] = []
         self.commands: list[CommandLog] = []
         self._clock = clock
@@ -78,7 +93,10 @@ class LogSources:
             ):
                 chosen = partial(speaks, service) if speaks is not None else None
                 name, argv = logs_module(binding).follow(binding, chosen)
-                self._ask(name, service, argv)
+                _, any_instance = logs_module(binding).follow(binding, None)
+                self._ask(name, service, argv, shown=any_instance)
+                if isinstance(binding, (Docker, Compose)):
+                    self.openers[name] = self._docker.opener(binding, argv)
         for user, units in self._units.items():
             self._follow_units(units, user=user)
 
@@ -95,14 +113,27 @@ class LogSources:
         elif log.container:
             name, argv = f"of container {log.container}", docker_logs(log.container)
             self._ask(name, log.service, argv, log.level)
+            self.openers[name] = self._docker.opener(log.container, argv)
         else:
             argv = fixed_command(log.command)
             self._run(" ".join(log.command), log.service, argv, None, log.level, (log.service,))
 
-    def _ask(self, name: str, service: str, argv: Argv, level: str = "") -> None:
+    def _ask(
+        self, name: str, service: str, argv: Argv, level: str = "", shown: Argv | None = None
+    ) -> None:
+        command = recent_lines_command((shown or argv)(0))
+        if name not in self.taps:
+            self.taps[name] = StreamTap(self._access_stream(service, command))
+        self._run(name, service, argv, self._share(name, argv), level)
+
+    def _share(self, name: str, argv: Argv) -> LogOpener | None:
+        """Have the actuator follow a log, and return how to open it there if it can be reached."""
         self.behind_rights[name] = argv
-        asked = log_of_actuator(self._actuator, name) if self._actuator is not None else None
-        self._run(name, service, argv, asked, level)
+        return log_of_actuator(self._actuator, name) if self._actuator is not None else None
+
+    def _access_stream(self, service: str, command: str) -> AccessLogStream:
+        self.access_streams.append(AccessLogStream(service, command))
+        return self.access_streams[-1]
 
     def _run(
         self,
@@ -120,7 +151,17 @@ class LogSources:
     def _follow_units(self, units: dict[str, str], *, user: bool) -> None:
         if not units:
             return
-        journal = JournalFollower(tuple(units), self._clock, user=user)
+        name, option = ("user journal", "--user-unit") if user else ("journal", "--unit")
+        self.taps[name] = JournalTap(
+            {
+                unit: self._access_stream(
+                    service, shlex.join(("journalctl", f"{option}={unit}", "--lines=200"))
+                )
+                for unit, service in units.items()
+            }
+        )
+        opened = self._share(name, journalctl(tuple(units), user=user))
+        journal = JournalFollower(tuple(units), self._clock, user=user, opened=opened)
         self.commands.append(journal.command)
         self.logs += [
             FollowedLog(

@@ -5,6 +5,7 @@ import time
 from collections import deque
 from collections.abc import Sequence
 
+from engine.server.access_log_taps import LogTap
 from engine.telemetry.log_commands import (
     READ_BYTES,
     RESTART_DELAYS_S,
@@ -12,6 +13,7 @@ from engine.telemetry.log_commands import (
     STEADY_S,
     TOOL_MESSAGE_PREFIX,
     Argv,
+    LogOpener,
     command_output,
 )
 from engine.telemetry.logs import LineAssembler
@@ -29,14 +31,25 @@ MAX_CONSECUTIVE_EXITS = 3
 """Exits in a row before giving up. A process that is being replaced briefly has no log."""
 LOOKBACK_S = 15
 """How far back to read after switching process instances, to include the cause of an exit."""
+FIRST_CLIENT_WAIT_S = 3.0
+"""How long a tapped log waits for a client, which may want to resume from an earlier time."""
 
 
 class SharedLog:
     """One log-following command whose output goes to all connected clients. It runs only while needed."""
 
-    def __init__(self, argv: Argv) -> None:
-        """Set up with ``argv``, a function that returns the log command for the service's current process."""
+    def __init__(
+        self, argv: Argv, opener: LogOpener | None = None, tap: LogTap | None = None
+    ) -> None:
+        """Set up with ``argv``, a function that returns the log command for the service's current process.
+
+        ``opener`` opens the same output without that command. ``tap`` sees all lines first.
+        """
         self._argv = argv
+        self._opener = opener
+        self._tap = tap
+        self._passed_s = 0
+        """When the clients last received a line, in Unix seconds."""
         self._listeners: set[asyncio.StreamWriter] = set()
         self._kept: deque[tuple[int, bytes]] = deque(maxlen=MAX_KEPT_LINES)
         """Recent lines, each with its arrival time in Unix seconds."""
@@ -48,19 +61,34 @@ class SharedLog:
 
     async def tell(self, since_s: int, writer: asyncio.StreamWriter) -> None:
         """Stream log lines to ``writer``, from the Unix time ``since_s`` until the log command ends."""
-        if self._following is None:
-            self._kept.clear()
-            self._following = asyncio.create_task(self._follow(since_s))
-        elif since_s:
+        if self._following is not None and since_s:
             writer.write(b"".join(line for at_s, line in self._kept if at_s >= since_s))
-        following = self._following
+        following = self._start(since_s)
         self._listeners.add(writer)
         try:
             await asyncio.shield(following)
         finally:
             self._listeners.discard(writer)
-            if not self._listeners and self._following is following:
+            if self._tap is None and not self._listeners and self._following is following:
                 await self.close()
+
+    async def follow_for_tap(self) -> None:
+        """Follow the log until cancelled, whether or not there are clients."""
+        try:
+            await asyncio.sleep(FIRST_CLIENT_WAIT_S)
+            since_s = 0
+            while True:
+                await asyncio.wait([self._start(since_s)])
+                since_s = int(time.time())
+                await asyncio.sleep(RESTART_DELAYS_S[0])
+        finally:
+            await self.close()
+
+    def _start(self, since_s: int) -> asyncio.Task[None]:
+        if self._following is None:
+            self._kept.clear()
+            self._following = asyncio.create_task(self._follow(since_s))
+        return self._following
 
     async def close(self) -> None:
         """Stop the command that follows the log."""
@@ -80,7 +108,10 @@ class SharedLog:
                     self._again_s = began_s + SOURCE_CHECK_INTERVAL_S
                     since_s = int(time.time())
                     continue
-                trouble = await self._hear(argv, chosen)
+                trouble = await self._hear(argv, chosen, since_s)
+                if self._tap is not None:
+                    message = (trouble or b"").removeprefix(TOOL_MESSAGE_PREFIX)[:200]
+                    self._tap.set_error(message.decode(errors="replace") or f"{argv[0]} exited")
                 ended_s = time.monotonic()
                 is_other = tuple(self._argv(0)) != chosen
                 self._ends = 0 if is_other or ended_s - began_s >= STEADY_S else self._ends + 1
@@ -95,7 +126,7 @@ class SharedLog:
             if self._following is asyncio.current_task():
                 self._following = None
 
-    async def _hear(self, argv: Sequence[str], chosen: Sequence[str]) -> bytes | None:
+    async def _hear(self, argv: Sequence[str], chosen: Sequence[str], since_s: int) -> bytes | None:
         """Run the log command ``argv`` and forward its output to the clients.
 
         Stop when it exits, or when the service has a new process whose log must be followed
@@ -103,7 +134,10 @@ class SharedLog:
         """
         lines, own = LineAssembler(), b""
         try:
-            async with command_output(argv) as printed:
+            output = self._opener(since_s) if self._opener else command_output(argv)
+            async with output as printed:
+                if self._tap is not None:
+                    self._tap.set_error("")
                 reading = asyncio.ensure_future(printed.read(READ_BYTES))
                 try:
                     while True:
@@ -121,7 +155,9 @@ class SharedLog:
                             own,
                         )
                         self._pass_on(
-                            [it for it in found if not it.startswith(TOOL_MESSAGE_PREFIX)]
+                            self._tapped(
+                                [it for it in found if not it.startswith(TOOL_MESSAGE_PREFIX)]
+                            )
                         )
                         reading = asyncio.ensure_future(printed.read(READ_BYTES))
                 finally:
@@ -130,8 +166,16 @@ class SharedLog:
         except OSError as error:
             return TOOL_MESSAGE_PREFIX + str(error).encode()
 
+    def _tapped(self, lines: list[bytes]) -> list[bytes]:
+        """Return the lines that the tap leaves. One line a second shows that the log is alive."""
+        if self._tap is None:
+            return lines
+        return self._tap.feed(lines) or (lines[-1:] if int(time.time()) != self._passed_s else [])
+
     def _pass_on(self, lines: Sequence[bytes]) -> None:
-        now_s = int(time.time())
+        if not lines:
+            return
+        now_s = self._passed_s = int(time.time())
         ended = [line + b"\n" for line in lines]
         self._kept.extend((now_s, line) for line in ended)
         for writer in tuple(self._listeners):

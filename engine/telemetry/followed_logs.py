@@ -5,6 +5,7 @@ from typing import Protocol
 
 import msgspec
 
+from engine.checks.traffic.streams import is_successful_request
 from engine.telemetry.adapters.container_lines import ContainerLines
 from engine.telemetry.adapters.log_lines import LogFormat, LogReader
 from engine.telemetry.records import Batch, LogRecord
@@ -64,7 +65,7 @@ class _LogFollower:
     def read(self, now_s: float) -> tuple[list[LogRecord], int]:
         """Return the new records and the number of lines that could not be parsed."""
         records, unread = [], 0
-        for line in self._parts.whole(self.log.lines.poll()):
+        for line in _without_successful_requests(self._parts.whole(self.log.lines.poll())):
             record = self._reader.read(line, now_s)
             if record is not None:
                 records.append(record)
@@ -80,6 +81,11 @@ class _LogFollower:
     def tell(self) -> None:
         """Copy the worst unparsed line format of this log, and a settings hint, into the log's status."""
         self.source.unread, self.source.setting = self._forms.worst()
+
+
+def _without_successful_requests(lines: list[bytes]) -> list[bytes]:
+    """Drop successful access lines, which the traffic checks count. The last line always stays."""
+    return [it for it in lines[:-1] if not is_successful_request(it)] + lines[-1:]
 
 
 class FollowedLogs:

@@ -203,8 +203,16 @@ class CommandLog:
 class JournalFollower:
     """One ``journalctl`` process for many units, whose lines are split by journald's unit fields."""
 
-    def __init__(self, units: Sequence[str], clock: Clock, *, user: bool = False) -> None:
-        self.command = CommandLog(journalctl(units, user=user), clock)
+    def __init__(
+        self,
+        units: Sequence[str],
+        clock: Clock,
+        *,
+        user: bool = False,
+        opened: LogOpener | None = None,
+    ) -> None:
+        """Follow ``units``. If another process runs ``journalctl``, ``opened`` opens its output."""
+        self.command = CommandLog(journalctl(units, user=user), clock, opened)
         self._by_unit: dict[str, deque[bytes]] = {unit: deque(maxlen=MAX_WAITING) for unit in units}
 
     def of(self, unit: str) -> list[bytes]:

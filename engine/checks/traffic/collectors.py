@@ -22,6 +22,7 @@ from engine.checks.traffic.monitor import LogMonitor, Reading
 from engine.checks.traffic.read.discovery import FoundLogs, find_access_logs
 from engine.checks.traffic.read.files import AccessLogFiles
 from engine.checks.traffic.read.processes import read_listeners
+from engine.checks.traffic.read.recent import recent_requests
 from engine.checks.traffic.settings import TrafficConfig
 from engine.checks.traffic.statistics import TrafficSummary
 from engine.checks.traffic.streams import AccessLogStream
@@ -48,6 +49,17 @@ HOW_TO_ENABLE = {
 }
 
 
+class TrafficInputs(msgspec.Struct, frozen=True):
+    """What a running instance adds to the access logs that the collector finds by itself."""
+
+    streams: Sequence[AccessLogStream] = ()
+    """The followed logs of containers and systemd units."""
+    log_files: Mapping[str, Sequence[str]] = {}
+    """Further files of each service that may be access logs."""
+    slo_ms: int = 0
+    """Requests that take longer count as slow. With 0, none does."""
+
+
 class _Log:
     """One access log with its source and its state."""
 
@@ -65,6 +77,12 @@ class _Log:
         self.skipped = 0
         self.skipped_ms = -SAMPLING_SHOWN_MS
         self.is_busy = False
+        self.has_backlog = False
+
+    @property
+    def has_requests(self) -> bool:
+        """Whether the source has turned out to be an access log."""
+        return self.has_backlog or self.source.has_format
 
     def read(self, limit: int) -> tuple[list[Request], int]:
         if isinstance(self.source, AccessLogFiles):
@@ -80,21 +98,16 @@ class TrafficCollector(Collector):
     checks = tuple(it.id for it in CHECKS)
     interval_s = deep_interval_s = 1.0
 
-    def __init__(
-        self,
-        settings: TrafficConfig,
-        streams: Sequence[AccessLogStream] = (),
-        log_files: Mapping[str, Sequence[str]] | None = None,
-        slo_ms: int = 0,
-    ) -> None:
-        """Create the collector. ``traffic_collectors`` describes the arguments."""
+    def __init__(self, settings: TrafficConfig, inputs: TrafficInputs | None = None) -> None:
+        """Create the collector without opening anything."""
+        inputs = inputs or TrafficInputs()
         self._settings = settings
-        self._log_files = log_files or {}
-        self._slo_ms = slo_ms
+        self._log_files = inputs.log_files
+        self._slo_ms = slo_ms = inputs.slo_ms
         self._lock = threading.Lock()
         self._logs = {
             (it.service, it.command): _Log(it.service, it.command, it, LogMonitor(settings, slo_ms))
-            for it in streams
+            for it in inputs.streams
         }
         self._found: dict[str, FoundLogs] = {}
         self._searched_ms: dict[str, int] = {}
@@ -226,6 +239,10 @@ class TrafficCollector(Collector):
                     self._open(service, name, found, context)
             except OSError as error:
                 found.error = f"The access log {name} cannot be read: {error.strerror or error}."
+        if context.once and found.server:
+            sources = (it for it in self._logs.values() if it.service == service.name)
+            if not any(it.has_requests for it in sources):
+                self._read_recent_output(service, context)
 
     def _open(
         self, service: ServiceTarget, name: str, found: FoundLogs, context: CheckContext
@@ -244,6 +261,21 @@ class TrafficCollector(Collector):
             service.name, shlex.join(command), source, LogMonitor(self._settings, self._slo_ms)
         )
         self._logs[service.name, name] = log
+        self._replay(log, requests, written_ms, context)
+
+    def _read_recent_output(self, service: ServiceTarget, context: CheckContext) -> None:
+        """Judge the end of a web server's output, which no stream follows in a single run."""
+        requests, written_ms, command = recent_requests(service)
+        if requests:
+            monitor = LogMonitor(self._settings, self._slo_ms)
+            log = _Log(service.name, command, AccessLogStream(service.name, command), monitor)
+            self._logs[service.name, command] = log
+            self._replay(log, requests, written_ms, context)
+
+    def _replay(
+        self, log: _Log, requests: list[Request], written_ms: int, context: CheckContext
+    ) -> None:
+        log.has_backlog = bool(requests)
         log.monitor.replay(requests, min(written_ms, context.now_ms))
         if context.once:
             recent = log.monitor.site.history.between(
@@ -254,7 +286,9 @@ class TrafficCollector(Collector):
 
     def _read(self, log: _Log, now_ms: int, limit: int) -> None:
         requests, skipped = log.read(limit)
-        if not log.source.has_format:
+        service = self._services.get(log.service)
+        # A database may log a statement that contains an access line.
+        if not log.has_requests or (service is not None and service.kind != "http"):
             return
         log.is_busy = len(requests) + skipped > MIN_LINES_PER_LOG
         weight = 1 + skipped / len(requests) if requests else 1
@@ -290,7 +324,7 @@ class TrafficCollector(Collector):
             )
 
     def _findings(self, log: _Log, now_ms: int) -> Iterator[CheckFinding]:
-        if not log.source.has_format:
+        if not log.has_requests:
             return
         context = LogContext(
             now_ms=now_ms,
@@ -347,12 +381,12 @@ class TrafficCollector(Collector):
     def _unavailable(self, context: CheckContext) -> Iterator[CollectorStatus]:
         for name in self._services:
             found = self._found.get(name, FoundLogs())
-            sources = [it.source for it in self._logs.values() if it.service == name]
-            streams = [it for it in sources if isinstance(it, AccessLogStream)]
+            logs = [it for it in self._logs.values() if it.service == name]
+            streams = [it.source for it in logs if isinstance(it.source, AccessLogStream)]
             error, permission = found.error, ""
             if broken := next((it.error for it in streams if it.error and it.has_format), ""):
                 error = f"The log of {name} cannot be followed: {broken}"
-            is_read = any(isinstance(it, AccessLogFiles) or it.has_format for it in sources)
+            is_read = any(isinstance(it.source, AccessLogFiles) or it.has_requests for it in logs)
             if not error and found.server and not is_read:
                 error, permission = _missing_log(name, found, once=context.once)
             if error:
@@ -378,17 +412,3 @@ def _missing_log(service: str, found: FoundLogs, *, once: bool) -> tuple[str, st
         f"{service} has not logged a request in a known format yet. {enable}, or {setting}.",
         "",
     )
-
-
-def traffic_collectors(
-    settings: TrafficConfig | None = None,
-    streams: Sequence[AccessLogStream] = (),
-    log_files: Mapping[str, Sequence[str]] | None = None,
-    slo_ms: int = 0,
-) -> list[Collector]:
-    """Return the collectors of real traffic.
-
-    ``streams`` are the logs of containers and units. ``log_files`` has further files of each
-    service that may be access logs. Requests that take longer than ``slo_ms`` count as slow.
-    """
-    return [TrafficCollector(settings or TrafficConfig(), streams, log_files, slo_ms)]

@@ -14,10 +14,16 @@ _SUCCESS = re.compile(
     rb'[^"]{0,200}+(?<=\] )"[A-Z]{3,7} [^" ]++ HTTP/[\d.]{1,3}" [23]\d\d [\d-]'
     rb'|[^"]{0,300}?/\d++ [23]\d\d \d++ \S++ \S++ --\S\S \d++/'
 )
+_JSON_SUCCESS = re.compile(
+    # Traefik, then Caddy. A quote inside a JSON string is escaped, so a client cannot forge these.
+    rb'"DownstreamStatus":[23]\d\d,|"status":[23]\d\d,"resp_headers":'
+)
 
 
 def is_successful_request(line: bytes) -> bool:
-    """Check cheaply whether ``line`` is a plain-text access line with a 2xx or 3xx status."""
+    """Check cheaply whether ``line`` is an access line with a 2xx or 3xx status."""
+    if line.startswith(b"{"):
+        return _JSON_SUCCESS.search(line) is not None
     return b" HTTP/" in line and _SUCCESS.match(line) is not None
 
 

@@ -18,6 +18,8 @@ MAX_HEADER_BYTES = 256 << 10
 
 Chrome accepts this much in total, and a Content-Security-Policy can exceed aiohttp's default of 8 kB.
 """
+USER_AGENT = "incident-commander (health check)"
+"""The traffic checks recognize this name in access logs, and do not count such requests."""
 MAX_HEADERS = 256
 REDIRECTS = frozenset(
     {
@@ -42,7 +44,7 @@ def get(
         OSError: the CA file of ``trust`` cannot be used.
     """
     is_tls = urlsplit(target.url).scheme == "https"
-    headers = {"Host": target.host} if target.host else {}
+    headers = {"User-Agent": USER_AGENT} | ({"Host": target.host} if target.host else {})
     # Python's cookie classes reject names that browsers accept, such as ``cart[id]``, and add quotes.
     pairs = (f"{name}={value}" for name, value in (cookies or {}).items())
     if cookie := "; ".join(filter(str.isprintable, pairs)):

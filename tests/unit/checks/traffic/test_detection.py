@@ -8,7 +8,7 @@ import pytest
 
 from engine.checks.collector import CheckContext, CollectorResult, ServiceTarget
 from engine.checks.model import CheckFinding, FindingSeverity
-from engine.checks.traffic.collectors import TrafficCollector
+from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
 from engine.checks.traffic.settings import TrafficConfig
 from engine.checks.traffic.streams import AccessLogStream
 
@@ -35,7 +35,7 @@ class Site:
         self.now_ms, self.sent, self.due = 1_800_000_000_000, 0, 0.0
         self.web_pids = (5_000_001,)
         self.stream = AccessLogStream("proxy", "docker logs proxy")
-        self.collector = TrafficCollector(TrafficConfig(), [self.stream], slo_ms=500)
+        self.collector = TrafficCollector(TrafficConfig(), TrafficInputs([self.stream], slo_ms=500))
         self.result = CollectorResult()
 
     def second(self, fault: Fault | None = None) -> list[CheckFinding]:
