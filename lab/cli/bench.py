@@ -38,6 +38,7 @@ SUBJECTS = (
     "senses",
     "hindsight",
     "fleet",
+    "access-logs",
     "year",
     "library",
     "council",
@@ -55,6 +56,7 @@ DURATIONS = {
     "senses": "one minute",
     "hindsight": "half a minute",
     "fleet": "three minutes",
+    "access-logs": "one minute",
     "year": "one minute",
     "library": "one minute",
     "council": "two minutes",
@@ -77,6 +79,7 @@ METHOD_NOTES = {
         "server is queried."
     ),
     "fleet": "Resource use of all swarm processes as reported by the kernel, per second of telemetry.",
+    "access-logs": "CPU time on one core for synthetic logs; medians of the rounds.",
     "year": "Wall-clock time; startups with and without a snapshot alternate; medians.",
     "library": "CPU time on one core; synthetic texts with the word frequencies of a natural language.",
     "council": (
@@ -232,6 +235,10 @@ def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[],
             return [lambda: bench(args.repeat or STARTS, sitting)]
         case "fleet":
             return _fleets(args.services, sitting)
+        case "access-logs":
+            from lab.bench import access_logs
+
+            return [lambda: access_logs.bench(args.repeat or STARTS, sitting)]
         case "year":
             from lab.bench import year
 
