@@ -7,10 +7,14 @@ from engine.checks.collector import Collector, ServiceTarget
 from engine.checks.datastores.collectors import datastore_collectors
 from engine.checks.host.collectors import host_collectors
 from engine.checks.settings import ChecksConfig
+from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
 
 
 def machine_collectors(
-    services: Sequence[ServiceTarget], config: ChecksConfig, credentials_dir: Path | None
+    services: Sequence[ServiceTarget],
+    config: ChecksConfig,
+    credentials_dir: Path | None,
+    traffic: TrafficInputs | None = None,
 ) -> Iterator[Collector]:
     """Yield the collectors for this machine and its ``services``. Creating them opens nothing.
 
@@ -18,3 +22,4 @@ def machine_collectors(
     """
     yield from host_collectors()
     yield from datastore_collectors(services, config.datastore, credentials_dir)
+    yield TrafficCollector(config.traffic, traffic)

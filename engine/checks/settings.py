@@ -7,6 +7,7 @@ import msgspec
 from engine.checks.datastores.settings import DatastoreConfig
 from engine.checks.model import CheckFinding
 from engine.checks.registry import CHECKS
+from engine.checks.traffic.settings import TrafficConfig
 
 
 class ChecksConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -18,6 +19,8 @@ class ChecksConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """By service: how to connect to its data store, if that is not found automatically."""
     ignore: tuple[str, ...] = ()
     """Findings to drop, each as ``CHECK`` or ``CHECK:OBJECT`` with ``*`` wildcards, such as ``disk.filling:/mnt/scratch``."""
+    traffic: TrafficConfig = TrafficConfig()
+    """How real traffic is read from access logs."""
 
     def __post_init__(self) -> None:
         """Reject an entry of ``ignore`` that matches no check."""

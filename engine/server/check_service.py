@@ -8,6 +8,8 @@ from functools import partial
 from engine.checks.collector import ServiceTarget
 from engine.checks.collectors import machine_collectors
 from engine.checks.runner import CheckScheduler
+from engine.checks.traffic.collectors import TrafficInputs
+from engine.checks.traffic.streams import AccessLogStream
 from engine.config.loader import EngineSettings, manifest_of
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
@@ -21,19 +23,28 @@ ProcessLookup = Callable[[str], Sequence[tuple[str, int]]]
 
 @asynccontextmanager
 async def run_checks(
-    paths: DataPaths, settings: EngineSettings, clock: Clock, processes_of: ProcessLookup
+    paths: DataPaths,
+    settings: EngineSettings,
+    clock: Clock,
+    processes_of: ProcessLookup,
+    access_streams: Sequence[AccessLogStream] = (),
 ) -> AsyncGenerator[None]:
     """Run this machine's checks and publish their results while the context is open."""
     if not has_checks(settings, paths):
         yield
         return
+    manifest, log_files = manifest_of(paths), dict[str, list[str]]()
+    for log in settings.log:
+        if log.path:
+            log_files.setdefault(log.service, []).append(log.path)
     scheduler = CheckScheduler(
         partial(
             machine_collectors,
             config=settings.checks,
             credentials_dir=paths.actuator / "credentials",
+            traffic=TrafficInputs(access_streams, log_files, manifest.objective.latency_ms),
         ),
-        partial(service_targets, manifest_of(paths), settings, processes_of),
+        partial(service_targets, manifest, settings, processes_of),
         clock,
         redact_example,
         settings.checks.ignores,

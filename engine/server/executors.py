@@ -114,8 +114,8 @@ async def open_executor(paths: DataPaths, clock: Clock) -> AsyncGenerator[Execut
         logs = LogSources(settings, clock, speaks=reader.speaks)
         async with (
             serve_status_socket(paths.status_socket, lambda: waiting.status),
-            serve_log_socket(paths, logs.behind_rights),
-            run_checks(paths, settings, clock, reader.processes_of),
+            serve_log_socket(paths, logs.behind_rights, logs.openers, logs.taps),
+            run_checks(paths, settings, clock, reader.processes_of, logs.access_streams),
             asyncio.TaskGroup() as tasks,
         ):
             working = [tasks.create_task(it) for it in (reader.run(), turner.run(), waiting.run())]
