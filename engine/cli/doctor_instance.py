@@ -18,6 +18,7 @@ from engine.core.types import AgentId, AuthorId
 from engine.server.nodes.agent_placement import ENGINE_HOST, single_points_of_failure
 from engine.server.nodes.enrolment import server_at
 from engine.server.notifier_client import notify_settings_of
+from engine.stream.labels import status_label
 from engine.stream.local_instances import EngineLocator, live_instances
 from engine.stream.state import Health, ScreenState, ServiceRow, SourceRow
 from engine.telemetry.samples import USERS
@@ -82,7 +83,8 @@ def outage_findings(state: ScreenState, now_ms: int) -> Iterator[DoctorFinding]:
     for incident in {it.key: it for it in (*shown, *state.beside.values())}.values():
         if not incident.closed_ms:
             detail = (
-                f"{incident.title}: {incident.status}, opened {_ago(now_ms - incident.opened_ms)}"
+                f"{incident.title}: {status_label(incident.status)}, "
+                f"opened {_ago(now_ms - incident.opened_ms)}"
             )
             yield DoctorFinding("incident", DoctorStatus.WARN, detail, f"{COMMAND} incident list")
 

@@ -24,6 +24,7 @@ from engine.core.io.bounded_files import read_bounded_text
 from engine.core.io.files import replace_file
 from engine.core.types import FaultKind
 from engine.stream import local_instances
+from engine.stream.labels import status_label
 from engine.stream.past_incidents import PastIncident, PastIncidentFilter
 from engine.stream.remote_queries import CLIENT_COLUMNS_ENV
 
@@ -288,7 +289,7 @@ def _as_table(rows: Sequence[PastIncident], lasting: str) -> list[str]:
     for row in rows:
         took = format_elapsed(row.closed_ms - row.opened_ms) if row.closed_ms else lasting
         began = f"{datetime.fromtimestamp(row.opened_ms / 1_000).astimezone():%Y-%m-%d %H:%M:%S}"
-        cells.append((row.key, began, took, row.status, row.title, row.done))
+        cells.append((row.key, began, took, status_label(row.status), row.title, row.done))
     sizes = [max(map(len, column)) for column in zip(*cells, strict=True)]
     return [
         "  ".join(f"{plain(it):<{size}}" for it, size in zip(row, sizes, strict=True)).rstrip()

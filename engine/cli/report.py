@@ -15,6 +15,7 @@ from engine.cli.pause import parse_duration_argument
 from engine.core.codec import Malformed
 from engine.core.durations import UNITS_S
 from engine.core.paths import DataPaths
+from engine.stream.labels import status_label
 
 if TYPE_CHECKING:
     from engine.incidents.views.report import ActualOutcome, IncidentReportRow, PlanAccuracy
@@ -183,7 +184,7 @@ def _facts(account: "IncidentReportRow", other: "ActualOutcome") -> Iterator[tup
         yield "observed", words
     for words in account.said:
         yield "responders", words
-    yield "outcome" if account.closed_ms else "status", str(account.status)
+    yield "outcome" if account.closed_ms else "status", status_label(account.status)
 
 
 def _fits(told: ReportRows) -> list[tuple[str, "PlanAccuracy"]]:
