@@ -78,7 +78,7 @@ def test_fixes_run_as_a_different_user_than_the_agents_and_nothing_is_left_behin
     wait_until(lambda: "5 of 5 agents are well" in machine.run("sh", "-c", _doctor()), 60)
     machine.kill("web.service")
     wait_until(lambda: pid() not in (first, "0"), 60)
-    wait_until(lambda: "recovered" in ours(str(ROOT / "main.py"), "report"), 30)
+    wait_until(lambda: "resolved" in ours(str(ROOT / "main.py"), "report"), 30)
 
     ours(str(ROOT / "main.py"), "disconnect", "/srv/ops/kept.toml")
 
