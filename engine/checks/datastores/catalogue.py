@@ -2,7 +2,14 @@
 
 from engine.checks.datastores.counters import WRAPAROUND
 from engine.checks.datastores.database import DATABASE_CHECKS
+from engine.checks.datastores.queues import QUEUE_CHECKS
+from engine.checks.datastores.rabbitmq import ALARM
+from engine.checks.datastores.redis import REDIS_CHECKS
 from engine.checks.datastores.replication import ARCHIVING, SLOT
 from engine.checks.model import Check
 
-CHECKS: tuple[Check, ...] = (*DATABASE_CHECKS, SLOT, ARCHIVING, WRAPAROUND)
+CHECKS: tuple[Check, ...] = tuple(
+    dict.fromkeys(
+        (*DATABASE_CHECKS, SLOT, ARCHIVING, WRAPAROUND, *REDIS_CHECKS, *QUEUE_CHECKS, ALARM)
+    )
+)

@@ -12,14 +12,21 @@ from engine.checks.collector import (
 )
 from engine.checks.datastores.connections import CONNECTIONS
 from engine.checks.datastores.read.credentials import load_account
+from engine.checks.datastores.read.mysql import MysqlCollector
 from engine.checks.datastores.read.postgres import PostgresCollector
 from engine.checks.datastores.read.processes import find_server
+from engine.checks.datastores.read.rabbitmq import RabbitmqCollector
+from engine.checks.datastores.read.redis import RedisCollector
+from engine.checks.datastores.read.redis_queues import RedisQueueCollector
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 
 _COLLECTORS: Mapping[
     StoreType, Sequence[Callable[[str, DatastoreConfig, Path | None], Collector]]
 ] = {
     StoreType.POSTGRES: (PostgresCollector,),
+    StoreType.MYSQL: (MysqlCollector,),
+    StoreType.REDIS: (RedisCollector, RedisQueueCollector),
+    StoreType.RABBITMQ: (RabbitmqCollector,),
 }
 
 
@@ -41,7 +48,7 @@ def datastore_collectors(
         if not config.enabled:
             continue
         if kind := _store_type(target, config, services, credentials_dir):
-            collectors += [it(name, config, credentials_dir) for it in _COLLECTORS.get(kind, ())]
+            collectors += [it(name, config, credentials_dir) for it in _COLLECTORS[kind]]
         elif name in settings:
             collectors.append(_UnknownStore(name))
     return collectors

@@ -25,7 +25,15 @@ _MAINTENANCE_VERBS = frozenset({
     "ALTER", "ANALYZE", "AUTOVACUUM", "BACKUP", "CLUSTER", "COPY", "CREATE", "DROP", "FLUSH", "LOCK",
     "OPTIMIZE", "REFRESH", "REINDEX", "RENAME", "TRUNCATE", "VACUUM",
 })  # fmt: skip
-_BACKUP_PROGRAMS = ("pg_dump", "pg_restore", "pg_basebackup", "pgbackrest", "barman", "wal-g")
+_BACKUP_PROGRAMS = (
+    "mysqldump",
+    "pg_dump",
+    "pg_restore",
+    "pg_basebackup",
+    "pgbackrest",
+    "barman",
+    "wal-g",
+)
 
 LONG_TRANSACTION = Check(
     id="database.long_transaction",

@@ -80,6 +80,10 @@ class PacedReading(Generic[ValueT]):
             self._rest_ms = min(REST_FACTOR * elapsed_ms, 10 * self._intervals_ms[context.deep])
         return self._value
 
+    def expire(self) -> None:
+        """Make the next call of ``get`` read again."""
+        self._read_ms = None
+
 
 class StoreCollector(Collector, Generic[ConnectionT]):
     """A collector that keeps one connection, so that it can still read a store that is full."""

@@ -1,0 +1,60 @@
+"""Works out who blocks whom from MySQL's list of metadata locks. No I/O.
+
+The server lists only the locks that are held and those that are requested. Which of them conflict
+follows from their modes.
+"""
+
+from collections import defaultdict
+from collections.abc import Sequence
+
+import msgspec
+
+_WRITES = {"SHARED_WRITE", "SHARED_WRITE_LOW_PRIO"}
+_ALTERS = {"SHARED_UPGRADABLE", "SHARED_NO_WRITE"}
+_CONFLICTS = {
+    "SHARED_NO_READ_WRITE": {"SHARED_READ", "SHARED_READ_ONLY", "SHARED_NO_READ_WRITE"}
+    | _WRITES
+    | _ALTERS,
+    "SHARED_NO_WRITE": _WRITES | _ALTERS,
+    "SHARED_READ_ONLY": _WRITES,
+    "SHARED_UPGRADABLE": _ALTERS,
+    # These two are taken on a scope, such as the whole server for FLUSH TABLES WITH READ LOCK.
+    "SHARED": {"INTENTION_EXCLUSIVE"},
+}
+
+
+class MetadataLock(msgspec.Struct, frozen=True):
+    """A row of ``performance_schema.metadata_locks``."""
+
+    session: int
+    object: str
+    mode: str
+    is_granted: bool
+
+
+def _conflict(first: str, second: str) -> bool:
+    if first.startswith("BACKUP_"):
+        # MariaDB's modes for FLUSH TABLES WITH READ LOCK and BACKUP STAGE.
+        return any(word in first + second for word in ("FTWRL", "FLUSH", "WAIT"))
+    return (
+        "EXCLUSIVE" in (first, second)
+        or second in _CONFLICTS.get(first, ())
+        or first in _CONFLICTS.get(second, ())
+    )
+
+
+def metadata_blockers(locks: Sequence[MetadataLock]) -> dict[int, set[int]]:
+    """Return, for each waiting session, the sessions that hold its lock or are ahead in the queue."""
+    by_object: defaultdict[str, list[MetadataLock]] = defaultdict(list)
+    for it in locks:
+        by_object[it.object].append(it)
+    blockers: dict[int, set[int]] = {}
+    for wanted in (it for it in locks if not it.is_granted):
+        rivals = [
+            it
+            for it in by_object[wanted.object]
+            if it.session != wanted.session and _conflict(wanted.mode, it.mode)
+        ]
+        holders = {it.session for it in rivals if it.is_granted}
+        blockers[wanted.session] = holders or {it.session for it in rivals}
+    return blockers

@@ -1,0 +1,204 @@
+"""The checks of job queues in Redis and RabbitMQ. No I/O."""
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+import msgspec
+
+from engine.checks.datastores.store import Store
+from engine.checks.datastores.wording import MAX_FINDINGS_PER_CHECK, counted, duration, listed
+from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
+from engine.core.types import FaultKind
+
+MAX_QUEUES = 200
+"""Maximum number of queues that are followed in one store."""
+WARNING_MS = 30_000
+CRITICAL_MS = 55_000
+IDLE_WARNING_MS = 900_000
+MIN_ARRIVALS = 3
+"""Readings with new jobs. One batch of long jobs, which arrives at once, is not a stall."""
+MAX_USUAL_PAUSE_MS = 1_800_000
+FORGET_PAUSE_MS = 8 * 86_400_000
+"""Long enough to remember a weekly job."""
+BACKLOG_JOBS = 1_000
+BACKLOG_MS = 900_000
+
+_STALL_CONDITION = (
+    "Warning if a queue that used to be consumed has not moved for 30 s while jobs keep arriving, or "
+    "for 15 minutes. Critical after 55 s while jobs keep arriving. These times grow to twice the "
+    "longest pause from which the queue has recovered. A queue that was never seen to be consumed is "
+    "at most a warning, after 15 minutes of growth."
+)
+_PERMISSION = "SCAN, SMEMBERS, LLEN, LINDEX and CLIENT LIST (Redis); the monitoring tag (RabbitMQ)"
+STUCK_CONSUMER = Check(
+    id="queue.stuck_consumer",
+    title="A worker has stopped taking jobs from its queue",
+    why="Background work, such as sending email, is not done.",
+    condition=_STALL_CONDITION,
+    unit="jobs",
+    permission=_PERMISSION,
+    fault=FaultKind.BACKLOG,
+    restart_helps=True,
+)
+UNCONSUMED = Check(
+    id="queue.unconsumed",
+    title="A queue has jobs, but no known worker takes them",
+    why="Background work, such as sending email, is not done.",
+    condition="As for queue.stuck_consumer, if the readings do not show one consuming service.",
+    unit="jobs",
+    permission=_PERMISSION,
+    role=CheckRole.SYMPTOM,
+    fault=FaultKind.BACKLOG,
+)
+BACKLOG = Check(
+    id="queue.backlog",
+    title="A queue grows faster than it is consumed",
+    why="Jobs wait longer and longer, and the queue fills the store's memory.",
+    condition="Information from 1,000 jobs. Warning if the queue has kept growing for 15 minutes beyond that.",
+    unit="jobs",
+    permission=_PERMISSION,
+    role=CheckRole.SYMPTOM,
+    fault=FaultKind.BACKLOG,
+)
+QUEUE_CHECKS = (STUCK_CONSUMER, UNCONSUMED, BACKLOG)
+
+
+class QueueReading(msgspec.Struct, frozen=True, kw_only=True):
+    """The state of one queue at one time."""
+
+    name: str
+    system: str
+    """For example ``Celery`` or ``RabbitMQ``."""
+    length: int
+    position: int = 0
+    """A number that changes whenever a job is taken, such as a checksum of the oldest job."""
+    consumers: tuple[str, ...] = ()
+    """The services that take jobs from the queue. An empty name stands for an unknown client."""
+    consumer_count: int | None = None
+    """The number of connected consumers, if the store counts them."""
+    command: str = ""
+
+
+@dataclass
+class _Progress:
+    """What is remembered about one queue."""
+
+    last: QueueReading
+    moved_ms: int
+    was_consumed: bool = False
+    arrivals: int = 0
+    usual_pause_ms: int = 0
+    pause_learned_ms: int = 0
+    growing_since: tuple[int, int] | None = None
+    """The time and the length when the queue began to grow beyond ``BACKLOG_JOBS``."""
+    peak: int = 0
+    peak_ms: int = 0
+
+    def advance(self, queue: QueueReading, now_ms: int) -> None:
+        has_moved = queue.position != self.last.position or queue.length < self.last.length
+        if has_moved or not self.last.length:
+            pause_ms = min(now_ms - self.moved_ms, MAX_USUAL_PAUSE_MS) if self.last.length else 0
+            if pause_ms > self.usual_pause_ms or now_ms - self.pause_learned_ms > FORGET_PAUSE_MS:
+                self.usual_pause_ms, self.pause_learned_ms = pause_ms, now_ms
+            self.was_consumed |= has_moved and self.last.length > 0
+            self.moved_ms, self.arrivals = now_ms, 0
+        # A queue with a fast consumer is empty at every reading.
+        self.was_consumed |= not queue.length and bool(queue.consumers or queue.consumer_count)
+        self.arrivals += queue.length > self.last.length
+        if queue.length > self.peak:
+            self.peak, self.peak_ms = queue.length, now_ms
+        if queue.length < BACKLOG_JOBS or now_ms - self.peak_ms > BACKLOG_MS // 3:
+            self.growing_since, self.peak = None, queue.length
+        elif self.growing_since is None:
+            self.growing_since = (now_ms, queue.length)
+        self.last = queue
+
+    def stall_severity(self, now_ms: int) -> FindingSeverity | None:
+        still_ms = now_ms - self.moved_ms
+        if not self.last.length or still_ms < WARNING_MS:
+            return None
+        is_growing = self.arrivals >= MIN_ARRIVALS
+        if still_ms < 2 * self.usual_pause_ms:
+            return FindingSeverity.INFO
+        if self.was_consumed and is_growing:
+            return FindingSeverity.CRITICAL if still_ms >= CRITICAL_MS else FindingSeverity.WARNING
+        is_long = still_ms >= IDLE_WARNING_MS and (self.was_consumed or is_growing)
+        return FindingSeverity.WARNING if is_long else FindingSeverity.INFO
+
+
+class QueueHistory:
+    """The progress of each queue of one store."""
+
+    def __init__(self) -> None:
+        self._queues: dict[tuple[str, str], _Progress] = {}
+        self._read_ms = 0
+
+    def findings(
+        self, store: Store, queues: Sequence[QueueReading], now_ms: int
+    ) -> list[CheckFinding]:
+        """Record a reading, and return a finding for each queue that stands still or keeps growing."""
+        if now_ms - self._read_ms > CRITICAL_MS:
+            # While the store could not be read, its consumers may not have reached it either.
+            for it in self._queues.values():
+                it.moved_ms, it.arrivals = now_ms, 0
+        earlier, self._queues, self._read_ms = self._queues, {}, now_ms
+        findings: list[CheckFinding] = []
+        for queue in queues[:MAX_QUEUES]:
+            key = (queue.system, queue.name)
+            progress = self._queues[key] = earlier.get(key) or _Progress(queue, now_ms)
+            progress.advance(queue, now_ms)
+            if (severity := progress.stall_severity(now_ms)) is not None:
+                findings.append(_stall(store, queue, severity, now_ms - progress.moved_ms))
+            elif queue.length >= BACKLOG_JOBS:
+                findings.append(_backlog(store, queue, progress.growing_since, now_ms))
+        return sorted(findings, key=lambda it: (-it.severity, -it.value))[:MAX_FINDINGS_PER_CHECK]
+
+
+def _subject(store: Store, queue: QueueReading) -> str:
+    return f"{queue.system} queue {queue.name} in {store.service}"
+
+
+def _stall(
+    store: Store, queue: QueueReading, severity: FindingSeverity, still_ms: int
+) -> CheckFinding:
+    is_attributed = len(queue.consumers) == 1 and all(queue.consumers) and queue.consumer_count != 0
+    waiting = f"{counted(queue.length, 'job is', 'jobs are')} waiting"
+    if is_attributed:
+        summary = f"The service {queue.consumers[0]} has taken no job from"
+    else:
+        summary = "No job has been taken from"
+    summary += f" the {_subject(store, queue)} for {duration(still_ms)}, and {waiting}."
+    if queue.consumer_count == 0:
+        summary += " No consumer is connected."
+    if any(queue.consumers) and not is_attributed:
+        summary += f" It was consumed by {listed(queue.consumers)}."
+    finding = store.finding(
+        STUCK_CONSUMER if is_attributed else UNCONSUMED,
+        severity,
+        summary,
+        about=CheckedObject("queue", queue.name),
+        command=queue.command,
+        value=queue.length,
+        affected=() if is_attributed else queue.consumers,
+    )
+    return (
+        msgspec.structs.replace(finding, service=queue.consumers[0]) if is_attributed else finding
+    )
+
+
+def _backlog(
+    store: Store, queue: QueueReading, growing_since: tuple[int, int] | None, now_ms: int
+) -> CheckFinding:
+    since_ms, length = growing_since or (now_ms, queue.length)
+    is_lasting = now_ms - since_ms >= BACKLOG_MS and queue.length > length
+    growth = f", up from {length:,} within {duration(now_ms - since_ms)}" if is_lasting else ""
+    return store.finding(
+        BACKLOG,
+        FindingSeverity.WARNING if is_lasting else FindingSeverity.INFO,
+        f"The {_subject(store, queue)} has {counted(queue.length, 'job')}{growth}.",
+        about=CheckedObject("queue", queue.name),
+        command=queue.command,
+        value=queue.length,
+        limit=BACKLOG_JOBS,
+        affected=queue.consumers,
+    )

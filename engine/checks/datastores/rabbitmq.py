@@ -1,0 +1,74 @@
+"""The check of RabbitMQ's alarms. No I/O."""
+
+from collections.abc import Sequence
+
+import msgspec
+
+from engine.checks.datastores.store import Store
+from engine.checks.datastores.wording import MAX_FINDINGS_PER_CHECK, size
+from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.core.types import FaultKind
+
+HIGH_SHARE = 0.9
+SETTLE_MS = 10_000
+"""A memory alarm that ends sooner is ordinary flow control."""
+
+ALARM = Check(
+    id="rabbitmq.alarm",
+    title="RabbitMQ blocks publishers because memory or disk space is low",
+    why="Every request that publishes a message hangs until the alarm ends.",
+    condition="Critical if a memory or disk alarm lasts 10 s. Warning at 90 % of the memory limit, or "
+    "with less than twice the required free disk space.",
+    unit="bytes",
+    permission="a user with the monitoring tag",
+    fault=FaultKind.USED_UP,
+)
+
+
+class BrokerNode(msgspec.Struct, frozen=True):
+    """A node, with the field names of the management API's ``/api/nodes``."""
+
+    name: str
+    running: bool = True
+    mem_alarm: bool | None = None
+    mem_used: int = 0
+    mem_limit: int = 0
+    disk_free_alarm: bool = False
+    disk_free: int | str = ""
+    """A text if the node cannot measure it."""
+    disk_free_limit: int | str = ""
+
+
+def alarm_findings(store: Store, nodes: Sequence[BrokerNode]) -> list[CheckFinding]:
+    """Return the present and the imminent alarms. The caller holds them back for ``SETTLE_MS``."""
+    findings: list[CheckFinding] = []
+    for it in nodes:
+        if it.mem_alarm or it.mem_used >= HIGH_SHARE * it.mem_limit > 0:
+            state = f"uses {size(it.mem_used)} of memory with a limit of {size(it.mem_limit)}"
+            amounts = (it.mem_used, it.mem_limit)
+            findings.append(_finding(store, it, "memory", state, amounts, bool(it.mem_alarm)))
+        free, needed = (n if isinstance(n, int) else 0 for n in (it.disk_free, it.disk_free_limit))
+        if it.disk_free_alarm or 0 < free < 2 * needed:
+            state = f"has {size(free)} of free disk space and requires {size(needed)}"
+            findings.append(_finding(store, it, "disk", state, (free, needed), it.disk_free_alarm))
+    return sorted(findings, key=lambda it: -it.severity)[:MAX_FINDINGS_PER_CHECK]
+
+
+def _finding(
+    store: Store,
+    node: BrokerNode,
+    resource: str,
+    state: str,
+    amounts: tuple[int, int],
+    is_alarm: bool,
+) -> CheckFinding:
+    return store.finding(
+        ALARM,
+        FindingSeverity.CRITICAL if is_alarm else FindingSeverity.WARNING,
+        f"The node {node.name} of {store.service} {state}, so it "
+        f"{'blocks' if is_alarm else 'may soon block'} all publishers.",
+        about=CheckedObject(resource, node.name),
+        command=store.command("status"),
+        value=amounts[0],
+        limit=amounts[1],
+    )

@@ -1,0 +1,272 @@
+"""The checks of a Redis or Valkey server's memory, persistence and commands. No I/O."""
+
+from collections import deque
+from collections.abc import Mapping, Sequence
+
+import msgspec
+
+from engine.checks.datastores import connections, latency, replication
+from engine.checks.datastores.connections import ConnectionHistory, ConnectionUsage
+from engine.checks.datastores.debounce import Debouncer
+from engine.checks.datastores.read_only import READ_ONLY, WriteHistory, WriteState
+from engine.checks.datastores.replication import ReplicationLink, ReplicationState
+from engine.checks.datastores.sessions import Session
+from engine.checks.datastores.store import Store
+from engine.checks.datastores.wording import counted, duration, size
+from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.core.types import FaultKind
+
+WINDOW_MS = 60_000
+"""The period over which counters are compared."""
+MAX_READINGS = 64
+HIGH_SHARE = 0.9
+MIN_EVICTIONS = 1_000
+NOTABLE_COMMAND_MS = 100
+BLOCKED_MS = 10_000
+BUSY_SETTLE_MS = 4_000
+
+MEMORY = Check(
+    id="redis.memory",
+    title="Redis has reached its memory limit and cannot evict keys",
+    why="Redis rejects writes, so sessions, jobs and cache entries cannot be stored.",
+    condition="Critical at maxmemory if the policy leaves nothing to evict, or if writes are being "
+    "rejected for lack of memory. Warning at 90 % with such a policy.",
+    unit="bytes",
+    permission="INFO",
+    fault=FaultKind.USED_UP,
+    cause="memory-limit",
+)
+EVICTIONS = Check(
+    id="redis.evictions",
+    title="Redis evicts keys",
+    why="A cache that is too small passes its load to the database, and evicted sessions or jobs are lost.",
+    condition="Information for any eviction. Warning if a minute's evictions exceed 1,000 and the "
+    "number of stored keys.",
+    unit="keys",
+    permission="INFO",
+    fault=FaultKind.USED_UP,
+)
+SAVES = Check(
+    id="redis.saves",
+    title="Redis cannot save its data",
+    why="A restart loses recent data, and by default Redis rejects all writes meanwhile.",
+    condition="Warning if the last snapshot or write to the append-only file failed. Critical if "
+    "Redis rejects writes for that reason.",
+    unit="changes",
+    permission="INFO and PING",
+    cause="data-not-saved",
+)
+SLOW_COMMANDS = Check(
+    id="redis.slow_commands",
+    title="Slow commands block Redis",
+    why="Redis runs one command at a time, so all other clients wait.",
+    condition="Information for a command of 100 ms in the last minute. Warning if slow commands took "
+    "10 s of that minute. Critical if Redis has rejected commands for 4 s because a script still runs.",
+    unit="milliseconds",
+    permission="SLOWLOG GET",
+    fault=FaultKind.SLOW,
+)
+REDIS_CHECKS = (
+    MEMORY,
+    EVICTIONS,
+    SAVES,
+    SLOW_COMMANDS,
+    connections.CONNECTIONS,
+    READ_ONLY,
+    replication.REPLICATION,
+    latency.RESPONSE_TIME,
+    latency.NETWORK_DELAY,
+)
+
+
+class RedisInfo(msgspec.Struct, frozen=True):
+    """The fields of a reply to ``INFO``."""
+
+    fields: Mapping[str, str]
+
+    @classmethod
+    def parse(cls, text: str) -> "RedisInfo":
+        pairs = (it.partition(":") for it in text.splitlines())
+        return cls({name: value for name, colon, value in pairs if colon})
+
+    def text(self, name: str) -> str:
+        return self.fields.get(name, "")
+
+    def number(self, name: str, part: str = "") -> int:
+        """Return a field, or one part of a field such as ``keys=1,expires=0``. 0 if it is missing."""
+        value = self.text(name)
+        if part:
+            value = dict(it.partition("=")[::2] for it in value.split(",")).get(part, "")
+        return int(value) if value.isdecimal() else 0
+
+    @property
+    def databases(self) -> list[int]:
+        """The numbers of the databases that contain keys."""
+        return [int(it[2:]) for it in self.fields if it.startswith("db") and it[2:].isdecimal()]
+
+    def key_count(self, part: str = "keys") -> int:
+        return sum(self.number(f"db{it}", part) for it in self.databases)
+
+    @property
+    def is_replica(self) -> bool:
+        return self.text("role") in ("slave", "replica")
+
+
+class SlowCommand(msgspec.Struct, frozen=True):
+    """An entry of the slow log, without its arguments, which may be private."""
+
+    name: str
+    duration_ms: int
+    age_ms: int
+
+
+class RedisReading(msgspec.Struct, frozen=True):
+    """The state of a Redis server at one time."""
+
+    info: RedisInfo
+    rejects_writes: bool = False
+    """Whether the server responds with ``MISCONF``, as it does after a failed save."""
+    slow_commands: tuple[SlowCommand, ...] = ()
+    clients: tuple[Session, ...] = ()
+
+
+class RedisHistory:
+    """What the checks remember about one Redis server."""
+
+    def __init__(self) -> None:
+        self._readings: deque[tuple[int, RedisInfo]] = deque(maxlen=MAX_READINGS)
+        self._connections = ConnectionHistory()
+        self._writes = WriteHistory()
+        self._replication = Debouncer(replication.SETTLE_MS)
+        self._busy = Debouncer(BUSY_SETTLE_MS)
+
+    def busy_findings(self, store: Store, now_ms: int, *, once: bool) -> list[CheckFinding]:
+        """Return the finding for a server that responds only with ``BUSY``."""
+        finding = store.finding(
+            SLOW_COMMANDS,
+            FindingSeverity.CRITICAL,
+            f"{store.service} rejects all commands because a script or function is still running.",
+            command=store.command("function", "stats"),
+        )
+        return self._busy.apply([finding], now_ms, once=once)
+
+    def findings(
+        self, store: Store, reading: RedisReading, now_ms: int, *, once: bool = False
+    ) -> list[CheckFinding]:
+        """Record a reading and return its findings."""
+        info = reading.info
+        self._busy.apply([], now_ms)
+        while self._readings and now_ms - self._readings[0][0] > WINDOW_MS:
+            self._readings.popleft()
+        self._readings.append((now_ms, info))
+        writes = WriteState(
+            is_replica=info.is_replica,
+            has_rejected_writes=self._rise("errorstat_READONLY", "count") > 0,
+        )
+        findings = [
+            *_memory_findings(store, info, self._rise("errorstat_OOM", "count")),
+            *_eviction_findings(store, info, self._rise("evicted_keys")),
+            *_save_findings(store, reading),
+            *_slow_command_findings(store, reading.slow_commands),
+            *self._writes.findings(store, writes, (), now_ms),
+            *self._replication.apply(_replication_findings(store, info), now_ms, once=once),
+        ]
+        if limit := info.number("maxclients"):
+            # The counter rejected_connections also includes clients that protected mode refuses.
+            usage = ConnectionUsage(info.number("connected_clients"), limit)
+            findings += self._connections.findings(store, usage, reading.clients, now_ms, once=once)
+        return findings
+
+    def _rise(self, name: str, part: str = "") -> int:
+        """Return how much a counter has risen within the window."""
+        first, last = (self._readings[at][1].number(name, part) for at in (0, -1))
+        return max(0, last - first)
+
+
+def _memory_findings(store: Store, info: RedisInfo, rejected: int) -> list[CheckFinding]:
+    limit, policy = info.number("maxmemory"), info.text("maxmemory_policy")
+    used = info.number("used_memory") - info.number("mem_not_counted_for_evict")
+    if not limit or used < HIGH_SHARE * limit or info.is_replica:
+        return []
+    evictable = info.key_count("expires" if policy.startswith("volatile") else "keys")
+    can_evict = policy != "noeviction" and evictable > 0
+    if can_evict and not rejected:
+        return []
+    is_full = used >= limit or rejected > 0
+    return [
+        store.finding(
+            MEMORY,
+            FindingSeverity.CRITICAL if is_full else FindingSeverity.WARNING,
+            f"{store.service} uses {size(used)} with a maxmemory of {size(limit)} and the policy "
+            f"{policy}, so it {'rejects' if is_full else 'will soon reject'} writes.",
+            command=store.command("info", "memory"),
+            value=used,
+            limit=limit,
+            details=[f"{counted(rejected, 'command')} rejected in the last minute"]
+            * bool(rejected),
+        )
+    ]
+
+
+def _eviction_findings(store: Store, info: RedisInfo, evicted: int) -> list[CheckFinding]:
+    if not evicted:
+        return []
+    is_thrashing = evicted > max(MIN_EVICTIONS, info.key_count())
+    return [
+        store.finding(
+            EVICTIONS,
+            FindingSeverity.WARNING if is_thrashing else FindingSeverity.INFO,
+            f"{store.service} evicted {counted(evicted, 'key')} in the last minute and holds "
+            f"{info.key_count():,} in its maxmemory of {size(info.number('maxmemory'))}.",
+            command=store.command("info", "stats"),
+            value=evicted,
+        )
+    ]
+
+
+def _save_findings(store: Store, reading: RedisReading) -> list[CheckFinding]:
+    steps = {
+        "rdb_last_bgsave_status": "save a snapshot",
+        "aof_last_write_status": "write its append-only file",
+        "aof_last_bgrewrite_status": "rewrite its append-only file",
+    }
+    failed = next((it for field, it in steps.items() if reading.info.text(field) == "err"), "")
+    if not failed:
+        return []
+    return [
+        store.finding(
+            SAVES,
+            FindingSeverity.CRITICAL if reading.rejects_writes else FindingSeverity.WARNING,
+            f"{store.service} failed to {failed}"
+            + (" and rejects all writes." if reading.rejects_writes else "."),
+            command=store.command("info", "persistence"),
+            value=reading.info.number("rdb_changes_since_last_save"),
+        )
+    ]
+
+
+def _slow_command_findings(store: Store, commands: Sequence[SlowCommand]) -> list[CheckFinding]:
+    recent = [it for it in commands if it.age_ms <= WINDOW_MS]
+    slowest = max(recent, key=lambda it: it.duration_ms, default=None)
+    if slowest is None or slowest.duration_ms < NOTABLE_COMMAND_MS:
+        return []
+    total_ms = sum(it.duration_ms for it in recent)
+    return [
+        store.finding(
+            SLOW_COMMANDS,
+            FindingSeverity.WARNING if total_ms >= BLOCKED_MS else FindingSeverity.INFO,
+            f"Slow commands blocked {store.service} for {duration(total_ms)} in the last minute. "
+            f"The slowest was {slowest.name} with {duration(slowest.duration_ms)}.",
+            about=CheckedObject("command", slowest.name),
+            command=store.command("slowlog", "get", "10"),
+            value=total_ms,
+            limit=BLOCKED_MS,
+        )
+    ]
+
+
+def _replication_findings(store: Store, info: RedisInfo) -> list[CheckFinding]:
+    if info.text("master_link_status") != "down" or info.number("master_sync_in_progress"):
+        return []
+    link = ReplicationLink(store.service, stopped="it is not connected to its primary")
+    return replication.replication_findings(store, ReplicationState((link,)))

@@ -1,0 +1,145 @@
+"""The Redis collectors against a real server."""
+
+import threading
+from contextlib import ExitStack, closing, suppress
+
+import pytest
+import redis as driver
+
+from engine.checks.collector import CheckUnavailableError
+from engine.checks.datastores.settings import DatastoreConfig
+from engine.checks.model import FindingSeverity
+from tests.unit.checks.datastores.servers import Monitor, free_port, redis, until
+
+pytestmark = pytest.mark.fleet
+
+
+@pytest.fixture
+def server(tmp_path):
+    (tmp_path / "data").mkdir()
+    with redis(tmp_path / "data") as started:
+        yield started
+
+
+@pytest.fixture
+def client(server):
+    with driver.Redis("127.0.0.1", server[1], single_connection_client=True) as client:
+        yield client
+
+
+@pytest.fixture
+def monitor(server):
+    with closing(Monitor(server[0].pid)) as monitor:
+        yield monitor
+
+
+def test_a_healthy_server_has_no_findings(client, monitor):
+    client.set("queues", "not a set")
+    assert monitor.alerts(once=True) == []
+    assert monitor.unavailable == []
+
+
+def test_a_full_server_is_critical_until_the_limit_is_raised(client, monitor):
+    client.config_set("maxmemory", "100kb")
+    (finding,) = monitor.alerts()
+    assert (finding.check, finding.severity) == ("redis.memory", FindingSeverity.CRITICAL)
+    client.config_set("maxmemory", "0")
+    assert monitor.alerts() == []
+
+
+def test_a_cache_that_evicts_is_only_information(client, monitor):
+    client.config_set("maxmemory-policy", "allkeys-lru")
+    client.config_set("maxmemory", client.info()["used_memory"] + 2_000_000)
+    monitor.run()
+    for number in range(300):
+        client.set(str(number), "x" * 10_000)
+    assert monitor.alerts() == []
+    assert monitor.find("redis.evictions").value > 0
+
+
+def test_a_failed_save_that_stops_writes_is_critical(client, monitor, tmp_path):
+    client.config_set("save", "3600 1")
+    (tmp_path / "data").rmdir()
+    client.bgsave()
+    until(lambda: client.info()["rdb_last_bgsave_status"] == "err")
+    (finding,) = monitor.alerts()
+    assert (finding.check, finding.severity) == ("redis.saves", FindingSeverity.CRITICAL)
+
+
+def test_a_former_primary_that_rejects_writes_is_critical(client, monitor):
+    monitor.run()
+    client.replicaof("127.0.0.1", free_port())
+    assert monitor.find("datastore.read_only").severity is FindingSeverity.WARNING
+    with pytest.raises(driver.ReadOnlyError):
+        client.set("key", "value")
+    assert monitor.find("datastore.read_only").severity is FindingSeverity.CRITICAL
+
+
+def test_a_server_that_refuses_the_monitor_as_full_is_a_finding(client, monitor):
+    client.config_set("maxclients", 1)
+    monitor.collectors = monitor.collectors[:1]
+    assert monitor.find("datastore.connections").severity is FindingSeverity.CRITICAL
+
+
+def test_a_script_that_does_not_end_is_critical(server, client, monitor):
+    client.config_set("lua-time-limit", 10)
+    monitor.collectors = monitor.collectors[:1]
+    monitor.run()
+
+    def spin():
+        with suppress(driver.RedisError):
+            client.eval("while true do end", 0)
+
+    thread = threading.Thread(target=spin)
+    with driver.Redis("127.0.0.1", server[1], single_connection_client=True) as other:
+        thread.start()
+        try:
+            (finding,) = until(monitor.alerts)
+        finally:
+            other.script_kill()
+            thread.join()
+    assert (finding.check, finding.severity) == ("redis.slow_commands", FindingSeverity.CRITICAL)
+
+
+@pytest.mark.parametrize(
+    ("system", "registry", "member", "key", "push"),
+    [
+        ("Celery", "_kombu.binding.mail", "mail\x06\x16\x06\x16mail", "mail\x06\x163", "LPUSH"),
+        ("Sidekiq", "shop:queues", "mail", "shop:queue:mail", "LPUSH"),
+        ("RQ", "rq:queues", "rq:queue:mail", "rq:queue:mail", "RPUSH"),
+    ],
+)
+def test_a_queue_that_stops_moving_is_attributed_to_its_consumer(
+    server, monitor, system, registry, member, key, push
+):
+    with ExitStack() as stack:
+        producer, worker = (
+            stack.enter_context(driver.Redis("127.0.0.1", server[1], db=3)) for _ in range(2)
+        )
+        producer.sadd(registry, member)
+        take = worker.brpop if push == "LPUSH" else worker.blpop
+        take([key], 0.01)
+        monitor.run()
+        for number in range(15):
+            producer.execute_command(push, key, f"a{number}", f"b{number}")
+            take([key], 1)
+            assert monitor.alerts() == []
+        for number in range(12):
+            producer.execute_command(push, key, f"c{number}")
+            monitor.run()
+        (finding,) = monitor.alerts()
+    assert (finding.check, finding.service) == ("queue.stuck_consumer", "web")
+    assert (finding.severity, finding.value) == (FindingSeverity.CRITICAL, 27)
+    assert system in finding.summary
+
+
+def test_a_password_is_never_guessed_but_can_be_configured(server, client, monitor, tmp_path):
+    client.config_set("requirepass", "secret")
+    with pytest.raises(CheckUnavailableError, match="password_file"):
+        monitor.run()
+    (tmp_path / "password").write_text("secret\n")
+    config = DatastoreConfig(
+        address=f"127.0.0.1:{server[1]}", password_file=str(tmp_path / "password")
+    )
+    with closing(Monitor(server[0].pid, {"db": config})) as configured:
+        assert configured.alerts() == []
