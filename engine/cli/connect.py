@@ -50,6 +50,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--yes", action="store_true", help="accept all defaults without asking")
     parser.add_argument(
+        "--no-accounts",
+        action="store_true",
+        help="do not offer to create read-only monitoring accounts in databases and brokers",
+    )
+    parser.add_argument(
         "--no-start",
         action="store_true",
         help="write the settings file, but do not start monitoring",
@@ -195,6 +200,7 @@ def run(args: argparse.Namespace) -> int:
         add_to_settings(args, found, questions)
     else:
         _write(args, found, questions)
+    _offer_accounts(args, found)
     if args.keep:
         from engine.cli.install import install_engine
 
@@ -205,6 +211,14 @@ def run(args: argparse.Namespace) -> int:
     from engine.cli.launch import launch_engine
 
     return launch_engine(args.file, args, again=again)
+
+
+def _offer_accounts(args: argparse.Namespace, found: "ScanResult") -> None:
+    from engine.cli.instance_config import data_dir_for
+    from engine.cli.monitoring_accounts import offer_monitoring_accounts
+    from engine.core.paths import DataPaths
+
+    offer_monitoring_accounts(found.services, args.file, DataPaths(data_dir_for(args.file)), args)
 
 
 def _print_lines(*lines: str) -> None:

@@ -66,6 +66,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         ),
     )
     parser.add_argument("--yes", action="store_true", help="accept all defaults without asking")
+    parser.add_argument(
+        "--no-accounts",
+        action="store_true",
+        help="do not offer to create read-only monitoring accounts in databases and brokers",
+    )
     add_renamed_flag(
         parser,
         "--install",

@@ -11,6 +11,7 @@ from engine.cli import CommandError
 from engine.cli.connect import add_to_settings, discovery_scope
 from engine.cli.edited_settings import validate_settings_text, write_settings_text
 from engine.cli.join_client import DEFAULT_TIMEOUT_S, JoinClient, JoinCredential, services_in_file
+from engine.cli.monitoring_accounts import offer_monitoring_accounts
 from engine.cli.operator_client import run_engine_request
 from engine.cli.prompts import TerminalPrompter
 from engine.core.codec import Malformed
@@ -227,4 +228,5 @@ async def _discover_services(
         text = node_settings_text(name, services, seen.calls, seen.metrics)
         validate_settings_text(text, file)
         write_settings_text(file, text)
+    await asyncio.to_thread(offer_monitoring_accounts, services, file, papers.paths, args)
     return services_in_file(file, name)

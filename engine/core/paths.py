@@ -300,6 +300,11 @@ class DataPaths:
         return self.private / "actuator"
 
     @property
+    def credentials(self) -> Path:
+        """The actuator's directory for the passwords of monitoring accounts."""
+        return self.actuator / "credentials"
+
+    @property
     def teller(self) -> Path:
         """The notifier's directory: key, journal, configuration and log."""
         return self.private / "teller"

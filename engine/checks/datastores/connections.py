@@ -33,6 +33,8 @@ CONNECTIONS = Check(
     permission=f"{SQL_PERMISSION}; INFO and CLIENT LIST (Redis)",
     fault=FaultKind.USED_UP,
     cause="connections-used-up",
+    restart_helps=True,
+    follows=("database.blocked", "database.slow_queries"),
 )
 
 

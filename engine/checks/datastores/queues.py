@@ -39,6 +39,7 @@ STUCK_CONSUMER = Check(
     permission=_PERMISSION,
     fault=FaultKind.BACKLOG,
     restart_helps=True,
+    follows=("database.blocked", "datastore.connections", "redis.memory", "redis.saves"),
 )
 UNCONSUMED = Check(
     id="queue.unconsumed",

@@ -22,6 +22,7 @@ ALARM = Check(
     unit="bytes",
     permission="a user with the monitoring tag",
     fault=FaultKind.USED_UP,
+    follows=("disk.full",),
 )
 
 

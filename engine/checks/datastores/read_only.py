@@ -25,6 +25,7 @@ READ_ONLY = Check(
     "a former primary rejects writes as a replica. Warning if a primary was read-only from the start, "
     "and for 15 minutes after a primary becomes a replica. A replica that always was one is not reported.",
     unit="",
+    follows=("disk.full",),
 )
 
 

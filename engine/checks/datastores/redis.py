@@ -55,6 +55,7 @@ SAVES = Check(
     unit="changes",
     permission="INFO and PING",
     cause="data-not-saved",
+    follows=("disk.full",),
 )
 SLOW_COMMANDS = Check(
     id="redis.slow_commands",

@@ -77,6 +77,7 @@ KINDS = (
     DataFileKind("actuator/compose/**", "the images kept for Compose", MIB, "one file per service"),
     DataFileKind("actuator/alone.json", "a node's actions while disconnected", MIB, "its newest 1,000 actions"),
     DataFileKind("actuator/repair.token", "a token", KIB, "written once"),
+    DataFileKind("actuator/credentials/**", "the passwords of monitoring accounts", MIB, "two files per data store"),
     DataFileKind("actuator/key", "the actuator's private key", KIB, "written once"),
     _log("actuator/actuator.err", "the actuator's log"),
     DataFileKind("teller/journal.sqlite", "sent notifications", 64 * MIB, "the notifier: 2,000 messages"),

@@ -1,0 +1,111 @@
+"""Creates monitoring accounts through the access that the local administrator has without a password."""
+
+import os
+import secrets
+import shlex
+import subprocess
+from collections.abc import Callable, Mapping
+from contextlib import closing
+from functools import partial
+from pathlib import Path
+
+from engine.checks.datastores.accounts import ACCOUNT_NAME, creation_statements, encode_password
+from engine.checks.datastores.read.access import Login, StoreAccess, StoreError
+from engine.checks.datastores.read.base import StoreConnection
+from engine.checks.datastores.read.credentials import StoredAccount, account_file
+from engine.checks.datastores.read.mysql_connection import MysqlConnection
+from engine.checks.datastores.read.postgres_connection import PostgresConnection
+from engine.checks.datastores.read.rabbitmq import ManagementApi
+from engine.checks.datastores.read.redis_connection import RedisConnection
+from engine.checks.datastores.settings import StoreType
+from engine.core.io.files import replace_file
+
+RABBITMQCTL_TIMEOUT_S = 60.0
+"""Each call starts an Erlang node, which is slow on a busy machine."""
+_DRIVERS: Mapping[StoreType, Callable[[StoreAccess, Login], StoreConnection]] = {
+    StoreType.POSTGRES: PostgresConnection,
+    StoreType.MYSQL: MysqlConnection,
+    StoreType.REDIS: RedisConnection,
+    StoreType.RABBITMQ: ManagementApi,
+}
+
+
+def new_account(kind: StoreType) -> StoredAccount:
+    """Return an account with a random password."""
+    # The prefix satisfies password policies that demand every class of character.
+    return StoredAccount(kind, ACCOUNT_NAME, f"Ic1-{secrets.token_urlsafe(24)}")
+
+
+def login_error(access: StoreAccess, logins: list[Login]) -> StoreError | None:
+    """Return why none of the logins works, or None if one does."""
+    try:
+        access.connect(_DRIVERS[access.type], logins).close()
+    except StoreError as error:
+        return error
+    return None
+
+
+def create_account(access: StoreAccess, account: StoredAccount) -> None:
+    """Create the account in the store, or reset its password if it exists.
+
+    Raises:
+        StoreError: The local administrator has no access without a password, or a statement failed.
+    """
+    statements, logins = _statements(account), access.administrator_logins()
+    if access.type is StoreType.RABBITMQ:
+        try:
+            _rabbitmqctl(access, statements[0], account.password)
+        except StoreError as error:
+            if "already exists" not in str(error):
+                raise
+            _rabbitmqctl(access, f"change_password {account.user}", account.password)
+        _rabbitmqctl(access, statements[1])
+    elif not logins or access.type is StoreType.REDIS:
+        raise StoreError("its administrator needs a password")
+    elif access.type is StoreType.POSTGRES:
+        with closing(access.connect(PostgresConnection, logins)) as postgres:
+            postgres.execute(" ".join(statements))
+    else:
+        with closing(access.connect(partial(MysqlConnection, may_write=True), logins)) as mysql:
+            for it in statements:
+                mysql.query(it)
+
+
+def write_manual_script(access: StoreAccess, account: StoredAccount, directory: Path) -> str:
+    """Save the statements in a private file, and return the shell command that runs that file."""
+    store, statements = access.describe(), _statements(account)
+    path = account_file(directory, access.service, "setup")
+    command = f"{store.command()} < {shlex.quote(str(path))}"
+    if access.type is StoreType.RABBITMQ:
+        add, tag = (store.command(*it.split()) for it in statements)
+        change = store.command("change_password", account.user)
+        secret = f"echo {shlex.quote(account.password)}"
+        statements = [f"{secret} | {add} || {secret} | {change}", tag]
+        command = shlex.join(["sh", str(path)])
+    replace_file(path, "\n".join(statements) + "\n", mode=0o600)
+    return command
+
+
+def _statements(account: StoredAccount) -> list[str]:
+    secret = encode_password(account.type, account.password, secrets.token_bytes(16))
+    return creation_statements(account.type, secret)
+
+
+def _rabbitmqctl(access: StoreAccess, arguments: str, password: str = "") -> None:
+    client = [it for it in access.describe().client if it != "sudo"]
+    try:
+        done = subprocess.run(
+            [*client, *arguments.split()],
+            input=f"{password}\n",
+            capture_output=True,
+            text=True,
+            errors="replace",
+            timeout=RABBITMQCTL_TIMEOUT_S,
+            env=os.environ | {"LC_ALL": "C.UTF-8"},
+            check=False,
+        )
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise StoreError(f"{client[0]} failed ({error})") from None
+    if done.returncode:
+        output = " ".join((done.stderr or done.stdout).split())[:200]
+        raise StoreError(output.replace(password, "") if password else output)

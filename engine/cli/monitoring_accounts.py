@@ -1,0 +1,122 @@
+"""Offers to create a monitoring account in each data store that discovery has found."""
+
+import argparse
+import re
+from collections.abc import Container, Sequence
+from pathlib import Path
+
+from engine.checks.collector import CheckUnavailableError, ServiceTarget
+from engine.checks.datastores.accounts import PLACEHOLDER, creation_statements, removal_statement
+from engine.checks.datastores.read.access import StoreAccess, StoreError, locate
+from engine.checks.datastores.read.accounts import (
+    create_account,
+    login_error,
+    new_account,
+    write_manual_script,
+)
+from engine.checks.datastores.read.credentials import account_file, load_account, save_account
+from engine.checks.datastores.read.processes import find_server, proc_text
+from engine.checks.datastores.settings import PRODUCT_NAMES, DatastoreConfig, StoreType
+from engine.cli.prompts import TerminalPrompter
+from engine.config.loader import read_settings
+from engine.core.codec import Malformed
+from engine.core.paths import DataPaths
+from engine.remediation.orchestrators.discovered import DiscoveredService
+
+__all__ = ["offer_accounts", "offer_monitoring_accounts"]
+
+GUIDE = "docs/how-to/datastores.md"
+
+
+def offer_monitoring_accounts(
+    services: Sequence[DiscoveredService], file: Path, paths: DataPaths, args: argparse.Namespace
+) -> None:
+    """Offer an account for each discovered store that the settings ``file`` monitors but gives no access to."""
+    if getattr(args, "no_accounts", False):
+        return
+    try:
+        settings, manifest, _ = read_settings(file)
+    except (Malformed, OSError):
+        return  # Starting the engine reports the error.
+    configured = settings.checks.datastore
+    wanted = {str(it.name) for it in manifest.service} - {
+        name for name, it in configured.items() if it != DatastoreConfig(type=it.type)
+    }
+    targets = [
+        ServiceTarget(name=it.name, pids=(it.pid,), containers=_container_of(it))
+        for it in services
+        if it.pid and not it.job
+    ]
+    offer_accounts(targets, wanted, paths, yes=args.yes)
+
+
+def _container_of(service: DiscoveredService) -> tuple[str, ...]:
+    if service.resource.get("type") not in ("docker", "compose"):
+        return ()
+    found = re.search(r"[0-9a-f]{64}", proc_text(service.pid, "cgroup"))
+    return (found[0][:12],) if found else ()
+
+
+def offer_accounts(
+    targets: Sequence[ServiceTarget], wanted: Container[str], paths: DataPaths, *, yes: bool
+) -> None:
+    """Show the statements for each store in ``wanted``, and run them if the user agrees. This never fails."""
+    for target in targets:
+        if target.name in wanted and (server := find_server(target, targets)):
+            try:
+                config = DatastoreConfig()
+                access = locate(target.name, server.type, config, targets, paths.credentials)
+                _offer(access, paths, yes=yes)
+            except (CheckUnavailableError, OSError) as error:
+                _print(f"no monitoring account was created for {target.name}: {error}")
+
+
+def _offer(access: StoreAccess, paths: DataPaths, *, yes: bool) -> None:
+    name, kind = access.service, access.type
+    stored = load_account(paths.credentials, name)
+    if stored and not login_error(access, access.account_logins()):
+        account_file(paths.credentials, name, "setup").unlink(missing_ok=True)
+        _print(f"{name} already has the monitoring account {stored.user}")
+        return
+    if kind is StoreType.REDIS and not login_error(access, access.administrator_logins()):
+        return
+    prefix = "  rabbitmqctl " if kind is StoreType.RABBITMQ else "  "
+    _print(
+        f"To check {name} ({PRODUCT_NAMES[kind]}), these statements create a read-only account:",
+        *(prefix + it for it in creation_statements(kind, PLACEHOLDER)),
+    )
+    # Unlike the settings file, a database is never changed unless somebody has agreed.
+    if not TerminalPrompter(take_defaults=yes).agreed(f"Run them in {name}?", default=yes):
+        _print(f"{name} was not changed. To create the account later, add --yes. See {GUIDE}.")
+        return
+    account = stored if stored and stored.type is kind else new_account(kind)
+    paths.make()
+    save_account(paths.credentials, name, account)
+    try:
+        create_account(access, account)
+    except StoreError as error:
+        _print(
+            f"could not create the account in {name}: {error}",
+            "To create it yourself, run this with the login options of the store's administrator:",
+            f"  {write_manual_script(access, account, paths.credentials)}",
+        )
+        if kind is StoreType.REDIS:
+            _print("Then run ACL SAVE or CONFIG REWRITE, so that the account survives a restart.")
+        return
+    _print(
+        f"created {account.user} in {name}; its password is in {paths.credentials}",
+        f"to remove the account, run: {_removal_command(access)}",
+    )
+    if failure := login_error(access, access.account_logins()):
+        _print(f"the account cannot log in yet: {failure}. See {GUIDE}.")
+
+
+def _removal_command(access: StoreAccess) -> str:
+    store, statement = access.describe(), removal_statement(access.type)
+    if access.type in (StoreType.POSTGRES, StoreType.MYSQL):
+        return store.sql(statement, statement)
+    return store.command(*statement.split())
+
+
+def _print(*lines: str) -> None:
+    print(*lines, sep="\n", flush=True)

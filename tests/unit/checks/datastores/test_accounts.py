@@ -1,0 +1,74 @@
+"""Monitoring accounts in real servers."""
+
+import stat
+from contextlib import closing
+
+import pg8000.native
+import pytest
+import redis as driver
+
+from engine.checks.collector import ServiceTarget
+from engine.checks.datastores.read.credentials import load_account
+from engine.cli.monitoring_accounts import offer_accounts
+from engine.core.paths import DataPaths
+from tests.unit.checks.datastores.servers import OWNER, Monitor, postgres, redis
+
+pytestmark = pytest.mark.fleet
+
+
+def offer(process, paths, *, yes):
+    offer_accounts([ServiceTarget(name="db", pids=(process.pid,))], {"db"}, paths, yes=yes)
+
+
+def test_a_postgres_account_needs_consent_is_created_once_and_cannot_read_tables(tmp_path, capsys):
+    paths = DataPaths(tmp_path / "data")
+    with (
+        postgres() as (process, port),
+        pg8000.native.Connection(OWNER.pw_name, "127.0.0.1", "postgres", port) as admin,
+    ):
+        admin.run("CREATE TABLE private (id serial)")
+        offer(process, paths, yes=False)
+        assert "GRANT pg_monitor" in capsys.readouterr().out
+        assert admin.run("SELECT to_regrole('incident_commander')") == [[None]]
+        assert not paths.root.exists()
+
+        offer(process, paths, yes=True)
+        account = load_account(paths.credentials, "db")
+        offer(process, paths, yes=True)
+
+        assert account is not None
+        assert load_account(paths.credentials, "db") == account
+        assert account.password not in capsys.readouterr().out
+        assert stat.S_IMODE((paths.credentials / "db.json").stat().st_mode) == 0o600
+        assert admin.run(
+            "SELECT has_table_privilege(:it, 'private', 'SELECT')", it=account.user
+        ) == [[False]]
+        with closing(Monitor(process.pid, credentials_dir=paths.credentials)) as monitor:
+            assert (monitor.run(), monitor.unavailable) == ([], [])
+            users = admin.run("SELECT usename FROM pg_stat_activity")
+        assert [account.user] in users
+
+
+def test_a_redis_without_a_password_gets_no_account(tmp_path):
+    paths = DataPaths(tmp_path / "data")
+    with redis(tmp_path) as (process, _):
+        offer(process, paths, yes=True)
+    assert not paths.root.exists()
+
+
+def test_the_manual_script_gives_access_to_a_redis_with_a_password(tmp_path, capsys):
+    paths = DataPaths(tmp_path / "data")
+    with (
+        redis(tmp_path, "--requirepass", "secret") as (process, port),
+        driver.Redis("127.0.0.1", port, password="secret") as admin,
+    ):
+        offer(process, paths, yes=True)
+        script = paths.credentials / "db.setup"
+        assert str(script) in capsys.readouterr().out
+        admin.execute_command(*script.read_text().split())
+        admin.sadd("queues", "mail")
+        admin.lpush("queue:mail", *range(1_000))
+        with closing(Monitor(process.pid, credentials_dir=paths.credentials)) as monitor:
+            assert monitor.find("queue.backlog").value == 1_000
+            assert monitor.unavailable == []
+        assert all(it["username"] != "incident_commander" for it in admin.acl_log())
