@@ -1,10 +1,13 @@
 """An agent's vote on a repair plan: checks common to all agents, then those of its role. No I/O."""
 
 from engine.agents import communication, detection, diagnosis, prediction, repair_planning
+from engine.agents.direct_causes import DirectCause
+from engine.agents.finding_diagnosis import is_futile, rests_on_few_clients, with_direct_cause
 from engine.agents.firsthand import is_relayed_only
 from engine.agents.judgement import PlanJudgement
 from engine.agents.orchestrator_findings import reject_if_operator_needed
 from engine.agents.past_attempts import restarted_services
+from engine.agents.repair_fit import is_remedy_for
 from engine.agents.scope import suspects
 from engine.agents.suppression import is_plan_blocked
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
@@ -19,9 +22,13 @@ def assess_plan(
     council: IncidentStateMachine,
     window: SlidingWindow,
     now_ms: int,
+    cause: DirectCause | None = None,
 ) -> PlanJudgement:
-    """Return an agent's vote on a repair plan, based on its role and its recent telemetry."""
-    if not has_valid_expiry(plan, council, now_ms):
+    """Return an agent's vote on a repair plan, based on its role and its recent telemetry.
+
+    ``cause`` is the finding that explains the incident, if this agent knows one.
+    """
+    if not has_valid_expiry(plan, council, now_ms) or is_futile(plan, cause):
         return PlanJudgement(AssessmentVerdict.REJECT, 0)
     told = reject_if_operator_needed(window, plan, now_ms)
     if told is not None:
@@ -29,12 +36,34 @@ def assess_plan(
     if is_plan_blocked(window, plan, now_ms):
         # Abstain, because agents learn at different times that an orchestrator has given up.
         return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
-    judgement = _by_role(role, plan, incident, council, window, now_ms)
+    judgement = _by_role(role, plan, incident, council, window, now_ms, cause)
+    # These roles abstain for want of call counts or log lines, which a check makes unnecessary.
+    is_uninformed = role in (AgentRole.PREDICTION, AgentRole.COMMUNICATION) and not window.is_stale(
+        now_ms
+    )
+    if (
+        is_uninformed
+        and judgement.verdict is AssessmentVerdict.ABSTAIN
+        and _fixes_confirmed(plan, cause)
+    ):
+        judgement = PlanJudgement(AssessmentVerdict.ACCEPT, 900, plan.hypothesis.evidence[:1])
     if judgement.verdict is AssessmentVerdict.ACCEPT and rests_on_relayed(
         plan, council, window, now_ms
     ):
         return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
     return judgement
+
+
+def _fixes_confirmed(plan: RemediationPlan, cause: DirectCause | None) -> bool:
+    """Check whether ``plan`` is a remedy for the fault that a check has confirmed."""
+    return (
+        cause is not None
+        and cause.is_confirmed
+        and all(
+            it.service == cause.service and is_remedy_for(it, cause.finding.check.fault)
+            for it in plan.actions
+        )
+    )
 
 
 def _by_role(
@@ -44,13 +73,16 @@ def _by_role(
     council: IncidentStateMachine,
     window: SlidingWindow,
     now_ms: int,
+    cause: DirectCause | None,
 ) -> PlanJudgement:
     """Assess the plan with the checks specific to ``role``. Each of the five roles has its own."""
     if role is AgentRole.DIAGNOSIS:
         among = suspects(incident, council.open_incidents, council.manifest)
-        return diagnosis.assess(
-            window, council.manifest, plan, now_ms, among, restarted_services(incident)
+        found = diagnosis.rank(
+            window, council.manifest, now_ms, among, restarted_services(incident)
         )
+        ranked = diagnosis.Diagnosis(with_direct_cause(found.hypotheses, cause))
+        return diagnosis.assess_against(ranked, window, plan, now_ms)
     brain = {
         AgentRole.DETECTION: detection.assess,
         AgentRole.PREDICTION: prediction.assess,
@@ -65,11 +97,14 @@ def rests_on_relayed(
 ) -> bool:
     """Check whether a plan would run without approval although its evidence is second-hand.
 
-    Evidence is second-hand if this agent has it only from the relay that copies telemetry to all agents.
+    Evidence is second-hand if this agent has it only from the relay that copies telemetry to all agents,
+    or only from the requests of a few clients in an access log.
     """
     if council.mode(plan) is not Policy.AUTO:
         return False
-    return is_relayed_only(window, plan.reached, now_ms)
+    return is_relayed_only(window, plan.reached, now_ms) or rests_on_few_clients(
+        window, plan, now_ms
+    )
 
 
 def plan_ttl_ms(plan: RemediationPlan, council: IncidentStateMachine) -> int:

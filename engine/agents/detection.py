@@ -17,6 +17,7 @@ from collections.abc import Collection, Mapping, Sequence
 
 from engine.agents.backlogs import backlog_anomalies
 from engine.agents.clean_exits import has_quit, has_quit_unmissed, misses_stopped
+from engine.agents.finding_anomalies import finding_anomalies
 from engine.agents.judgement import PlanJudgement
 from engine.agents.logged_causes import MIN_REPEATS
 from engine.agents.old_logs import logs_a_fault, logs_errors, rests_on_old_lines
@@ -109,6 +110,8 @@ def fast_anomalies(
 ) -> list[Anomaly]:
     """Return the anomalies that show within seconds, and those from resource forecasts."""
     found = _alert_anomalies(window, manifest)
+    if window.watched_ms(now_ms) >= WARM_UP_MS:
+        found += finding_anomalies(window, manifest, now_ms, over_ms)
     if _has_enough_data(window, now_ms):
         calm = suppressed_until_ms(window, manifest, now_ms)
         requests = suppressed_until_ms(window, manifest, now_ms, of_requests=True)
@@ -122,7 +125,7 @@ def fast_anomalies(
         found += _liveness_anomalies(window, manifest, now_ms, calm, over_ms)
         found += _log_anomalies(window, manifest, now_ms, calm, over_ms)
         found += backlog_anomalies(window, manifest, now_ms)
-        found += _finding_anomalies(window, manifest, now_ms, calm)
+        found += _orchestrator_anomalies(window, manifest, now_ms, calm)
         found += [forecast.anomaly for forecast in forecasts(window, now_ms)]
     return found
 
@@ -348,7 +351,7 @@ def _log_anomalies(
     ]
 
 
-def _finding_anomalies(
+def _orchestrator_anomalies(
     window: SlidingWindow, manifest: Manifest, now_ms: int, calm: Mapping[str, int]
 ) -> list[Anomaly]:
     """Return anomalies for services with no serving pod and for releases that do not start."""

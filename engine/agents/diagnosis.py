@@ -14,6 +14,7 @@ from engine.agents.broken_links import cut_off_callers
 from engine.agents.check_causes import with_reason
 from engine.agents.exception_surges import last_new_exception, own_error_spike
 from engine.agents.facts import changed_ms, facts_of
+from engine.agents.finding_anomalies import VISITORS
 from engine.agents.judgement import PlanJudgement
 from engine.agents.logged_causes import find_cause_line
 from engine.agents.new_errors import new_errors
@@ -25,6 +26,7 @@ from engine.agents.resource_kinds import resource_kind
 from engine.agents.service_internals import settings_changed_ms
 from engine.agents.suppression import is_stopped, overdue_starts
 from engine.agents.sustained_anomalies import began_ms
+from engine.agents.traffic_suspects import traffic_suspects
 from engine.analysis.diagnosis.calls import (
     CallSymptoms,
     DependencyGraph,
@@ -73,6 +75,8 @@ OVERDUE_START_WEIGHT = 4.0
 """Weight of a start after which users were never served. A logged cause weighs more."""
 NEW_ERROR = 5.0
 """Weight of an error that a service has logged only since the probe gets server errors."""
+FAILING_REQUESTS_WEIGHT = 4.0
+"""Weight of failed or slow requests to a service in an access log."""
 BROKEN_LINK_WEIGHT = 6_000
 """Weight of a link that passes no traffic."""
 _SIGNALS = {
@@ -173,6 +177,16 @@ def rank(
         for name, it in errors.items()
         if not case.facts[name].named_cause
     ]
+    known += [
+        CauseEvidence(
+            name,
+            EvidenceKind.TIME if it.check.fault is FaultKind.SLOW else EvidenceKind.FAILURES,
+            FAILING_REQUESTS_WEIGHT,
+            it.check.id,
+            VISITORS,
+        )
+        for name, it in traffic_suspects(window, now_ms).items()
+    ]
     if case.users_fail:
         late = overdue_starts(window, now_ms)
         known += [
@@ -228,7 +242,13 @@ def assess(
     replaced: Collection[ServiceName] = (),
 ) -> PlanJudgement:
     """Vote on a plan by whether this agent's own diagnosis supports its target and its action."""
-    diagnosis = rank(window, manifest, now_ms, among, replaced)
+    return assess_against(rank(window, manifest, now_ms, among, replaced), window, plan, now_ms)
+
+
+def assess_against(
+    diagnosis: Diagnosis, window: SlidingWindow, plan: RemediationPlan, now_ms: int
+) -> PlanJudgement:
+    """Vote on a plan by whether ``diagnosis`` supports its target and its action."""
     if not diagnosis.hypotheses:
         return PlanJudgement(AssessmentVerdict.ABSTAIN, 0)
     targets = {action.service for action in plan.actions}
@@ -278,6 +298,10 @@ def _collect_input(
     links = {link: series for link, series in links.items() if link not in own}
     graph = graph._replace(ill=graph.ill - own)
     seen = attribute_broken_links(symptoms_by_service(services, links, now_ms), graph)
+    seen = dict(seen)
+    for name, it in traffic_suspects(window, now_ms).items():
+        if seen[name].onset_ms is None:  # The onset shows whether the failures follow a release.
+            seen[name] = seen[name]._replace(onset_ms=it.onset_ms)
     cut_off = {callee for _, callee in graph.ill}
     facts = facts_of(window, manifest, seen, now_ms, replaced, cut_off)
     graph = _with_unobserved_calls(

@@ -3,15 +3,18 @@
 ``engine.consensus.state_machine.incident_opening`` applies these operations to the state machine.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
+
+from msgspec.structs import replace
 
 from engine.agents import detection, prediction
 from engine.agents.scope import IncidentScope, causes_of, joined_subjects
 from engine.agents.stopwatch import Now
 from engine.agents.suppression import awaits_status
 from engine.agents.symptom_attribution import SymptomAttributor
+from engine.consensus.cluster.finding_refs import machine_subject
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
-from engine.consensus.state_machine.incident_opening import MAX_OPEN_INCIDENTS
+from engine.consensus.state_machine.incident_opening import MAX_OPEN_INCIDENTS, machine_subjects
 from engine.core.types import (
     MAX_ITEMS,
     AgentId,
@@ -56,7 +59,7 @@ class IncidentOpener:
         self._role = role
         self._council = council
         self._window = window
-        self._belongings = SymptomAttributor(council, window)
+        self.attributor = SymptomAttributor(council, window)
         self._uneasy_since: int | None = None
         self._opened_at = -RECLAIM_AFTER_MS
         self._claimed = ""
@@ -79,14 +82,17 @@ class IncidentOpener:
         yield from self._warn(now)
         waiting, manifest = self._council.open_incidents, self._council.manifest
         seen = self._anomalies(now)
-        self._belongings.look(seen, now)
+        self.attributor.look(seen, now)
         anomalies = [
-            it for it in seen if not any(self._belongings.explains(each, it) for each in waiting)
+            it for it in seen if not any(self.attributor.explains(each, it) for each in waiting)
         ]
+        anomalies = [it for it in anomalies if not self._is_in_maintenance(it)]
         taken = self._taken(waiting)
         subject = detection.incident_subject(anomalies, manifest, taken) or self._foretold(
-            now, self._belongings.scopes
+            now, self.attributor.scopes
         )
+        if subject is not None:
+            subject = self._valid_subject(subject, taken)
         if subject is None or subject in taken:
             self._uneasy_since = None
             return
@@ -108,7 +114,38 @@ class IncidentOpener:
         quiet |= is_crowded and self._claimed in taken
         if settled and quiet and now.monotonic_ms - self._uneasy_since >= patience:
             self._opened_at, self._claimed = now.monotonic_ms, subject
-            yield IncidentOpened(self._council.next_key(subject), tuple(anomalies[:MAX_ITEMS]))
+            yield IncidentOpened(self._council.next_key(subject), self._storable(anomalies))
+
+    def _is_in_maintenance(self, anomaly: Anomaly) -> bool:
+        """Check whether ``anomaly`` is a finding whose service, or whole machine, is in maintenance."""
+        if anomaly.signal.kind is not SignalKind.EVENTS:
+            return False
+        services = self._services_of(anomaly.signal.service)
+        return bool(services) and all(it in self._council.planned for it in services)
+
+    def _services_of(self, subject: str) -> list[ServiceName]:
+        """Return the service ``subject``, or else the services on the machine ``subject``."""
+        manifest = self._council.manifest
+        if manifest.spec(subject) is not None:
+            return [ServiceName(subject)]
+        return [it.name for it in manifest.service if machine_subject(it.place) == subject]
+
+    def _valid_subject(self, subject: str, taken: Collection[str]) -> str | None:
+        """Return ``subject``, or one of its services if it is a machine that the ledger cannot name."""
+        if subject == self._council.manifest.objective.subject or subject in machine_subjects(
+            self._council
+        ):
+            return subject
+        return next((it for it in self._services_of(subject) if it not in taken), None)
+
+    def _storable(self, anomalies: Sequence[Anomaly]) -> tuple[Anomaly, ...]:
+        """Return as many ``anomalies`` as an operation may have. In format 1, findings become alerts."""
+        return tuple(
+            replace(it, signal=replace(it.signal, kind=SignalKind.ALERT))
+            if self._council.law.fold == 1 and it.signal.kind is SignalKind.EVENTS
+            else it
+            for it in anomalies[:MAX_ITEMS]
+        )
 
     def _taken(self, waiting: Sequence[IncidentLifecycleState]) -> set[str]:
         """Return the services and SLOs that the open incidents in ``waiting`` already cover."""
@@ -135,10 +172,10 @@ class IncidentOpener:
         found = [
             it
             for it in self._anomalies(now)
-            if self._belongings.explains(incident, it)
-            and not any(self._belongings.explains(other, it) for other in elsewhere)
+            if self.attributor.explains(incident, it)
+            and not any(self.attributor.explains(other, it) for other in elsewhere)
         ]
-        return tuple(found[:MAX_ITEMS])
+        return self._storable(found)
 
     def _anomalies(self, now: Now) -> Sequence[Anomaly]:
         manifest = self._council.manifest

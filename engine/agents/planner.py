@@ -16,10 +16,14 @@ from typing import Protocol
 
 import msgspec
 
-from engine.agents import background_operations, diagnosis, repair_planning
+from engine.agents import background_operations, diagnosis, direct_causes, repair_planning
 from engine.agents.assessment import assess_plan, has_valid_expiry, plan_ttl_ms, rests_on_relayed
 from engine.agents.conclusive import CONCLUSIVE_PERMILLE, is_conclusive, is_restart_premature
 from engine.agents.escalation import needs_escalation
+from engine.agents.finding_anomalies import bad_requests_since
+from engine.agents.finding_diagnosis import is_futile, with_direct_cause
+from engine.agents.finding_reports import FindingReporter
+from engine.agents.impact import ImpactMeter
 from engine.agents.opening import (
     DEPUTY_OPENS_AFTER_MS,
     FURTHER_OPENS_AFTER_MS,
@@ -72,7 +76,9 @@ from engine.core.types import (
     AgentRole,
     Anomaly,
     AssessmentVerdict,
+    CauseIdentified,
     CertificateSigned,
+    FactsRecorded,
     IncidentCorroborated,
     IncidentDiagnosed,
     IncidentKey,
@@ -84,6 +90,7 @@ from engine.core.types import (
     PlanAssessed,
     PlanOutdated,
     PlanProposed,
+    RecordedFact,
     RecoveryPrecededAction,
     ServiceName,
     StepTimedOut,
@@ -110,6 +117,9 @@ PEER_PROPOSES_AFTER_MS = 500
 
 OVERDUE_ESCALATES_MS = 5_000
 """How long an incident still waits for an overdue start while users fail."""
+TRAFFIC_CLEARS_MS = 60_000
+"""Extra time for a finding from an access log to clear, once requests succeed again after a fix."""
+RECENT_REQUESTS_MS = 5_000
 RESUBMIT_INTERVAL_MS = 30_000
 _STANDING = "standing"
 MAX_TRACKED_INCIDENTS = 64
@@ -154,6 +164,9 @@ class AgentPlanner:
         self._window = window
         self._spoken = spoken
         self._lookout = IncidentOpener(agent, role, council, window)
+        self._findings = self._lookout.attributor.findings
+        self._reporter = FindingReporter(agent, council, window)
+        self._impact = ImpactMeter(council, window)
         self._stopwatch = Stopwatch()
         self._said: set[tuple[str, ...]] = set()
         self._seen: dict[IncidentKey, tuple[Anomaly, ...]] = {}
@@ -168,8 +181,14 @@ class AgentPlanner:
         for operation in said:
             if isinstance(operation, IncidentOpened):
                 self._seen[operation.incident] = operation.anomalies
-        for incident in self._council.open_incidents:
+        waiting = self._council.open_incidents
+        said += self._reporter.due(
+            now, [it for each in waiting for it in self._findings.findings_of(each)]
+        )
+        for incident in waiting:
             said += self._attend(incident, now)
+        felt = self._lookout.attributor.felt
+        said += self._impact.due(self._findings.onsets_ms, felt, now.unix_ms)
         epoch = str(self._council.genesis.epoch)
         said += islice(self._stand_by(epoch, now), MAX_BACKGROUND_OPERATIONS)
         # Keep state for open incidents only, so that memory use is bounded.
@@ -206,6 +225,8 @@ class AgentPlanner:
         self._stopwatch.entered(incident, now)
         yield from self._corroborate(incident, now)
         yield from self._cite(incident)
+        yield from self._identify_cause(incident, now)
+        yield from self._report_expired(incident, now)
         if self._council.worked_on(incident) is not None:
             # The incident is waiting for an operator, so step timeouts are paused.
             self._stopwatch.begin_anew(incident, now)
@@ -236,7 +257,7 @@ class AgentPlanner:
         diagnosed = incident.last_diagnosis
         if incident.status is not IncidentStatus.DIAGNOSED or diagnosed is None:
             return False
-        if not diagnosed.hypotheses:
+        if not diagnosed.hypotheses or self._cause_needs_operator(incident, now):
             return False
         suspect = diagnosed.hypotheses[0].service
         if is_widespread_failure(self._window, suspect, now.unix_ms):
@@ -289,8 +310,34 @@ class AgentPlanner:
         if self.agent not in incident.witnesses or not self._once("cited", incident.key):
             return
         sources = sources_of(self._window, seen)
+        if self._council.law.catalogue.allows(CauseIdentified):
+            sources = (*sources, *self._findings.sources_of(incident))[:MAX_ITEMS]
         if sources:
             yield SymptomSourcesCited(incident.key, sources)
+
+    def _identify_cause(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
+        """Yield the cause that direct evidence confirms, in any status of the incident."""
+        is_claim = incident.status is IncidentStatus.CLAIMED
+        if is_claim or not self._council.law.catalogue.allows(CauseIdentified):
+            return
+        cause = self._findings.identified_cause(incident, now.unix_ms)
+        known = self._council.causes.get(incident.key)
+        if cause is None or (known is not None and known.reports.get(self.agent) == cause):
+            return
+        # Submit the cause only after the finding takes effect, or they might be ordered in reverse.
+        entry = self._council.findings.get(cause.finding)
+        if cause.finding and (entry is None or self.agent not in entry.reports):
+            return
+        again = str(now.monotonic_ms // RESUBMIT_INTERVAL_MS)
+        if self._once("cause", incident.key, cause.service, cause.finding.hex(), again):
+            yield cause
+
+    def _report_expired(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
+        """Record that a finding no longer keeps the incident open, although no check has cleared it."""
+        expired = self._findings.expired.get(incident.key)
+        if expired and self._council.law.fold >= FactsRecorded.SINCE:
+            facts = tuple(RecordedFact("check", it.recorded.check) for it in expired[:MAX_ITEMS])
+            yield FactsRecorded("check-unavailable", now.unix_ms, incident.key, facts)
 
     def _diagnose(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         if not self._is_my_turn(incident, AgentRole.DIAGNOSIS, IncidentStep.DIAGNOSE):
@@ -306,15 +353,24 @@ class AgentPlanner:
             restarted_services(incident),
         )
         suspected = weigh_by_history(found.hypotheses, incident, self._council)
+        cause = self._findings.cause_of(incident)
+        suspected = with_direct_cause(suspected, cause)
         since = self._stopwatch.watched_since(incident, now)
-        if not is_conclusive(suspected, self._window, since, now):
+        is_confirmed = cause is not None and cause.is_confirmed
+        if not is_confirmed and not is_conclusive(suspected, self._window, since, now):
             return
-        if not suspected and self._has_yet_to_look(reported_unhealthy(incident), incident, now):
+        if (
+            cause is None
+            and not suspected
+            and self._has_yet_to_look(reported_unhealthy(incident), incident, now)
+        ):
             return  # Other agents have probed already, and may diagnose once this step times out.
         if self._once("diagnosed", incident.key, str(incident.attempt.number)):
             fold = self._council.law.fold
             hypotheses = known_hypotheses(suspected, fold)
-            ruled_out = known_hypotheses(found.ruled_out, fold)
+            ruled_out = known_hypotheses(
+                [it for it in found.ruled_out if cause is None or it.service != cause.service], fold
+            )
             yield IncidentDiagnosed(incident.key, incident.attempt.number, hypotheses, ruled_out)
 
     def _propose(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
@@ -336,6 +392,8 @@ class AgentPlanner:
             exhausted_actions(incident, self._window),
             self._council.law.catalogue,
         )
+        if plan is not None and is_futile(plan, self._findings.cause_of(incident)):
+            return
         if plan is None or rests_on_relayed(plan, self._council, self._window, now.unix_ms):
             return  # If no other agent has direct evidence either, the incident is escalated.
         opened_ms = self._stopwatch.opened_ms(incident, now)
@@ -350,6 +408,8 @@ class AgentPlanner:
     def _is_for_people(self, incident: IncidentLifecycleState, now: Now) -> bool:
         """Check whether, on this agent's evidence, only an operator can fix the top hypothesis."""
         diagnosed = incident.last_diagnosis
+        if self._cause_needs_operator(incident, now):
+            return bool(incident.attempt.diagnoses)  # The diagnosis must name the cause first.
         if diagnosed is None or not diagnosed.hypotheses:
             return False
         return needs_escalation(
@@ -359,6 +419,31 @@ class AgentPlanner:
             now.unix_ms,
             self._council.law.catalogue,
         )
+
+    def _cause_needs_operator(self, incident: IncidentLifecycleState, now: Now) -> bool:
+        """Check whether a finding explains the incident, and no permitted action fixes that finding."""
+        cause, manifest = self._findings.cause_of(incident), self._council.manifest
+        if cause is None or not (
+            cause.is_confirmed or not cause.service or self._is_settled(incident, now)
+        ):
+            return False
+        found = repair_planning.plan(
+            with_direct_cause((), cause),
+            self._window,
+            manifest,
+            now.unix_ms,
+            now.unix_ms,
+            exhausted_actions(incident, self._window),
+            self._council.law.catalogue,
+        )
+        if found is None and cause.service and cause.finding.check.restart_helps:
+            # The restart may only be blocked for now, for example because the service is starting.
+            return not restart_block_reason(self._window, cause.service, now.unix_ms)
+        return found is None or is_futile(found, cause)
+
+    def _is_settled(self, incident: IncidentLifecycleState, now: Now) -> bool:
+        """Check whether the checks have had time to confirm a cause since the incident opened."""
+        return self._stopwatch.open_for_ms(incident, now) >= direct_causes.SETTLE_MS
 
     # --- From a plan to its certificate -----------------------------------------------------------
 
@@ -386,8 +471,9 @@ class AgentPlanner:
 
         An agent neither rejects nor abstains before it has probed the suspect since the incident began.
         """
+        cause = self._findings.cause_of(incident)
         judgement = assess_plan(
-            self.role, proposal.plan, incident, self._council, self._window, now.unix_ms
+            self.role, proposal.plan, incident, self._council, self._window, now.unix_ms, cause
         )
         patience_ms = self._council.rules.patience.assess_ms // 2
         is_patient = self._stopwatch.waited_ms(incident, now) < patience_ms
@@ -428,8 +514,9 @@ class AgentPlanner:
         if self._council.law.fold < PlanOutdated.SINCE:
             return
         for proposal in incident.attempt.proposals.values():
-            is_live = not proposal.refused and repair_planning.is_outdated(
-                proposal.plan, self._window, now.unix_ms
+            is_live = not proposal.refused and (
+                repair_planning.is_outdated(proposal.plan, self._window, now.unix_ms)
+                or is_futile(proposal.plan, self._findings.cause_of(incident))
             )
             if is_live and self._once("outdated", incident.key, proposal.digest.hex()):
                 yield PlanOutdated(incident.key, proposal.digest)
@@ -474,6 +561,8 @@ class AgentPlanner:
         if incident.status in underway or self.agent in attempt.recovered:
             return
         since_ms = self._stopwatch.entered(incident, now).unix_ms
+        if self._findings.keeps_open(incident):
+            return
         if not is_over(incident, self._council, self._window, since_ms, now.unix_ms):
             return
         if unrecovered_sources(incident, self._council, self._window, since_ms, now.unix_ms):
@@ -512,6 +601,14 @@ class AgentPlanner:
         ):
             yield IncidentWorsened(incident.key, attempt.number)
 
+    def _awaits_traffic_finding(self, incident: IncidentLifecycleState, now: Now) -> bool:
+        """Check whether requests succeed again while a finding from an access log has yet to clear."""
+        traffic = [it for it in self._findings.findings_of(incident) if it.is_traffic]
+        since_ms = now.unix_ms - RECENT_REQUESTS_MS
+        return bool(traffic) and not any(
+            bad_requests_since(self._window, it.service, since_ms)[0] for it in traffic
+        )
+
     def _elapse(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         """Yield ``StepTimedOut`` for each step of handling the incident that has timed out.
 
@@ -521,6 +618,7 @@ class AgentPlanner:
         entered_ms = self._stopwatch.entered(incident, now).unix_ms
         is_for_people = self._is_for_people(incident, now)
         lag_ms = self._window.lag_ms(causes_of(incident)) + load_shedding_ms(attempt)
+        lag_ms += TRAFFIC_CLEARS_MS if self._awaits_traffic_finding(incident, now) else 0
         patience = self._council.rules.patience
         awaited = deadlines(incident, patience, entered_ms)
         status_age_ms = self._window.status_age_ms(now.unix_ms)

@@ -13,7 +13,15 @@ from typing import NamedTuple
 from engine.agents.suppression import is_stopped
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStatus
-from engine.core.types import AgentId, AgentProbeReport, Anomaly, ServiceName, SignalId, SignalKind
+from engine.core.types import (
+    AgentId,
+    AgentProbeReport,
+    Anomaly,
+    FaultKind,
+    ServiceName,
+    SignalId,
+    SignalKind,
+)
 from engine.telemetry.probe_schedule import MAX_FAILURES_FOR_FOLLOW_UP
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import LinkSeries
@@ -206,13 +214,18 @@ def probe_passed_since(window: SlidingWindow, service: ServiceName, since_ms: in
 
 
 def user_impact_since_ms(window: SlidingWindow, now_ms: int) -> int | None:
-    """Return since when the user-facing probes have been failing, or None if they pass."""
+    """Return since when the user-facing probes or the users' own requests have been failing, or None."""
     asked = [
         recent_streak(it, 0, now_ms)
         for link, it in window.links.items()
         if window.is_own_page(link)
     ]
-    return min((it.since_ms for it in asked if it.errors), default=None)
+    logged = [
+        it.onset_ms
+        for it in window.checks.critical(now_ms)
+        if it.is_traffic and it.check.fault is not FaultKind.SLOW
+    ]
+    return min((*logged, *(it.since_ms for it in asked if it.errors)), default=None)
 
 
 def latest_probe_results(

@@ -69,7 +69,7 @@ def other_scopes(
 ) -> list[IncidentScope]:
     """Return the scopes of the other open incidents (``waiting``) whose cause has been diagnosed."""
     apart = (other for other in waiting if other.key != incident.key)
-    return [scope_of(other, manifest) for other in apart if causes_of(other)]
+    return [scope_of(it, manifest) for it in apart if causes_of(it) and not _is_standing(it)]
 
 
 def affected_by_others(
@@ -85,7 +85,7 @@ def affected_by_others(
     unknown = (
         initial_services(other, manifest)
         for other in waiting
-        if other.key != incident.key and not causes_of(other)
+        if other.key != incident.key and not causes_of(other) and not _is_standing(other)
     )
     own = joined_services(incident, council)
     begun = frozenset[ServiceName]().union(*unknown) - initial_services(incident, manifest)
@@ -131,6 +131,23 @@ def suspects(
     reached_by = graph_of(manifest).reached_by
     below = (spec.name for spec in manifest.service if subject in reached_by[spec.name])
     return frozenset(below) - (elsewhere - {subject})
+
+
+def is_about_findings(incident: IncidentLifecycleState) -> bool:
+    """Check whether ``incident`` was opened only by findings of cause checks, with nothing failing yet."""
+    loud = [it for it in incident.anomalies if it.likelihood_permille >= ALARM_PERMILLE]
+    return bool(loud) and all(it.signal.kind is SignalKind.EVENTS for it in loud)
+
+
+def is_user_facing(incident: IncidentLifecycleState, manifest: Manifest) -> bool:
+    """Check whether any agent that reported ``incident`` saw users' requests or a probe fail."""
+    seen = (it for found in incident.witnesses.values() for it in found)
+    return any(is_external_caller(it.signal.caller, manifest) for it in seen)
+
+
+def _is_standing(incident: IncidentLifecycleState) -> bool:
+    """Check whether ``incident`` is an escalated finding, which may last for days and excuses nothing."""
+    return is_about_findings(incident) and incident.status in OPERATOR_OWNED_STATUSES
 
 
 def _is_down(service: ServiceName, incident: IncidentLifecycleState, manifest: Manifest) -> bool:

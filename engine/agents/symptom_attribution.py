@@ -11,14 +11,23 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 
 import msgspec
 
+from engine.agents.finding_anomalies import VISITORS
+from engine.agents.incident_findings import IncidentFindings
 from engine.agents.recovery import is_external_caller
-from engine.agents.scope import IncidentScope, joined_services, joined_subjects, scope_of
+from engine.agents.scope import (
+    IncidentScope,
+    is_about_findings,
+    is_user_facing,
+    joined_services,
+    joined_subjects,
+    scope_of,
+)
 from engine.agents.stopwatch import Now
 from engine.agents.sustained_anomalies import onsets_ms
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
 from engine.core.types import Anomaly, IncidentKey, SignalId, SignalKind
-from engine.telemetry.sliding_window import SlidingWindow
+from engine.telemetry.sliding_window import USERS, SlidingWindow
 
 SYMPTOM_DELAY_MS = 15_000
 """Time within which a symptom appears to an agent that receives all telemetry every second."""
@@ -50,6 +59,10 @@ class SymptomAttributor:
         self._window = window
         self._known: dict[IncidentKey, _IncidentSymptoms] = {}
         self._explained: dict[IncidentKey, frozenset[SignalId]] = {}
+        self.findings = IncidentFindings(council, window)
+        """The findings of direct checks that belong to each open incident."""
+        self.felt: dict[IncidentKey, IncidentScope] = {}
+        """The scopes of the open incidents that affect users."""
         self.scopes: list[IncidentScope] = []
         """The scope of each open incident at the last update."""
 
@@ -59,17 +72,35 @@ class SymptomAttributor:
         live = {incident.key for incident in waiting}
         self._known = {key: it for key, it in self._known.items() if key in live}
         began = onsets_ms(self._window, now.unix_ms) if waiting else {}
-        self._explained, self.scopes = {}, []
+        self._explained, self.scopes, self.felt = {}, [], {}
+        self.findings.update(now.unix_ms)
         for incident in waiting:
             joined = joined_services(incident, self._council)
             scope = scope_of(incident, manifest, joined)
+            cause = self.findings.cause_of(incident)
+            if cause is not None and cause.service:
+                # The cause may have been found after the diagnosis.
+                affected = {cause.service, *manifest.callers_of(cause.service)}
+                scope = scope._replace(shows_at=scope.shows_at | affected)
             self.scopes.append(scope)
-            within = [it for it in anomalies if scope.explains(it)]
+            # A cause check's finding belongs to an incident by its own rules.
+            within = [
+                it
+                for it in anomalies
+                if scope.explains(it) and it.signal.kind is not SignalKind.EVENTS
+            ]
             known = self._known_of(incident, now)
             known.places.update(self._in_time(within, known, began, now))
-            self._explained[incident.key] = _explained_signals(
-                within, scope, known.places, manifest
-            )
+            if is_about_findings(incident):
+                # A finding may last for days, and does not explain what fails later in its service.
+                scope = scope._replace(causes=frozenset())
+            explained = _explained_signals(within, scope, known.places, manifest)
+            explained |= self.findings.signals_of(incident)
+            callers = {it[0] for it in known.places if is_external_caller(it[0], manifest)}
+            if callers or is_user_facing(incident, manifest):
+                self.felt[incident.key] = scope
+                explained |= _same_user_impact(anomalies, scope, callers)
+            self._explained[incident.key] = explained
 
     def explains(self, incident: IncidentLifecycleState, anomaly: Anomaly) -> bool:
         """Check whether the last call of ``look`` attributed ``anomaly`` to ``incident``."""
@@ -101,6 +132,22 @@ class SymptomAttributor:
             is_new = now.monotonic_ms - known.since.monotonic_ms <= within_ms
             if is_new or began.get(signal, now.unix_ms) <= known.since.unix_ms + within_ms:
                 yield signal.caller, signal.service
+
+
+def _same_user_impact(
+    anomalies: Sequence[Anomaly], scope: IncidentScope, callers: Collection[str]
+) -> set[SignalId]:
+    """Return the signals that show an incident's known user impact through another source.
+
+    Access logs and probes notice one outage at different times and in different services.
+    ``callers`` holds the outside callers whose requests the incident is known to affect.
+    """
+    return {
+        it.signal
+        for it in anomalies
+        if it.signal.service in scope.shows_at | scope.suspects
+        and (it.signal.caller == VISITORS or (it.signal.caller == USERS and VISITORS in callers))
+    }
 
 
 def _explained_signals(

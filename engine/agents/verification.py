@@ -12,7 +12,13 @@ from engine.agents.past_attempts import (
     revert_after_ms,
 )
 from engine.agents.probe_evidence import probes_show_recovery
-from engine.agents.scope import affected_by_others, causes_of, joined_services, split_off_services
+from engine.agents.scope import (
+    affected_by_others,
+    causes_of,
+    is_about_findings,
+    joined_services,
+    split_off_services,
+)
 from engine.agents.stopwatch import Now, Stopwatch
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
@@ -32,6 +38,9 @@ def is_over(
     Only data after ``since_ms`` counts.
     """
     joined = joined_services(incident, council)
+    if is_about_findings(incident) and not joined and not causes_of(incident):
+        # Only the findings keep a machine's incident open, and the planner checks those.
+        return now_ms - since_ms >= recovery.MIN_RECOVERY_MS and not window.is_stale(now_ms)
     if not all(window.is_answered_well(service, 0) for service in joined):
         return False
     ahead = prediction.forecasts(window, now_ms)

@@ -31,6 +31,7 @@ from engine.core.lifecycle import (
 from engine.core.stats.exhaustion_forecasts import ExhaustionForecaster
 from engine.core.types import ServiceName
 from engine.telemetry.active_anomalies import AnomalySource
+from engine.telemetry.check_results import CheckResults
 from engine.telemetry.cpu_starvation import CpuStarvation
 from engine.telemetry.firing_alerts import LATE_MS, FiringAlerts
 from engine.telemetry.history import History
@@ -41,6 +42,7 @@ from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
 from engine.telemetry.samples import USERS as USERS
 from engine.telemetry.samples import (
     AlertObservation,
+    ChecksObservation,
     HealthCheckResult,
     HealthObservation,
     LinkObservation,
@@ -171,6 +173,8 @@ class SlidingWindow:
         """Time of the first ``forget_alerts`` call, which marks the start of monitoring."""
         self.check_failures = CheckFailures()
         """The current failure reasons of the probe and the health checks."""
+        self.checks = CheckResults()
+        """The findings of the direct checks, and the request counts from access logs."""
         self.own_time = CpuStarvation()
         """Tracks whether this agent was starved of CPU."""
         self.provenance = self.hearsay = Provenance()
@@ -229,6 +233,8 @@ class SlidingWindow:
                 self._add_alert(seen)
             case UsageObservation():
                 self._add_level(seen)
+            case ChecksObservation():
+                self._add_checks(seen)
             case MissedScrape():
                 self._misses.append(seen)
                 self._doubted[seen.source] = seen.at_ms
@@ -236,6 +242,14 @@ class SlidingWindow:
                 pass  # Only used for provenance, above.
             case _:
                 assert_never(seen)
+
+    def _add_checks(self, seen: ChecksObservation) -> None:
+        for step in self.checks.add(seen.report, seen.at_ms, self.manifest):
+            if step.internal_errors:
+                target = ServiceName(step.target)
+                self._note_error(target, status_reason(500), step.from_ms, step.at_ms)
+        if self._first_ms is None and not self.awaits_all:
+            self._first_ms = seen.at_ms
 
     def _add_service(self, seen: ServiceMetricsObservation) -> None:
         name = ServiceName(seen.service)

@@ -28,7 +28,7 @@ class IncidentCause(NamedTuple):
     finding: Finding | None = None
     """The finding that confirms the cause. None if the orchestrator's report confirms it."""
     hypothesis: Hypothesis | None = None
-    """The diagnosis of ``service`` with its evidence, if there is one."""
+    """The diagnosis of ``service`` with its evidence. For a machine, that of the service that it affects."""
 
 
 def incident_cause(state: MachineState, incident: IncidentLifecycleState) -> IncidentCause:
@@ -38,7 +38,7 @@ def incident_cause(state: MachineState, incident: IncidentLifecycleState) -> Inc
     cause = state.causes.get(incident.key)
     if cause is not None and cause.confirmed is not None:
         report = cause.confirmed.report
-        same = top if top is not None and top.service == report.service else None
+        same = top if top is not None and report.service in ("", top.service) else None
         return IncidentCause(
             CauseStatus.CONFIRMED, report.service, report.fault, cause.confirmed.finding, same
         )

@@ -1,0 +1,301 @@
+"""Selects the finding that explains an incident, and decides whether it confirms the cause. No I/O.
+
+A finding explains an incident if it is about an affected service or one of its dependencies, and if
+it began at about the same time. It *confirms* the cause only if nothing else can have led to it and
+no unrelated finding competes with it. Otherwise it is still the top suspect.
+"""
+
+from collections.abc import Collection
+from typing import NamedTuple
+
+from engine.agents.clean_exits import is_missed
+from engine.agents.exception_surges import last_new_exception
+from engine.agents.finding_anomalies import OVERLOADED_HOST, location_of
+from engine.agents.logged_causes import FAILING_RELEASE_MS, find_cause_line
+from engine.agents.orchestrator_findings import has_failing_replica
+from engine.agents.service_internals import settings_changed_ms
+from engine.agents.suppression import is_stopped
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import ChangeInitiator, FaultKind, ServiceName
+from engine.telemetry.check_results import TrackedFinding
+from engine.telemetry.probe_failures import TIMEOUT, status_reason
+from engine.telemetry.sliding_window import SlidingWindow
+
+LEAD_MS = 300_000
+"""A finding that was critical for longer before an outage does not explain that outage."""
+LAG_MS = 120_000
+"""A finding that became critical later than this after an outage began is not its cause."""
+SETTLE_MS = 5_000
+"""Time for the check of an underlying problem to report, before a possible effect is confirmed."""
+DEATH_SETTLE_MS = 3_000
+"""Time for a dead process's last log lines to arrive, which may give another cause."""
+RECENT_DEATH_MS = 20_000
+"""A process that has been restarted still counts as dead for this long."""
+RECENT_WORK_MS = 120_000
+RECENT_ERRORS_MS = 15_000
+_EFFECTS = frozenset({FaultKind.BACKLOG, FaultKind.SLOW, FaultKind.OVERLOADED})
+"""Faults that almost any other fault can lead to."""
+_TIMEOUT_REASONS = frozenset({TIMEOUT, *map(status_reason, (502, 503, 504))})
+
+
+class Outage(NamedTuple):
+    """Where and when an incident shows."""
+
+    services: frozenset[ServiceName]
+    """The services with symptoms. An incident about a machine has the machine's subject here."""
+    onset_ms: int
+    opened_by: frozenset[TrackedFinding] = frozenset()
+    """The findings that the incident is about, if it had no other symptoms."""
+
+
+class DirectCause(NamedTuple):
+    """The finding that explains an incident."""
+
+    finding: TrackedFinding
+    service: ServiceName
+    """The service to blame. Empty if only the machine is at fault."""
+    is_confirmed: bool
+
+
+def find_direct_cause(window: SlidingWindow, outage: Outage, now_ms: int) -> DirectCause | None:
+    """Return the critical finding that best explains ``outage``, or None."""
+    manifest = window.manifest
+    related = [it for it in window.checks.uncleared(now_ms) if explains(it, outage, manifest)]
+    critical = window.checks.critical(now_ms)
+    candidates = [
+        it
+        for it in related
+        if it in critical
+        and it.check.id != OVERLOADED_HOST
+        and not _follows_death(it, window, now_ms)
+    ]
+    roots = [it for it in candidates if not any(may_follow(it, by, manifest) for by in candidates)]
+    if not candidates:
+        return _overload(window, outage, now_ms)
+    best = min(
+        roots or candidates,
+        key=lambda it: (not it.service, it.onset_ms // SETTLE_MS, it.digest),
+    )
+    is_doubtful = (
+        not roots
+        or any(not _is_same_problem(it, best, manifest) for it in roots)
+        or any(may_follow(best, it, manifest) for it in _recent(window, outage, now_ms))
+        or (may_be_effect(best) and _is_unsettled(best, window, now_ms))
+        or (not outage.opened_by and _has_other_death(best, outage, window, now_ms))
+    )
+    return DirectCause(best, location_of(best, manifest), not is_doubtful)
+
+
+def explains(finding: TrackedFinding, outage: Outage, manifest: Manifest) -> bool:
+    """Check whether ``finding`` can be the cause of ``outage``, by its location and its onset."""
+    if not finding.is_cause:
+        return False
+    if any(it.digest == finding.digest for it in outage.opened_by):
+        return True
+    if not onset_fits(finding, outage):
+        return False
+    # A queue that grows behind a service does not make that service fail.
+    is_backlog = finding.check.fault is FaultKind.BACKLOG
+    reached = outage.services if is_backlog else with_dependencies(outage.services, manifest)
+    if finding.check.id == OVERLOADED_HOST:
+        return _shares_machine(finding, reached, manifest)
+    if is_backlog:
+        return finding.service in reached
+    return not reached.isdisjoint((finding.service, *finding.affected))
+
+
+def onset_fits(finding: TrackedFinding, outage: Outage) -> bool:
+    """Check whether ``finding`` began at about the same time as ``outage``."""
+    offset_ms = finding.onset_ms - outage.onset_ms
+    return not finding.recorded.preexisting and -LEAD_MS <= offset_ms <= LAG_MS
+
+
+def with_dependencies(
+    services: Collection[ServiceName], manifest: Manifest
+) -> frozenset[ServiceName]:
+    """Return ``services`` and all that they call, directly or indirectly. Guessed calls do not count."""
+    calls = [it for it in manifest.call if it.known_by != "guess"]
+    found = set(services)
+    while new := {it.callee for it in calls if it.caller in found} - found:
+        found |= new
+    return frozenset(found)
+
+
+def died_by_itself(
+    window: SlidingWindow, service: ServiceName, outage: Outage, now_ms: int
+) -> bool:
+    """Check whether the process of ``service`` is dead or halted, with no sign of an underlying cause."""
+    manifest = window.manifest
+    if service not in with_dependencies(outage.services, manifest):
+        return False
+    if window.is_halted(service, now_ms):
+        return window.halted_for_ms(service, now_ms) >= DEATH_SETTLE_MS
+    polls, for_ms = window.dead_for(service, now_ms, RECENT_DEATH_MS)
+    if polls < 2 or for_ms < DEATH_SETTLE_MS or _was_changed(window, service, now_ms):
+        return False
+    needed = with_dependencies((service,), manifest)
+    return not (
+        any(it != service and _is_down(window, it, now_ms, RECENT_DEATH_MS) for it in needed)
+        or any(find_cause_line(window, it, now_ms) for it in needed)
+        or last_new_exception(window, service, now_ms)
+        or any(
+            (it.is_critical or onset_fits(it, outage))
+            and it.check.fault not in _EFFECTS
+            and (it.service in needed or _shares_machine(it, (service,), manifest))
+            for it in window.checks.uncleared(now_ms)
+            if it.is_cause
+        )
+    )
+
+
+def _overload(window: SlidingWindow, outage: Outage, now_ms: int) -> DirectCause | None:
+    """Return an overloaded machine as the cause, if the symptoms are only slowness and timeouts.
+
+    An overload that began long before the outage is only suspected.
+    """
+    manifest = window.manifest
+    reached = with_dependencies(outage.services, manifest)
+    for it in window.checks.critical(now_ms):
+        if it.check.id != OVERLOADED_HOST:
+            continue
+        if any(it.digest == own.digest for own in outage.opened_by):
+            return DirectCause(it, ServiceName(""), is_confirmed=True)
+        is_here = not outage.opened_by and _shares_machine(it, reached, manifest)
+        if is_here and not _has_own_fault(window, reached, now_ms):
+            is_settled = now_ms - max(it.onset_ms, outage.onset_ms) >= SETTLE_MS
+            is_alone = not any(
+                other.digest != it.digest and other.check.fault not in _EFFECTS
+                for other in _recent(window, outage, now_ms)
+            )
+            return DirectCause(
+                it, ServiceName(""), onset_fits(it, outage) and is_settled and is_alone
+            )
+    return None
+
+
+def _has_own_fault(window: SlidingWindow, services: Collection[ServiceName], now_ms: int) -> bool:
+    """Check whether any of ``services`` fails in a way that a slow machine does not explain."""
+    steps = window.checks.requests.since(now_ms - RECENT_ERRORS_MS)
+    return (
+        sum(it.internal_errors for it in steps if it.target in services) > 1
+        or any(
+            it.service in services and it.reason not in _TIMEOUT_REASONS
+            for it in window.check_failures.current(now_ms)
+        )
+        or any(
+            _is_down(window, it, now_ms, RECENT_DEATH_MS)
+            or has_failing_replica(window, it, now_ms)
+            or find_cause_line(window, it, now_ms)
+            for it in services
+        )
+    )
+
+
+def _recent(window: SlidingWindow, outage: Outage, now_ms: int) -> list[TrackedFinding]:
+    """Return the findings of cause checks that may have a part in ``outage``, including warnings."""
+    return [
+        it
+        for it in window.checks.uncleared(now_ms)
+        if it.is_cause and (it.is_critical or onset_fits(it, outage))
+    ]
+
+
+def may_follow(effect: TrackedFinding, cause: TrackedFinding, manifest: Manifest) -> bool:
+    """Check whether the problem that ``cause`` shows can have led to the one that ``effect`` shows."""
+    if effect.check.id == cause.check.id:
+        return False
+    is_overload = cause.check.id == OVERLOADED_HOST
+    is_plausible = cause.check.id in effect.check.follows or (
+        effect.check.fault in _EFFECTS
+        and (cause.is_critical if is_overload else cause.check.fault not in _EFFECTS)
+    )
+    needed = possible_origins(effect, manifest)
+    is_near = not needed.isdisjoint((cause.service, *cause.affected)) or (
+        not cause.service and cause.recorded.object.node == effect.recorded.object.node
+    )
+    return is_plausible and is_near
+
+
+def _is_same_problem(one: TrackedFinding, other: TrackedFinding, manifest: Manifest) -> bool:
+    """Check whether two findings show the same kind of fault in the same place, as two blockers do."""
+    kinds = {it.check.cause or it.check.id for it in (one, other)}
+    return len(kinds) == 1 and location_of(one, manifest) == location_of(other, manifest)
+
+
+def may_be_effect(finding: TrackedFinding) -> bool:
+    """Check whether another problem can lead to the one that ``finding`` shows."""
+    return bool(finding.check.follows) or finding.check.fault in _EFFECTS
+
+
+def _is_unsettled(finding: TrackedFinding, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether a possible effect is too new to confirm, or came with a release that may cause it."""
+    service = location_of(finding, window.manifest)
+    near = (service, *finding.affected, *window.manifest.callers_of(service))
+    released = (window.changed_ms(it, finding.onset_ms - LAG_MS) for it in near)
+    return now_ms - finding.onset_ms < SETTLE_MS or any(
+        it is not None and it <= finding.onset_ms for it in released
+    )
+
+
+def _follows_death(finding: TrackedFinding, window: SlidingWindow, now_ms: int) -> bool:
+    """Check whether a dead or halted process can explain ``finding``, as it does a growing queue."""
+    if finding.check.fault not in _EFFECTS:
+        return False
+    return any(_is_down(window, it, now_ms) for it in possible_origins(finding, window.manifest))
+
+
+def possible_origins(finding: TrackedFinding, manifest: Manifest) -> frozenset[ServiceName]:
+    """Return the services whose failure can have led to ``finding``."""
+    found = with_dependencies(tuple(filter(None, (finding.service, *finding.affected))), manifest)
+    if finding.check.fault is not FaultKind.BACKLOG:
+        return found
+    # One of a broker's direct callers consumes the queue.
+    callers = [ServiceName(it.caller) for it in manifest.call if it.callee == finding.service]
+    return found | with_dependencies(callers, manifest)
+
+
+def _has_other_death(
+    finding: TrackedFinding, outage: Outage, window: SlidingWindow, now_ms: int
+) -> bool:
+    """Check whether a process is down that can explain ``outage`` and that ``finding`` cannot have stopped."""
+    manifest = window.manifest
+    own = {location_of(finding, manifest), *finding.affected}
+    return any(
+        _is_down(window, it, now_ms) and own.isdisjoint(with_dependencies((it,), manifest))
+        for it in with_dependencies(outage.services, manifest)
+    )
+
+
+def _is_down(window: SlidingWindow, service: ServiceName, now_ms: int, back_ms: int = 0) -> bool:
+    return (
+        window.dead_for(service, now_ms, back_ms)[0] > 0
+        or window.is_halted(service, now_ms)
+        or (is_stopped(window, service) and is_missed(window, service, now_ms))
+    )
+
+
+def _was_changed(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether a release, new settings or a manual restart may have made ``service`` exit."""
+    view = window.life(service)
+    is_restarted = (
+        view is not None
+        and view.life.by is not ChangeInitiator.SWARM
+        and now_ms - view.worked_ms < RECENT_WORK_MS
+    )
+    status = window.status(service)
+    return (
+        is_restarted
+        or (status is not None and status.coming is not None)
+        or window.changed_ms(service, now_ms - FAILING_RELEASE_MS) is not None
+        or settings_changed_ms(window, service, now_ms) is not None
+    )
+
+
+def _shares_machine(
+    finding: TrackedFinding, services: Collection[ServiceName], manifest: Manifest
+) -> bool:
+    """Check whether ``finding`` is about a machine on which one of ``services`` runs."""
+    node = finding.recorded.object.node
+    return not finding.service and any(
+        it.place == node for it in manifest.service if it.name in services
+    )

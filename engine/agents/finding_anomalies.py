@@ -1,0 +1,116 @@
+"""Converts the critical findings of direct checks to anomalies, which open incidents. No I/O.
+
+A finding from an access log is user impact, with the caller ``VISITORS``. A finding of a cause check
+has the signal kind ``EVENTS``. Findings are suppressed during restarts and deployments.
+"""
+
+from collections.abc import Mapping
+
+from engine.agents.suppression import suppressed_until_ms
+from engine.consensus.cluster.finding_refs import machine_subject
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import Anomaly, FaultKind, ServiceName, SignalId, SignalKind
+from engine.telemetry.check_results import TrackedFinding
+from engine.telemetry.sliding_window import SlidingWindow
+
+VISITORS = "visitors"
+"""The caller name for the requests in access logs."""
+FINDING_PERMILLE = 995
+OVERLOADED_HOST = "host.overloaded"
+"""The id of the check whose critical finding explains slowness in all services of a machine."""
+OUTLASTS_MS = 10_000
+"""A finding that began during a restart counts once it has outlasted the restart by this long."""
+TRAFFIC_MEMORY_MS = 120_000
+"""How long a finding from an access log may rest on requests that failed earlier."""
+SILENCE_MS = 30_000
+"""After a restart, an access log must be silent for this long before the silence counts."""
+MIN_BAD_REQUESTS = 3
+
+
+def finding_anomalies(
+    window: SlidingWindow, manifest: Manifest, now_ms: int, over_ms: int = 0
+) -> list[Anomaly]:
+    """Return an anomaly for each critical finding that no restart or deployment excuses.
+
+    Requests up to the time ``over_ms`` belong to a closed incident and are ignored.
+    """
+    found = unsuppressed_findings(window, manifest, now_ms, over_ms)
+    return [Anomaly(signal_of(it, manifest), 1_000, 0, 1, FINDING_PERMILLE) for it in found]
+
+
+def unsuppressed_findings(
+    window: SlidingWindow, manifest: Manifest, now_ms: int, over_ms: int = 0
+) -> list[TrackedFinding]:
+    """Return the critical findings that no restart, deployment or closed incident accounts for."""
+    critical = window.checks.critical(now_ms)
+    if not critical:
+        return []
+    calm = suppressed_until_ms(window, manifest, now_ms, of_requests=True)
+    return [it for it in critical if _counts(it, window, manifest, calm, over_ms, now_ms)]
+
+
+def signal_of(finding: TrackedFinding, manifest: Manifest) -> SignalId:
+    """Return the signal that stands for ``finding``. For a machine, it names the machine's subject."""
+    service = location_of(finding, manifest) or ServiceName(
+        machine_subject(finding.recorded.object.node)
+    )
+    if finding.is_cause:
+        return SignalId(service, SignalKind.EVENTS)
+    kind = SignalKind.LATENCY if finding.check.fault is FaultKind.SLOW else SignalKind.ERRORS
+    return SignalId(service, kind, VISITORS if finding.is_traffic else "")
+
+
+def location_of(finding: TrackedFinding, manifest: Manifest) -> ServiceName:
+    """Return the service that ``finding`` is about, or "" if it is only about a machine.
+
+    A machine's finding that names affected services is about the one with the most callers.
+    """
+    if finding.service or finding.check.id == OVERLOADED_HOST:
+        return finding.service
+    return max(
+        finding.affected, key=lambda it: len(manifest.callers_of(it)), default=ServiceName("")
+    )
+
+
+def bad_requests_since(window: SlidingWindow, service: str, since_ms: int) -> tuple[int, int]:
+    """Return how many requests to ``service`` failed or were slow after ``since_ms``, and the total."""
+    steps = [
+        it
+        for it in window.checks.requests.since(since_ms)
+        if it.from_ms >= since_ms and service in (it.service, it.upstream)
+    ]
+    return sum(it.failed + it.slow for it in steps), sum(it.requests for it in steps)
+
+
+def _counts(
+    finding: TrackedFinding,
+    window: SlidingWindow,
+    manifest: Manifest,
+    calm: Mapping[str, int],
+    over_ms: int,
+    now_ms: int,
+) -> bool:
+    service = location_of(finding, manifest)
+    if finding.is_traffic:
+        floor_ms = max(calm.get(service, 0), over_ms, _last_work_ms(window, manifest, service))
+        if now_ms - floor_ms > TRAFFIC_MEMORY_MS:
+            return True
+        bad, requests = bad_requests_since(window, service, floor_ms)
+        return bad >= MIN_BAD_REQUESTS or (not requests and now_ms - floor_ms >= SILENCE_MS)
+    # Starting services use the whole machine, so any restart excuses its overload.
+    concerned = calm if finding.check.id == OVERLOADED_HOST else (service, *finding.affected)
+    calm_ms = max((calm.get(it, 0) for it in concerned), default=0)
+    return finding.onset_ms > calm_ms + OUTLASTS_MS or now_ms >= calm_ms + OUTLASTS_MS
+
+
+def _last_work_ms(window: SlidingWindow, manifest: Manifest, service: ServiceName) -> int:
+    """Return when the last restart of ``service`` or a dependency ended, once it has ended.
+
+    Suppression forgets a restart sooner than a finding from an access log may.
+    """
+    views = (
+        window.life(it.name)
+        for it in manifest.service
+        if it.name == service or service in manifest.callers_of(it.name)
+    )
+    return max((it.worked_ms for it in views if it is not None and it.serving_ms), default=0)

@@ -1,0 +1,42 @@
+"""The services that findings from access logs point to. No I/O."""
+
+from engine.agents.direct_causes import with_dependencies
+from engine.agents.logged_causes import find_cause_line, released_ms
+from engine.agents.suppression import is_stopped
+from engine.core.types import ServiceName
+from engine.telemetry.check_results import TrackedFinding
+from engine.telemetry.sliding_window import SlidingWindow
+
+
+def traffic_suspects(window: SlidingWindow, now_ms: int) -> dict[ServiceName, TrackedFinding]:
+    """Return the services whose requests fail for no visible reason in a dependency, with the finding.
+
+    If the log names no upstream, the suspects are the recently released services behind the proxy.
+    """
+    manifest = window.manifest
+    found: dict[ServiceName, TrackedFinding] = {}
+    for it in window.checks.critical(now_ms):
+        if not it.is_traffic or not it.service:
+            continue
+        behind = with_dependencies((it.service,), manifest) - {it.service}
+        released = [name for name in sorted(behind) if released_ms(window, name, now_ms)]
+        is_proxy = window.checks.requests.writes_log(it.service) and any(
+            call.caller == it.service and call.protocol == "http" for call in manifest.call
+        )
+        for suspect in released if is_proxy else [it.service]:
+            needed = with_dependencies((suspect,), manifest) - {suspect}
+            if not any(_is_troubled(window, name, now_ms) for name in needed):
+                found.setdefault(suspect, it)
+    return found
+
+
+def _is_troubled(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    return bool(
+        window.dead_for(service, now_ms)[0]
+        or is_stopped(window, service)
+        or window.is_halted(service, now_ms)
+        or window.keeps_waiting(service, now_ms)
+        or window.bad_answers(service, 0, now_ms)
+        or find_cause_line(window, service, now_ms)
+        or any(it.service == service for it in window.checks.critical(now_ms))
+    )

@@ -1,0 +1,158 @@
+"""The current findings of the direct checks on all machines, as one agent knows them. No I/O.
+
+A finding ends only when its check has run and no longer reports it. If the check cannot run, or the
+machine's reports stop, the finding is kept as *unverified* for ``UNVERIFIED_MS``.
+"""
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from engine.checks.model import (
+    MAX_FINDINGS,
+    Check,
+    CheckFinding,
+    CheckReport,
+    CheckRole,
+    FindingSeverity,
+)
+from engine.checks.registry import CHECKS
+from engine.consensus.cluster.finding_refs import finding_digest, ledger_finding
+from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.types import Digest, Finding, ServiceName
+from engine.telemetry.request_counts import RequestCounts, RequestStep
+
+REPORT_STALE_MS = 20_000
+"""Age at which a report no longer describes the present. An overloaded machine reports late."""
+UNVERIFIED_MS = 600_000
+"""How long a finding is kept while its check cannot run."""
+MAX_NODES = 256
+MAX_FINDINGS_PER_NODE = 2 * MAX_FINDINGS
+"""Room for a full report and as many unverified findings."""
+TRAFFIC_PREFIX = "traffic."
+"""The start of the ids of the checks that read access logs."""
+
+
+class TrackedFinding(NamedTuple):
+    """A warning or critical finding, with its check and its ledger form."""
+
+    digest: Digest
+    recorded: Finding
+    check: Check
+    affected: tuple[ServiceName, ...]
+    """The other services of the fleet that the finding names."""
+    onset_ms: int
+    """When the finding reached its severity, on this agent's clock."""
+    seen_ms: int
+    """When a working check last reported the finding."""
+
+    @property
+    def service(self) -> ServiceName:
+        """The service that has the problem. Empty if a machine has it."""
+        return self.recorded.service
+
+    @property
+    def is_critical(self) -> bool:
+        return self.recorded.severity == FindingSeverity.CRITICAL
+
+    @property
+    def is_cause(self) -> bool:
+        return self.check.role is CheckRole.CAUSE
+
+    @property
+    def is_traffic(self) -> bool:
+        """Whether the finding is a symptom in an access log, which means that users are affected."""
+        return not self.is_cause and self.check.id.startswith(TRAFFIC_PREFIX)
+
+
+class CheckResults:
+    """The newest check report of each machine, and the findings that have not been cleared."""
+
+    def __init__(self, definitions: Mapping[str, Check] = CHECKS) -> None:
+        self.definitions = definitions
+        self.requests = RequestCounts()
+        self._reports: dict[str, tuple[int, CheckReport]] = {}
+        """By node, when the newest report arrived, and that report."""
+        self._findings: dict[str, dict[Digest, TrackedFinding]] = {}
+
+    def add(self, report: CheckReport, at_ms: int, manifest: Manifest) -> list[RequestStep]:
+        """Store a report that arrived at ``at_ms``, and return the requests since the previous one.
+
+        Findings about services that are not in ``manifest`` are dropped.
+        """
+        node, known = report.node, self._reports.get(report.node)
+        is_repeated = known is not None and known[1].at_ms == report.at_ms
+        if is_repeated or (known is None and len(self._reports) >= MAX_NODES):
+            return []
+        self._reports[node] = (at_ms, report)
+        before = self._findings.get(node, {})
+        current: dict[Digest, TrackedFinding] = {}
+        for finding in report.findings[:MAX_FINDINGS]:
+            is_known = not finding.service or manifest.spec(finding.service) is not None
+            if is_known and finding.severity > FindingSeverity.INFO:
+                tracked = self._track(finding, report, at_ms, manifest, before)
+                current.setdefault(tracked.digest, tracked)
+        for digest, it in before.items():
+            is_kept = at_ms - it.seen_ms < UNVERIFIED_MS and len(current) < MAX_FINDINGS_PER_NODE
+            if is_kept and not report.has_cleared(it.check.id, it.service):
+                current.setdefault(digest, it)
+        self._findings[node] = current
+        return self.requests.add(node, report.traffic, at_ms)
+
+    def _track(
+        self,
+        finding: CheckFinding,
+        report: CheckReport,
+        at_ms: int,
+        manifest: Manifest,
+        before: Mapping[Digest, TrackedFinding],
+    ) -> TrackedFinding:
+        recorded = ledger_finding(finding, report.node)
+        digest = finding_digest(recorded)
+        earlier = before.get(digest)
+        # The node's clock may differ from this agent's, so only the finding's age is used.
+        onset_ms = at_ms - max(0, report.at_ms - (finding.since_ms or report.at_ms))
+        if earlier is not None and earlier.recorded.severity == recorded.severity:
+            onset_ms = earlier.onset_ms
+        statuses = [
+            it
+            for it in report.collectors
+            if finding.check in it.checks and it.service in ("", finding.service)
+        ]
+        is_left_over = earlier is not None and statuses and all(it.error for it in statuses)
+        return TrackedFinding(
+            digest,
+            recorded,
+            self.definitions.get(finding.check) or _unknown_check(recorded.check),
+            tuple(ServiceName(it) for it in finding.affected if manifest.spec(it) is not None),
+            onset_ms,
+            earlier.seen_ms if earlier is not None and is_left_over else at_ms,
+        )
+
+    def uncleared(self, now_ms: int) -> list[TrackedFinding]:
+        """Return the findings that are current or unverified."""
+        found = (it for findings in self._findings.values() for it in findings.values())
+        return [it for it in found if now_ms - it.seen_ms < UNVERIFIED_MS]
+
+    def current(self, now_ms: int) -> list[TrackedFinding]:
+        """Return the findings that a working check reported within ``REPORT_STALE_MS``."""
+        return [it for it in self.uncleared(now_ms) if now_ms - it.seen_ms <= REPORT_STALE_MS]
+
+    def critical(self, now_ms: int) -> list[TrackedFinding]:
+        """Return the current findings that are critical."""
+        return [it for it in self.current(now_ms) if it.is_critical]
+
+    def has_cleared(self, finding: Finding, now_ms: int) -> bool:
+        """Check whether a recent report shows that the check of ``finding`` ran and did not find it."""
+        node = finding.object.node
+        known = self._reports.get(node)
+        return (
+            known is not None
+            and now_ms - known[0] <= REPORT_STALE_MS
+            and known[1].has_cleared(finding.check, finding.service)
+            and finding_digest(finding) not in self._findings[node]
+        )
+
+
+def _unknown_check(check: str) -> Check:
+    """Return a definition for a check of a later release. Its findings confirm no cause."""
+    return Check(id=check, title=check, why="", condition="", unit="", role=CheckRole.SYMPTOM)
