@@ -14,6 +14,7 @@ from engine.checks.host.lasting import LastingFindings
 from engine.checks.host.load import LoadReading, Pressure, ServiceLoad, load_findings
 from engine.checks.host.memory import MemoryReading, OomKillTracker, ServiceMemory, memory_findings
 from engine.checks.host.processes import ProgramUsage, by_program
+from engine.checks.host.read.cgroups import read_cpu_quota, read_memory
 from engine.checks.host.read.large_files import LargeFileFinder
 from engine.checks.host.read.scheduling import Rates, read_programs
 from engine.checks.host.read.tables import TableCollector
@@ -235,3 +236,32 @@ def test_the_local_collectors_run_here_and_report_only_their_registered_checks()
         if collector.name not in ("network filesystems", "clock"):
             result = collector.collect(CheckContext(now_ms=1, deep=True))
             assert {it.check for it in result.findings} <= set(collector.checks)
+
+
+@pytest.mark.parametrize(
+    "files",
+    [
+        {
+            "memory.max": "1000",
+            "memory.stat": "anon 900\nfile 50\nshmem 10",
+            "memory.events": "max 9\noom_kill 2",
+            "cpu.max": "50000 100000",
+            "cpu.stat": "nr_periods 10\nnr_throttled 8\nthrottled_usec 700",
+        },
+        {
+            "memory.limit_in_bytes": "1000",
+            "memory.stat": "cache 50\nrss 900\nshmem 10",
+            "memory.oom_control": "under_oom 0\noom_kill 2",
+            "cpu.cfs_quota_us": "50000",
+            "cpu.cfs_period_us": "100000",
+            "cpu.stat": "nr_periods 10\nnr_throttled 8\nthrottled_time 700000",
+        },
+    ],
+)
+def test_both_versions_of_cgroups_give_the_same_readings(tmp_path, files):
+    assert read_cpu_quota(str(tmp_path)) is None
+    for name, text in files.items():
+        (tmp_path / name).write_text(text)
+    memory = read_memory("web", str(tmp_path))
+    assert (memory.used_bytes, memory.limit_bytes, memory.oom_kills) == (910, 1000, 2)
+    assert read_cpu_quota(str(tmp_path)) == (0.5, 10, 8, 700)

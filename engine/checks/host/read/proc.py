@@ -1,7 +1,7 @@
-"""Small, bounded reads of ``/proc`` and of cgroups. A file that cannot be read counts as empty."""
+"""Small, bounded reads of ``/proc``. A file that cannot be read counts as empty."""
 
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import suppress
 from itertools import islice
 
@@ -14,7 +14,6 @@ MAX_PROCESSES = 4_096
 MAX_SERVICE_PROCESSES = 64
 MAX_OPEN_FILES = 256
 """Maximum number of file descriptors that are examined in one process."""
-CGROUPS = "/sys/fs/cgroup"
 
 
 def read(path: str) -> str:
@@ -70,21 +69,3 @@ def written_files(pid: int | str) -> Iterator[tuple[str, os.stat_result]]:
                 # The link's own mode shows how the file was opened.
                 if os.lstat(descriptor).st_mode & 0o200:
                     yield path, os.stat(descriptor)  # noqa: PTH116
-
-
-def own_cgroups(services: Sequence[ServiceTarget]) -> dict[str, str]:
-    """Return the directory of each cgroup (version 2) that holds only one service, with its name."""
-    owners: dict[str, set[str]] = {_cgroup("self"): {"", "this program"}}
-    for service in services:
-        for pid in service.pids:
-            owners.setdefault(_cgroup(pid), set()).add(service.name)
-    return {
-        f"{CGROUPS}{path}": names.pop()
-        for path, names in owners.items()
-        if len(names) == 1 and path not in ("", "/") and ".." not in path
-    }
-
-
-def _cgroup(pid: int | str) -> str:
-    lines = read(f"/proc/{pid}/cgroup").splitlines()
-    return next((it[3:] for it in lines if it.startswith("0::")), "")

@@ -10,8 +10,8 @@ from engine.checks.collector import CheckContext, CheckUnavailableError, Collect
 from engine.checks.host import load, memory, processes
 from engine.checks.host.lasting import LastingFindings
 from engine.checks.host.load import LoadReading, load_findings, parse_pressure
-from engine.checks.host.memory import MemoryReading, OomKillTracker, ServiceMemory, memory_findings
-from engine.checks.host.read import proc
+from engine.checks.host.memory import MemoryReading, OomKillTracker, memory_findings
+from engine.checks.host.read import cgroups, proc
 from engine.checks.host.read.scheduling import Rates, read_programs, read_service_load
 from engine.checks.model import CollectorStatus
 
@@ -55,8 +55,11 @@ class ResourceCollector(Collector):
 
     def _read(self, context: CheckContext) -> tuple[LoadReading, MemoryReading]:
         self._rates.begin()
-        cgroups = proc.own_cgroups(context.services)
-        busy, used = self._read_load(), _read_memory(cgroups)
+        cpu_groups = cgroups.own_cgroups(context.services, "cpu")
+        busy, used = (
+            self._read_load(),
+            _read_memory(cgroups.own_cgroups(context.services, "memory")),
+        )
         is_strained = (
             max(busy.cpu.last_10_s, 4 * busy.io.last_10_s) >= load.BUSY_PERCENT
             or busy.load_1_min >= 4 * busy.cores
@@ -69,7 +72,7 @@ class ResourceCollector(Collector):
             self._program_rates.begin()
             self._programs = read_programs(context.services, self._program_rates)
         services = tuple(
-            read_service_load(it, cgroups, self._rates, threads=is_strained)
+            read_service_load(it, cpu_groups, self._rates, threads=is_strained)
             for it in context.services
         )
         busy = replace(busy, services=services, programs=self._programs)
@@ -89,7 +92,7 @@ class ResourceCollector(Collector):
         )
 
 
-def _read_memory(cgroups: dict[str, str]) -> MemoryReading:
+def _read_memory(owners: dict[str, str]) -> MemoryReading:
     info = proc.counters("/proc/meminfo")
     if "MemAvailable" not in info:
         raise CheckUnavailableError("/proc/meminfo cannot be read")
@@ -98,19 +101,7 @@ def _read_memory(cgroups: dict[str, str]) -> MemoryReading:
         available_bytes=info["MemAvailable"] << 10,
         pressure=parse_pressure(proc.read("/proc/pressure/memory"), "full"),
         oom_kills=proc.counters("/proc/vmstat").get("oom_kill", 0),
-        services=tuple(_service_memory(name, path) for path, name in cgroups.items()),
-    )
-
-
-def _service_memory(service: str, cgroup: str) -> ServiceMemory:
-    limit = proc.number(f"{cgroup}/memory.max")
-    stat = proc.counters(f"{cgroup}/memory.stat") if limit else {}
-    return ServiceMemory(
-        service=service,
-        cgroup=cgroup,
-        used_bytes=stat.get("anon", 0) + stat.get("shmem", 0),
-        limit_bytes=limit,
-        oom_kills=proc.counters(f"{cgroup}/memory.events").get("oom_kill", 0),
+        services=tuple(cgroups.read_memory(name, path) for path, name in owners.items()),
     )
 
 
@@ -122,9 +113,9 @@ def _unsupported() -> Iterator[CollectorStatus]:
             checks=(load.IO_PRESSURE.id,),
             error="the kernel does not report pressure (PSI). Boot it with psi=1",
         )
-    if not os.access(f"{proc.CGROUPS}/cgroup.controllers", os.F_OK):
+    if not cgroups.are_mounted():
         yield CollectorStatus(
             name="service limits",
             checks=(load.THROTTLED.id, memory.LIMIT.id),
-            error=f"{proc.CGROUPS} is not a cgroup version 2 hierarchy",
+            error=f"no cgroups are mounted at {cgroups.ROOT}",
         )

@@ -8,6 +8,7 @@ from engine.checks.collector import ServiceTarget
 from engine.checks.host.load import ServiceLoad
 from engine.checks.host.processes import ProgramUsage, by_program
 from engine.checks.host.read import proc
+from engine.checks.host.read.cgroups import read_cpu_quota
 
 MAX_THREADS = 64
 """Maximum number of threads whose waiting time is read in one process."""
@@ -80,15 +81,12 @@ def read_service_load(
                 running += rates.of(f"run {thread}", int(times[0])) / 1e9
                 waiting += rates.of(f"wait {thread}", int(times[1])) / 1e9
     for cgroup in (path for path, name in cgroups.items() if name == service.name):
-        if not service.is_job and (quota_us := proc.number(f"{cgroup}/cpu.max")):
-            stat = proc.counters(f"{cgroup}/cpu.stat")
-            total, held, held_us = (
-                rates.of(f"{it} {cgroup}", stat.get(it, 0))
-                for it in ("nr_periods", "nr_throttled", "throttled_usec")
-            )
+        if not service.is_job and (limit := read_cpu_quota(cgroup)):
+            total = rates.of(f"periods {cgroup}", limit.periods)
+            held = rates.of(f"throttled {cgroup}", limit.throttled_periods)
+            held_us = rates.of(f"throttled time {cgroup}", limit.throttled_us)
             if total and held / total > periods:
-                periods, throttled = held / total, held_us / 1e6
-                quota = quota_us / max(1, proc.number(f"{cgroup}/cpu.max", 1))
+                periods, throttled, quota = held / total, held_us / 1e6, limit.cores
     return ServiceLoad(
         service=service.name,
         running=running,

@@ -10,6 +10,7 @@ from engine.checks.collector import CheckContext, Collector, CollectorResult, Se
 from engine.checks.host import tables
 from engine.checks.host.lasting import LastingFindings
 from engine.checks.host.read import proc
+from engine.checks.host.read.cgroups import own_cgroups
 from engine.checks.host.tables import TableUsage, busiest_destination, table_findings
 from engine.checks.model import CollectorStatus
 
@@ -120,7 +121,7 @@ def _socket_rows(pid: str) -> Iterator[str]:
 
 
 def _tasks(context: CheckContext) -> Iterator[TableUsage]:
-    for cgroup, service in proc.own_cgroups(context.services).items():
+    for cgroup, service in own_cgroups(context.services, "pids").items():
         yield TableUsage(
             check=tables.SERVICE_TASKS.id,
             name="tasks",
