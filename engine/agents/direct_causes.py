@@ -33,7 +33,9 @@ RECENT_DEATH_MS = 20_000
 """A process that has been restarted still counts as dead for this long."""
 RECENT_WORK_MS = 120_000
 RECENT_ERRORS_MS = 15_000
-_EFFECTS = frozenset({FaultKind.BACKLOG, FaultKind.SLOW, FaultKind.OVERLOADED})
+_EFFECTS = frozenset(
+    {FaultKind.BACKLOG, FaultKind.SLOW, FaultKind.OVERLOADED, FaultKind.UNREACHABLE}
+)
 """Faults that almost any other fault can lead to."""
 _TIMEOUT_REASONS = frozenset({TIMEOUT, *map(status_reason, (502, 503, 504))})
 
@@ -45,7 +47,7 @@ class Outage(NamedTuple):
     """The services with symptoms. An incident about a machine has the machine's subject here."""
     onset_ms: int
     opened_by: frozenset[TrackedFinding] = frozenset()
-    """The findings that the incident is about, if it had no other symptoms."""
+    """The findings that opened the incident, if it had no other symptoms."""
 
 
 class DirectCause(NamedTuple):
@@ -88,9 +90,15 @@ def find_direct_cause(window: SlidingWindow, outage: Outage, now_ms: int) -> Dir
 
 def explains(finding: TrackedFinding, outage: Outage, manifest: Manifest) -> bool:
     """Check whether ``finding`` can be the cause of ``outage``, by its location and its onset."""
-    if not finding.is_cause:
-        return False
-    if any(it.digest == finding.digest for it in outage.opened_by):
+    return finding.is_cause and fits(finding, outage, manifest)
+
+
+def fits(finding: TrackedFinding, outage: Outage, manifest: Manifest) -> bool:
+    """Check whether the location and the onset of ``finding`` match those of ``outage``."""
+    if any(
+        it.recorded.object == finding.recorded.object and it.service == finding.service
+        for it in outage.opened_by
+    ):
         return True
     if not onset_fits(finding, outage):
         return False
@@ -159,7 +167,8 @@ def _overload(window: SlidingWindow, outage: Outage, now_ms: int) -> DirectCause
         if it.check.id != OVERLOADED_HOST:
             continue
         if any(it.digest == own.digest for own in outage.opened_by):
-            return DirectCause(it, ServiceName(""), is_confirmed=True)
+            is_effect = any(may_follow(it, by, manifest) for by in _recent(window, outage, now_ms))
+            return DirectCause(it, ServiceName(""), is_confirmed=not is_effect)
         is_here = not outage.opened_by and _shares_machine(it, reached, manifest)
         if is_here and not _has_own_fault(window, reached, now_ms):
             is_settled = now_ms - max(it.onset_ms, outage.onset_ms) >= SETTLE_MS
@@ -239,9 +248,22 @@ def _is_unsettled(finding: TrackedFinding, window: SlidingWindow, now_ms: int) -
 
 def _follows_death(finding: TrackedFinding, window: SlidingWindow, now_ms: int) -> bool:
     """Check whether a dead or halted process can explain ``finding``, as it does a growing queue."""
+    origins = possible_origins(finding, window.manifest)
     if finding.check.fault not in _EFFECTS:
-        return False
-    return any(_is_down(window, it, now_ms) for it in possible_origins(finding, window.manifest))
+        # Files and threads also run out while a service waits for a dependency.
+        own = {finding.service, *finding.affected}
+        needed = with_dependencies((finding.service,), window.manifest)
+        origins = needed - own if finding.check.follows else frozenset()
+    views = ((it, window.life(it)) for it in origins)
+    return any(
+        _is_down(window, name, now_ms)
+        or (
+            view is not None
+            and is_stopped(window, name)
+            and view.life.since_ms > finding.onset_ms - LEAD_MS
+        )
+        for name, view in views
+    )
 
 
 def possible_origins(finding: TrackedFinding, manifest: Manifest) -> frozenset[ServiceName]:

@@ -1,6 +1,6 @@
 """Converts the critical findings of direct checks to anomalies, which open incidents. No I/O.
 
-A finding from an access log is user impact, with the caller ``VISITORS``. A finding of a cause check
+A finding from an access log is user impact, with the caller ``VISITORS``. Any other finding
 has the signal kind ``EVENTS``. Findings are suppressed during restarts and deployments.
 """
 
@@ -54,10 +54,10 @@ def signal_of(finding: TrackedFinding, manifest: Manifest) -> SignalId:
     service = location_of(finding, manifest) or ServiceName(
         machine_subject(finding.recorded.object.node)
     )
-    if finding.is_cause:
+    if not finding.is_traffic:
         return SignalId(service, SignalKind.EVENTS)
     kind = SignalKind.LATENCY if finding.check.fault is FaultKind.SLOW else SignalKind.ERRORS
-    return SignalId(service, kind, VISITORS if finding.is_traffic else "")
+    return SignalId(service, kind, VISITORS)
 
 
 def location_of(finding: TrackedFinding, manifest: Manifest) -> ServiceName:

@@ -79,7 +79,8 @@ def rests_on_few_clients(window: SlidingWindow, plan: RemediationPlan, now_ms: i
     targets = {it.service for it in plan.actions}
     near = with_dependencies(targets, manifest).union(*map(manifest.callers_of, targets))
     if not traffic or any(
-        it.service in near and it.recorded.limit >= MIN_CLIENTS for it in traffic
+        it.service in near and not it.is_silence and it.recorded.limit >= MIN_CLIENTS
+        for it in traffic
     ):
         return False
     return not any(

@@ -3,11 +3,13 @@
 from collections.abc import Collection, Iterator
 
 from engine.agents.direct_causes import (
+    LEAD_MS,
     DirectCause,
     Outage,
     died_by_itself,
     explains,
     find_direct_cause,
+    fits,
     may_be_effect,
     may_follow,
     onset_fits,
@@ -164,10 +166,14 @@ class IncidentFindings:
         if is_user_facing(incident, manifest):
             seen = (it.signal for found in incident.witnesses.values() for it in found)
             services |= {it.service for it in seen if is_external_caller(it.caller, manifest)}
-        opened_by = frozenset[TrackedFinding]()
-        if is_about_findings(incident):
-            critical = (it for it in self._window.checks.critical(now_ms) if it.is_cause)
-            opened_by = frozenset(it for it in critical if signal_of(it, manifest) in loud)
+        opened_by = known.opened_by if known is not None else frozenset()
+        if is_about_findings(incident) and not opened_by:
+            recorded = set(self._recorded(incident))
+            opened_by = frozenset(
+                it
+                for it in self._window.checks.critical(now_ms)
+                if signal_of(it, manifest) in loud and (it.digest in recorded or not recorded)
+            )
         onset_ms = known.onset_ms if known is not None else self._onset_ms(incident, now_ms)
         return Outage(frozenset(services), min(onset_ms, now_ms), opened_by)
 
@@ -187,24 +193,20 @@ class IncidentFindings:
         """Check whether a critical finding is a symptom, the cause or an effect of ``incident``."""
         outage, manifest = self._outages[incident.key], self._council.manifest
         signal, cause = signal_of(finding, manifest), self.cause_of(incident)
-        if finding.digest in self._recorded(incident):
+        if finding.digest in (*self._recorded(incident), *(it.digest for it in outage.opened_by)):
             return True
-        if finding.is_cause:
-            if finding.check.id == OVERLOADED_HOST:
-                is_cause = cause is not None and cause.finding.digest == finding.digest
-                return is_cause and explains(finding, outage, manifest)
-            is_effect = (
-                may_be_effect(finding)
-                and finding.onset_ms >= outage.onset_ms
-                and not causes_of(incident).isdisjoint(possible_origins(finding, manifest))
+        if finding.check.id == OVERLOADED_HOST:
+            is_cause = cause is not None and cause.finding.digest == finding.digest
+            return is_cause and explains(finding, outage, manifest)
+        if finding.is_traffic:
+            is_in_scope = signal.service in scope_of(incident, manifest).suspects
+            return any(it.signal == signal for it in incident.anomalies) or (
+                is_user_facing(incident, manifest) and is_in_scope and onset_fits(finding, outage)
             )
-            return is_effect or explains(finding, outage, manifest)
-        if any(it.signal == signal for it in incident.anomalies):
-            return True
-        is_in_scope = signal.service in scope_of(incident, manifest).suspects
-        return (
-            finding.is_traffic
-            and is_user_facing(incident, manifest)
-            and is_in_scope
-            and onset_fits(finding, outage)
+        is_effect = (
+            (may_be_effect(finding) or not finding.is_cause)
+            and finding.onset_ms >= outage.onset_ms
+            and (finding.onset_ms <= outage.onset_ms + LEAD_MS or not is_about_findings(incident))
+            and not causes_of(incident).isdisjoint(possible_origins(finding, manifest))
         )
+        return is_effect or fits(finding, outage, manifest)

@@ -43,7 +43,7 @@ from engine.agents.probe_evidence import (
     user_impact_since_ms,
 )
 from engine.agents.resource_kinds import known_evidence, known_hypotheses
-from engine.agents.scope import causes_of, suspects
+from engine.agents.scope import causes_of, is_about_findings, suspects
 from engine.agents.similar_incidents import weigh_by_history
 from engine.agents.sources import cited_by, sources_of, unrecovered_sources
 from engine.agents.stopwatch import Now, Stopwatch
@@ -411,7 +411,8 @@ class AgentPlanner:
         if self._cause_needs_operator(incident, now):
             return bool(incident.attempt.diagnoses)  # The diagnosis must name the cause first.
         if diagnosed is None or not diagnosed.hypotheses:
-            return False
+            # A finding such as a missed heartbeat says all that is known.
+            return diagnosed is not None and is_about_findings(incident)
         return needs_escalation(
             diagnosed.hypotheses[0],
             self._window,

@@ -223,7 +223,7 @@ def user_impact_since_ms(window: SlidingWindow, now_ms: int) -> int | None:
     logged = [
         it.onset_ms
         for it in window.checks.critical(now_ms)
-        if it.is_traffic and it.check.fault is not FaultKind.SLOW
+        if it.is_traffic and not it.is_silence and it.check.fault is not FaultKind.SLOW
     ]
     return min((*logged, *(it.since_ms for it in asked if it.errors)), default=None)
 

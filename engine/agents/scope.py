@@ -134,7 +134,7 @@ def suspects(
 
 
 def is_about_findings(incident: IncidentLifecycleState) -> bool:
-    """Check whether ``incident`` was opened only by findings of cause checks, with nothing failing yet."""
+    """Check whether ``incident`` was opened only by findings of checks, without failing requests."""
     loud = [it for it in incident.anomalies if it.likelihood_permille >= ALARM_PERMILLE]
     return bool(loud) and all(it.signal.kind is SignalKind.EVENTS for it in loud)
 

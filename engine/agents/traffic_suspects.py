@@ -16,7 +16,7 @@ def traffic_suspects(window: SlidingWindow, now_ms: int) -> dict[ServiceName, Tr
     manifest = window.manifest
     found: dict[ServiceName, TrackedFinding] = {}
     for it in window.checks.critical(now_ms):
-        if not it.is_traffic or not it.service:
+        if not it.is_traffic or it.is_silence or not it.service:
             continue
         behind = with_dependencies((it.service,), manifest) - {it.service}
         released = [name for name in sorted(behind) if released_ms(window, name, now_ms)]

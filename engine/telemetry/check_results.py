@@ -18,7 +18,7 @@ from engine.checks.model import (
 from engine.checks.registry import CHECKS
 from engine.consensus.cluster.finding_refs import finding_digest, ledger_finding
 from engine.consensus.cluster.fleet_manifest import Manifest
-from engine.core.types import Digest, Finding, ServiceName
+from engine.core.types import Digest, FaultKind, Finding, ServiceName
 from engine.telemetry.request_counts import RequestCounts, RequestStep
 
 REPORT_STALE_MS = 20_000
@@ -62,6 +62,11 @@ class TrackedFinding(NamedTuple):
     def is_traffic(self) -> bool:
         """Whether the finding is a symptom in an access log, which means that users are affected."""
         return not self.is_cause and self.check.id.startswith(TRAFFIC_PREFIX)
+
+    @property
+    def is_silence(self) -> bool:
+        """Whether an access log has gone silent, which shows neither failed requests nor their place."""
+        return self.is_traffic and self.check.fault is FaultKind.UNREACHABLE
 
 
 class CheckResults:

@@ -73,7 +73,11 @@ SAVES = _check("redis.saves", FaultKind.ERRORS, follows=(DISK.id,))
 QUEUE = _check("queue.length", FaultKind.BACKLOG)
 OVERLOAD = _check("host.overloaded", FaultKind.OVERLOADED)
 ERRORS = _check("traffic.errors", FaultKind.ERRORS, role=CheckRole.SYMPTOM)
-CHECKS = {it.id: it for it in (LOCK, CONNECTIONS, DISK, SAVES, QUEUE, OVERLOAD, ERRORS)}
+FILLING = _check("disk.filling", FaultKind.USED_UP, role=CheckRole.SYMPTOM)
+DNS = _check("dns.lookup", FaultKind.UNREACHABLE)
+CHECKS = {
+    it.id: it for it in (FILLING, DNS, LOCK, CONNECTIONS, DISK, SAVES, QUEUE, OVERLOAD, ERRORS)
+}
 
 
 class Site:
@@ -118,7 +122,7 @@ class Site:
         found = CheckFinding(
             check=check.id,
             severity=FindingSeverity.CRITICAL,
-            object=CheckedObject("thing", "4711"),
+            object=CheckedObject(check.id.partition(".")[0], "4711"),
             summary="",
             service=service,
             since_ms=self.now_ms,

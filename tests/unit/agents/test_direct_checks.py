@@ -25,7 +25,9 @@ from tests.unit.agents.checked_site import (
     CONNECTIONS,
     DB,
     DISK,
+    DNS,
     ERRORS,
+    FILLING,
     LOCK,
     OVERLOAD,
     QUEUE,
@@ -377,3 +379,30 @@ def test_impact_belongs_only_to_the_incident_that_causes_it() -> None:
     assert (harmless.failed, outage.failed) == (0, 400)
     assert harmless.requests > outage.requests >= 1_000
     assert outage.first_age_ms - outage.last_age_ms == 99_000
+
+
+def test_a_symptom_is_escalated_and_only_its_own_object_confirms_the_cause() -> None:
+    site = Site()
+    site.find(FILLING)
+    site.run(15)
+    assert [it.status for it in site.incidents] == [ESCALATED]
+
+    site.run(200, step_s=10)
+    site.find(SAVES)
+    site.run(10)
+    assert site.cause.status is CauseStatus.UNKNOWN
+
+    site.find(DISK)
+    site.run(10)
+    assert (len(site.incidents), confirmed_check(site)) == (1, DISK.id)
+
+
+def test_the_name_of_a_dead_dependency_that_no_longer_resolves_is_not_the_cause() -> None:
+    site = Site()
+    site.kill(REDIS)
+    site.find(DNS, WEB)
+    site.fail_users()
+    site.run(20)
+
+    assert reported_causes(site) == {(REDIS, FaultKind.CRASH)}
+    assert [it.service for it in site.actions] == [REDIS]
