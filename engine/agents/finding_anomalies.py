@@ -35,7 +35,8 @@ def finding_anomalies(
     Requests up to the time ``over_ms`` belong to a closed incident and are ignored.
     """
     found = unsuppressed_findings(window, manifest, now_ms, over_ms)
-    return [Anomaly(signal_of(it, manifest), 1_000, 0, 1, FINDING_PERMILLE) for it in found]
+    opening = (it for it in found if it.check.opens_incident)
+    return [Anomaly(signal_of(it, manifest), 1_000, 0, 1, FINDING_PERMILLE) for it in opening]
 
 
 def unsuppressed_findings(
