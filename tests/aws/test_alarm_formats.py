@@ -61,12 +61,12 @@ def test_alarms_of_cloudwatch_pass(posted: dict[str, Any]) -> None:
 @pytest.mark.parametrize(
     ("posted", "why"),
     [
-        ({"alarm": "checkout is slow"}, r"it has: alarm\); post what Alertmanager"),
+        ({"alarm": "checkout is slow"}, r"keys: alarm\); send the format of Alertmanager"),
         (CLOUDWATCH | {"NewStateValue": "critical"}, "NewStateValue is 'critical'"),
-        (CLOUDWATCH | {"StateChangeTime": "2026-01-31"}, "StateChangeTime is no time with its zone"),
-        ({"Message": "hello"}, "Message holds no JSON object"),
+        (CLOUDWATCH | {"StateChangeTime": "2026-01-31"}, "StateChangeTime must be a time with a time zone"),
+        ({"Message": "hello"}, "Message is not a JSON object"),
         ({"alerts": []}, "alerts has 0 items"),
-        ({"alerts": [FIRING | {"labels": {"alertname": "x"}}]}, r"alerts\[0\]: no label names its service"),
+        ({"alerts": [FIRING | {"labels": {"alertname": "x"}}]}, r"alerts\[0\]: no label names the alert's service"),
         ({"alerts": [FIRING | {"status": "?"}]}, "status is"),
     ],
 )  # fmt: skip

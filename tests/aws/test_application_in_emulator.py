@@ -312,6 +312,6 @@ async def test_the_swarm_fixes_outages_after_an_agent_a_bus_server_and_the_actua
 
     # During a long freeze the agents may have started another attempt. It only matters that an
     # action ran.
-    assert deployed.operator("thaw").stdout.startswith("thawed")
+    assert deployed.operator("thaw").stdout.startswith("unfrozen")
     await deployed.recovered(sick, closed=1)
     os.kill(stopped, signal.SIGCONT)

@@ -63,5 +63,5 @@ async def test_one_model_answers_through_both_protocols(
                 WITHIN_S,
                 "nosuch:1",
             )
-            with pytest.raises(LlmCallError, match="Bedrock says"):
+            with pytest.raises(LlmCallError, match="Bedrock returned"):
                 await guarded.write(PROMPT)

@@ -40,8 +40,8 @@ def test_parameters_are_filled_in_and_defaults_taken() -> None:
     ("given_parameters", "complaint"),
     [
         ({}, "unit is missing"),
-        ({"unit": ["a b"]}, "does not fit"),
-        ({"unit": ["web\n"]}, "does not fit"),
+        ({"unit": ["a b"]}, "does not match"),
+        ({"unit": ["web\n"]}, "does not match"),
         ({"unit": ["web"], "mode": ["odd"]}, "not allowed"),
         ({"unit": ["web"], "more": ["x"]}, "has no parameter more"),
     ],
@@ -61,7 +61,7 @@ def test_invalid_parameters_are_rejected(
         ("x" * 70_000, "at most 65536"),
         (
             document(mainSteps=[{"name": "x", "action": "aws:runPowerShellScript"}]),
-            "cannot be run here",
+            "the emulator does not support",
         ),
     ],
 )

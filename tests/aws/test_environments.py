@@ -58,16 +58,16 @@ def test_an_environment_cannot_be_changed(local: Environment) -> None:
 @pytest.mark.parametrize(
     ("changes", "complaint"),
     [
-        ({"name": "Prod!"}, "small letters"),
+        ({"name": "Prod!"}, "lowercase letters"),
         ({"owner": AccountSettings()}, "no account"),
-        ({"owner": AccountSettings(account="123456789012")}, "only the emulator's"),
+        ({"owner": AccountSettings(account="123456789012")}, "only the emulator, must use"),
         ({"owner": AccountSettings(account="111122223333", region="Mars")}, "a region such as"),
-        ({"bake_s": -1}, "cannot bake"),
+        ({"bake_s": -1}, "the bake period must be"),
         ({"budget_usd_per_month": 0}, "at least one dollar"),
-        ({"removal": DataRemovalPolicy.DESTROY}, "cannot be destroyed"),
-        ({"approval": DeployApprovalPolicy.NONE}, "without approval"),
-        ({"zone_letters": "abc"}, "without the fullest zone"),
-        ({"zone_letters": ""}, "name each zone once"),
+        ({"removal": DataRemovalPolicy.DESTROY}, "must retain its data"),
+        ({"approval": DeployApprovalPolicy.NONE}, "must require approval"),
+        ({"zone_letters": "abc"}, "if the zone with the most agents fails"),
+        ({"zone_letters": ""}, "at least one zone, and each only once"),
     ],
 )
 def test_contradictions_are_refused(
@@ -78,18 +78,18 @@ def test_contradictions_are_refused(
 
 
 def test_a_task_that_fargate_does_not_offer_is_refused(prod: Environment) -> None:
-    with pytest.raises(ValueError, match="no task of 256 CPU and 4096 MiB"):
+    with pytest.raises(ValueError, match="does not support tasks with 256 CPU units and 4096 MiB"):
         dataclasses.replace(prod.sizes, agent_cpu=256, agent_memory_mib=4096)
 
 
 def test_the_shipped_accounts_file_names_no_account() -> None:
     assert {owner.account for owner in read_account_settings(ACCOUNTS_FILE).values()} == {""}
-    with pytest.raises(Malformed, match=r"accounts.toml: \[prod\] account: whose is it"):
+    with pytest.raises(Malformed, match=r"accounts.toml: \[prod\] account is not set"):
         load_environment("prod")
 
 
 def test_an_unknown_name_is_refused() -> None:
-    with pytest.raises(Malformed, match="there are local, dev, staging, prod"):
+    with pytest.raises(Malformed, match="choose one of local, dev, staging, prod"):
         load_environment("production")
 
 
@@ -101,7 +101,10 @@ def test_an_unknown_name_is_refused() -> None:
         ("[prod]\nrepository = 'x'", r"\[prod\] repository: 'x' is not owner/name"),
         ("[prod]\nalarm_address = 'x'", r"\[prod\] alarm_address: 'x' is not an e-mail"),
         ("[prod]\nnumber = ''", "number"),
-        ("[local]\naccount = '111122223333'", r"\[local\]: no account belongs"),
+        (
+            "[local]\naccount = '111122223333'",
+            r"\[local\]: not an environment that can have an AWS account",
+        ),
         ("[prod", "accounts"),
         ("prod = 5", "accounts"),
     ],
@@ -117,7 +120,7 @@ def test_a_wrong_file_gets_one_clear_error(tmp_path: Path, text: str, complaint:
 
 
 def test_the_error_for_a_missing_file_explains_where_to_get_it(tmp_path: Path) -> None:
-    with pytest.raises(Malformed, match="put it back"):
+    with pytest.raises(Malformed, match="restore the file"):
         read_account_settings(tmp_path / "accounts.toml")
 
 

@@ -67,14 +67,14 @@ async def test_runbooks_are_uploaded_and_found(
         base = made(cloud)
         s3 = cloud.client("s3")
 
-        assert sync_runbooks(cloud, base, folder) == "2 runbooks, 2 of them new or changed, 0 gone"
-        assert sync_runbooks(cloud, base, folder) == "2 runbooks, as before"
+        assert sync_runbooks(cloud, base, folder) == "2 runbooks, 2 new or changed, 0 removed"
+        assert sync_runbooks(cloud, base, folder) == "2 runbooks, unchanged"
         kept = s3.get_object(Bucket=BUCKET, Key=f"{RUNBOOKS_PREFIX}queue.md")["Body"].read()
         assert b"The queue grows" in kept
         assert b"ghp_" not in kept
 
         knowledge = KnowledgeBase(TOLD, aws.client)
-        with pytest.raises(LlmCallError, match="no knowledge base was made yet"):
+        with pytest.raises(LlmCallError, match="no knowledge base has been created yet"):
             await knowledge.passages("disk", 5)
         cloud.client("ssm").put_parameter(Name=TOLD, Value=base.name, Type="String")
         [best, *_] = await knowledge.passages("which journals fill the disk", 5)
@@ -85,12 +85,12 @@ async def test_runbooks_are_uploaded_and_found(
             await nobody.passages("disk", 5)
 
         (folder / "queue.md").unlink()
-        assert sync_runbooks(cloud, base, folder) == "1 runbooks, 0 of them new or changed, 1 gone"
+        assert sync_runbooks(cloud, base, folder) == "1 runbooks, 0 new or changed, 1 removed"
         with pytest.raises(ClientError, match="NoSuchKey"):
             s3.get_object(Bucket=BUCKET, Key=f"{RUNBOOKS_PREFIX}queue.md")
         # A damaged index is rebuilt.
         s3.put_object(Bucket=BUCKET, Key=INDEX_KEY, Body=b"{")
-        assert "1 of them new" in sync_runbooks(cloud, base, folder)
+        assert "1 new" in sync_runbooks(cloud, base, folder)
         assert set(json.loads(s3.get_object(Bucket=BUCKET, Key=INDEX_KEY)["Body"].read())) == {
             "deep/disk.md"
         }

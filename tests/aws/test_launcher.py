@@ -20,7 +20,7 @@ def test_an_image_is_known_by_its_repository_whatever_its_tag() -> None:
         "registry.example/team/incident-commander@sha256:0"
     )
     assert image_entrypoint("shell") == ()
-    with pytest.raises(UnknownImage, match="here there are only"):
+    with pytest.raises(UnknownImage, match="the emulator supports only"):
         image_entrypoint("postgres:16")
 
 

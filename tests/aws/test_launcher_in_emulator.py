@@ -152,7 +152,7 @@ async def test_an_unknown_image_does_not_run(aws: RunningEmulator) -> None:
 
     await until(reason, 60)
 
-    assert "here there are only incident-commander, watched-service, tunnel, shell" in reason()
+    assert "supports only incident-commander, watched-service, tunnel, shell" in reason()
 
 
 async def test_a_document_of_ours_runs_in_an_instance(aws: RunningEmulator) -> None:
@@ -181,7 +181,7 @@ async def test_a_parameter_that_would_reach_the_shell_is_refused(aws: RunningEmu
     ssm = aws.client("ssm")
     ssm.create_document(Name="tell", Content=json.dumps(RESTART), DocumentType="Command")
 
-    with pytest.raises(ssm.exceptions.InvalidParameters, match="does not fit its pattern"):
+    with pytest.raises(ssm.exceptions.InvalidParameters, match="does not match its pattern"):
         ssm.send_command(
             DocumentName="tell", InstanceIds=["i-1"], Parameters={"word": ["x; rm -rf /"]}
         )

@@ -52,7 +52,7 @@ def stubbed() -> Iterator[Stubbed]:
         stubber.assert_no_pending_responses()
 
 
-def all_told(stubbed: Stubbed) -> bool:
+def all_published(stubbed: Stubbed) -> bool:
     try:
         for _, stubber in stubbed.values():
             stubber.assert_no_pending_responses()
@@ -159,7 +159,7 @@ async def test_heartbeat_and_metrics_are_published_at_once_and_stop_on_request(
     telling = publisher(stubbed, quorum=True)
 
     running = asyncio.create_task(telling.run())
-    await until(lambda: all_told(stubbed), 10)
+    await until(lambda: all_published(stubbed), 10)
     running.cancel()
 
     with pytest.raises(asyncio.CancelledError):

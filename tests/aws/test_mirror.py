@@ -55,7 +55,7 @@ def table_for_ledger(aws: RunningEmulator, name: str) -> Client:
     return client
 
 
-def _mended(folder: Path, extra: int = 0) -> tuple[Notary, Path]:
+def _resolved_ledger(folder: Path, extra: int = 0) -> tuple[Notary, Path]:
     """Build the ledger of a resolved incident, followed by ``extra`` null batches."""
     court = Court()
     court.run_to_acted(restart())
@@ -77,7 +77,7 @@ async def _whole(mirror: DynamoDbMirror) -> None:
 
 
 async def test_the_copy_verifies_like_the_ledger(aws: RunningEmulator, tmp_path: Path) -> None:
-    notary, path = _mended(tmp_path / "run")
+    notary, path = _resolved_ledger(tmp_path / "run")
     client = table_for_ledger(aws, "verifies")
     await _whole(_mirror(client, "verifies", open_ledger(path)))
     assert clusters_in(client, "verifies") == [notary.genesis.cluster]
@@ -91,7 +91,7 @@ async def test_the_copy_verifies_like_the_ledger(aws: RunningEmulator, tmp_path:
 async def test_ten_kills_at_random_steps_neither_lose_nor_duplicate_entries(
     aws: RunningEmulator, tmp_path: Path
 ) -> None:
-    notary, path = _mended(tmp_path / "run", MANY)
+    notary, path = _resolved_ledger(tmp_path / "run", MANY)
     client = table_for_ledger(aws, "killed")
     environment = {**os.environ, **aws.environment()}
     chance = random.Random(7)
@@ -143,7 +143,7 @@ class Treacherous:
 async def test_calls_that_fail_before_or_after_their_effect_lose_nothing(
     aws: RunningEmulator, tmp_path: Path, seed: int
 ) -> None:
-    notary, path = _mended(tmp_path / "run", 500)
+    notary, path = _resolved_ledger(tmp_path / "run", 500)
     client = table_for_ledger(aws, f"treacherous-{seed}")
     treacherous = Treacherous(client, seed)
     mirror = _mirror(treacherous, f"treacherous-{seed}", open_ledger(path))
@@ -154,7 +154,7 @@ async def test_calls_that_fail_before_or_after_their_effect_lose_nothing(
 
 
 async def test_two_writers_at_once_write_one_history(aws: RunningEmulator, tmp_path: Path) -> None:
-    notary, path = _mended(tmp_path / "run", 500)
+    notary, path = _resolved_ledger(tmp_path / "run", 500)
     client = table_for_ledger(aws, "two")
     await asyncio.gather(*(_whole(_mirror(client, "two", open_ledger(path))) for _ in range(2)))
     assert list(read_mirror(client, "two", notary.genesis.cluster).entries) == notary.entries
@@ -163,7 +163,7 @@ async def test_two_writers_at_once_write_one_history(aws: RunningEmulator, tmp_p
 async def test_another_history_in_the_table_is_refused(
     aws: RunningEmulator, tmp_path: Path
 ) -> None:
-    notary, path = _mended(tmp_path / "run", 10)
+    notary, path = _resolved_ledger(tmp_path / "run", 10)
     client = table_for_ledger(aws, "forged")
     await _whole(_mirror(client, "forged", open_ledger(path)))
     client.update_item(
@@ -172,26 +172,26 @@ async def test_another_history_in_the_table_is_refused(
         UpdateExpression="SET chain = :c",
         ExpressionAttributeValues={":c": {"B": bytes(32)}},
     )
-    with pytest.raises(MirrorDiverged, match="another cluster's history, or a forged one"):
+    with pytest.raises(MirrorDiverged, match="another cluster's ledger, or was tampered with"):
         await _mirror(client, "forged", open_ledger(path)).step()
 
 
 async def test_a_missing_entry_is_detected(aws: RunningEmulator, tmp_path: Path) -> None:
-    notary, path = _mended(tmp_path / "run")
+    notary, path = _resolved_ledger(tmp_path / "run")
     client = table_for_ledger(aws, "missing")
     await _whole(_mirror(client, "missing", open_ledger(path)))
     key = {"pk": {"S": partition(notary.genesis.cluster)}, "sk": {"S": entry_key(2)}}
     client.delete_item(TableName="missing", Key=key)
     copy = read_mirror(client, "missing", notary.genesis.cluster)
     keys = notary.genesis.author_keys()
-    with pytest.raises(ValueError, match="entry 3 stands where 2 is due"):
+    with pytest.raises(ValueError, match="found entry 3 where entry 2 was expected"):
         verify_ledger(copy.genesis, copy.entries, copy.seal, keys, Ed25519Verifier())
 
 
 async def test_an_outage_opens_the_circuit_breaker_and_only_causes_lag(
     aws: RunningEmulator, tmp_path: Path
 ) -> None:
-    notary, path = _mended(tmp_path / "run")
+    notary, path = _resolved_ledger(tmp_path / "run")
     mirror = _mirror(aws.client("dynamodb"), "not-there-yet", open_ledger(path))
     for _ in range(FAILURE_THRESHOLD):
         assert not await mirror.step()
@@ -214,7 +214,7 @@ def test_a_transaction_takes_the_consecutive_entries_that_fit() -> None:
     rows = [MirrorRow(n, bytes(100_000), bytes(32), 0) for n in range(1, 60)]
     taken = chunk(rows, MirrorHead(0, bytes(32)))
     assert len(taken) == (3 << 20) // 100_200
-    with pytest.raises(MirrorDiverged, match="entry 2 stands where 1 is due"):
+    with pytest.raises(MirrorDiverged, match="found entry 2 where entry 1 was expected"):
         chunk(rows[1:], MirrorHead(0, bytes(32)))
     long = [MirrorRow(n, bytes(900_000), bytes(32), 0) for n in range(1, 9)]
     assert len(chunk(long, MirrorHead(0, bytes(32)))) == 3

@@ -182,10 +182,13 @@ def test_the_plan_lists_usage_based_costs(dev_assembly: Path) -> None:
     cost = cost_of({str(place): ({}, it) for place, it in enumerate(templates)}, 400.0)
     told = "\n".join(cost_lines(cost))
 
-    assert "us.anthropic.claude-haiku-5-5: 0.11 and 0.55 USD a million tokens" in told
+    assert (
+        "us.anthropic.claude-haiku-5-5: 0.11 USD per million input tokens, 0.55 per million output"
+        in told
+    )
     assert "at most 50 USD a month" in told
-    assert "guardrail ic-dev-scribe: 0.40 USD a million characters" in told
-    assert "knowledge base ic-dev-knowledge: 0.06 USD a GB and month" in told
+    assert "guardrail ic-dev-scribe: 0.40 USD per million characters" in told
+    assert "knowledge base ic-dev-knowledge: 0.06 USD per GB-month" in told
 
 
 @pytest.mark.parametrize(
@@ -195,8 +198,8 @@ def test_the_plan_lists_usage_based_costs(dev_assembly: Path) -> None:
         (LlmConfig(bedrock=True), "eu-west-1", ""),
         (LlmConfig(bedrock=True, model="us.a.b"), "eu-west-1", "us.a.b cannot be called"),
         (LlmConfig(bedrock=True, model="eu.a.b", strong="global.a.c"), "eu-west-1", ""),
-        (LlmConfig(url="http://127.0.0.1:1/v1"), "eu-west-1", "write bedrock = true in [models]"),
-        (None, "us-east-1", "write bedrock = true in [models]"),
+        (LlmConfig(url="http://127.0.0.1:1/v1"), "eu-west-1", "Set bedrock = true in [llm]"),
+        (None, "us-east-1", "Set bedrock = true in [llm]"),
     ],
 )
 def test_an_unusable_configuration_is_rejected_before_deployment(
@@ -275,9 +278,9 @@ def test_only_one_environment_creates_the_account_wide_resources() -> None:
         (True, False, False, ""),
         (True, True, True, ""),
         (False, True, False, ""),
-        (True, True, False, "the account has it already: write x = false"),
-        (False, True, True, "would take it away: write x = true"),
-        (False, False, False, "the account has no it: write x = true"),
+        (True, True, False, "it already exists in the account. Set x = false"),
+        (False, True, True, "would remove it. Set x = true"),
+        (False, False, False, "it does not exist in the account. Set x = true"),
     ],
 )
 def test_an_unsuitable_account_is_reported_with_the_fix(
@@ -302,7 +305,7 @@ def test_the_account_is_checked_before_anything_is_deployed() -> None:
         objection = account_settings_problem(load_environment("dev", OWNERS), clients.__getitem__)
 
         iam.assert_no_pending_responses()
-    assert "write [dev] github_provider = false" in objection
+    assert "Set [dev] github_provider = false" in objection
 
 
 def test_a_repository_with_numeric_ids_is_matched_exactly() -> None:

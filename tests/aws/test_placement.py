@@ -71,5 +71,5 @@ def test_two_quorums_still_share_an_honest_agent_when_any_zone_is_lost() -> None
 
 @pytest.mark.parametrize("given_zones", [(), ("a", "a")])
 def test_invalid_zones_are_rejected(given_zones: tuple[str, ...]) -> None:
-    with pytest.raises(ValueError, match="name each zone once"):
+    with pytest.raises(ValueError, match="at least one zone, and each only once"):
         place_agents(5, 1, given_zones)

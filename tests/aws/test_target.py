@@ -42,7 +42,7 @@ def test_the_right_target_passes(prod: Environment, local: Environment) -> None:
 def test_an_endpoint_override_is_rejected_for_a_cloud_environment(
     prod: Environment, endpoint: str
 ) -> None:
-    with pytest.raises(WrongTarget, match="unset AWS_ENDPOINT_URL"):
+    with pytest.raises(WrongTarget, match="Unset AWS_ENDPOINT_URL"):
         check_region_and_endpoints(prod, "us-west-2", AMAZON | {"s3": endpoint})
 
 
@@ -57,7 +57,7 @@ def test_an_endpoint_override_is_rejected_for_a_cloud_environment(
     ],
 )
 def test_local_never_leaves_the_machine(local: Environment, endpoint: str) -> None:
-    with pytest.raises(WrongTarget, match="lives on loopback"):
+    with pytest.raises(WrongTarget, match="runs on the local emulator"):
         check_region_and_endpoints(local, "us-east-1", LOOPBACK | {"s3": endpoint})
 
 
@@ -81,7 +81,7 @@ def test_a_leftover_endpoint_variable_is_detected_before_any_call(
         aws_access_key_id="x", aws_secret_access_key="x", region_name="us-west-2"
     )
 
-    with pytest.raises(WrongTarget, match=r"s3 would go to http://127\.0\.0\.1:1"):
+    with pytest.raises(WrongTarget, match=r"s3 calls would go to http://127\.0\.0\.1:1"):
         confirm_target(prod, session)
 
 
@@ -92,7 +92,7 @@ def test_a_session_without_a_region_is_refused(
         monkeypatch.delenv(name, raising=False)
     monkeypatch.setenv("AWS_CONFIG_FILE", "/dev/null")
 
-    with pytest.raises(WrongTarget, match="in no region"):
+    with pytest.raises(WrongTarget, match="uses no region"):
         confirm_target(prod, boto3.Session())
 
 

@@ -577,7 +577,7 @@ def test_only_a_rehearsal_is_deployed_to_be_unhealthy(
 
     assert variables["BUILD"] == BUILD
     assert "REHEARSAL" not in variables
-    with pytest.raises(ValueError, match="on the emulator, nowhere else"):
+    with pytest.raises(ValueError, match="can only be simulated on the emulator"):
         synthesise(prod, BUILD, tmp_path, unhealthy=True)
 
 

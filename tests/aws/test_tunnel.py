@@ -72,7 +72,7 @@ def test_an_operator_is_identified_by_the_key_in_the_accounts_file_at_bootstrap(
 def test_an_unknown_user_gets_instructions_for_access(prod: Environment, tmp_path: Path) -> None:
     strangers = SavedEngines(tmp_path)
 
-    with pytest.raises(Malformed, match="--do operator invite"):
+    with pytest.raises(Malformed, match="--do access invite"):
         register_engine(prod, HEARD, strangers)
     told = operator_setup_hint(prod, strangers)
     line = told.partition("operators = ")[2]
@@ -106,12 +106,12 @@ def test_without_an_operator_at_bootstrap_the_error_explains_that_nobody_can_inv
     unnamed = replace(prod, owner=msgspec.structs.replace(prod.owner, operators={}))
 
     with pytest.raises(
-        Malformed, match=r"names no operators: .* deploy apply prod; .* --do operator enrol"
+        Malformed, match=r"lists no operators\. .* deploy apply prod; .* --do access enrol"
     ):
         register_engine(unnamed, HEARD, SavedEngines(tmp_path))
 
 
-def heard_from(item: dict[str, Any] | None) -> AwsAccountClient:
+def with_heartbeat(item: dict[str, Any] | None) -> AwsAccountClient:
     table = SimpleNamespace(get_item=lambda **_: {} if item is None else {"Item": item})
     return cast("AwsAccountClient", SimpleNamespace(client=lambda _: table))
 
@@ -119,14 +119,14 @@ def heard_from(item: dict[str, Any] | None) -> AwsAccountClient:
 def test_a_missing_silent_or_older_engine_each_gets_its_own_error(prod: Environment) -> None:
     now = {"at_ms": {"N": str(int(time.time() * 1000))}}
     with pytest.raises(EngineNotDeployed, match="deploy health prod"):
-        read_engine_identity(heard_from(None), prod)
-    with pytest.raises(CloudFailed, match=r"after a pause: .* deploy resume prod"):
-        read_engine_identity(heard_from({"at_ms": {"N": "1000"}}), prod)
+        read_engine_identity(with_heartbeat(None), prod)
+    with pytest.raises(CloudFailed, match=r"deploy resume prod if the environment is paused"):
+        read_engine_identity(with_heartbeat({"at_ms": {"N": "1000"}}), prod)
     with pytest.raises(CloudFailed, match="deploy apply prod"):
-        read_engine_identity(heard_from(now), prod)
+        read_engine_identity(with_heartbeat(now), prod)
 
     said = {"cluster": {"S": HEARD.cluster.hex()}, "certificate": {"S": HEARD.certificate}}
-    assert read_engine_identity(heard_from(now | said), prod) == HEARD
+    assert read_engine_identity(with_heartbeat(now | said), prod) == HEARD
 
 
 # --- through Systems Manager --------------------------------------------------------------------------------
@@ -298,7 +298,7 @@ def test_a_task_that_could_not_be_stopped_is_stopped_by_the_next_tunnel(
             told.append,
         ):
             pass
-        assert "could not be ended" in told[-1]
+        assert "cannot stop the tunnel task" in told[-1]
         with (
             open_tunnel(
                 cast("AwsAccountClient", account),

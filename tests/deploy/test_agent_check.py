@@ -58,7 +58,7 @@ def sight(account: Account) -> DeployCheckContext:
 def test_a_restarted_engine_gets_time_to_send_a_heartbeat() -> None:
     seen = check_agents(sight(Account(1, [7200.0, 7200.0, 1.0])))
 
-    assert "all tasks run, services: 1; engine heard of 1 s ago" in seen.evidence
+    assert "all tasks are running, services: 1; last engine heartbeat 1 s ago" in seen.evidence
 
 
 def test_a_missing_task_is_a_failure_and_not_a_pause() -> None:

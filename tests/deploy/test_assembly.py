@@ -188,5 +188,5 @@ def test_slower_is_degraded_and_much_slower_is_unhealthy() -> None:
     )
     with pytest.raises(DeployCheckFailed, match="much slower"):
         compare_latencies({"http": 1700.0}, {"http": 100.0})
-    with pytest.raises(DeployCheckFailed, match="nothing may take so long"):
+    with pytest.raises(DeployCheckFailed, match="above the absolute latency limit"):
         compare_latencies({"http": 5001.0}, {})

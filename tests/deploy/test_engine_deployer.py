@@ -179,16 +179,16 @@ def test_an_unconfigured_or_unreadable_environment_shows_the_reason(shelf: Deplo
     desk.look()
 
     assert "good.json" in desk.rows["local"].target
-    assert "whose is it" in desk.rows["prod"].target
+    assert "account is not set" in desk.rows["prod"].target
 
 
 async def test_commands_that_cannot_start_report_the_reason(shelf: DeployRunStore) -> None:
     desk = LocalDeployer(shelf.root)
 
-    assert "no such environment" in await desk.order(order(DeployVerb.PLAN, "../etc"))
-    assert "whose is it" in await desk.order(order(DeployVerb.APPLY, "prod"))
+    assert "unknown environment" in await desk.order(order(DeployVerb.PLAN, "../etc"))
+    assert "account is not set" in await desk.order(order(DeployVerb.APPLY, "prod"))
     with local_lock(shelf.lock, DeployLockHolder("ben@desk", 1, 1, 0)):
-        assert "runs already" in await desk.order(order(DeployVerb.APPLY))
+        assert "is already running" in await desk.order(order(DeployVerb.APPLY))
 
 
 async def test_a_command_runs_as_a_separate_process_whose_output_is_kept(
@@ -198,16 +198,16 @@ async def test_a_command_runs_as_a_separate_process_whose_output_is_kept(
 
     assert await desk.order(order(DeployVerb.HEALTH)) == ""
     desk.look()
-    assert desk.rows["local"].said == "health begins"
+    assert desk.rows["local"].said == "starting health"
     assert not desk.rows["local"].busy, "to ask how it is keeps nobody from working on it"
-    assert "still at work" in await desk.order(order(DeployVerb.PLAN))
+    assert "is still running" in await desk.order(order(DeployVerb.PLAN))
 
     def ended() -> bool:
         desk.look()
         return desk.rows["local"].said.startswith("health ended with exit code 1: ")
 
     await until(ended, 50)
-    assert "emulator does not run" in desk.rows["local"].said
+    assert "emulator is not running" in desk.rows["local"].said
 
 
 ORDERING = """
@@ -228,4 +228,4 @@ async def test_a_command_continues_when_the_panel_is_killed(shelf: DeployRunStor
     killed = await asyncio.create_subprocess_exec(sys.executable, "-c", ORDERING, str(shelf.root))
     assert await killed.wait() == -signal.SIGKILL
 
-    await until(lambda: "emulator does not run" in (shelf.path / "panel.log").read_text(), 50)
+    await until(lambda: "emulator is not running" in (shelf.path / "panel.log").read_text(), 50)

@@ -98,7 +98,7 @@ def test_a_failed_first_creation_names_the_fix_and_the_next_apply_performs_it(
 
     mended = small.conduct(DeployKind.APPLY, small.template(queue(small.name)))
     assert mended.phase is DeployPhase.DONE
-    assert any("delete what a failed first creation left" in line for line in small.said)
+    assert any("delete the stack, whose creation failed" in line for line in small.said)
 
 
 # --- failed rollbacks -----------------------------------------------------------------------------
@@ -195,7 +195,7 @@ def test_a_failed_rollback_continues_once_the_missing_resource_is_restored(small
     mended = small.conduct(DeployKind.APPLY, small.template(with_a_document(small.name, 45)))
 
     assert mended.phase is DeployPhase.DONE
-    assert any("UPDATE_ROLLBACK_FAILED: continue its rollback" in line for line in small.said)
+    assert any("UPDATE_ROLLBACK_FAILED: will continue its rollback" in line for line in small.said)
     assert small.visibility() == "45"
 
 
@@ -366,7 +366,7 @@ def test_a_disk_that_fills_up_while_it_applies_stops_the_command_and_not_the_dep
     assert "the disk is full" in done.stderr
     assert phase(small) is DeployPhase.APPLY
     assert small.conduct(DeployKind.APPLY, assembly).phase is DeployPhase.DONE
-    assert any("was left in apply: going on with it" in line for line in small.said)
+    assert any("was interrupted in phase apply: continuing it" in line for line in small.said)
 
 
 class Throttled(AwsAccountClient):

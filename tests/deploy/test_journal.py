@@ -69,7 +69,7 @@ def test_an_invalid_line_is_reported_with_its_position(folder: DeployRunDirector
 def test_events_in_an_impossible_order_are_rejected(folder: DeployRunDirectory) -> None:
     folder.append(DeployJournalLine(3, 2, BEGAN))
 
-    with pytest.raises(Malformed, match="cannot follow"):
+    with pytest.raises(Malformed, match="is not valid in phase"):
         folder.run()
 
 
@@ -140,7 +140,7 @@ def test_a_deleted_assembly_is_not_a_rollback_target(shelf: DeployRunStore) -> N
     shelf.folder(number).assembly.rmdir()
 
     assert shelf.good() == 0
-    with pytest.raises(Malformed, match="cannot be gone back to"):
+    with pytest.raises(Malformed, match="cannot roll back to run 1"):
         shelf.before(0, number)
 
 

@@ -62,7 +62,7 @@ def test_a_bad_update_is_rolled_back_and_the_previous_build_is_healthy_again() -
             assert report.drifted == ()
         assert loop.returned.build == loop.deployed.build
         assert loop.bad.phase is DeployPhase.ROLLED_BACK
-        assert "http: it answers 503" in loop.bad.reason
+        assert "http: HTTP 503" in loop.bad.reason
         shelf = DeployRunStore(root, "local")
         assert find_local_aws(shelf.emulator) is None, "destroy ends the emulator"
         assert processes_in(root) == [], "and all that it ran"

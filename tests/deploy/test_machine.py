@@ -103,7 +103,7 @@ def test_a_plan_waits_for_the_approval_of_its_own_digest(kind: DeployKind) -> No
     run = told(began(kind, approval=True), *BEFORE)
 
     assert next_action(run) == RequestPlanApproval(PLAN, needs_name=False)
-    with pytest.raises(InvalidDeployTransition, match="names plan"):
+    with pytest.raises(InvalidDeployTransition, match="approval is for plan"):
         apply_event(run, DeployApproved("cd" * 32, "anna"))
     approved, _ = apply_event(run, DeployApproved(PLAN, "anna"))
     assert (approved.phase, approved.approved_by) == (DeployPhase.APPLY, "anna")
@@ -112,7 +112,7 @@ def test_a_plan_waits_for_the_approval_of_its_own_digest(kind: DeployKind) -> No
 def test_production_is_approved_by_typing_its_name_too() -> None:
     run = told(began(approval=True, name=True), *BEFORE)
 
-    with pytest.raises(InvalidDeployTransition, match="typing its name"):
+    with pytest.raises(InvalidDeployTransition, match="typing the environment's name"):
         apply_event(run, DeployApproved(PLAN, "anna", "staging"))
     assert apply_event(run, DeployApproved(PLAN, "anna", "prod"))[0].phase is DeployPhase.APPLY
 
@@ -154,7 +154,7 @@ def test_a_failure_without_a_good_build_reports_that_and_the_next_step() -> None
     run = told(began(good=0), *BEFORE, DeployStepFailed("no"))
 
     assert run.phase is DeployPhase.FAILED
-    assert "nothing to go back to" in run.reason
+    assert "no known good deployment to roll back to" in run.reason
     assert "main.py deploy destroy prod" in run.remedy
 
 

@@ -191,7 +191,7 @@ async def test_a_paused_swarm_stops_completely_and_resumes_with_its_ledger(
         )
         assert check_agents(sight).verdict is DeployCheckVerdict.PAUSED
         assert main(["deploy", "apply", "local", "--state", str(shelf.root), "--no-install"]) == 1
-        assert "local is paused: main.py deploy resume local first" in capsys.readouterr().err
+        assert "local is paused. Run main.py deploy resume local first" in capsys.readouterr().err
 
         await asyncio.to_thread(pauser.pause)
         assert task_pids(aws) == [], "a pause may be called again"
@@ -221,7 +221,7 @@ def test_an_environment_cannot_be_paused_during_a_deployment(shelf: DeployRunSto
     for event in (began, PreflightCompleted(())):
         folder.append(DeployJournalLine(1, 1, event))
     with (
-        pytest.raises(Malformed, match="is unfinished, in rollback"),
+        pytest.raises(Malformed, match="was interrupted in phase rollback"),
         deployment_locks(shelf, standing),
     ):
         pass

@@ -88,7 +88,7 @@ def test_what_is_retained_is_only_a_warning() -> None:
     (hazard,) = hazards(PlannedResourceChange("T", TABLE, "Remove", policy="Retain"))
 
     assert hazard.level is HazardLevel.WARNING
-    assert "without an owner" in hazard.why
+    assert "retained outside the stack" in hazard.why
 
 
 def test_a_replacement_is_found_in_either_of_its_two_fields() -> None:
@@ -204,7 +204,7 @@ def test_open_ports_and_resource_permissions_also_count_as_broadening() -> None:
     words = dict(broadened_permissions({}, group))
 
     assert "22-22 in from 0.0.0.0/0" in words["G"]
-    assert "to * from anybody there" in words["P"]
+    assert "to * from any source" in words["P"]
     assert "AdministratorAccess" in words["R"]
 
 
@@ -308,9 +308,9 @@ def test_the_cost_estimate_lists_its_parts_and_their_cost_when_paused() -> None:
 
     assert [(part.count, part.what) for part in cost.parts] == [
         (2, "NAT gateways"),
-        (4, "tasks on Fargate"),
-        (2, "public addresses"),
-        (2, "keys"),
+        (4, "Fargate tasks"),
+        (2, "public IP addresses"),
+        (2, "KMS keys"),
     ]
     assert abs(sum(part.usd for part in cost.parts) - cost.after_usd) < 0.05
     assert abs(cost.paused_usd - (2 * 3.65 + 2 * 1.0)) < 0.01

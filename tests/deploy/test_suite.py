@@ -77,7 +77,7 @@ def test_one_failure_is_enough_where_a_rollback_waits_for_it() -> None:
         DeployCheckVerdict.FAILED,
         DeployCheckVerdict.NOT_CHECKED,
     ]
-    assert found[2].evidence == "not waited for: lambda, http failed"
+    assert found[2].evidence == "skipped because lambda, http failed"
     assert asked == ["lambda", "lambda", "http"]
     assert time.monotonic() - began < 30
     asked.clear()
@@ -97,7 +97,7 @@ def test_a_check_that_needs_a_second_try_is_degraded_and_says_why() -> None:
     [finding] = run_checks(SIGHT, (DeployHealthCheck("http", ask, tries=2),))
 
     assert (finding.verdict, finding.tries) == (DeployCheckVerdict.DEGRADED, 2)
-    assert finding.evidence == "200 (before: 503)"
+    assert finding.evidence == "200 (previous attempt: 503)"
 
 
 def test_a_hanging_check_times_out_without_blocking_others() -> None:
@@ -117,7 +117,7 @@ def test_a_hanging_check_times_out_without_blocking_others() -> None:
     )
 
     assert finding.verdict is DeployCheckVerdict.FAILED
-    assert "no answer in 0 s" in finding.evidence
+    assert "no response within 0 s" in finding.evidence
     assert time.monotonic() - began < 30
     assert all(thread.daemon for thread in threading.enumerate() if thread.name == "health")
     never.set()
@@ -139,7 +139,7 @@ def test_the_checked_swarm_is_that_of_the_deployed_build(tmp_path: Path) -> None
             register(roots[build], tasks[build].pid, registry)
 
         assert target_of(find_engine_instance(tmp_path, "new").paths).url.endswith("/new")
-        with pytest.raises(EngineUnavailable, match="no engine of build b3 is up"):
+        with pytest.raises(EngineUnavailable, match="no engine of build b3 is running"):
             find_engine_instance(tmp_path, "b3")
     finally:
         for task in tasks.values():

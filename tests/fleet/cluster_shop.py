@@ -67,7 +67,7 @@ class ClusterShop:
         kept = [it for it in file.read_text().splitlines(True) if "earns_trust" not in it]
         file.write_text("".join(kept))
         self._run("connect", connect)
-        by_hand(lambda: "run folder" in self.said("connect"), 90, self.said("connect"))
+        by_hand(lambda: "data directory " in self.said("connect"), 90, self.said("connect"))
         self._run("story", command("console", "--plain", "--run-dir", str(self.run_folder)))
         self.wait_for(("ready",), WATCHES_WITHIN_S)
 
@@ -148,7 +148,7 @@ class ClusterShop:
     def stays_silent(self, for_s: float, after: int) -> None:
         """Assert that no incident is opened."""
         time.sleep(for_s)
-        assert "opened" not in self.said()[after:], self.said()[after:]
+        assert "  detected  " not in self.said()[after:], self.said()[after:]
 
     def wait_until_calm(self, within_s: float) -> None:
         """Wait until there has been no output for a while, so earlier failures are over."""

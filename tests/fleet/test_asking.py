@@ -24,5 +24,5 @@ async def test_a_question_is_answered_by_the_command(tmp_path: Path) -> None:
     # Text that looks like an option is also treated as a question.
     assert "--help" in " ".join(it.text for it in (await asking("--help")).lead)
     assert "SLACK_BOT_TOKEN" not in vars(asking)["_environment"]
-    with pytest.raises(Malformed, match=r"^there is no incident #9 here"):
+    with pytest.raises(Malformed, match=r"^incident #9 does not exist"):
         await asking("incident #9")

@@ -19,7 +19,7 @@ pytestmark = [pytest.mark.fleet, pytest.mark.world]
 
 def is_open(cluster: GoingOn) -> bool:
     """Check whether the console shows an open incident."""
-    return cluster.story.count("it is an incident") > cluster.story.count("closed        mine/")
+    return cluster.story.count("  triggered  ") > cluster.story.count("closed        mine/")
 
 
 @pytest.fixture
@@ -52,7 +52,7 @@ def test_a_restored_instance_continues_and_closes_the_open_incident(
     ends.callback(again.stop)
 
     assert "1 incident open" in released
-    assert "it holds private keys" in said
+    assert "the backup contains private keys" in said
     assert [it.name for it in found if it.kind is None] == []
     assert [it.name for it in found if it.is_over] == []
     assert "1 incident open" in told
@@ -61,5 +61,5 @@ def test_a_restored_instance_continues_and_closes_the_open_incident(
     by_hand(lambda: not is_open(again), 60, again.story)
     genesis, ledger = again.paths.genesis, again.paths.engine_ledger
     proof = run(stored, "verify", "--unsealed", "--trust", str(genesis), str(ledger))
-    assert "chain and signatures hold" in proof
+    assert "hash chain and signatures are valid" in proof
     assert not list(again.paths.engine.glob("evidence/*"))

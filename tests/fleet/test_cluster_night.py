@@ -50,7 +50,7 @@ def hang(shop: ClusterShop, name: str) -> None:
     shop.kubectl("exec", f"deployment/{name}", "--", "sh", "-c", stop)
 
 
-def start_anew(shop: ClusterShop, name: str) -> None:
+def restart(shop: ClusterShop, name: str) -> None:
     shop.kubectl("rollout", "restart", f"deployment/{name}")
 
 
@@ -78,7 +78,7 @@ FAULTS = {
     "selector": Fault(
         mislead, "Service selector", lambda shop, _: shop.kubectl("delete", "service", "selector")
     ),
-    "hang": Fault(hang, "Deployment hang", start_anew),
+    "hang": Fault(hang, "Deployment hang", restart),
     "quota": Fault(
         fill_quota, "ResourceQuota few", lambda shop, _: shop.kubectl("delete", "quota", "few")
     ),
@@ -118,6 +118,6 @@ def test_an_unresponsive_cluster_is_reported_and_no_service_is_blamed(
     shop.wait_until_calm(120)
     after = len(shop.said())
     with shop.cluster.without_api():
-        shop.wait_for(("status of processes", "the cluster tells nothing"), 60, after)
+        shop.wait_for(("status of processes", "cannot read the cluster's state"), 60, after)
         shop.stays_silent(30, after)
     shop.stays_silent(15, after)

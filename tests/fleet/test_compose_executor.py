@@ -14,7 +14,7 @@ from tests.fleet.docker_machine import (
     docker_is_missing,
     docker_machine,
 )
-from tests.fleet.hands_on import Hands, hands_on, key
+from tests.fleet.executor_harness import ExecutorHarness, key, open_harness
 
 MISSING = docker_is_missing() or ("" if compose_tool() else "not installed: docker compose")
 pytestmark = [
@@ -81,80 +81,80 @@ def owner(machine: DockerMachine, tmp_path: Path) -> Iterator[Owner]:
 
 
 @pytest.fixture
-def hands(owner: Owner) -> Iterator[Hands]:
-    with hands_on(owner.folder, {"orders": Compose("shop", "api")}) as hands:
-        yield hands
+def harness(owner: Owner) -> Iterator[ExecutorHarness]:
+    with open_harness(owner.folder, {"orders": Compose("shop", "api")}) as harness:
+        yield harness
 
 
 async def test_a_rollback_and_its_undo_do_not_disturb_the_owners_workflow(
-    hands: Hands, owner: Owner
+    harness: ExecutorHarness, owner: Owner
 ) -> None:
-    good = (await hands.run("orders")).release
+    good = (await harness.run("orders")).release
     owner.up(TAG="1.1")
-    await hands.restart("orders")
-    bad = (await hands.run("orders")).release
+    await harness.restart("orders")
+    bad = (await harness.run("orders")).release
 
-    back = await hands.roll_back("orders", good)
-    assert (back.outcome, back.generation) == (OutcomeKind.DONE, await hands.run("orders"))
-    restarted = await hands.restart("orders")
+    back = await harness.roll_back("orders", good)
+    assert (back.outcome, back.generation) == (OutcomeKind.DONE, await harness.run("orders"))
+    restarted = await harness.restart("orders")
     assert restarted.generation
     assert (
-        restarted.generation.release == good[:4] + good[4:] == (await hands.run("orders")).release
+        restarted.generation.release == good[:4] + good[4:] == (await harness.run("orders")).release
     )
 
-    undone = await hands.undo("orders", bad)
+    undone = await harness.undo("orders", bad)
     assert undone.outcome is OutcomeKind.DONE
-    assert (await hands.run("orders")).release == bad != good
+    assert (await harness.run("orders")).release == bad != good
     assert "Recreate" not in owner.up(TAG="1.1")
 
 
 async def test_a_change_that_the_owner_has_not_deployed_is_left_alone(
-    hands: Hands, owner: Owner
+    harness: ExecutorHarness, owner: Owner
 ) -> None:
-    good = (await hands.run("orders")).release
+    good = (await harness.run("orders")).release
     owner.up(TAG="1.1")
-    live = await hands.run("orders")
+    live = await harness.run("orders")
     owner.writes(TAG="1.1", DB="elsewhere")
 
-    report = await hands.roll_back("orders", good)
+    report = await harness.roll_back("orders", good)
 
-    assert (report.outcome, await hands.run("orders")) == (OutcomeKind.NOT_DONE, live)
-    assert report.reason.startswith("api: its Compose file or environment was changed")
+    assert (report.outcome, await harness.run("orders")) == (OutcomeKind.NOT_DONE, live)
+    assert report.reason.startswith("api: its Compose file or environment has undeployed changes")
     assert report.reason.endswith("docker compose -p shop up -d api")
 
 
 async def test_a_release_with_the_same_image_is_not_a_rollback_target(
-    hands: Hands, owner: Owner, machine: DockerMachine
+    harness: ExecutorHarness, owner: Owner, machine: DockerMachine
 ) -> None:
-    good = (await hands.run("orders")).release
+    good = (await harness.run("orders")).release
     machine.run("docker", "tag", "shop/web:1.0", "shop/web:renamed")
     owner.up(TAG="renamed")
 
-    report = await hands.roll_back("orders", good)
+    report = await harness.roll_back("orders", good)
 
     assert (report.outcome, "nothing would change" in report.reason) == (OutcomeKind.NOT_DONE, True)
 
 
 async def test_an_overloaded_service_is_scaled_up_by_one_container_and_back(owner: Owner) -> None:
     bindings = {"api": Compose("shop", "api", 2), "db": Compose("shop", "db", 2)}
-    with hands_on(owner.folder, bindings) as hands:
-        run = await hands.run("api")
+    with open_harness(owner.folder, bindings) as harness:
+        run = await harness.run("api")
         more = SetParameter(
             ServiceName("api"), RuntimeParameterKind.REPLICAS, "1", "2", lapses_s=20
         )
 
-        done = await hands.turner.perform(key(1), more)
-        dial = (await hands.status("api")).dial(RuntimeParameterKind.REPLICAS)
+        done = await harness.turner.perform(key(1), more)
+        dial = (await harness.status("api")).dial(RuntimeParameterKind.REPLICAS)
         assert (done.outcome, dial and dial.now) == (OutcomeKind.DONE, "2"), done
-        assert await hands.run("api") == run
+        assert await harness.run("api") == run
 
         fewer = SetParameter(ServiceName("api"), RuntimeParameterKind.REPLICAS, "2", "1")
-        assert (await hands.turner.perform(key(1, undo=True), fewer)).outcome is OutcomeKind.DONE
-        assert await hands.run("api") == run
+        assert (await harness.turner.perform(key(1, undo=True), fewer)).outcome is OutcomeKind.DONE
+        assert await harness.run("api") == run
         assert "Recreate" not in owner.up()
 
         alone = SetParameter(
             ServiceName("db"), RuntimeParameterKind.REPLICAS, "1", "2", lapses_s=20
         )
-        refused = await hands.turner.perform(key(2), alone)
-        assert refused.reason.startswith("a second container cannot have the name shop-db")
+        refused = await harness.turner.perform(key(2), alone)
+        assert refused.reason.startswith("a second container cannot share the name shop-db")

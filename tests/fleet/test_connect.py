@@ -59,7 +59,7 @@ def test_connect_discovers_monitors_and_fixes_services_and_leaks_no_password(
             stderr=output,
         )
     try:
-        by_hand(lambda: "run folder" in said.read_text(), 30, "it does not start watching")
+        by_hand(lambda: "data directory " in said.read_text(), 30, "it does not start watching")
         settings, manifest, rules = read_settings(file)
         assert [it.name for it in manifest.service] == ["order-service", "pricing", "stock"]
         assert {(it.caller, it.callee) for it in manifest.call} == {
@@ -108,12 +108,12 @@ def test_repeating_auto_mode_keeps_a_policy_that_was_applied_since(fleet: Connec
     try:
         by_hand(lambda: _is_ready(fleet), 60, said.read_text())
         careful.write_text('[automation]\nlow = "ask"\n[limits]\nattempts = 2\n')
-        assert "in force from" in _said(fleet, "policy", "set", str(careful))
+        assert "active from epoch" in _said(fleet, "policy", "set", str(careful))
         ordered = "low ask, medium ask, high ask"
 
         again = _said(fleet, *words)
 
-        assert f"in force: {ordered}\nthat was ordered since, and stays" in again
+        assert f"active policy: {ordered}\nan operator applied this policy later" in again
         policy = _said(fleet, "policy")
         assert ordered in policy
         assert "attempts 2" in policy
@@ -164,4 +164,4 @@ def _is_ready(fleet: ConnectedFleet) -> bool:
         text=True,
         check=False,
     )
-    return told.returncode == 0 and "in force" in told.stdout
+    return told.returncode == 0 and "active      " in told.stdout

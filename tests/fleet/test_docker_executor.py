@@ -13,7 +13,7 @@ from engine.remediation.orchestrators.observed_state import StateUnavailableErro
 from engine.remediation.resources.bindings import Docker
 from engine.remediation.resources.sources import read_service_state
 from tests.fleet.docker_machine import DockerMachine, docker_is_missing, docker_machine
-from tests.fleet.hands_on import Hands, hands_on, key
+from tests.fleet.executor_harness import ExecutorHarness, key, open_harness
 from tests.until import until
 
 MISSING = docker_is_missing()
@@ -37,10 +37,10 @@ def machine() -> Iterator[DockerMachine]:
 
 
 @pytest.fixture
-def hands(machine: DockerMachine, tmp_path: Path) -> Iterator[Hands]:
+def harness(machine: DockerMachine, tmp_path: Path) -> Iterator[ExecutorHarness]:
     start(machine, "web")
-    with hands_on(tmp_path, {name: Docker(name) for name in NAMES}) as hands:
-        yield hands
+    with open_harness(tmp_path, {name: Docker(name) for name in NAMES}) as harness:
+        yield harness
     machine.run("sh", "-c", "docker rm --force $(docker ps --all --quiet)")
 
 
@@ -58,38 +58,41 @@ def start(
 
 
 async def test_each_command_restarts_its_process_instance_once_and_no_other(
-    hands: Hands,
+    harness: ExecutorHarness,
 ) -> None:
-    first = await hands.run("web")
+    first = await harness.run("web")
 
-    done = await hands.restart("web")
-    again = await hands.executor.perform(key(1), RestartService(ServiceName("web"), first))
-    stale = await hands.restart("web", first)
+    done = await harness.restart("web")
+    again = await harness.executor.perform(key(1), RestartService(ServiceName("web"), first))
+    stale = await harness.restart("web", first)
 
     assert done.outcome is OutcomeKind.DONE
     assert again == done
-    assert (stale.outcome, stale.reason) == (OutcomeKind.NOT_DONE, "another run is live")
-    assert await hands.run("web") == done.generation != first
+    assert (stale.outcome, stale.reason) == (
+        OutcomeKind.NOT_DONE,
+        "the process instance has changed since the plan was made",
+    )
+    assert await harness.run("web") == done.generation != first
     assert first.release.startswith("1.0@")
 
 
 @pytest.mark.orchestrator
 async def test_a_restart_that_outlives_its_actuator_is_awaited_and_not_done_again(
-    hands: Hands, machine: DockerMachine, tmp_path: Path
+    harness: ExecutorHarness, machine: DockerMachine, tmp_path: Path
 ) -> None:
     machine.run("docker", "rm", "--force", "web")
     start(machine, "web", patience="2")  # As PID 1 the process ignores SIGTERM.
-    first = await hands.run("web")
+    first = await harness.run("web")
     action = RestartService(ServiceName("web"), first)
-    doing = asyncio.create_task(hands.executor.perform(key(1), action))
-    await until(lambda: (mark := hands.memory.mark(key(1))) and mark.pid)
+    doing = asyncio.create_task(harness.executor.perform(key(1), action))
+    await until(lambda: (mark := harness.memory.mark(key(1))) and mark.pid)
     doing.cancel()
     await asyncio.gather(doing, return_exceptions=True)
 
-    with hands_on(tmp_path, {"web": Docker("web")}) as successor:
+    with open_harness(tmp_path, {"web": Docker("web")}) as successor:
         report = await successor.executor.perform(key(1), action)
 
-    assert (report.outcome, report.generation) == (OutcomeKind.DONE, await hands.run("web"))
+    assert (report.outcome, report.generation) == (OutcomeKind.DONE, await harness.run("web"))
     asked = ("docker", "events", "--since=1h", "--until=0s", "--filter=event=restart")
     assert len(machine.run(*asked, f"--filter=container={_id_of(machine)}").splitlines()) == 1
 
@@ -99,7 +102,7 @@ def _id_of(machine: DockerMachine) -> str:
 
 
 async def test_the_last_exit_is_known_after_docker_has_restarted_the_container(
-    hands: Hands, machine: DockerMachine
+    harness: ExecutorHarness, machine: DockerMachine
 ) -> None:
     start(
         machine,
@@ -108,7 +111,7 @@ async def test_the_last_exit_is_known_after_docker_has_restarted_the_container(
         "-c",
         "test -e /again || { echo >/again; sleep 0.3; exit 7; }; sleep 99",
     )
-    while (status := await hands.status("broken")).restarts < 1 or not status.alive:
+    while (status := await harness.status("broken")).restarts < 1 or not status.alive:
         pass
 
     assert (status.restarts, status.last_exit) == (1, "code 7")
@@ -116,50 +119,54 @@ async def test_the_last_exit_is_known_after_docker_has_restarted_the_container(
 
 @pytest.mark.orchestrator
 async def test_a_crash_loop_is_one_dead_process_instance_that_a_restart_does_not_fix(
-    hands: Hands, machine: DockerMachine
+    harness: ExecutorHarness, machine: DockerMachine
 ) -> None:
     start(machine, "broken", "sh", "-c", "sleep 0.1; exit 7")
-    while (status := await hands.status("broken")).restarts < 3:
+    while (status := await harness.status("broken")).restarts < 3:
         pass
 
-    report = await hands.restart("broken")
+    report = await harness.restart("broken")
 
     assert (status.alive, status.exit[:6]) == (False, "code 7")
-    why = "its orchestrator is starting it again by itself"
+    why = "its orchestrator is already restarting it"
     assert (report.outcome, report.reason) == (OutcomeKind.NOT_DONE, why)
 
 
 async def test_a_stopped_container_is_not_a_fault_and_changes_are_reported_at_once(
-    hands: Hands, machine: DockerMachine
+    harness: ExecutorHarness, machine: DockerMachine
 ) -> None:
     start(machine, "stopped")
-    reading = asyncio.create_task(hands.reader.run())
+    reading = asyncio.create_task(harness.reader.run())
     try:
-        await until(lambda: [it.name for it in hands.reader.status.services] == ["web", "stopped"])
+        await until(
+            lambda: [it.name for it in harness.reader.status.services] == ["web", "stopped"]
+        )
         machine.run("docker", "stop", "stopped")
         await until(
             lambda: (
-                _states(hands) == [ProcessLifecycleState.STARTING, ProcessLifecycleState.STOPPED]
+                _states(harness) == [ProcessLifecycleState.STARTING, ProcessLifecycleState.STOPPED]
             ),
             9.0,
         )
     finally:
         reading.cancel()
-    with pytest.raises(StateUnavailableError, match="no container 'sidecar'; it has stopped, web"):
+    with pytest.raises(
+        StateUnavailableError, match="no container 'sidecar'; its containers are: stopped, web"
+    ):
         await read_service_state(Docker("sidecar"))
 
 
-def _states(hands: Hands) -> list[ProcessLifecycleState]:
-    return [it.life.state for it in hands.reader.status.services if it.life is not None]
+def _states(harness: ExecutorHarness) -> list[ProcessLifecycleState]:
+    return [it.life.state for it in harness.reader.status.services if it.life is not None]
 
 
 async def test_a_container_whose_network_is_shared_needs_a_manual_restart(
-    hands: Hands, machine: DockerMachine
+    harness: ExecutorHarness, machine: DockerMachine
 ) -> None:
     start(machine, "sidecar", network="container:web")
-    first = await hands.run("web")
+    first = await harness.run("web")
 
-    report = await hands.restart("web")
+    report = await harness.restart("web")
 
     assert (report.outcome, report.generation) == (OutcomeKind.NOT_DONE, first)
     assert report.reason.endswith("restart them together: docker restart web sidecar")

@@ -76,6 +76,6 @@ def test_the_owner_enrols_and_revokes_the_key_of_the_engine(
         assert done.returncode == 0, done.stderr
         return done.stdout
 
-    assert "you are the operator ana" in operator("enrol")
+    assert "you are now the operator ana" in operator("enrol")
     operator("dismiss", "operator")
     assert [it.split()[0] for it in operator("list").splitlines()[:-1]] == ["ana"]

@@ -98,7 +98,7 @@ class Host:
         )  # fmt: skip
         return int(asked.stdout) if asked.stdout.strip().isdigit() else 0
 
-    def is_mended_after_a_kill(self, within_s: float, log: str = "join") -> None:
+    def is_fixed_after_a_kill(self, within_s: float, log: str = "join") -> None:
         before = self.pid()
         assert before > 1
         os.kill(before, signal.SIGKILL)
@@ -141,7 +141,7 @@ def test_a_service_on_a_third_node_is_fixed_whichever_node_is_lost(hosts: list[H
     # An untried fix would need approval.
     settings.write_text(re.sub("(?m)^earns_trust.*\n", "", settings.read_text()))
     first.start("engine", *command("engine", "--config", "fleet.toml"))
-    first.wait_for("engine", "run folder")
+    first.wait_for("engine", "data directory ")
     first.start("story", *command("console", "--plain"))
     first.wait_for("story", "swarm         ready")
     for host in others:
@@ -153,20 +153,20 @@ def test_a_service_on_a_third_node_is_fixed_whichever_node_is_lost(hosts: list[H
         bus = ("--bus", f"{host.address}:8800") if host.number < 4 else ()
         host.start("join", *command("join", word, *looks(host), *bus))
         first.wait_for(name, "monitored from now on")
-    assert "decisions go on without" not in first.doctor()
+    assert "keep a quorum if" not in first.doctor()
     first.does("place", "spread")
     # An agent that has just moved takes a moment to become healthy.
-    by_hand(lambda: "decisions go on without any one machine" in first.doctor(), 60, "")
+    by_hand(lambda: "keep a quorum if any one machine fails" in first.doctor(), 60, "")
 
     # One agent remains on that node. The others get its services' state from the engine.
-    first.is_mended_after_a_kill(90, "story")
+    first.is_fixed_after_a_kill(90, "story")
 
     _, _, third, fourth, fifth = hosts
     fourth.link("down")
-    fifth.is_mended_after_a_kill(60)
+    fifth.is_fixed_after_a_kill(60)
     fourth.link("up")
     first.wait_for("story", "closed")
-    by_hand(lambda: "5 of 5 agents are well" in first.doctor().rpartition("quorum")[2], 90, "")
+    by_hand(lambda: "5 of 5 agents are healthy" in first.doctor(), 90, "")
 
     first.link("down")
-    third.is_mended_after_a_kill(90)
+    third.is_fixed_after_a_kill(90)

@@ -46,7 +46,7 @@ def test_nodes_freeze_without_the_engine_and_converge_when_it_is_back(hosts: lis
     engine, second, third, *_ = hosts
     engine.does("connect", "fleet.toml", "--no-start", *looks(engine))
     engine.start("engine", *command("engine", "--config", "fleet.toml"))
-    engine.wait_for("engine", "run folder")
+    engine.wait_for("engine", "data directory ")
     engine.start("story", *command("console", "--plain"))
     engine.wait_for("story", "swarm         ready", 120)
     join(engine, second)

@@ -61,13 +61,13 @@ async def test_an_invited_operator_approves_with_their_own_key_until_it_is_revok
     here = ("--run-dir", str(fleet.paths.root))
     owner, ana = Machine(tmp_path / "owner"), Machine(tmp_path / "ana")
     fleet.wait_for("swarm         ready", 40)
-    assert "operator invite ana --listen " in owner.does("operator", "invite", "ana", *here, code=1)
+    assert "access invite ana --listen " in owner.does("operator", "invite", "ana", *here, code=1)
     at = f"127.0.0.2:{free_ports(1)}"
     invited = owner.does("operator", "invite", "ana", "--duty", "govern", "--listen", at, *here)
-    (word,) = re.findall(r"operator accept (\S+)", invited)
+    (word,) = re.findall(r"access accept (\S+)", invited)
 
     ana.does("operator", "accept", word)
-    assert "you are ana there already" in ana.does("operator", "accept", word)
+    assert "you are already registered as the operator ana" in ana.does("operator", "accept", word)
     assert ana.engines.key_file("tickets").stat().st_mode & 0o777 == 0o600
     afar = find_remote_engine("tickets", engines=ana.engines)
     assert afar is not None
@@ -84,12 +84,12 @@ async def test_an_invited_operator_approves_with_their_own_key_until_it_is_revok
         assert "stock" in ana.does("ask", "what happened to stock?")
         assert "tickets/stock#1" in ana.does("incident", "list", "--connect", "tickets")
         assert ana.does("freeze").startswith("frozen")
-        assert "thawed" in ana.does("thaw")
-        assert "counts from epoch" in ana.does("trust", "stock", "observe")
+        assert "unfrozen" in ana.does("thaw")
+        assert "in effect from epoch" in ana.does("trust", "stock", "observe")
 
         await asyncio.to_thread(owner.does, "operator", "dismiss", "ana", *here)
         await until(lambda: "key" in console.store.reason, 10)
-    assert "does not count there" in ana.does("thaw", code=1)
+    assert "your key is unknown or was revoked" in ana.does("thaw", code=1)
     root = fleet.paths.root
     files = [str(it.relative_to(root)) for it in root.rglob("*") if it.is_file()]
     assert [it for it in files if kind_of(it) is None] == []

@@ -198,7 +198,10 @@ async def test_a_killed_program_is_restarted_once_for_each_key(machine: Machine)
     assert report.outcome is OutcomeKind.DONE
     assert report.generation == again.generation == await machine.run(PRICING) != killed
     stale = await machine.executor.perform(key(2), action)
-    assert (stale.outcome, stale.reason) == (OutcomeKind.NOT_DONE, "another run is live")
+    assert (stale.outcome, stale.reason) == (
+        OutcomeKind.NOT_DONE,
+        "the process instance has changed since the plan was made",
+    )
     assert await machine.run(PRICING) == report.generation
 
 
@@ -259,7 +262,7 @@ async def test_a_release_is_rolled_back_by_its_owners_command_and_put_back(
     assert undone.generation == await machine.run(LEGACY)
     assert (never.outcome, never.reason) == (
         OutcomeKind.NOT_DONE,
-        "that release was never seen live here",
+        "that release was never seen running on this service",
     )
     ran = [change.release for change in (await machine.live(LEGACY)).changes]
     assert ran == ["1.4.1", "1.4.2", "1.4.1", "1.4.2"]
@@ -279,9 +282,9 @@ def test_doctor_reports_why_a_service_state_cannot_be_read(
     said = {it.name.split()[-1]: it for it in examine_settings(_settings(tmp_path, resources))}
 
     assert said["pricing"].status is DoctorStatus.OK
-    assert "it has broken, forking, pricing" in said["misnamed"].detail
+    assert "its programs are: broken, forking, pricing" in said["misnamed"].detail
     assert said["silent"].detail == f"{tmp_path}/other.sock: no such socket"
-    assert said["refused"].detail == "supervisord refuses the username or password"
+    assert said["refused"].detail == "supervisord rejected the username or password"
     assert all(it.mend for it in said.values() if it.status is DoctorStatus.MISSING)
 
 

@@ -25,17 +25,17 @@ STORY = [
     "automation: low auto, medium auto, high auto (auto for all risks: a drill)",
     "swarm         ready",
     "payments is broken: exited: signal 9",
-    "opened        ",
-    "corroborated  ",
+    "detected      ",
+    "confirmed     ",
     "diagnosed     ",
     "proposed      ",
-    "assessed      ",
+    "voted         ",
     "decided       ",
     "certificate   ",
     "acted         ",
     "closed        shop/",  # Followed by payments or checkout, whichever was affected first.
-    ": recovered, ",
-    "drill over: ✓ passed",
+    ": resolved, ",
+    "drill finished: ✓ passed",
 ]
 """The expected output, in order."""
 
@@ -139,9 +139,9 @@ def test_one_line_runs_the_demo_from_an_empty_directory(
 
     up = Up(tmp_path, "--plain", program=program)
     try:
-        assert "missing (extra shop): fetching them into" in up.said[0]
-        up.wait_for("drill over: ✓ passed", 90)
-        up.wait_for("check it with: incident-commander verify ", 5)
+        assert "missing (extra shop): downloading them into" in up.said[0]
+        up.wait_for("drill finished: ✓ passed", 90)
+        up.wait_for("verify the drill's ledger: incident-commander admin verify ", 5)
     finally:
         # uvx relies on the terminal to send Ctrl-C to both processes.
         code, left = up.end(signal.SIGTERM)

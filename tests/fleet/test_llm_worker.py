@@ -72,7 +72,9 @@ async def test_the_llm_worker_writes_text_and_can_do_nothing_else(tmp_path: Path
             first = read_states(paths.processes)["scribe"].pid
             os.kill(first, signal.SIGKILL)
             # The worker has had no request yet.
-            assert "how orders is" in await ask(tmp_path, "--no-model", "is orders well?")
+            assert "no health data for orders" in await ask(
+                tmp_path, "--no-model", "is orders well?"
+            )
             await until(lambda: read_states(paths.processes)["scribe"].pid not in (0, first), 30)
             await until(lambda: answers(paths.scribe_socket), 60)
 

@@ -151,7 +151,7 @@ def test_two_nodes_join_at_once_with_one_token(
             node.start(*command("join", "--token-file", f"{node.folder}/token", *name, *looks))
         for node in (elsewhere, second):
             said = node.folder / "said"
-            by_hand(lambda said=said: "watching as" in said.read_text(), 120, str(said))
+            by_hand(lambda said=said: "running as node" in said.read_text(), 120, str(said))
         assert "web2" in run("place", "token", "list")
         assert "ledger-" in run("place", "list")
 

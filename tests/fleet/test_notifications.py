@@ -105,7 +105,7 @@ async def test_a_failure_is_paged_acknowledged_and_resolved(tmp_path: Path) -> N
         code, said = await ask(tmp_path, "tell", "--appoint", "--run-dir", run)
         assert code == 0, said
         code, said = await ask(tmp_path, "teller", "--run-dir", run)
-        assert (code, "another teller is alive" in said) == (1, True), said
+        assert (code, "is running. Stop it first" in said) == (1, True), said
 
         service.stop()
         await until(lambda: office.pagerduty.alerts, 90)
@@ -119,11 +119,11 @@ async def test_a_failure_is_paged_acknowledged_and_resolved(tmp_path: Path) -> N
         (message,) = office.slack.roots
         name = message["metadata"]["event_payload"]["name"]
         await office.slack.click("e1", "acknowledge", name, "ana")
-        await until(lambda: "ana looks after it" in office.slack.roots[0]["text"], 30)
+        await until(lambda: "Acknowledged by ana" in office.slack.roots[0]["text"], 30)
         await until(lambda: in_the_log(paths, b"ana"), 30)
 
         service.start()
-        await until(lambda: "over" in office.slack.roots[0]["text"], 90)
+        await until(lambda: "Resolved" in office.slack.roots[0]["text"], 90)
         await until(lambda: office.pagerduty.alerts[0]["status"] == "resolved", 60)
         assert (len(office.pagerduty.alerts), len(office.slack.roots)) == (1, 1)
 

@@ -60,7 +60,7 @@ class Run:
             command(word, "--run-dir", str(self.paths.root)), cwd=ROOT, check=False,
             env=environment(self.state), capture_output=True, text=True, timeout=60,
         )  # fmt: skip
-        warning = " but unheard" if "may not know" in done.stderr else ""
+        warning = " but unheard" if "may not have received" in done.stderr else ""
         return done.returncode, done.stdout.split(" ")[0] + warning
 
     def nats(self) -> int:
@@ -168,7 +168,7 @@ async def test_a_plan_waits_for_approval_of_exactly_what_was_shown(run: Run) -> 
         outdated = await seen.approve(msgspec.structs.replace(shown, version=shown.version - 1))
         assert outdated.accepted, "the engine relays; the council judges"
         await until(lambda: seen.said("approved"))
-        assert "without effect" in seen.said("approved")[0]
+        assert "had no effect" in seen.said("approved")[0]
         assert seen.row.status == "awaiting approval"
         assert not run.shop.status("payments").alive
 
@@ -200,7 +200,7 @@ async def test_a_freeze_without_the_bus_blocks_decided_actions_until_unfrozen(
         assert not run.shop.status("payments").alive
         assert seen.said("acted") == []
 
-        assert run.freeze("thaw") == (0, "thawed")
+        assert run.freeze("thaw") == (0, "unfrozen")
         await seen.until_status(2, "recovered")
         assert run.shop.status("payments").alive
         assert len(seen.said("acted")) == 1
@@ -216,7 +216,7 @@ async def test_a_freeze_also_reaches_the_state_machine_and_the_ui_clients(run: R
         assert run.freeze("freeze") == (0, "frozen")
         await until(lambda: is_frozen(seen))
 
-        assert run.freeze("thaw") == (0, "thawed")
+        assert run.freeze("thaw") == (0, "unfrozen")
         await until(lambda: not is_frozen(seen))
 
 
@@ -229,7 +229,7 @@ async def test_a_drill_started_by_an_operator_injects_a_fault_and_is_reported(ru
         await until(lambda: seen.state.drill is not None and seen.state.drill.running)
 
         again = await seen.give(seen.operator.drill("quiet", 1, now_ms))
-        assert again.reason == "a drill runs already"
+        assert again.reason == "a drill is already running"
         await until(lambda: seen.drilled() or not run.shop.status("payments").alive, 90)
         assert not seen.drilled(), "the drill is over, and nothing was broken"
     # The engine stops while the fault is active, and the drill undoes it (``Run.stop``).

@@ -29,14 +29,14 @@ async def test_a_killed_and_a_failing_service_are_each_diagnosed_fixed_and_certi
     fleet.wait_for("swarm         ready", 40)
     customers = asyncio.create_task(fleet.buy(100_000))
     await asyncio.sleep(HABIT_S)
-    assert "opened" not in fleet.said()
+    assert "  detected  " not in fleet.said()
 
     # This JavaScript service sends no telemetry, so only supervisord shows the failure.
     before = fleet.pid("stock")
     fleet.kill("stock")
     told = await asyncio.to_thread(fleet.wait_for, "diagnosed     diagnosis-1: stock crash", 20)
     told = await asyncio.to_thread(
-        fleet.wait_for, "closed        tickets/stock#1: recovered", 60, told
+        fleet.wait_for, "closed        tickets/stock#1: resolved", 60, told
     )
     assert fleet.pid("stock") != before
 
@@ -46,7 +46,7 @@ async def test_a_killed_and_a_failing_service_are_each_diagnosed_fixed_and_certi
     told = await asyncio.to_thread(
         fleet.wait_for, "diagnosed     diagnosis-1: pricing errors", 40, told
     )
-    told = await asyncio.to_thread(fleet.wait_for, "#2: recovered", 60, told)
+    told = await asyncio.to_thread(fleet.wait_for, "#2: resolved", 60, told)
     assert fleet.pid("pricing") != before
 
     customers.cancel()

@@ -22,7 +22,7 @@ from engine.telemetry.log_commands import CommandLog
 from tests.fleet import cluster as clusters
 from tests.fleet.cluster import Cluster, container, readiness, running_cluster, workload
 from tests.fleet.cluster_shop import ClusterShop
-from tests.fleet.hands_on import Hands, hands_on
+from tests.fleet.executor_harness import ExecutorHarness, open_harness
 from tests.helm import has_helm, rendered
 from tests.until import until
 
@@ -77,18 +77,23 @@ def rolled_out(cluster: Cluster, name: str) -> None:
 
 
 @pytest.fixture
-def hands(cluster: Cluster, namespace: str, tmp_path: Path) -> Iterator[Hands]:
+def harness(cluster: Cluster, namespace: str, tmp_path: Path) -> Iterator[ExecutorHarness]:
     context = cluster.kubectl("config", "current-context")
-    with hands_on(tmp_path, {"orders": Kubernetes(context, namespace, "orders")}) as hands:
-        yield hands
+    with open_harness(tmp_path, {"orders": Kubernetes(context, namespace, "orders")}) as harness:
+        yield harness
 
 
-async def test_the_executor_restarts_rolls_back_and_undoes(hands: Hands, cluster: Cluster) -> None:
-    first = await hands.run("orders")
-    restarted = await hands.restart("orders")
-    stale = await hands.restart("orders", first)
+async def test_the_executor_restarts_rolls_back_and_undoes(
+    harness: ExecutorHarness, cluster: Cluster
+) -> None:
+    first = await harness.run("orders")
+    restarted = await harness.restart("orders")
+    stale = await harness.restart("orders", first)
     assert restarted.outcome is OutcomeKind.DONE
-    assert (stale.outcome, stale.reason) == (OutcomeKind.NOT_DONE, "another run is live")
+    assert (stale.outcome, stale.reason) == (
+        OutcomeKind.NOT_DONE,
+        "the process instance has changed since the plan was made",
+    )
 
     images = clusters.IMAGES if clusters.FOLDER else OWN
     place = "/spec/template/spec/containers/0/image"
@@ -96,13 +101,16 @@ async def test_the_executor_restarts_rolls_back_and_undoes(hands: Hands, cluster
     patched = ("patch", "deployment", "orders", "--type=json", f"--patch={patch}")
     cluster.kubectl(f"--namespace={NAMESPACE}", *patched)
     rolled_out(cluster, "deployment/orders")
-    bad = (await hands.run("orders")).release
+    bad = (await harness.run("orders")).release
     assert bad != first.release
 
-    back = await hands.roll_back("orders", first.release)
-    assert (back.outcome, (await hands.run("orders")).release) == (OutcomeKind.DONE, first.release)
-    undone = await hands.undo("orders", bad)
-    assert (undone.outcome, (await hands.run("orders")).release) == (OutcomeKind.DONE, bad)
+    back = await harness.roll_back("orders", first.release)
+    assert (back.outcome, (await harness.run("orders")).release) == (
+        OutcomeKind.DONE,
+        first.release,
+    )
+    undone = await harness.undo("orders", bad)
+    assert (undone.outcome, (await harness.run("orders")).release) == (OutcomeKind.DONE, bad)
 
 
 @needs_helm
@@ -152,23 +160,23 @@ async def test_the_printed_permissions_suffice_for_each_kind_and_allow_nothing_e
     }
     cluster.kubectl("apply", "--filename=-", given=role_for(list(bound.values())))
 
-    with structlog.testing.capture_logs() as logs, hands_on(tmp_path, bound) as hands:
-        good = {name: await hands.run(name) for name in bound}
-        done = await asyncio.gather(*map(hands.restart, bound))
+    with structlog.testing.capture_logs() as logs, open_harness(tmp_path, bound) as harness:
+        good = {name: await harness.run(name) for name in bound}
+        done = await asyncio.gather(*map(harness.restart, bound))
         assert [it.outcome for it in done] == [OutcomeKind.DONE] * len(bound), done
 
         put("replace", container(FAILS))
         releases = {name: it.release for name, it in good.items()}
-        await _all_fail(hands, releases)
-        said = {name: (await hands.status(name)).complaints for name in bound}
+        await _all_fail(harness, releases)
+        said = {name: (await harness.status(name)).complaints for name in bound}
         assert all(said.values()), said
-        assert await _says(hands, bound[names["StatefulSet"]], b"ERROR no column tariff")
+        assert await _says(harness, bound[names["StatefulSet"]], b"ERROR no column tariff")
 
         back = await asyncio.gather(
-            *(hands.roll_back_now(name, release) for name, release in releases.items())
+            *(harness.roll_back_now(name, release) for name, release in releases.items())
         )
         assert [it.outcome for it in back] == [OutcomeKind.DONE] * len(bound), back
-        assert {name: (await hands.run(name)).release for name in bound} == releases
+        assert {name: (await harness.run(name)).release for name in bound} == releases
     assert not [it for it in logs if it["event"] == "cluster_unread"]
 
     where = (f"--namespace={namespace}", f"--context={context}", "auth", "can-i")
@@ -176,12 +184,12 @@ async def test_the_printed_permissions_suffice_for_each_kind_and_allow_nothing_e
         assert cluster.kubectl(*where, verb, what, may_fail=True).startswith("no"), (verb, what)
 
 
-async def _all_fail(hands: Hands, good: dict[str, str]) -> None:
+async def _all_fail(harness: ExecutorHarness, good: dict[str, str]) -> None:
     """Wait until each service's newest release has exited at least once."""
     left = set(good)
     for _ in range(240):
         for name in tuple(left):
-            status = await hands.reader.look(name)
+            status = await harness.reader.look(name)
             run = status.generation if status is not None else None
             if (
                 status is not None
@@ -196,9 +204,9 @@ async def _all_fail(hands: Hands, good: dict[str, str]) -> None:
     raise AssertionError(f"{left} do not fail")
 
 
-async def _says(hands: Hands, binding: Kubernetes, words: bytes) -> bool:
+async def _says(harness: ExecutorHarness, binding: Kubernetes, words: bytes) -> bool:
     """Check whether the failing pod's log contains ``words``."""
-    pod = hands.reader.speaks(binding.deployment)
+    pod = harness.reader.speaks(binding.deployment)
     assert pod
     _, argv = follow(binding, lambda: pod)
     log, lines = CommandLog(lambda _: argv(1), SystemClock()), list[bytes]()
@@ -232,9 +240,9 @@ def test_manual_changes_open_no_incident_and_a_bad_release_is_rolled_back(
 
         bad = workload("Deployment", "api", container(FAILS), strategy={"type": "Recreate"})
         cluster.apply(shop.namespace, bad)
-        shop.wait_for(("api: deployed anew",), 60, after)
+        shop.wait_for(("api: starting after a deployment",), 60, after)
         shop.clear_away_the_ended("api")
-        shop.wait_for(("opened", "api"), 90, after)
+        shop.wait_for(("  detected  ", "api"), 90, after)
         shop.wait_for(("proposed", "roll api back"), 60, after)
         shop.wait_for_rollout("deployment/api")
     finally:

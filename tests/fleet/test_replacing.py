@@ -45,4 +45,4 @@ def test_a_drill_with_a_byzantine_agent_ends_with_a_new_key_and_a_full_budget(
         command("verify", run["ledger"]), cwd=ROOT, env=environment(tmp_path), check=True,
         capture_output=True, text=True, timeout=60,
     ).stdout  # fmt: skip
-    assert f"another key for {traitor}" in said
+    assert f"new key for {traitor}" in said

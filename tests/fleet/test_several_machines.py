@@ -62,7 +62,9 @@ async def test_an_agent_that_lost_its_directory_cannot_rejoin_with_a_new_key(
     machines.wait(lambda: machines.code("communication-1") is not None, 30, "it ends")
 
     assert machines.code("communication-1") == 1
-    assert "not the key of communication-1 that the genesis pins" in machines.log("communication-1")
+    assert "does not match the key of communication-1 in the genesis" in machines.log(
+        "communication-1"
+    )
 
     shutil.rmtree(kept)
     lost.rename(kept)
@@ -80,9 +82,9 @@ async def test_an_actuator_obeys_a_freeze_without_an_engine_and_after_it_was_kil
     machines.start("actuator")
 
     assert away.returncode == 1
-    assert "does not answer; is it up?" in away.stderr
+    assert "does not respond. Check that it is running" in away.stderr
     machines.wait(lambda: freeze(machines, "freeze").returncode == 0, 30, "it obeys")
-    assert freeze(machines, "thaw").stdout.startswith("thawed")
+    assert freeze(machines, "thaw").stdout.startswith("unfrozen")
     machines.start("engine")
     await machines.decide()
 

@@ -241,7 +241,7 @@ async def test_the_repair_endpoint_rejects_the_drill_token(shop: RunningShop) ->
     now = shop.generation(PAYMENTS)
     stranger = FleetExecutor(shop.paths.repair_socket, shop.paths.chaos_token)
 
-    with pytest.raises(PermissionError, match="not the token of this door"):
+    with pytest.raises(PermissionError, match="wrong token for this socket"):
         await stranger.perform(key(), RestartService(PAYMENTS, now))
 
     assert shop.generation(PAYMENTS) == now
@@ -254,7 +254,7 @@ async def test_the_drill_endpoint_rejects_the_actuator_token(shop: RunningShop) 
     line = await exchange_line(shop.paths.chaos_socket, msgspec.json.encode(request))
 
     answer = msgspec.json.decode(line, type=DrillReply)
-    assert answer == DrillReply(refused="not the token of this door")
+    assert answer == DrillReply(refused="wrong token for this socket")
     assert shop.status(PAYMENTS).alive
 
 
@@ -415,7 +415,7 @@ def test_a_shop_whose_proxies_are_gone_says_so_and_ends() -> None:
 
         shop.stop()
         assert code == 1
-        assert "the proxy ended by itself" in (Path(folder) / "fleet.err").read_text()
+        assert "the proxy exited unexpectedly" in (Path(folder) / "fleet.err").read_text()
         assert not any(alive(pid) for pid in members)
 
 

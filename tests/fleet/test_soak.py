@@ -32,12 +32,12 @@ AFTER_S = 5
 """Quiet time. A later false alarm fails the next scenario, which expects a different service."""
 UNTIL_IT_IS_ENDED = """
 works = "! test -e under-way"
-[[scene]]
+[[scenario]]
 name = "long"
 begin = "touch under-way"
 end = "rm under-way"
 blame = "counter"
-mends = "people"
+fixes = "people"
 lasts_s = 90
 """
 
@@ -90,7 +90,7 @@ def test_a_soak_test_distinguishes_normal_activity_from_a_fault(office: PostOffi
     assert (rotated["answer"], rotated["done"]) == ("left in peace", []), said()
     assert (kill["answer"], kill["blamed"]) == ("mended", ["scale"]), said()
     assert kill["done"] == ["restarted scale"], said()
-    assert "1 fault, 1 quiet scene: 0 alarms in vain, 0 needless actions, 0 missed" in said()
+    assert "1 fault, 1 quiet scenario: 0 false alarms, 0 needless actions, 0 missed" in said()
     assert it.returncode == 0
 
 
@@ -105,7 +105,7 @@ def test_ctrl_c_ends_the_fault_under_way(office: PostOffice) -> None:
 
     assert not under_way.exists(), said()
     assert it.returncode == 128 + signal.SIGINT, said()
-    assert "1 not played" in said()
+    assert "1 not run" in said()
 
 
 def test_a_hanging_service_is_restarted(office: PostOffice) -> None:

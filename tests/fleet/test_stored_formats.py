@@ -34,7 +34,7 @@ def test_a_stored_drill_ledger_verifies_and_replays_and_its_recording_is_evaluat
 
     assert "1 incidents, 1 certificates, each signed by a quorum" in proof
     assert "acted         actuator: step 1 done" in story
-    assert "closed        shop/checkout#1: recovered" in story
+    assert "closed        shop/checkout#1: resolved" in story
     judged = json.loads(results.read_text())
     assert judged["ranking"][0]["service"] == "payments"
 
@@ -64,7 +64,7 @@ def test_a_cluster_killed_with_an_open_incident_resumes_and_closes_it(
     words = ("verify", "--trust", str(genesis), str(ledger))
     by_hand(lambda: not asked(cluster.folder, *words).returncode, 40, f"holds: {ledger}")
     proof = run(cluster.folder, *words)
-    assert "chain and signatures hold; a quorum sealed its end" in proof
+    assert "hash chain and signatures are valid; a quorum sealed its end" in proof
 
 
 @pytest.mark.parametrize("stored", FORMATS, ids=_name, indirect=True)
@@ -91,8 +91,8 @@ def _upgrade(cluster: GoingOn, program: Path) -> None:
 
     ledger, genesis = f"{place}/engine/ledger.sqlite", f"{place}/genesis.json"
     proof = run(cluster.folder, "verify", "--unsealed", "--trust", genesis, ledger)
-    assert "engine and agents start anew with this release" in said
-    assert f"format {NEWEST.label} counts from epoch " in said
+    assert "restarting the engine and the agents with this release" in said
+    assert f"format {NEWEST.label} is in effect from epoch " in said
     assert f"format {NEWEST.label}, the newest" in again
-    assert f"repairs and rules of format {NEWEST.label}" in proof
-    assert "chain and signatures hold" in proof
+    assert f"upgraded to format {NEWEST.label}" in proof
+    assert "hash chain and signatures are valid" in proof

@@ -15,7 +15,7 @@ from engine.remediation.orchestrators.observed_state import StateUnavailableErro
 from engine.remediation.resources.bindings import Systemd
 from engine.remediation.resources.permissions import polkit_rule
 from engine.remediation.resources.sources import read_service_state
-from tests.fleet.hands_on import Hands, hands_on, key
+from tests.fleet.executor_harness import ExecutorHarness, key, open_harness
 from tests.fleet.namespaces import what_is_missing
 from tests.fleet.systemd_machine import SystemdMachine, systemd_machine
 from tests.until import until
@@ -66,42 +66,45 @@ def machine(shared: Path) -> Iterator[SystemdMachine]:
 
 
 @pytest.fixture
-def hands(machine: SystemdMachine, tmp_path: Path) -> Iterator[Hands]:
+def harness(machine: SystemdMachine, tmp_path: Path) -> Iterator[ExecutorHarness]:
     machine.install(WEB, FRAGILE)
     machine.run("systemctl", "restart", WEB)
-    with hands_on(tmp_path, {"web": Systemd(WEB)}) as hands:
-        yield hands
+    with open_harness(tmp_path, {"web": Systemd(WEB)}) as harness:
+        yield harness
     machine.run("systemctl", "stop", WEB)
 
 
 async def test_each_command_restarts_its_process_instance_once_and_no_other(
-    hands: Hands,
+    harness: ExecutorHarness,
 ) -> None:
-    first = await hands.run("web")
+    first = await harness.run("web")
 
-    done = await hands.restart("web")
-    again = await hands.executor.perform(key(1), RestartService(ServiceName("web"), first))
-    stale = await hands.restart("web", first)
+    done = await harness.restart("web")
+    again = await harness.executor.perform(key(1), RestartService(ServiceName("web"), first))
+    stale = await harness.restart("web", first)
 
     assert done.outcome is OutcomeKind.DONE
     assert again == done
-    assert (stale.outcome, stale.reason) == (OutcomeKind.NOT_DONE, "another run is live")
-    assert await hands.run("web") == done.generation != first
+    assert (stale.outcome, stale.reason) == (
+        OutcomeKind.NOT_DONE,
+        "the process instance has changed since the plan was made",
+    )
+    assert await harness.run("web") == done.generation != first
 
 
 async def test_restarts_beyond_the_start_limit_of_a_unit_leave_the_service_running(
-    hands: Hands,
+    harness: ExecutorHarness,
 ) -> None:
     for _ in range(5):
-        assert (await hands.restart("web")).outcome is OutcomeKind.DONE
+        assert (await harness.restart("web")).outcome is OutcomeKind.DONE
 
 
 async def test_the_last_exit_is_known_after_systemd_has_restarted_the_unit(
-    hands: Hands, machine: SystemdMachine
+    harness: ExecutorHarness, machine: SystemdMachine
 ) -> None:
-    killed = await hands.run("web")
+    killed = await harness.run("web")
     machine.kill(WEB)
-    while (status := await hands.status("web")).generation == killed or not status.alive:
+    while (status := await harness.status("web")).generation == killed or not status.alive:
         pass
 
     assert (status.restarts, status.last_exit) == (1, "signal 9")
@@ -109,16 +112,16 @@ async def test_the_last_exit_is_known_after_systemd_has_restarted_the_unit(
 
 @pytest.mark.orchestrator
 async def test_a_crash_loop_is_one_dead_process_instance_that_a_restart_does_not_fix(
-    hands: Hands, machine: SystemdMachine
+    harness: ExecutorHarness, machine: SystemdMachine
 ) -> None:
     machine.install(
         WEB, FRAGILE.replace("sleep 1000", "sh -c 'sleep 0.1; exit 7'").replace("=3", "=0")
     )
     machine.run("systemctl", "restart", WEB)
-    while (first := await hands.status("web")).restarts < 3:
+    while (first := await harness.status("web")).restarts < 3:
         pass
 
-    report = await hands.restart("web")
+    report = await harness.restart("web")
     assert (first.alive, first.exit[:7]) == (False, "code 7,")
     assert report.outcome is not OutcomeKind.DONE
     assert report.reason
@@ -133,23 +136,23 @@ async def test_a_release_symlink_is_rolled_back_and_restored(
     link.symlink_to("releases/1.0")
     machine.install(WEB, FRAGILE + f"WorkingDirectory={link}\n")
     machine.run("systemctl", "restart", WEB)
-    with hands_on(tmp_path, {"web": Systemd(WEB, release_link=str(link))}) as hands:
-        assert (await hands.run("web")).release == "1.0"
+    with open_harness(tmp_path, {"web": Systemd(WEB, release_link=str(link))}) as harness:
+        assert (await harness.run("web")).release == "1.0"
         link.unlink()
         link.symlink_to("releases/1.1")  # An operator deploys: first the link …
-        assert (await hands.run("web")).release == "1.0"
+        assert (await harness.run("web")).release == "1.0"
         machine.run("systemctl", "restart", WEB)  # … then the service.
 
-        back = await hands.roll_back("web", "1.0")
-        assert (back.outcome, back.generation) == (OutcomeKind.DONE, await hands.run("web"))
+        back = await harness.roll_back("web", "1.0")
+        assert (back.outcome, back.generation) == (OutcomeKind.DONE, await harness.run("web"))
         assert _folder_of(machine) == shared / "releases" / "1.0"
-        undone = await hands.undo("web", "1.1")
+        undone = await harness.undo("web", "1.1")
         assert undone.outcome is OutcomeKind.DONE
         assert _folder_of(machine) == shared / "releases" / "1.1"
 
         (shared / "releases" / "1.0").rmdir()
-        gone = await hands.roll_back("web", "1.0")
-        assert (gone.outcome, "deploy 1.0 anew" in gone.reason) == (OutcomeKind.NOT_DONE, True)
+        gone = await harness.roll_back("web", "1.0")
+        assert (gone.outcome, "deploy 1.0 again" in gone.reason) == (OutcomeKind.NOT_DONE, True)
 
 
 def _folder_of(machine: SystemdMachine) -> Path:
@@ -170,26 +173,28 @@ async def test_all_units_are_read_at_once_and_a_stopped_unit_is_not_a_fault(
     machine.install("wants.target", "[Unit]\nWants=stopped.service ended.service worker.service\n")
     machine.run("systemctl", "start", WEB, "wants.target")
     machine.run("systemctl", "stop", "stopped.service")
-    with hands_on(tmp_path, bindings) as hands:
-        reading = asyncio.create_task(hands.reader.run())
+    with open_harness(tmp_path, bindings) as harness:
+        reading = asyncio.create_task(harness.reader.run())
         try:
-            await until(lambda: len(hands.reader.status.services) > 3)
+            await until(lambda: len(harness.reader.status.services) > 3)
             await until(
                 lambda: (
-                    not any(it.name == "worker" and it.alive for it in hands.reader.status.services)
+                    not any(
+                        it.name == "worker" and it.alive for it in harness.reader.status.services
+                    )
                 )
             )
         finally:
             reading.cancel()
 
-        told = {it.name: it.life.state for it in hands.reader.status.services if it.life}
+        told = {it.name: it.life.state for it in harness.reader.status.services if it.life}
         assert told == {
             "web": ProcessLifecycleState.STARTING,
             "stopped": ProcessLifecycleState.STOPPED,
             "ended": ProcessLifecycleState.ENDED,
             "worker": ProcessLifecycleState.DEAD,
         }
-        with pytest.raises(StateUnavailableError, match=r"no unit 'none\.service'"):
+        with pytest.raises(StateUnavailableError, match=r"cannot run the unit 'none\.service'"):
             await read_service_state(bindings["none"])
 
 
@@ -203,12 +208,12 @@ async def test_a_user_with_the_printed_rule_can_restart_only_that_unit(
     machine.run("tee", "/etc/polkit-1/rules.d/50-test.rules", given=rule)
     machine.run("systemctl", "start", "dbus.socket", "polkit.service", WEB, "other.service")
     monkeypatch.setenv("PATH", f"{machine.tools_of('nobody')}:{os.environ['PATH']}")
-    with hands_on(tmp_path, {"web": Systemd("web"), "other": Systemd("other")}) as hands:
-        allowed, refused = await hands.restart("web"), await hands.restart("other")
+    with open_harness(tmp_path, {"web": Systemd("web"), "other": Systemd("other")}) as harness:
+        allowed, refused = await harness.restart("web"), await harness.restart("other")
 
     assert allowed.outcome is OutcomeKind.DONE
     assert refused.outcome is OutcomeKind.NOT_DONE
-    assert refused.reason.startswith("systemd refuses: ")
+    assert refused.reason.startswith("systemd rejected the request: ")
 
 
 @pytest.mark.orchestrator
@@ -223,7 +228,7 @@ async def test_where_systemd_refuses_sudo_may_allow_it(
     sudo.chmod(0o755)
     monkeypatch.setenv("PATH", f"{tools}:{os.environ['PATH']}")
     monkeypatch.setattr("engine.remediation.orchestrators.systemd.change.os.geteuid", lambda: 1)
-    with hands_on(tmp_path, {"web": Systemd(WEB)}) as hands:
-        first = await hands.run("web")
-        report = await hands.restart("web")
-        assert (report.outcome, await hands.run("web") != first) == (OutcomeKind.DONE, True)
+    with open_harness(tmp_path, {"web": Systemd(WEB)}) as harness:
+        first = await harness.run("web")
+        report = await harness.restart("web")
+        assert (report.outcome, await harness.run("web") != first) == (OutcomeKind.DONE, True)

@@ -59,7 +59,7 @@ def test_fixes_run_as_a_different_user_than_the_agents_and_nothing_is_left_behin
         as_agent = ("setpriv", "--reuid=incident-commander", "--regid=nogroup", "--clear-groups")
         return bool(machine._try(*as_agent, *argv).returncode)
 
-    assert "it watches, now and after every boot" in ours("-c", KEEP)
+    assert "monitoring has started and resumes at every boot" in ours("-c", KEEP)
 
     users = machine.run("ps", "-eo", "user:30,args")
     watching = [line for line in users.splitlines() if "main.py" in line or "nats-server" in line]
@@ -75,7 +75,7 @@ def test_fixes_run_as_a_different_user_than_the_agents_and_nothing_is_left_behin
         return machine.run("systemctl", "show", "--property=MainPID", "--value", "web.service")
 
     first = pid()
-    wait_until(lambda: "5 of 5 agents are well" in machine.run("sh", "-c", _doctor()), 60)
+    wait_until(lambda: "5 of 5 agents are healthy" in machine.run("sh", "-c", _doctor()), 60)
     machine.kill("web.service")
     wait_until(lambda: pid() not in (first, "0"), 60)
     wait_until(lambda: "resolved" in ours(str(ROOT / "main.py"), "report"), 30)

@@ -96,8 +96,8 @@ def test_monitoring_outlives_its_terminal_as_the_only_engine_and_shows_how_to_st
         code, said = run(tmp_path, "engine", "--config", str(file))
 
         assert code == 1
-        assert f"an engine (pid {engine}) watches this run already" in said
-        assert said.rstrip().endswith(f"or end it first: kill {engine}")
+        assert f"an engine (pid {engine}) already uses this data directory" in said
+        assert said.rstrip().endswith(f"or stop it first: kill {engine}")
         _, left = run(tmp_path, "disconnect", str(file))
         assert "rm -r" not in left
         assert f"kill {engine}" in left

@@ -175,7 +175,9 @@ async def test_any_process_killed_while_idle_restarts_and_the_ledgers_agree(
         await until(lambda: run.all_ready_since(0), 90, run.state)
         run_dir = ("--run-dir", str(calm.paths.root))
         said = await said_by("policy", "set", str(careful), *run_dir)
-        assert re.search(r"in force from epoch 1, entry \d+ on: limits.attempts 2 \(was 4\)", said)
+        assert re.search(
+            r"active from epoch 1, ledger entry \d+: limits.attempts 2 \(was 4\)", said
+        )
         await until(lambda: run.all_ready_since(time.monotonic() - 1), 60, run.state)
         view = run.heard[AGENTS[1]][1].view
 
@@ -191,7 +193,7 @@ async def test_any_process_killed_while_idle_restarts_and_the_ledgers_agree(
         assert "limits      attempts 2" in await said_by("policy", *run_dir)
         trust = ("--trust", str(calm.paths.genesis), "--unsealed")
         found = await said_by("verify", *trust, str(calm.paths.engine_ledger))
-        assert "under the quorum of epoch 0: policy limits.attempts 2 (was 4)" in found
+        assert "signed by a quorum of epoch 0: policy limits.attempts 2 (was 4)" in found
     finally:
         await bus.close()
     with capsys.disabled():

@@ -209,7 +209,7 @@ MUTANTS = (
     Mutant(
         "unsigned submissions are taken",
         Committee.check_submission,
-        'raise FrameRejected("signature of the submission does not fit")',
+        'raise FrameRejected("invalid signature on the submission")',
         "pass",
         partial(
             leader.test_a_leader_that_proposes_what_nobody_asked_for_gets_no_vote,
@@ -265,7 +265,7 @@ MUTANTS = (
         view_change.check_view_change,
         "if header.view >= message.view:",
         "if False:",
-        forged_proof("has not left"),
+        forged_proof("not from an earlier view"),
     ),
     Mutant(
         "checkpoint proofs of too few",
@@ -414,7 +414,7 @@ MUTANTS = (
             AGENTS[0],
             0,
             {},
-            "its author has no authority for it",
+            "the signer is not authorized to make this change",
         ),
     ),
     Mutant(

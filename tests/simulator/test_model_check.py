@@ -31,12 +31,12 @@ def test_the_earliest_states_of_two_views_have_no_violation() -> None:
 def test_a_quorum_of_two_of_four_is_caught_with_the_shortest_trace() -> None:
     found = ModelChecker(traitor=0, quorum=2, views=1).run(MOST)
 
-    assert found.violation == "agreement: a and b are decided at one place"
+    assert found.violation == "agreement: a and b are decided at the same log position"
     assert found.path == (
-        "1 hears pre-prepare v0 [a] from 0",
-        "1 hears commit v0 [a] from 0",
-        "2 hears pre-prepare v0 [b] from 0",
-        "2 hears commit v0 [b] from 0",
+        "1 receives pre-prepare v0 [a] from 0",
+        "1 receives commit v0 [a] from 0",
+        "2 receives pre-prepare v0 [b] from 0",
+        "2 receives commit v0 [b] from 0",
     )
 
 
@@ -82,7 +82,7 @@ def test_the_command_reports_what_it_did_not_explore(capsys: pytest.CaptureFixtu
     assert main.main(["simulate", "--model-check", "--states", "3"]) == 0
 
     printed = capsys.readouterr().out
-    assert "1 traitor, 1 place of the log, 2 submissions, views: 2" in printed
+    assert "1 Byzantine, 1 log position, 2 submissions, views: 2" in printed
     assert printed.count("NOT exhaustive") == len(BYZANTINE_REPLICAS)
 
 

@@ -41,8 +41,8 @@ def test_messages_from_another_view_or_cluster_are_dropped() -> None:
     *_, last = replica.step(Receive(stranger.members.ids[2], vote))
 
     assert isinstance(last, PacketTrace)
-    assert last.refused == "of another cluster"
-    assert "of an old view" in refusals
+    assert last.refused == "from another cluster"
+    assert "from an old view" in refusals
     assert [node.head for node in stage.honest()] == before
     assert not stage.accusations
 
@@ -99,7 +99,7 @@ def test_a_signature_is_good_for_all_replicas_or_for_none() -> None:
         assert node.replica is not None
         effects = node.replica.step(Submit(forged))
         refused += [it.refused for it in effects if isinstance(it, PacketTrace)]
-    assert refused == ["signature of the submission does not fit"] * 5
+    assert refused == ["invalid signature on the submission"] * 5
     stage.run(2000)
     assert set(stage.views()) == {0}
 

@@ -103,7 +103,7 @@ def test_messages_from_an_older_epoch_are_dropped_and_accuse_nobody() -> None:
         if stage.place(node.agent) != source
     }
 
-    assert refusals == {"of another epoch"} | ({"of an old view"} & refusals)
+    assert refusals == {"from another epoch"} | ({"from an old view"} & refusals)
     assert [node.head for node in stage.honest()] == before
     assert not stage.accusations
 
@@ -116,7 +116,7 @@ def test_the_replaced_key_counts_for_nothing_in_the_new_epoch() -> None:
     vote = Checkpoint(newest.cluster, 1, 4, 32, bytes(32))
 
     for signer, wanted in (
-        (stage.members.signers[stage.members.ids[4]], "signature does not fit"),
+        (stage.members.signers[stage.members.ids[4]], "invalid signature"),
         (stage.node(4).signer, ""),
     ):
         frame = newest.sign(signer, vote)
@@ -184,7 +184,7 @@ def test_an_epoch_configuration_needs_a_quorum_of_the_old_epoch() -> None:
         "checkpoint proof without a quorum",
         "checkpoint proof is for another checkpoint",
         "checkpoint proof without a quorum",
-        "charter of another cluster, or not of the next epoch",
+        "the epoch configuration is for another cluster, or not for the next epoch",
     ]
 
 

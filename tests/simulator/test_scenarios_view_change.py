@@ -62,10 +62,10 @@ def _lies_about_what_was_prepared(stage: Stage) -> dict[str, ViewChange]:
     )
     mixed = PreparedCertificate(good.pre_prepare, it.prepared(0, 2, LIE).prepares)
     return {
-        "signature does not fit": it.view_change(4, 1, forged),
+        "invalid signature": it.view_change(4, 1, forged),
         "without a quorum": it.view_change(4, 1, it.prepared(0, 1, LIE, backups=2)),
         "mixes votes": it.view_change(4, 1, mixed),
-        "has not left": it.view_change(4, 1, it.prepared(1, 1, LIE)),
+        "not from an earlier view": it.view_change(4, 1, it.prepared(1, 1, LIE)),
         "out of order or outside": it.view_change(4, 1, it.prepared(0, 99, LIE)),
         "wrong primary": it.view_change(
             4, 1, PreparedCertificate(it.pre_prepare(0, 1, LIE, by=4), good.prepares)

@@ -100,7 +100,7 @@ def test_the_independent_check_takes_what_a_quorum_committed_and_nothing_less() 
     submission = members.submission(1)
 
     assert not notary.objection_to_entry(speaker.entry(1, submission))
-    assert "3 signed" in notary.objection_to_entry(speaker.entry(1, submission, voters=3))
+    assert "3 signatures" in notary.objection_to_entry(speaker.entry(1, submission, voters=3))
 
 
 # --- shrinking and coverage ----------------------------------------------------------------------

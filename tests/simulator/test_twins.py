@@ -34,5 +34,5 @@ def test_the_command_reports_what_it_tried(capsys: pytest.CaptureFixture[str]) -
     assert main.main(["simulate", "--twins", "--rounds", "1"]) == 0
 
     printed = capsys.readouterr().out
-    assert "4 replicas, one of them twice, 2 submissions, rounds: 1" in printed
+    assert "4 replicas, one of them duplicated, 2 submissions, rounds: 1" in printed
     assert len(printed.splitlines()) == 2 + N

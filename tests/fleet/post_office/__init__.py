@@ -110,7 +110,7 @@ class PostOffice:
         kept = [it for it in file.read_text().splitlines(True) if "earns_trust" not in it]
         file.write_text("".join(kept))
         self._run("connect", *connect)
-        by_hand(lambda: "run folder" in self.said("connect"), 60, self.said("connect"))
+        by_hand(lambda: "data directory " in self.said("connect"), 60, self.said("connect"))
         self._run("story", *command("console", "--plain", "--run-dir", str(self.run_folder)))
         self.wait_for(("ready",), 60)
 
@@ -294,7 +294,7 @@ class PostOffice:
                 check=False,
             )
             # A running swarm seals its newest entries after a few seconds.
-            if "run this again" not in proof.stdout + proof.stderr or patience.is_over():
+            if "run this command again" not in proof.stdout + proof.stderr or patience.is_over():
                 break
         assert proof.returncode == 0, proof.stdout + proof.stderr
         return proof.stdout

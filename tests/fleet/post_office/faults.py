@@ -48,22 +48,22 @@ FAULTS = {
     "release": Fault(
         PostOffice.release,
         "counter",
-        "it did not help to restart counter",
+        "the failure persists after an attempt to restart counter",
         PostOffice.withdraw_release,
         restarts=True,
     ),
     "disk": Fault(PostOffice.fill_disk, "counter", "a disk is full", PostOffice.free_disk),
-    "lock": Fault(PostOffice.lock_book, "counter", "holds a lock", PostOffice.unlock_book),
+    "lock": Fault(PostOffice.lock_book, "counter", "blocked by a lock", PostOffice.unlock_book),
     "credential": Fault(
         lambda it: it.bank.says(401, "API key expired"),
         "rates",
-        "a password or key is refused",
+        "a password or key is rejected",
         lambda it: it.bank.says(200, "100"),
     ),
     "dependency": Fault(
         lambda it: it.bank.says(500, "Internal Server Error"),
         "rates",
-        "answers with errors",
+        "returns errors",
         lambda it: it.bank.says(200, "100"),
     ),
 }
@@ -84,17 +84,17 @@ def suffer(office: PostOffice, fault: Fault) -> None:
     before, after = office.pids(), len(office.said())
     fault.breaks(office)
     by_hand(lambda: fault.hurts(office), 20, "it has hurt nobody")
-    office.wait_for(("opened",), fault.within_s, after)
+    office.wait_for(("  detected  ",), fault.within_s, after)
     # A diagnosis without a suspect is acceptable, but the first suspect named must be correct.
     diagnosed = office.wait_for(("diagnosed", "diagnosis-", " ("), 60, after)
     assert re.search(rf"diagnosis-\d: {fault.service} ", diagnosed), diagnosed
     if fault.says:
         office.wait_for(("notice", f"{fault.service}: ", fault.says), 100, after)
-        office.wait_for(("handed over",), 30, after)
+        office.wait_for(("  escalated  ",), 30, after)
         expected = {fault.service} if fault.restarts else set()
     else:
         office.wait_for(("certificate",), 30, after)
-        office.wait_for(("closed", "recovered"), 60, after)
+        office.wait_for(("closed", ": resolved, "), 60, after)
         expected = {fault.service}
     now = office.pids()
     assert {name for name in before if now.get(name) != before[name]} == expected
@@ -113,6 +113,6 @@ def suffer_at_night(office: PostOffice, name: str, cache: pytest.Cache, passed_a
     # A fix resets the baseline, and that must cause no false alarm.
     after = len(office.said())
     time.sleep(QUIET_S)
-    assert "opened" not in office.said()[after:]
+    assert "  detected  " not in office.said()[after:]
     passed = [*passed, name]
     cache.set(passed_at, [] if len(passed) == len(FAULTS) else passed)

@@ -35,7 +35,7 @@ def test_a_round_that_would_not_end_in_time_is_not_begun() -> None:
     sitting = BenchSession(heard.append, within_s=100.0, clock=clock)
 
     assert sitting.rounds(9, slow) == [0, 1]
-    assert heard == ["this machine is slow: 2 rounds instead of 9"]
+    assert heard == ["this machine is slow: ran 2 rounds instead of 9"]
     assert sitting.rounds(9, slow) == [0], "one there always is"
 
 

@@ -36,7 +36,7 @@ def test_only_questions_about_the_alerts_of_a_file_are_asked(
 
     assert by_words.name.startswith("of 2 questions")
     assert (by_words.value, by_words.holds, by_words.beside["the first"]) == (2, True, 2)
-    assert said == ["not measured with a model: no model here"]
+    assert said == ["semantic search was not measured: no model here"]
     assert len(questions()) == 30
 
 
@@ -45,5 +45,5 @@ def test_another_file_is_refused_in_one_line(tmp_path: Path, text: str) -> None:
     rules = tmp_path / "alerts.yml"
     rules.write_text(text)
 
-    with pytest.raises(Malformed, match=r"alerts.yml: no"):
+    with pytest.raises(Malformed, match=r"alerts.yml: (not a Prometheus|contains none)"):
         bench(rules, lambda _: None)

@@ -71,13 +71,13 @@ def test_steps_are_timed_from_the_first_request_that_failed() -> None:
         ObservedDuration(0, over=True),
         ObservedDuration(60, over=False),
     ]
-    assert [it.seconds for it in steps["served again"]] == [3, 0, 3]
+    assert [it.seconds for it in steps["recovered"]] == [3, 0, 3]
 
 
 def test_a_step_that_nobody_took_is_left_out() -> None:
     assert list(steps_of([drilled("restart", act_s=2.0)], CAP_S)) == [
-        "repair reported",
-        "served again",
+        "fix reported",
+        "recovered",
     ]
     assert steps_of([never_recovered(), quiet()], CAP_S) == {}
 
@@ -100,7 +100,7 @@ def test_the_failure_reason_is_given_for_every_responder() -> None:
     assert describe_failure(stuck, CAP_S) == f"not recovered; {stuck.failure}"
     assert describe_failure(never_recovered(failure="not recovered"), CAP_S) == "not recovered"
     masked = drilled("restart", fault_present_at_recovery=True)
-    assert describe_failure(masked, CAP_S) == "recovered with the fault still in"
+    assert describe_failure(masked, CAP_S) == "recovered with the fault still present"
     assert describe_failure(quiet("restart", needless_actions=1), CAP_S) == "needless actions: 1"
     assert describe_failure(drilled(failure="the cause was not found"), CAP_S).endswith("not found")
 
@@ -125,7 +125,7 @@ def test_only_what_breaks_without_the_swarm_can_be_prevented() -> None:
     assert pair(slow("swarm", None), hurt) == ["prevented"]
     assert pair(slow("swarm", 41.0, warned_s=20.0), hurt) == ["not prevented"]
     assert pair(slow("swarm", None), slow("off", None)) == ["nothing to prevent"]
-    assert pair(slow("swarm", 10.0), slow("off", None)) == ["only the swarm's run broke"]
+    assert pair(slow("swarm", 10.0), slow("off", None)) == ["impact only with the swarm"]
 
 
 def test_a_pair_needs_both_runs_and_a_fault_that_can_be_foreseen() -> None:

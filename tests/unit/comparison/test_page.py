@@ -43,10 +43,8 @@ def test_the_first_sentence_says_who_repairs_best(tmp_path: Path) -> None:
     html, markdown = pages(tmp_path, *map(kept, all_policies()))
 
     for page in (html, markdown):
-        assert "served again: 2 of 2 with swarm, 2 of 2 with runbook" in page
-        assert (
-            "and 0 of 1 with off. With swarm, half of these outages were over within 3.0 s" in page
-        )
+        assert "recovered: 2 of 2 with swarm, 2 of 2 with runbook" in page
+        assert "and 0 of 1 with off. With the swarm, the median outage lasted 3.0 s" in page
 
 
 def test_each_responder_has_its_row_and_failing_counts_at_the_cap(tmp_path: Path) -> None:
@@ -54,7 +52,7 @@ def test_each_responder_has_its_row_and_failing_counts_at_the_cap(tmp_path: Path
 
     assert row(markdown, "swarm:")[1:4] == ["2 of 2", "3.0 s", "3.0 s"]
     assert row(markdown, "off:")[1:5] == ["0 of 1", "over 60 s", "over 60 s", "60.0 s (60.0 to 60.0)"]  # fmt: skip
-    assert row(markdown, "quiet") == ["quiet", "left alone", "–", "–", "–"]
+    assert row(markdown, "quiet") == ["quiet", "no action", "–", "–", "–"]
 
 
 def test_what_is_missing_is_shown_as_missing(tmp_path: Path) -> None:
@@ -64,7 +62,7 @@ def test_what_is_missing_is_shown_as_missing(tmp_path: Path) -> None:
 
     html, markdown = pages(tmp_path, kept(drilled()), asked=asked)
 
-    assert row(markdown, "off:") == ["off: nobody", *["missing"] * 6, "0 of 2"]
+    assert row(markdown, "off:") == ["off: no responder", *["missing"] * 6, "0 of 2"]
     assert "1 missing" in row(markdown, "kill-payments")[1]
     assert "7 of 8 runs are still missing" in html
 
@@ -74,7 +72,7 @@ def test_a_run_that_was_not_carried_out_has_a_row_with_its_reason(tmp_path: Path
 
     _, markdown = pages(tmp_path, kept(record))
 
-    assert row(markdown, "kill-payments | 1")[3].endswith("not carried out: needs root")
+    assert row(markdown, "kill-payments | 1")[3].endswith("the run was aborted: needs root")
 
 
 def test_there_is_a_curve_for_each_responder(tmp_path: Path) -> None:
@@ -101,8 +99,8 @@ def test_each_drill_has_its_timeline_and_certificate(tmp_path: Path) -> None:
 
     place = "runs/kill-payments-1-swarm"
     for page in (html, markdown):
-        assert f"main.py verify {place}/ledger.sqlite" in page
-        assert f"main.py verify {place}/certificate-1f.json" in page
+        assert f"main.py admin verify {place}/ledger.sqlite" in page
+        assert f"main.py admin verify {place}/certificate-1f.json" in page
     assert (tmp_path / "report" / place / "certificate-1f.json").read_text() == '{"plan": 1}'
     assert 'download="certificate-1f.json"' in html
     assert "saw &lt;b&gt;it&lt;/b&gt;" in html
@@ -127,8 +125,8 @@ def test_a_fault_without_a_permitted_fix_counts_for_no_responders_time(tmp_path:
     )
 
     assert row(markdown, "silent-link")[1:] == [
-        "no repair; handed over 1 of 1",
-        "no repair; handed over 0 of 1",
+        "no fix exists; escalated 1 of 1",
+        "no fix exists; escalated 0 of 1",
     ]
     assert row(markdown, "swarm:")[1] == "1 of 1"
 
@@ -140,5 +138,5 @@ def test_what_this_machine_cannot_do_is_named_and_costs_nothing(
 
     html, markdown = pages(tmp_path, kept(drilled()))
 
-    assert "Not supported on this machine: disk-full (needs to be run as root" in html
+    assert "Not supported on this machine: disk-full (needs root privileges" in html
     assert not any(line.startswith("|") and "disk-full" in line for line in markdown.splitlines())

@@ -61,8 +61,8 @@ def test_the_weights_that_are_shipped_can_be_read() -> None:
 @pytest.mark.parametrize(
     ("change", "why"),
     [
-        (("recovered = 4", "recovered = -4"), "recovered: a weight is"),
-        (("recovered = 4", "recovered = nan"), "recovered: a weight is"),
+        (("recovered = 4", "recovered = -4"), "recovered: a weight must be"),
+        (("recovered = 4", "recovered = nan"), "recovered: a weight must be"),
         (("recovered = 4", 'recovered = "much"'), "recovered"),
         (("noticed = 2", ""), "noticed"),
         (("noticed = 2", "noticed = 2\nspeed = 1"), "speed"),

@@ -78,7 +78,7 @@ async def test_an_interrupted_series_resumes(tmp_path: Path) -> None:
         await sitting(tmp_path, until_second)
     runs, said = await sitting(tmp_path, fine)
 
-    assert said[0] == "1 of 4 runs are there already"
+    assert said[0] == "1 of 4 runs are already done"
     assert missing([task.cell for task in TASKS], {run.cell for run in runs}) == []
 
 
@@ -138,7 +138,7 @@ async def test_a_run_that_cannot_be_carried_out_is_a_row_and_is_tried_again(tmp_
 
     assert failed is not None
     assert (failed.record.carried_out, failed.record.failure) == (False, "needs root")
-    assert said[0] == "2 of 4 runs are there already"
+    assert said[0] == "2 of 4 runs are already done"
     assert mended is not None
     assert mended.record.carried_out
     assert mended.tried_before == ("needs root",)
@@ -156,7 +156,7 @@ async def test_a_run_that_hangs_does_not_stop_the_series(
 
     runs, _ = await sitting(tmp_path, hanging)
 
-    assert [run.record.failure for run in runs].count("it was not over after 0 s") == 1
+    assert [run.record.failure for run in runs].count("timed out after 0 s") == 1
     assert sum(run.record.carried_out for run in runs) == 3
 
 
@@ -167,7 +167,7 @@ async def test_a_responder_that_failed_is_not_tried_again(tmp_path: Path) -> Non
     await sitting(tmp_path, failing)
     _, said = await sitting(tmp_path, fine)
 
-    assert said == ["4 of 4 runs are there already"]
+    assert said == ["4 of 4 runs are already done"]
 
 
 async def test_a_fault_that_did_not_take_effect_is_injected_again(tmp_path: Path) -> None:
@@ -177,7 +177,7 @@ async def test_a_fault_that_did_not_take_effect_is_injected_again(tmp_path: Path
     await sitting(tmp_path, spared)
     runs, said = await sitting(tmp_path, fine)
 
-    assert said[0] == "3 of 4 runs are there already"
+    assert said[0] == "3 of 4 runs are already done"
     assert all(run.record.took_effect for run in runs)
 
 
@@ -200,7 +200,7 @@ def test_a_run_keeps_its_ledger_after_the_drill_s_own_is_gone(tmp_path: Path) ->
 def test_runs_with_another_cap_do_not_get_into_one_comparison(tmp_path: Path) -> None:
     ComparisonRunStore(tmp_path, ComparisonSettings(40.0, 15, "kill-30-percent"))
 
-    with pytest.raises(Malformed, match="--cap 40 --agents 15 --against-swarm kill-30-percent"):
+    with pytest.raises(Malformed, match="--cap 40 --agents 15 --agent-fault kill-30-percent"):
         ComparisonRunStore(tmp_path, SETTING)
 
 
@@ -216,7 +216,7 @@ def test_a_damaged_run_is_named_with_its_remedy(tmp_path: Path) -> None:
 def test_a_file_given_as_the_directory_is_rejected(tmp_path: Path) -> None:
     (tmp_path / "report").write_text("notes")
 
-    with pytest.raises(Malformed, match="name another folder"):
+    with pytest.raises(Malformed, match="choose another directory"):
         ComparisonRunStore(tmp_path / "report", SETTING)
 
 
@@ -226,8 +226,8 @@ def test_the_steps_of_a_script_appear_between_the_customer_impact_events() -> No
     )
 
     assert steps == (
-        RunTimelineStep(0.0, "drill", "broke payments"),
+        RunTimelineStep(0.0, "drill", "injected the fault into payments"),
         RunTimelineStep(1.0, "customers", "the first request failed"),
         RunTimelineStep(2.0, "restart", "restarted payments"),
-        RunTimelineStep(4.0, "customers", "served again"),
+        RunTimelineStep(4.0, "customers", "recovered"),
     )

@@ -205,9 +205,12 @@ def test_the_table_says_what_gets_worse_and_how_many_lines_that_has(
 
     told = capsys.readouterr().out
     assert "| `unit.evaluation.little_judge.is_over` | 3 | 1 lines |  |" in told
-    assert "Nor is anything worse without: `unit.evaluation.little_judge.CAUSES['melted']`." in told
+    assert (
+        "without these table rows and conditions either: `unit.evaluation.little_judge.CAUSES['melted']`."
+        in told
+    )
     assert "CAUSES['refused']" not in told
-    assert "Of 5 parts nothing is answered worse without 1" in told
+    assert "1 of 5 tested rules can be removed without making any case worse" in told
 
 
 def test_a_repeated_command_resumes_where_it_was_interrupted(
@@ -245,13 +248,13 @@ def test_only_what_is_named_is_tried(little: list[str], tmp_path: Path) -> None:
 
 
 def test_an_unknown_part_name_is_reported(little: list[str], tmp_path: Path) -> None:
-    with pytest.raises(CommandError, match="--only nobody: no part has that in its name"):
+    with pytest.raises(CommandError, match="--only nobody: no rule's name contains this text"):
         ablation.run(arguments(tmp_path, only="nobody"))
 
 
 def test_recordings_need_their_truth(tmp_path: Path) -> None:
     write_recording(tmp_path / "one")
-    with pytest.raises(CommandError, match="no recordings with a truth folder"):
+    with pytest.raises(CommandError, match="no recordings with a truth directory"):
         ablation.run(arguments(tmp_path, recordings=tmp_path))
 
 

@@ -59,12 +59,12 @@ def test_one_unreadable_recording_costs_no_other_its_line(sets: Path, tmp_path: 
 @pytest.mark.parametrize(
     ("arguments", "why"),
     [
-        (["nowhere", "--out", "x"], "no such folder"),
-        ([".", "--out", "no/such/folder/x"], "name a file in a folder that is there"),
+        (["nowhere", "--out", "x"], "no such directory"),
+        ([".", "--out", "no/such/folder/x"], "expected a file in an existing directory"),
         ([".", "--out", "x", "--method", "magic"], "invalid choice: 'magic'"),
         ([".", "--out", "x", "--onsets", "nowhere.json"], "nowhere.json: cannot be read"),
         ([".", "--out", "x", "--jobs", "0"], "1 or more"),
-        ([".", "--out", "x", "--objective", "1000/5"], "write PERMILLE/MS, such as 990/1000"),
+        ([".", "--out", "x", "--objective", "1000/5"], "expected PERMILLE/MS, such as 990/1000"),
     ],
 )
 def test_invalid_arguments_give_one_line(

@@ -102,7 +102,7 @@ def test_timely_alarms_count_as_hits_and_others_as_errors(
 
     assert measured("detected", "detection", said, cases)[-1].own == 1.0
     assert measured("event F1", "detection", said, cases)[-1].own == 1.0
-    false = measured("false a service-day", "detection", said, cases)[-1]
+    false = measured("false alarms per service-day", "detection", said, cases)[-1]
     assert false.own == 0.0
     assert false.baseline > 5.0
     assert false.low > 0.0
@@ -148,7 +148,9 @@ def test_the_command_prints_the_table_and_fails_where_a_gate_does(
     )
     assert "holds: AC@1: better, all sets" in told
     assert main(["compare", str(tmp_path), "--own", str(wrong), "--with", str(right)]) == 1
-    assert "DOES NOT HOLD: AC@1: in no set worse (but one, two)" in capsys.readouterr().out
+    assert (
+        "DOES NOT HOLD: AC@1: not worse on any set (worse on one, two)" in capsys.readouterr().out
+    )
 
 
 def test_the_command_scores_lone_series_in_sample_and_left_out(
@@ -194,10 +196,10 @@ def test_the_anomaly_threshold_is_chosen_on_the_other_systems(
     rows = capsys.readouterr().out.splitlines()
     detected, _, f1, *_ = [row for row in rows if row.startswith("| two | ")]
     # The first system's threshold misses all faults of the second, because the first is noisy.
-    assert detected.startswith(f"| two | {FAULTS} | 0.00 signs from 1.25 |")
-    assert f1.startswith(f"| two | {FAULTS + CALM} | 0.00 signs from 1.25 |")
+    assert detected.startswith(f"| two | {FAULTS} | 0.00 anomaly threshold 1.25 |")
+    assert f1.startswith(f"| two | {FAULTS + CALM} | 0.00 anomaly threshold 1.25 |")
     (quiet,) = [row for row in rows if row.startswith(f"| one | {CALM} | ")]
-    assert quiet.startswith(f"| one | {CALM} | 0.00 signs from 1 |")
+    assert quiet.startswith(f"| one | {CALM} | 0.00 anomaly threshold 1 |")
 
     assert main([*command, "--signs", str(path)]) == 2
     assert "--for detection" in capsys.readouterr().err

@@ -132,8 +132,8 @@ def test_anomaly_threshold_1_matches_the_detector_and_others_open_sooner_or_late
             for strength, lines in variants.items()
         }
 
-        assert found["signs from 1"] == opened_by_watch, name
-        firsts = [found[f"signs from {strength}"][0][0] for strength in (0.7, 1, 1.5)]
+        assert found["anomaly threshold 1"] == opened_by_watch, name
+        firsts = [found[f"anomaly threshold {strength}"][0][0] for strength in (0.7, 1, 1.5)]
         assert firsts == sorted(firsts)
         assert firsts[0] < firsts[2]
 

@@ -55,7 +55,7 @@ def test_a_warning_is_correct_if_it_names_the_filling_resource_in_time(
         "warned in time": (right, 1),
         "warnings that are right": (right, right + false),
         "F1 of warnings": (2 * right, right + false + 1),
-        "false a metric-day": (false, pytest.approx(2 * ONSET_S / 86_400)),
+        "false warnings per metric-day": (false, pytest.approx(2 * ONSET_S / 86_400)),
     }
 
 
@@ -65,5 +65,5 @@ def test_where_nothing_fills_up_every_warning_is_false() -> None:
     assert found == {
         "warnings that are right": (0, 1),
         "F1 of warnings": (0, 1),
-        "false a metric-day": (1, pytest.approx(2 * END_S / 86_400)),
+        "false warnings per metric-day": (1, pytest.approx(2 * END_S / 86_400)),
     }

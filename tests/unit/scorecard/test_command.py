@@ -35,7 +35,7 @@ def scorecard(tmp_path, capsys):
 )
 def test_the_exit_code_shows_whether_the_gate_passes(scorecard, password, code, gate):
     results = {"reload": recording((30, "ok")), **password}
-    arguments = ("--report", "--scene", "reload", "password")
+    arguments = ("--report", "--scenario", "reload", "password")
     assert scorecard(results, *arguments)[0] == code
     assert json.loads(scorecard(results, *arguments, "--json", "-")[1].out)["gate"] == gate
 
@@ -53,7 +53,9 @@ def test_a_damaged_result_counts_as_not_played(tmp_path):
     assert ResultStore(tmp_path).load("vps", "reload") is None
 
 
-@pytest.mark.parametrize("arguments", [("--scene", "nope"), ("--app", "nope"), ("--jobs", "0")])
+@pytest.mark.parametrize(
+    "arguments", [("--scenario", "nope"), ("--scene", "nope"), ("--app", "nope"), ("--jobs", "0")]
+)
 def test_a_wrong_argument_is_named(scorecard, arguments):
     code, output = scorecard({}, "--report", *arguments)
     assert code == 2

@@ -37,7 +37,7 @@ async def test_a_command_that_times_out_is_killed_with_all_its_children(
     ran = await shell.run("sleep 60 & echo $! > held; wait", tmp_path, 0.5)
 
     held = int((tmp_path / "held").read_text())
-    assert ran.objection == "its command took too long"
+    assert ran.objection == "the command timed out"
     await until(lambda: not alive(held))
 
 
@@ -75,7 +75,7 @@ async def test_a_fault_that_was_removed_is_not_removed_again(tmp_path: Path) -> 
 async def test_a_failed_command_is_reported_with_its_last_output_line(tmp_path: Path) -> None:
     ran = await shell.run("echo one; echo '\033[31mtwo' >&2; exit 3", tmp_path, 20)
 
-    assert ran.objection == "its command ended with 3:  [31mtwo"
+    assert ran.objection == "the command exited with code 3:  [31mtwo"
 
 
 def test_a_soak_test_resumes_where_it_stopped_unless_a_scenario_changed(tmp_path: Path) -> None:

@@ -66,15 +66,17 @@ def test_faults_run_between_quiet_scenarios_and_excluded_ones_are_skipped() -> N
 @pytest.mark.parametrize(
     ("text", "why"),
     [
-        ('[[scene]]\nname = "a"\nbegin = "x"', "a: write quiet = true, or whom to blame"),
-        ('[[scene]]\nname = "a"\nbegin = "x"\nquiet = true\nblame = "front"', "a is quiet"),
-        ('[[scene]]\nname = "a"\nbegin = "x"\nblame = "front"\nmends = "luck"', "mends is 'luck'; it can be"),
-        ('[[scene]]\nname = "a b"\nbegin = "x"', "name"),
-        ('[[scene]]\nname = "a"\nbegins = "x"', "begin"),
-        ("[[scene", "no TOML"),
-        ('without = ["lunch"]', "without has 'lunch'; it can have restart-front"),
-        ('[[scene]]\nname = "a"\nbegin = "x"\nblame = "frond"\nmends = "restart"', "the fleet has front"),
-        ('[[scene]]\nname = "restart-front"\nbegin = "x"\nquiet = true', "two scenes are called restart-front"),
+        ('[[scenario]]\nname = "a"\nbegin = "x"', "a: set quiet = true, or set both blame and fixes - at `$.scenario[0]`"),
+        ('[[scenario]]\nname = "a"\nbegin = "x"\nquiet = true\nblame = "front"', "a is a quiet scenario"),
+        ('[[scenario]]\nname = "a"\nbegin = "x"\nblame = "front"\nfixes = "luck"', "fixes has 'luck'; choose from"),
+        ('[[scenario]]\nname = "a b"\nbegin = "x"', "name"),
+        ('[[scenario]]\nname = "a"\nbegins = "x"', "begin"),
+        ("[[scenario", "invalid TOML"),
+        ('[[scene]]\nname = "a"\nbegin = "x"', "at `$.scene[0]`"),
+        ('[[scenario]]\nmends = "people"\nfixes = "people"', "two spellings of one setting"),
+        ('without = ["lunch"]', "without has 'lunch'; choose from restart-front"),
+        ('[[scenario]]\nname = "a"\nbegin = "x"\nblame = "frond"\nfixes = "restart"', "the fleet has front"),
+        ('[[scenario]]\nname = "restart-front"\nbegin = "x"\nquiet = true', "two scenarios are named restart-front"),
     ],
 )  # fmt: skip
 def test_a_scenario_that_cannot_be_scored_is_rejected_with_its_location(
@@ -82,6 +84,15 @@ def test_a_scenario_that_cannot_be_scored_is_rejected_with_its_location(
 ) -> None:
     with pytest.raises(Malformed, match=re.escape(why)):
         soak_scenarios(read_soak_config(text), FLEET, SETTINGS)
+
+
+def test_a_file_with_the_released_keys_means_the_same() -> None:
+    text = '[[{}]]\nname = "a"\nbegin = "x"\nblame = "front"\n{} = "restart"'
+
+    released = read_soak_config(text.format("scene", "mends"))
+
+    assert released == read_soak_config(text.format("scenario", "fixes"))
+    assert released.scene[0].remedies == ("restart",)
 
 
 def test_the_post_office_example_has_a_valid_scenario_file() -> None:
@@ -97,20 +108,20 @@ def test_the_table_shows_each_scenarios_result_and_the_summary_counts_them() -> 
         SoakVerdict("lock", SoakOutcome.HANDED_OVER, right=False, quiet=False, noticed_s=6.0,
                blamed=("front",), wrongly=("front",)),
         SoakVerdict("hang", SoakOutcome.MISSED, right=False, quiet=False),
-        SoakVerdict("disk", SoakOutcome.NOT_KNOWN, right=None, quiet=False, why="its command took too long"),
+        SoakVerdict("disk", SoakOutcome.NOT_KNOWN, right=None, quiet=False, why="the command timed out"),
     ]  # fmt: skip
 
     assert list(table_lines(results)) == [
-        "   scene          noticed  blamed   done             what came of it",
-        "✖  restart-front  –        front    restarted front  1 alarm in vain, 1 needless action",
-        "✓  killed         4.0 s    front    restarted front  mended after 18 s",
-        "✖  lock           6.0 s    front ✖  –                handed over",
+        "   scenario       noticed  blamed   actions          outcome",
+        "✖  restart-front  –        front    restarted front  1 false alarm, 1 needless action",
+        "✓  killed         4.0 s    front    restarted front  fixed after 18 s",
+        "✖  lock           6.0 s    front ✖  –                escalated",
         "✖  hang           –        –        –                missed",
-        "○  disk           –        –        –                not known: its command took too long",
+        "○  disk           –        –        –                inconclusive: the command timed out",
     ]
-    counts = "1 alarm in vain, 1 needless action, 1 missed, 1 wrongly blamed, 0 not mended; 1 mended and 1 handed over"
+    counts = "1 false alarm, 1 needless action, 1 missed, 1 wrongly blamed, 0 not fixed; 1 fixed and 1 escalated"
     assert list(summary_lines(results, MonitoringCost(60, 6, 30, 5))) == [
-        f"4 faults, 1 quiet scene: {counts}; 1 not known",
+        f"4 faults, 1 quiet scenario: {counts}; 1 inconclusive",
         "noticed after 5.0 s (median), 6.0 s at most",
-        "watching costs 10 % of one core; 10 requests a minute at the watched side",
+        "monitoring costs 10 % of one core; 10 requests a minute to the monitored services",
     ]

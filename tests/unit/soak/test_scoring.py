@@ -46,7 +46,7 @@ class Day(Court):
         named = Hypothesis(ServiceName(service), FaultKind.CRASH, 900)
         self.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, self.attempt.number, (named,)))
 
-    def mend(self, service: str = "payments", outcome: OutcomeKind = OutcomeKind.DONE) -> None:
+    def fix(self, service: str = "payments", outcome: OutcomeKind = OutcomeKind.DONE) -> None:
         self.decide(restart(service))
         self.certify()
         self.act(outcome)
@@ -82,7 +82,7 @@ def test_without_a_fault_an_alarm_is_false_and_a_repair_is_needless() -> None:
     day = alarmed()
     assert (judged(QUIET, day).in_vain, judged(QUIET, day).needless) == (1, 0)
 
-    day.mend()
+    day.fix()
 
     found = judged(QUIET, day)
     assert (found.answer, found.in_vain, found.needless) == (SoakOutcome.VAIN, 1, 1)
@@ -94,7 +94,7 @@ def test_maintenance_may_be_detected_but_must_not_be_repaired() -> None:
     assert judged(PLANNED, day).right
     assert judged(PLANNED, day).in_vain == 0
 
-    day.mend()
+    day.fix()
 
     assert judged(PLANNED, day).needless == 1
     assert not judged(PLANNED, day).right
@@ -103,7 +103,7 @@ def test_maintenance_may_be_detected_but_must_not_be_repaired() -> None:
 def test_a_fault_counts_as_fixed_once_its_action_ran_and_the_incident_closed() -> None:
     day = alarmed()
     day.now_ms = 20 * S
-    day.mend()
+    day.fix()
     assert judged(KILLED, day).answer is SoakOutcome.NOT_MENDED, "nobody says yet that it helped"
 
     day.now_ms = 28 * S
@@ -117,7 +117,7 @@ def test_a_fault_counts_as_fixed_once_its_action_ran_and_the_incident_closed() -
 
 def test_a_fault_that_still_affects_users_is_not_fixed_whatever_the_ledger_records() -> None:
     day = alarmed()
-    day.mend()
+    day.fix()
     day.recover()
 
     assert judged(KILLED, day, broke_ms=12 * S, well=True).answer is SoakOutcome.MENDED
@@ -137,17 +137,17 @@ def test_any_suspect_other_than_the_faulty_service_is_wrongly_blamed() -> None:
 
 def test_the_last_suspect_before_the_first_repair_counts() -> None:
     day = alarmed("catalog")
-    day.mend("catalog", OutcomeKind.NOT_DONE)
+    day.fix("catalog", OutcomeKind.NOT_DONE)
     day.now_ms += S
     day.suspect("payments")
-    day.mend()
+    day.fix()
 
     assert judged(KILLED, day).blamed == ("payments",)
 
 
 def test_a_restart_for_a_fault_that_needs_a_person_is_needless() -> None:
     day = alarmed()
-    day.mend()
+    day.fix()
     day.recover()
 
     found = judged(DISK, day)
@@ -156,7 +156,7 @@ def test_a_restart_for_a_fault_that_needs_a_person_is_needless() -> None:
 
 def test_a_restart_that_was_not_executed_does_not_count_as_needless() -> None:
     day = alarmed()
-    day.mend(outcome=OutcomeKind.NOT_DONE)
+    day.fix(outcome=OutcomeKind.NOT_DONE)
 
     assert judged(DISK, day).needless == 0
     assert judged(DISK, day).done == ()
@@ -173,8 +173,8 @@ def test_a_late_detection_is_a_miss_and_not_a_false_alarm() -> None:
 @pytest.mark.parametrize(
     ("played", "why"),
     [
-        ({"why_not": "its command ended with 1: no such file"}, "its command ended with 1: no such file"),
-        ({"broke_ms": 0}, "users were served all the time"),
+        ({"why_not": "the command exited with code 1: no such file"}, "the command exited with code 1: no such file"),
+        ({"broke_ms": 0}, "users were not affected"),
     ],
 )  # fmt: skip
 def test_a_scenario_that_did_not_run_is_counted_separately(

@@ -23,7 +23,7 @@ from engine.remediation.resources.reader import ServiceStateReader
 from engine.remediation.resources.settling import SettlingPolicy
 
 
-class Hands:
+class ExecutorHarness:
     """The executors and state reader of the actuator process."""
 
     def __init__(self, bindings: Mapping[str, LocalBinding], memory: ExecutorStore) -> None:
@@ -80,7 +80,7 @@ def key(number: int, *, undo: bool = False) -> ActionKey:
 
 
 @contextmanager
-def hands_on(folder: Path, bindings: Mapping[str, LocalBinding]) -> Iterator[Hands]:
+def open_harness(folder: Path, bindings: Mapping[str, LocalBinding]) -> Iterator[ExecutorHarness]:
     """Yield executors that keep their state in ``folder``."""
     with closing(ExecutorStore(folder / "hands.sqlite")) as memory:
-        yield Hands(bindings, memory)
+        yield ExecutorHarness(bindings, memory)
