@@ -223,6 +223,8 @@ class TrafficCollector(Collector):
             if is_removed or (is_settled and earlier and name not in earlier.files):
                 logs[name].close()
                 del self._logs[service.name, name]
+            else:
+                logs[name].release_deleted()
         # Two services may write one file, such as a log in the settings that they share.
         taken = {
             file.identity
@@ -331,16 +333,10 @@ class TrafficCollector(Collector):
             service=log.service,
             command=log.command,
             resolve=partial(self._resolve, log.service),
+            is_entry=self._is_entry(log.service),
             restarted_ms=self._last_restart_ms(log.service),
         )
-        is_entry = self._is_entry(log.service)
-        for finding in log_findings(log.monitor, context):
-            # Behind a proxy, the proxy's log shows whether users are affected, and how many.
-            yield (
-                finding
-                if is_entry
-                else msgspec.structs.replace(finding, limit=min(finding.limit, 1))
-            )
+        yield from log_findings(log.monitor, context)
         if now_ms - log.skipped_ms < SAMPLING_SHOWN_MS:
             yield CheckFinding(
                 check=SAMPLING.id,
@@ -376,7 +372,17 @@ class TrafficCollector(Collector):
 
     def _is_entry(self, service: str) -> bool:
         """Check that no proxy with an access log passes requests to ``service``."""
-        return not any(upstream == service != proxy for proxy, upstream in self._totals)
+        for proxy, upstream in self._totals:
+            # Without upstreams in its log, a web server may pass requests to any dependency.
+            may_pass = (
+                not upstream
+                and proxy in self._services
+                and service in self._services[proxy].calls
+                and self._found[proxy].server
+            )
+            if proxy != service and (upstream == service or may_pass):
+                return False
+        return True
 
     def _unavailable(self, context: CheckContext) -> Iterator[CollectorStatus]:
         for name in self._services:

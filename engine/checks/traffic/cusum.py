@@ -13,8 +13,6 @@ from math import log
 
 import msgspec
 
-from engine.checks.traffic.clients import MAX_CLIENTS
-
 MIN_NORMAL_SHARE = 0.01
 """The normal share is never assumed to be lower, so that a few errors are not overrated."""
 FALSE_ALARM_INTERVAL_S = 30 * 86_400
@@ -31,6 +29,7 @@ MIN_QUIET_MS, MAX_QUIET_MS = 10_000, 120_000
 MIN_RECOVERY_MS = 3_000
 MIN_BAD_RUNS = 3
 """Bad requests must be seen in this many readings. Two short bursts are not an outage."""
+CLIENTS_PER_READING = 16
 WINDOW_MS = 60_000
 """The figures of a long episode cover this much time."""
 
@@ -44,7 +43,8 @@ class Outcomes(msgspec.Struct, gc=False):
     """The bad requests, each weighted by how surely it shows a fault of the server."""
     gateway: int = 0
     """Bad requests for which the proxy could not reach an upstream."""
-    bad_clients: set[int] = msgspec.field(default_factory=set)
+    bad_clients: Counter[int] = msgspec.field(default_factory=Counter)
+    """The number of bad requests of each client."""
     good_clients: set[int] = msgspec.field(default_factory=set)
     labels: dict[tuple[str, str, int], int] = msgspec.field(default_factory=dict)
     """The number of bad requests for each route, upstream and status."""
@@ -63,7 +63,7 @@ class Episode:
         if outcomes.evidence:
             self.last_bad_ms = now_ms
             self.bad_runs += 1
-        outcomes.bad_clients = set(islice(outcomes.bad_clients, MAX_CLIENTS))
+        outcomes.bad_clients = Counter(dict(outcomes.bad_clients.most_common(CLIENTS_PER_READING)))
         outcomes.good_clients = set(islice(outcomes.good_clients, 4))
         self._recent.append((now_ms, outcomes))
         # Rare requests need a longer window than busy routes.
@@ -88,7 +88,7 @@ class Episode:
             total.good += it.good
             total.bad += it.bad
             total.gateway += it.gateway
-            total.bad_clients |= it.bad_clients
+            total.bad_clients.update(it.bad_clients)
             total.good_clients |= it.good_clients
             labels.update(it.labels)
         total.labels = labels

@@ -2,12 +2,13 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterator
+from math import sqrt
 
 import msgspec
 
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.traffic.clients import MAX_CLIENTS
-from engine.checks.traffic.cusum import CusumTest, Outcomes
+from engine.checks.traffic.cusum import MIN_NORMAL_SHARE, CusumTest, Outcomes
 from engine.checks.traffic.formats import ABANDONED
 from engine.checks.traffic.monitor import LogMonitor, Series
 from engine.checks.traffic.routes import OTHER_ROUTES
@@ -63,7 +64,7 @@ LATENCY = Check(
     title="Requests are much slower than usual",
     why="Users wait, and slow requests occupy workers until other requests fail.",
     condition="Critical when, for 20 s, at least half of the requests of a route, a replica or the "
-    "site take more than 1 s and five times their route's mean. The log must contain durations.",
+    "site take more than 1 s and five times their route's mean. The log must contain durations. After six hours, the new durations count as normal.",
     unit=_UNIT,
     permission=_PERMISSION,
     role=CheckRole.SYMPTOM,
@@ -99,8 +100,10 @@ class LogContext(msgspec.Struct, frozen=True, kw_only=True):
     command: str
     """The shell command that prints the end of the log."""
     resolve: Callable[[str], Upstream]
+    is_entry: bool = True
+    """Whether users call the service directly. Otherwise its clients are proxies."""
     restarted_ms: int = 0
-    """When the service or one that it depends on last had a process start, stop or missing."""
+    """When the service or one that it depends on last started or stopped a process."""
 
 
 def log_findings(monitor: LogMonitor, log: LogContext) -> list[CheckFinding]:
@@ -111,7 +114,7 @@ def log_findings(monitor: LogMonitor, log: LogContext) -> list[CheckFinding]:
         *_unserved(monitor, log),
     ]
     if silence := monitor.silence.silence(log.now_ms):
-        is_sure = silence.clients >= MIN_CLIENTS
+        is_sure = log.is_entry and silence.clients >= MIN_CLIENTS
         found.append(
             CheckFinding(
                 check=SILENCE.id,
@@ -228,11 +231,24 @@ def _has_healthy_peer(
     return False
 
 
+def _affected_clients(rise: _Rise) -> int:
+    """Count the clients with bad requests. Return 1 if there is no rise without the worst one.
+
+    Otherwise the usual sporadic errors of others would make one client look like several.
+    """
+    outcomes = rise.outcomes
+    rest = outcomes.bad - max(outcomes.bad_clients.values(), default=0)
+    expected = max(MIN_NORMAL_SHARE, rise.test.normal_share) * (rest + outcomes.good)
+    if rest < expected + 3 * sqrt(expected) + 1:
+        return min(1, len(outcomes.bad_clients))
+    return min(MAX_CLIENTS, len(outcomes.bad_clients))
+
+
 def _finding(check: Check, rise: _Rise, log: LogContext, summary: str) -> CheckFinding:
     outcomes = rise.outcomes
-    others = outcomes.good_clients - outcomes.bad_clients
+    clients, others = _affected_clients(rise), outcomes.good_clients - outcomes.bad_clients.keys()
     # If several other clients succeed, the problem lies in what one client sends.
-    is_one_client = len(outcomes.bad_clients) == 1 and len(others) >= 2
+    is_one_client = clients == 1 and len(others) >= 2
     details = [f"{count} on {route}" for route, count in rise.by(0)[:5]]
     if rise.object.name != ALL_ROUTES and rise.object.kind == "route":
         details = []
@@ -247,7 +263,7 @@ def _finding(check: Check, rise: _Rise, log: LogContext, summary: str) -> CheckF
         next_command=log.command,
         service=log.resolve(rise.by(1)[0][0]).service or log.service,
         value=round(1_000 * rise.share),
-        limit=min(MAX_CLIENTS, len(outcomes.bad_clients)),
+        limit=clients if log.is_entry else min(clients, 1),
         details=tuple(details),
     )
 

@@ -26,6 +26,8 @@ SLOW_FACTOR = 5
 MIN_TIMED_REQUESTS = 8
 """Requests that a route needs before its mean duration is used."""
 MEAN_OVER_REQUESTS = 500
+RELEARN_LATENCY_MS = 6 * 3_600_000
+"""A route that has been slow for this long gets a new mean."""
 LONG_WAIT_MS = 3_000
 MAX_UPSTREAMS = 64
 MAX_LABELS = 32
@@ -93,6 +95,9 @@ class Series:
             self.history.add(now_ms, counts, reading.durations_ms, weight)
             self.errors.update(now_ms, reading.errors)
             self.latency.update(now_ms, reading.latency)
+            episode = self.latency.episode
+            if episode is not None and now_ms - episode.started_ms > RELEARN_LATENCY_MS:
+                self._timed = 0
             return
         for test in self.tests:
             if test.episode is not None:
@@ -126,7 +131,7 @@ class LogMonitor:
         if count := sum(it.requests for it in by_upstream.values()):
             clients = set[int]()
             for reading in by_upstream.values():
-                clients |= reading.errors.good_clients | reading.errors.bad_clients
+                clients.update(reading.errors.good_clients, reading.errors.bad_clients)
             self.silence.add(now_ms, round(count * weight), clients)
         return by_upstream
 
@@ -287,8 +292,8 @@ def _note_bad(
     outcomes.bad += 1
     outcomes.evidence += evidence
     # A quick disconnect must not add a second client to the failures that one client causes.
-    if evidence and len(outcomes.bad_clients) < MAX_CLIENTS:
-        outcomes.bad_clients.add(client)
+    if evidence:
+        outcomes.bad_clients[client] += 1
     outcomes.labels[label] = outcomes.labels.get(label, 0) + 1
 
 
@@ -305,7 +310,7 @@ def _merge(total: Reading, part: Reading) -> None:
             into.bad += outcomes.bad
             into.evidence += outcomes.evidence
             into.gateway += outcomes.gateway
-            into.bad_clients |= outcomes.bad_clients
+            into.bad_clients.update(outcomes.bad_clients)
             for label, count in islice(outcomes.labels.items(), MAX_LABELS):
                 if label in into.labels or len(into.labels) < MAX_LABELS:
                     into.labels[label] = into.labels.get(label, 0) + count

@@ -61,6 +61,11 @@ class OpenFile:
         """When the file was last written, in Unix milliseconds."""
         return os.fstat(self._descriptor).st_mtime_ns // 1_000_000
 
+    @property
+    def is_deleted(self) -> bool:
+        """Whether the file no longer has a name."""
+        return os.fstat(self._descriptor).st_nlink == 0
+
     def has_moved(self) -> bool:
         """Check whether the writer has closed the file, or its path now names another file."""
         with suppress(OSError):
@@ -133,6 +138,10 @@ class AccessLogFiles:
                 self._open[identity].file = file
             else:
                 self._open[identity] = OpenFile(file)
+
+    def release_deleted(self) -> None:
+        """Stop following deleted files, whose disk space is not freed while they are open."""
+        self.follow([it.file for it in self._open.values() if not it.is_deleted])
 
     def backlog(self) -> tuple[list[Request], int]:
         """Return the requests at the end of the files, and when the last was written."""

@@ -149,7 +149,10 @@ def test_a_route_that_never_worked_is_only_a_warning() -> None:
 
 def test_one_client_cannot_open_an_incident_while_others_are_served() -> None:
     site = Site(20).stays_quiet(60)
-    site.stays_quiet(120, change(lambda _: site.rng.random() < 0.5, status=500, client=99))
+    sporadic = change(lambda _: site.rng.random() < 0.01, status=500)
+    one_client = change(lambda _: site.rng.random() < 0.5, status=500, client=99)
+    site.stays_quiet(120, lambda it: one_client(it) or sporadic(it))
+    assert {it.limit for it in site.result.findings} == {1}
 
 
 def test_client_errors_and_health_checks_are_not_counted() -> None:
