@@ -41,8 +41,8 @@ class Outcomes(msgspec.Struct, gc=False):
     bad: int = 0
     evidence: float = 0.0
     """The bad requests, each weighted by how surely it shows a fault of the server."""
-    gateway: int = 0
-    """Bad requests for which the proxy could not reach an upstream."""
+    unanswered: int = 0
+    """Bad requests that no upstream answered, or answered in time. A restart causes those."""
     bad_clients: Counter[int] = msgspec.field(default_factory=Counter)
     """The number of bad requests of each client."""
     good_clients: set[int] = msgspec.field(default_factory=set)
@@ -87,7 +87,7 @@ class Episode:
         for _, it in self._recent:
             total.good += it.good
             total.bad += it.bad
-            total.gateway += it.gateway
+            total.unanswered += it.unanswered
             total.bad_clients.update(it.bad_clients)
             total.good_clients |= it.good_clients
             labels.update(it.labels)

@@ -19,7 +19,7 @@ from engine.core.types import FaultKind
 ALL_ROUTES = "all routes"
 """The object's name in a finding about a whole site."""
 RESTART_GRACE_MS = 30_000
-"""For this long, HTTP 502 and 503 during a restart or a deployment are not an outage."""
+"""For this long, unanswered and slow requests after a restart or a deployment are not an outage."""
 MAX_ROUTE_FINDINGS = 3
 MIN_UNSERVED_REQUESTS = 10
 UNSERVED_RECENT_MS = 300_000
@@ -28,7 +28,7 @@ _PERMISSION = "Read access to the access log, and to /proc/PID/fd of the web ser
 _UNIT = "per mille of requests; the limit is the number of distinct affected clients"
 _SEQUENTIAL = (
     "Critical when a sequential test shows more HTTP 5xx responses and abandoned requests than is "
-    "normal for {}, over at least 5 s. During a restart, 502 and 503 must last for 30 s."
+    "normal for {}, over at least 5 s. After a restart, timeouts and HTTP 502 to 504 must last for 30 s."
 )
 
 ROUTE_ERRORS = Check(
@@ -244,6 +244,16 @@ def _affected_clients(rise: _Rise) -> int:
     return min(MAX_CLIENTS, len(outcomes.bad_clients))
 
 
+def _is_restart(rise: _Rise, log: LogContext) -> bool:
+    """Check whether a restart explains ``rise``. HTTP 500 shows that the application is running."""
+    return (
+        2 * rise.outcomes.unanswered >= rise.outcomes.bad
+        and log.restarted_ms >= rise.started_ms - RESTART_GRACE_MS
+        and rise.test.episode is not None
+        and rise.test.episode.last_bad_ms - rise.started_ms < RESTART_GRACE_MS
+    )
+
+
 def _finding(check: Check, rise: _Rise, log: LogContext, summary: str) -> CheckFinding:
     outcomes = rise.outcomes
     clients, others = _affected_clients(rise), outcomes.good_clients - outcomes.bad_clients.keys()
@@ -255,9 +265,11 @@ def _finding(check: Check, rise: _Rise, log: LogContext, summary: str) -> CheckF
     details += [f"{count} through {name}" for name, count in rise.by(1)[:3] if name]
     if is_one_client:
         details.insert(0, "Only one client is affected.")
+    if is_restart := _is_restart(rise, log):
+        details.insert(0, "A service is restarting.")
     return CheckFinding(
         check=check.id,
-        severity=FindingSeverity.INFO if is_one_client else FindingSeverity.CRITICAL,
+        severity=FindingSeverity.INFO if is_one_client or is_restart else FindingSeverity.CRITICAL,
         object=rise.object,
         summary=summary,
         next_command=log.command,
@@ -295,19 +307,7 @@ def _error_finding(rise: _Rise, log: LogContext) -> CheckFinding:
     )
     finding = _finding(check, rise, log, summary)
     if status != ABANDONED:
-        pattern = rf"[ :]\"?{status}[ ,\"]"
-        finding = msgspec.structs.replace(
-            finding, next_command=f"{log.command} | grep -E '{pattern}'"
-        )
-    is_restart = (
-        2 * rise.outcomes.gateway >= rise.outcomes.bad
-        and log.restarted_ms >= rise.started_ms - RESTART_GRACE_MS
-        and rise.test.episode is not None
-        and rise.test.episode.last_bad_ms - rise.started_ms < RESTART_GRACE_MS
-    )
-    if is_restart:
-        details = ("A service is restarting.", *finding.details)
-        return msgspec.structs.replace(finding, severity=FindingSeverity.INFO, details=details)
+        finding = msgspec.structs.replace(finding, next_command=f"{log.command} | grep -w {status}")
     return finding
 
 

@@ -35,7 +35,7 @@ RARE_REQUESTS = 5
 RARE_IDLE_MS, IDLE_MS = 600_000, 25 * 3_600_000
 """Time without requests after which a route is forgotten, if it is rare or otherwise."""
 MAX_REPLAY_S = 3_600
-GATEWAY_STATUSES = frozenset({502, 503})
+UNANSWERED_STATUSES = frozenset({ABANDONED, 502, 503, 504})
 CLIENT_FAULTS = frozenset({501, 505})
 """An unknown method or HTTP version. Any client can cause these."""
 SWITCHING_PROTOCOLS = 101
@@ -210,6 +210,7 @@ class LogMonitor:
                 cell.slow += 0 < self._slo_ms < duration_ms
                 if series.is_unusually_slow(duration_ms):
                     _note_bad(cell.latency, client, (route, upstream, 0), 1.0)
+                    cell.latency.unanswered += 1
                 else:
                     _note_good(cell.latency, client)
             return
@@ -221,7 +222,7 @@ class LogMonitor:
                 series.unserved_clients.add(client)
             return
         _note_bad(cell.errors, client, (route, upstream, status), _evidence_of(request, series))
-        cell.errors.gateway += status in GATEWAY_STATUSES
+        cell.errors.unanswered += status in UNANSWERED_STATUSES
 
     def _upstream_of(self, name: str, first_ms: int, now_ms: int) -> str:
         if not name or name in self.upstreams:
@@ -309,7 +310,7 @@ def _merge(total: Reading, part: Reading) -> None:
         if outcomes.bad:
             into.bad += outcomes.bad
             into.evidence += outcomes.evidence
-            into.gateway += outcomes.gateway
+            into.unanswered += outcomes.unanswered
             into.bad_clients.update(outcomes.bad_clients)
             for label, count in islice(outcomes.labels.items(), MAX_LABELS):
                 if label in into.labels or len(into.labels) < MAX_LABELS:

@@ -112,6 +112,8 @@ def test_a_restart_is_quiet_unless_the_service_stays_down() -> None:
     site, down = Site().stays_quiet(60), change(status=503, server="<NOSRV>", flags="SC--")
     site.web_pids = (5_000_002,)
     site.stays_quiet(20, down).stays_quiet(60)
+    site.web_pids = (5_000_004,)
+    site.stays_quiet(20, change(status=-1, ms=10_000, flags="CH--")).stays_quiet(60)
     site.web_pids = (5_000_003,)
     assert site.finds(33, down).check == "traffic.site_errors"
 
