@@ -9,8 +9,8 @@ import msgspec
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.store import SQL_PERMISSION, Store
-from engine.checks.datastores.wording import counted, duration
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration
 from engine.core.types import FaultKind
 
 HIGH_SHARE = 0.9
@@ -141,7 +141,7 @@ def own_limit_findings(
                     affected=(it.service for it in own),
                 )
             )
-    return findings
+    return findings[:MAX_FINDINGS_PER_CHECK]
 
 
 def _finding(
@@ -162,7 +162,7 @@ def _finding(
         summary += f". The client {name} holds {len(own)} of them"
         ((program, count),) = Counter(it.application for it in own).most_common(1)
         if program not in ("", name):
-            summary += f", {count} under the name {program}"
+            summary += f", {'all' if count == len(own) else count} under the name {program}"
         if 2 * len(own) > usage.used:
             about = CheckedObject("client", name)
     return store.finding(

@@ -6,8 +6,8 @@ import msgspec
 
 from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.store import Store
-from engine.checks.datastores.wording import MAX_FINDINGS_PER_CHECK
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK
 from engine.core.types import FaultKind
 
 MAX_AGE = 2**31 - 1

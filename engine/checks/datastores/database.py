@@ -4,11 +4,11 @@ import msgspec
 
 from engine.checks.datastores import connections, counters, latency, locks, replication, sessions
 from engine.checks.datastores.connections import ConnectionHistory, ConnectionUsage
-from engine.checks.datastores.debounce import Debouncer
 from engine.checks.datastores.read_only import READ_ONLY, WriteHistory, WriteState
 from engine.checks.datastores.replication import ReplicationState
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.store import Store
+from engine.checks.debounce import Debouncer
 from engine.checks.model import CheckedObject, CheckFinding
 
 DATABASE_CHECKS = (

@@ -7,8 +7,8 @@ from statistics import median_low
 import msgspec
 
 from engine.checks.datastores.store import Store
-from engine.checks.datastores.wording import duration, listed
 from engine.checks.model import Check, CheckFinding, CheckRole, FindingSeverity
+from engine.checks.wording import duration, listed
 from engine.core.types import FaultKind
 
 MAX_SAMPLES = 120

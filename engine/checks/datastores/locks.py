@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sequence
 from engine.checks.datastores.sessions import LockKind, Session, session_command
 from engine.checks.datastores.sql_text import summarise
 from engine.checks.datastores.store import SQL_PERMISSION, Store
-from engine.checks.datastores.wording import MAX_FINDINGS_PER_CHECK, counted, listed
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, listed
 from engine.core.types import FaultKind
 
 NOTABLE_MS = 1_000
@@ -117,7 +117,7 @@ class LockHistory:
         else:
             about = CheckedObject("lock", store.service)
             summary = f"A lock {blocks} ({summarise(victims[0].statement)})."
-            summary += _suspects(by_id, waiters[0].waiting_ms)
+            summary += _suspects(by_id, waiters[0])
             command = store.sql("SELECT * FROM pg_locks", "SHOW FULL PROCESSLIST")
         severity = _severity(root, work, blocked_ms)
         if work and about in self._critical:
@@ -140,16 +140,17 @@ def _queue_head(waiters: Sequence[Session]) -> Session | None:
     return next((it for it in waiters if it.is_maintenance and it.id in blockers), None)
 
 
-def _suspects(by_id: Mapping[int, Session], waiting_ms: int) -> str:
+def _suspects(by_id: Mapping[int, Session], first_waiter: Session) -> str:
     """Name the sessions that are old enough to hold a lock whose holder the server does not tell."""
     # MySQL counts in whole seconds.
     old = [
         it
         for it in by_id.values()
         if it.is_client and not it.waits_for
-        if max(it.transaction_ms, it.state_ms) >= waiting_ms - 1_000
+        if max(it.transaction_ms, it.state_ms) >= first_waiter.waiting_ms - 1_000
     ]
     likely = [it for it in old if it.transaction_ms or it.is_active] or old
+    likely = [it for it in likely if it.database == first_waiter.database] or likely
     if len(likely) == 1:
         return f" Its holder is probably session {likely[0].describe()}."
     return f" Its holder may be among sessions {listed(str(it.id) for it in likely)}." * bool(

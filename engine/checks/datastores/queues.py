@@ -6,8 +6,8 @@ from dataclasses import dataclass
 import msgspec
 
 from engine.checks.datastores.store import Store
-from engine.checks.datastores.wording import MAX_FINDINGS_PER_CHECK, counted, duration, listed
 from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration, listed
 from engine.core.types import FaultKind
 
 MAX_QUEUES = 200

@@ -5,8 +5,8 @@ from collections.abc import Sequence
 import msgspec
 
 from engine.checks.datastores.store import Store
-from engine.checks.datastores.wording import MAX_FINDINGS_PER_CHECK, size
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK, size
 from engine.core.types import FaultKind
 
 HIGH_SHARE = 0.9

@@ -8,8 +8,8 @@ from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.sql_text import verb_of
 from engine.checks.datastores.store import Store
-from engine.checks.datastores.wording import MAX_FINDINGS_PER_CHECK
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK
 
 DEMOTION_NOTICE_MS = 900_000
 """How long a former primary is reported. After that, being a replica is its normal state."""

@@ -7,13 +7,13 @@ import msgspec
 
 from engine.checks.datastores import connections, latency, replication
 from engine.checks.datastores.connections import ConnectionHistory, ConnectionUsage
-from engine.checks.datastores.debounce import Debouncer
 from engine.checks.datastores.read_only import READ_ONLY, WriteHistory, WriteState
 from engine.checks.datastores.replication import ReplicationLink, ReplicationState
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.store import Store
-from engine.checks.datastores.wording import counted, duration, size
+from engine.checks.debounce import Debouncer
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.wording import counted, duration, size
 from engine.core.types import FaultKind
 
 WINDOW_MS = 60_000

@@ -7,8 +7,8 @@ import msgspec
 from engine.checks.datastores.sessions import Session
 from engine.checks.datastores.settings import StoreType
 from engine.checks.datastores.store import Store
-from engine.checks.datastores.wording import MAX_FINDINGS_PER_CHECK, counted, duration, size
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration, size
 from engine.core.types import FaultKind
 
 SETTLE_MS = 60_000

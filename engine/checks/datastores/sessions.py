@@ -8,8 +8,8 @@ import msgspec
 
 from engine.checks.datastores.sql_text import summarise, verb_of
 from engine.checks.datastores.store import SQL_PERMISSION, Store
-from engine.checks.datastores.wording import MAX_FINDINGS_PER_CHECK, counted, duration, listed
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.wording import MAX_FINDINGS_PER_CHECK, counted, duration, listed
 from engine.core.types import FaultKind
 
 MAX_SESSIONS = 2_000

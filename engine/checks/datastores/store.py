@@ -6,8 +6,8 @@ from collections.abc import Iterable
 import msgspec
 
 from engine.checks.datastores.settings import StoreType
-from engine.checks.datastores.wording import MAX_DETAILS
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
+from engine.checks.wording import MAX_DETAILS
 
 SQL_PERMISSION = "pg_monitor (PostgreSQL); PROCESS and SELECT on performance_schema (MySQL)"
 

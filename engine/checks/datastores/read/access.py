@@ -125,10 +125,10 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
             except StoreError as error:
                 errors.append(error)
         # A full server may still admit its administrator, so all logins are tried first.
-        for kind in (StoreFullError, AccessDeniedError, StoreError):
+        for kind in (StoreFullError, AccessDeniedError):
             if worst := next((it for it in errors if isinstance(it, kind)), None):
                 raise worst
-        raise AccessDeniedError("there is no monitoring account")
+        raise errors[0] if errors else AccessDeniedError("there is no monitoring account")
 
     def open_socket(self, login: Login) -> socket.socket:
         """Connect to the login's endpoint.
@@ -227,7 +227,7 @@ def locate(
         endpoints = [_configured_endpoint(url[1], kind)] * (kind is not StoreType.RABBITMQ)
     if not endpoints:
         if server is None:
-            problem = f"{service} has no server process on this machine. If it runs elsewhere"
+            problem = f"{service} has no running server process. If it runs on another host"
         elif kind is StoreType.RABBITMQ:
             problem = (
                 f"{service} has no management API. Run `rabbitmq-plugins enable "

@@ -98,6 +98,9 @@ class StoreCollector(Collector, Generic[ConnectionT]):
         self.name = f"{PRODUCT_NAMES[self.type]} {service}"
         self.service = service
         self.store = Store(service, self.type)
+        if config.address:
+            # The round trips are read at the server's end. The trivial query crosses the network.
+            self.checks = tuple(it for it in self.checks if it != NETWORK_DELAY.id)
         self._config = config
         self._credentials_dir = credentials_dir
         self._open: tuple[StoreAccess, ConnectionT] | None = None
@@ -200,10 +203,7 @@ class StoreCollector(Collector, Generic[ConnectionT]):
         return CollectorResult(tuple(findings))
 
     def _network_findings(self, access: StoreAccess, context: CheckContext) -> list[CheckFinding]:
-        if context.once or not access.port:
-            return []
-        if access.server is None:
-            # The store is on another host, so only the callers' ends of the connections are here.
+        if context.once or self._config.address or not access.port or access.server is None:
             return []
         busy = [
             it

@@ -24,6 +24,7 @@ from engine.checks.datastores.replication import REPLICATION, ReplicationLink, R
 from engine.checks.datastores.sessions import MAX_SESSIONS, LockKind, Session
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
 from engine.checks.datastores.sql_text import MAX_STATEMENT_CHARS, mask_literals
+from engine.checks.model import CheckedObject
 
 MAX_LOCKS = 5_000
 """Maximum number of locks or lock waits read at a time."""
@@ -34,7 +35,8 @@ _SERVER_USERS = ("system user", "event_scheduler")
 _SYSTEM_SCHEMAS = "('mysql', 'sys', 'information_schema', 'performance_schema')"
 
 _SERVER = """
-SELECT @@max_connections AS max_connections, CAST(@@global.read_only AS CHAR) AS read_only,
+SELECT @@max_connections AS max_connections, @@global.max_user_connections AS user_limit,
+  CAST(@@global.read_only AS CHAR) AS read_only,
   UNIX_TIMESTAMP() AS now, LOWER(VARIABLE_NAME) AS name, VARIABLE_VALUE AS value
 FROM {}.global_status
 WHERE VARIABLE_NAME IN ('Uptime', 'Threads_connected', 'Connection_errors_max_connections')"""
@@ -114,8 +116,13 @@ class MysqlCollector(StoreCollector[MysqlConnection]):
         links = self._links.get(context, partial(_read_links, connection, access.service))
         # Without the replication status, a replica cannot be told from a read-only primary.
         is_replica = is_read_only and bool(links or self._links.error)
+        sessions = read_sessions(connection, (server["now"] - status["uptime"]) * 1000)
+        limited = {it.user for it in sessions if server["user_limit"] > 0}
         reading = DatabaseReading(
-            sessions=tuple(read_sessions(connection, (server["now"] - status["uptime"]) * 1000)),
+            sessions=tuple(sessions),
+            own_limits=tuple(
+                (CheckedObject("role", it), server["user_limit"]) for it in sorted(limited)
+            ),
             usage=ConnectionUsage(
                 status["threads_connected"],
                 server["max_connections"],

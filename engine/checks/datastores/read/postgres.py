@@ -43,6 +43,7 @@ MAX_DATABASES_PER_RUN = 8
 """Maximum number of databases whose sequences are read in one run. The others follow in later runs."""
 MAX_SEQUENCES = 1_000
 """Maximum number of sequences read in one database, narrowest first. Reading one takes a lock slot."""
+_LOCK_NOT_AVAILABLE = "55P03"
 _READ_ONLY = "default_transaction_read_only"
 _LOCK_KINDS = {
     "advisory": LockKind.ADVISORY,
@@ -102,7 +103,7 @@ SELECT last_failed_wal, failed_count FROM pg_stat_archiver
 WHERE current_setting('archive_mode') <> 'off'
   AND last_failed_time > coalesce(last_archived_time, '-infinity')"""
 _DATABASES = """
-SELECT datname FROM pg_database
+SELECT datname, has_database_privilege(oid, 'CONNECT') FROM pg_database
 WHERE datallowconn AND NOT datistemplate AND datconnlimit <> -2
   AND datname NOT IN ('rdsadmin', 'cloudsqladmin', 'azure_maintenance') ORDER BY 1 LIMIT 1000"""
 _SEQUENCES = f"""
@@ -143,9 +144,12 @@ class PostgresCollector(StoreCollector[PostgresConnection]):
         self._sequences = PacedReading[None](None, 120_000, 15_000)
         self._keys: dict[str, list[KeyRange] | StoreError] = {}
         """The result for each database, least recently read first."""
+        self._denied_reads: set[tuple[str, str]] = set()
+        """The databases and roles whose login was rejected. Each attempt writes an error to the log."""
 
     def open(self, access: StoreAccess, login: Login) -> PostgresConnection:
         _leave_if_stopping(access)
+        self._denied_reads.clear()
         return PostgresConnection(access, login)
 
     def read(
@@ -167,7 +171,7 @@ class PostgresCollector(StoreCollector[PostgresConnection]):
             context, partial(_read_background, connection, access.service, is_replica)
         )
         if usage.used < limit - 1 and not is_replica:
-            self._sequences.get(context, partial(self._read_keys, connection, access))
+            self._sequences.get(context, partial(self._read_keys, connection, access, context.once))
         results = list(self._keys.values())
         reading = DatabaseReading(
             sessions=tuple(sessions),
@@ -195,28 +199,47 @@ class PostgresCollector(StoreCollector[PostgresConnection]):
             + self.unavailable(slow_checks, self._background.error, self.permission),
         )
 
-    def _read_keys(self, connection: PostgresConnection, access: StoreAccess) -> None:
-        names = [name for (name,) in connection.query(_DATABASES)]
-        self._keys = {name: it for name, it in self._keys.items() if name in names}
-        due = [it for it in names if it not in self._keys] + list(self._keys)
+    def _read_keys(self, connection: PostgresConnection, access: StoreAccess, once: bool) -> None:
+        may_connect = {it[0]: it[1] for it in connection.query(_DATABASES)}
+        self._keys = {name: it for name, it in self._keys.items() if name in may_connect}
+        due = [it for it in may_connect if it not in self._keys] + list(self._keys)
         # Grants on sequences would appear in every dump and break restores on other servers, so the
         # monitoring account has none. The local administrator's access is used where it exists.
-        logins = [connection.login]
-        if not connection.login.is_administrator:
-            logins += access.administrator_logins()
+        others = [] if connection.login.is_administrator else access.administrator_logins()
         deadline = time.monotonic() + TIMEOUT_S
-        for name in due[:MAX_DATABASES_PER_RUN]:
+        for name in due if once else due[:MAX_DATABASES_PER_RUN]:
+            if time.monotonic() > deadline:
+                raise StoreError("there was no time to read the sequences of all databases")
             earlier = self._keys.pop(name, None)
-            # A rejected login writes an error to the server's log, so it is not repeated.
-            usable = logins[:1] if isinstance(earlier, AccessDeniedError) else logins
+            logins = [connection.login] * may_connect[name] + others
             try:
-                self._keys[name] = access.connect(partial(_read_sequences, name), usable)
+                self._keys[name] = access.connect(
+                    partial(self._read_sequences, name),
+                    [it for it in logins if (name, it.user) not in self._denied_reads],
+                )
+            except AccessDeniedError:
+                self._keys[name] = AccessDeniedError(
+                    f"{connection.login.user} may not read the sequences in {name}"
+                )
             except StoreError as error:
                 # A migration may hold a lock on a sequence for a while.
-                is_passing = isinstance(earlier, list) and error.code == "55P03"
-                self._keys[name] = earlier if earlier is not None and is_passing else error
-            if time.monotonic() > deadline:
-                break
+                is_locked = error.code == _LOCK_NOT_AVAILABLE
+                self._keys[name] = earlier if isinstance(earlier, list) and is_locked else error
+
+    def _read_sequences(self, database: str, access: StoreAccess, login: Login) -> list[KeyRange]:
+        """Read one database on a short connection, because a lasting one would block ``DROP DATABASE``."""
+        try:
+            connection = PostgresConnection(access, login, database)
+        except AccessDeniedError:
+            self._denied_reads.add((database, login.user))
+            raise
+        with closing(connection):
+            rows = connection.query(_SEQUENCES)
+        if not all(readable for _, readable, _, _ in rows):
+            raise AccessDeniedError("some sequences are not readable")
+        return [
+            KeyRange(f"{database}.{name}", last, limit, database) for name, _, last, limit in rows
+        ]
 
 
 def _leave_if_stopping(access: StoreAccess) -> None:
@@ -279,12 +302,3 @@ def _read_background(connection: PostgresConnection, service: str, is_replica: b
         tuple((CheckedObject(kind, name), it) for kind, name, it in connection.query(_OWN_LIMITS)),
         (database, age),
     )
-
-
-def _read_sequences(database: str, access: StoreAccess, login: Login) -> list[KeyRange]:
-    """Read one database's sequences on a short connection. A lasting one would block ``DROP DATABASE``."""
-    with closing(PostgresConnection(access, login, database)) as connection:
-        rows = connection.query(_SEQUENCES)
-    if not all(readable for _, readable, _, _ in rows):
-        raise AccessDeniedError(f"{login.user} may not read the sequences in {database}")
-    return [KeyRange(f"{database}.{name}", last, limit, database) for name, _, last, limit in rows]

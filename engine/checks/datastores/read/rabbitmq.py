@@ -8,13 +8,13 @@ from typing import TypeVar
 import msgspec
 
 from engine.checks.collector import CheckContext, CollectorResult
-from engine.checks.datastores.debounce import Debouncer
 from engine.checks.datastores.queues import MAX_QUEUES, QUEUE_CHECKS, QueueHistory, QueueReading
 from engine.checks.datastores.rabbitmq import ALARM, SETTLE_MS, BrokerNode, alarm_findings
 from engine.checks.datastores.read.access import AccessDeniedError, Login, StoreAccess, StoreError
 from engine.checks.datastores.read.base import PacedReading, StoreCollector
 from engine.checks.datastores.read.clients import ClientDirectory
 from engine.checks.datastores.settings import DatastoreConfig, StoreType
+from engine.checks.debounce import Debouncer
 
 MAX_RESPONSE_BYTES = 4 << 20
 """Enough for about 8,000 consumers."""

@@ -48,7 +48,8 @@ class RedisConnection:
                 self.on_connect_check_health()
 
         self._exceptions = redis.exceptions
-        self._connection: Any = PreparedConnection(socket_timeout=TIMEOUT_S, protocol=2)
+        untyped: Any = PreparedConnection  # The driver's constructor has no annotations.
+        self._connection = untyped(socket_timeout=TIMEOUT_S, protocol=2)
         self.rejects_writes = False
         """Whether the last ``ping`` showed that the server rejects writes after a failed save."""
         try:

@@ -20,7 +20,9 @@ from tests.unit.checks.datastores.servers import Monitor, accepts, free_port, ru
 PROGRAM = shutil.which("mariadbd") or shutil.which("mysqld") or ""
 pytestmark = [
     pytest.mark.fleet,
-    pytest.mark.skipif(not PROGRAM or os.geteuid() != 0, reason="needs root and mariadbd or mysqld"),
+    pytest.mark.skipif(
+        not PROGRAM or os.geteuid() != 0, reason="needs root and mariadbd or mysqld"
+    ),
 ]
 
 
@@ -46,7 +48,9 @@ class Server:
 
         self.threads.append(threading.Thread(target=wait))
         self.threads[-1].start()
-        query = f"SELECT INFO FROM information_schema.PROCESSLIST WHERE ID = {connection.thread_id()}"
+        query = (
+            f"SELECT INFO FROM information_schema.PROCESSLIST WHERE ID = {connection.thread_id()}"
+        )
         until(lambda: run(self.admin, query)[0][0])
 
     def close_clients(self):
@@ -112,7 +116,9 @@ def monitor(server):
 
 def test_the_monitoring_account_can_run_all_checks(server, monitor):
     assert (monitor.run(once=True), monitor.unavailable) == ([], [])
-    assert ("incident_commander",) in run(server.admin, "SELECT USER FROM information_schema.PROCESSLIST")
+    assert ("incident_commander",) in run(
+        server.admin, "SELECT USER FROM information_schema.PROCESSLIST"
+    )
 
 
 @pytest.mark.parametrize(

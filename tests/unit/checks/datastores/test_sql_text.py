@@ -5,11 +5,14 @@ import pytest
 from engine.checks.datastores.sql_text import mask_literals, summarise
 
 POSTGRES = [
-    ("SELECT * FROM t2 WHERE a = 'it''s secret' AND b = $1", "SELECT * FROM t2 WHERE a = ? AND b = $1"),
+    (
+        "SELECT * FROM t2 WHERE a = 'it''s secret' AND b = $1",
+        "SELECT * FROM t2 WHERE a = ? AND b = $1",
+    ),
     ("SELECT E'a\\'secret', 1.5e3, 0x1F, .5", "SELECT ?"),
     ("SELECT $a$ secret $$ secret $a$ FROM t", "SELECT ? FROM t"),
     ("SELECT /* a /* secret */ secret */ a -- secret\nFROM t", "SELECT a FROM t"),
-    ("SELECT \"it's\" FROM t WHERE a IN (1, 2, 3)", "SELECT \"it's\" FROM t WHERE a IN (?)"),
+    ('SELECT "it\'s" FROM t WHERE a IN (1, 2, 3)', 'SELECT "it\'s" FROM t WHERE a IN (?)'),
     ("SELECT '-- secret', '/* secret' FROM t", "SELECT ? FROM t"),
     ("SELECT 'a\\', 'secret'", "SELECT ?"),
     ("SELECT 'a\\' secret'", "SELECT ?"),

@@ -68,7 +68,9 @@ def test_only_lasting_waits_of_ordinary_queries_are_critical(waiters, severity):
 def test_short_waits_add_up_only_behind_one_transaction(held_ms, severity):
     history = LockHistory()
     holder = msgspec.structs.replace(HOLDER, state_ms=held_ms, transaction_ms=held_ms)
-    runs = [history.findings(STORE, [holder, waiter(2, 1), waiter(3, 1)], n * 5000) for n in range(3)]
+    runs = [
+        history.findings(STORE, [holder, waiter(2, 1), waiter(3, 1)], n * 5000) for n in range(3)
+    ]
     assert worst(runs[-1]) is severity
 
 
