@@ -46,7 +46,12 @@ def creation_statements(kind: StoreType, secret: str) -> list[str]:
         ]
     if kind is StoreType.REDIS:
         return [f"ACL SETUSER {ACCOUNT_NAME} reset on #{secret} ~* {_REDIS_COMMANDS}"]
-    return [f"add_user {ACCOUNT_NAME}", f"set_user_tags {ACCOUNT_NAME} monitoring"]
+    return [
+        f"add_user {ACCOUNT_NAME}",
+        f"set_user_tags {ACCOUNT_NAME} monitoring",
+        # These patterns allow nothing, but without them a virtual host's queues are not listed.
+        f"set_permissions_globally {ACCOUNT_NAME} '^$' '^$' '^$'",
+    ]
 
 
 def removal_statement(kind: StoreType) -> str:

@@ -53,13 +53,13 @@ def create_account(access: StoreAccess, account: StoredAccount) -> None:
     """
     statements, logins = _statements(account), access.administrator_logins()
     if access.type is StoreType.RABBITMQ:
-        try:
-            _rabbitmqctl(access, statements[0], account.password)
-        except StoreError as error:
-            if "already exists" not in str(error):
-                raise
-            _rabbitmqctl(access, f"change_password {account.user}", account.password)
-        _rabbitmqctl(access, statements[1])
+        for it in statements:
+            try:
+                _rabbitmqctl(access, it, account.password)
+            except StoreError:
+                if (alternative := _rabbitmq_alternative(it)) == it:
+                    raise
+                _rabbitmqctl(access, alternative, account.password)
     elif not logins or access.type is StoreType.REDIS:
         raise StoreError("its administrator needs a password")
     elif access.type is StoreType.POSTGRES:
@@ -77,10 +77,13 @@ def write_manual_script(access: StoreAccess, account: StoredAccount, directory: 
     path = account_file(directory, access.service, "setup")
     command = f"{store.command()} < {shlex.quote(str(path))}"
     if access.type is StoreType.RABBITMQ:
-        add, tag = (store.command(*it.split()) for it in statements)
-        change = store.command("change_password", account.user)
-        secret = f"echo {shlex.quote(account.password)}"
-        statements = [f"{secret} | {add} || {secret} | {change}", tag]
+        statements = [
+            " || ".join(
+                f"echo {shlex.quote(account.password)} | {store.command(*shlex.split(it))}"
+                for it in dict.fromkeys((statement, _rabbitmq_alternative(statement)))
+            )
+            for statement in statements
+        ]
         command = shlex.join(["sh", str(path)])
     replace_file(path, "\n".join(statements) + "\n", mode=0o600)
     return command
@@ -91,11 +94,16 @@ def _statements(account: StoredAccount) -> list[str]:
     return creation_statements(account.type, secret)
 
 
-def _rabbitmqctl(access: StoreAccess, arguments: str, password: str = "") -> None:
+def _rabbitmq_alternative(statement: str) -> str:
+    """Return the statement for a user that exists, or for an old server without the global command."""
+    return statement.replace("add_user", "change_password").replace("_globally", "")
+
+
+def _rabbitmqctl(access: StoreAccess, arguments: str, password: str) -> None:
     client = [it for it in access.describe().client if it != "sudo"]
     try:
         done = subprocess.run(
-            [*client, *arguments.split()],
+            [*client, *shlex.split(arguments)],
             input=f"{password}\n",
             capture_output=True,
             text=True,
@@ -108,4 +116,4 @@ def _rabbitmqctl(access: StoreAccess, arguments: str, password: str = "") -> Non
         raise StoreError(f"{client[0]} failed ({error})") from None
     if done.returncode:
         output = " ".join((done.stderr or done.stdout).split())[:200]
-        raise StoreError(output.replace(password, "") if password else output)
+        raise StoreError(output.replace(password, ""))

@@ -47,6 +47,15 @@ class _Queue(msgspec.Struct):
 
 class _QueuePage(msgspec.Struct):
     items: list[_Queue]
+    total_count: int = 0
+
+
+class _Totals(msgspec.Struct):
+    queues: int = 0
+
+
+class _Overview(msgspec.Struct):
+    object_totals: _Totals = msgspec.field(default_factory=_Totals)
 
 
 class _Channel(msgspec.Struct):
@@ -108,7 +117,9 @@ class RabbitmqCollector(StoreCollector[ManagementApi]):
     """Reads the alarms and the queues of one RabbitMQ cluster."""
 
     type = StoreType.RABBITMQ
-    permission = "a RabbitMQ user with the monitoring tag"
+    permission = (
+        "a RabbitMQ user with the monitoring tag and empty permissions in each virtual host"
+    )
     checks = tuple(it.id for it in (ALARM, *QUEUE_CHECKS))
     interval_s = 10.0
     deep_interval_s = 5.0
@@ -121,6 +132,7 @@ class RabbitmqCollector(StoreCollector[ManagementApi]):
         self._alarms = Debouncer(SETTLE_MS)
         self._history = QueueHistory()
         self._consumers = PacedReading[dict[str, set[str]]]({}, 60_000, 15_000)
+        self._visibility = PacedReading[None](None, 60_000, 60_000)
 
     def open(self, access: StoreAccess, login: Login) -> ManagementApi:
         return ManagementApi(access, login)
@@ -147,12 +159,27 @@ class RabbitmqCollector(StoreCollector[ManagementApi]):
             for it in connection.get(_QUEUES, _QueuePage).items
             if it.type != "stream"  # A stream keeps its messages after they are read.
         ]
+        self._visibility.get(context, partial(_require_all_queues, connection))
         alarms = alarm_findings(self.store, nodes)
         return CollectorResult(
             (
                 *self._alarms.apply(alarms, context.now_ms, once=context.once),
                 *self._history.findings(self.store, queues, context.now_ms),
-            )
+            ),
+            unavailable=self.unavailable(
+                [it.id for it in QUEUE_CHECKS], self._visibility.error, self.permission
+            ),
+        )
+
+
+def _require_all_queues(api: ManagementApi) -> None:
+    """Raise ``AccessDeniedError`` if the API silently leaves out the queues of a virtual host."""
+    before = api.get("overview", _Overview).object_totals.queues
+    visible = api.get("queues?page=1&page_size=1&columns=name,vhost", _QueuePage).total_count
+    if visible < min(before, api.get("overview", _Overview).object_totals.queues):
+        raise AccessDeniedError(
+            f"the account sees only {visible} of {before} queues. Run `rabbitmqctl set_permissions "
+            "-p VHOST USER '^$' '^$' '^$'` for each virtual host"
         )
 
 
