@@ -56,6 +56,8 @@ class Episode:
     def __init__(self, now_ms: int) -> None:
         self.started_ms = self.last_bad_ms = now_ms
         self.bad_runs = 0
+        self.is_significant = False
+        """Whether the score has reached the threshold, even if only in a short burst."""
         self._recent: deque[tuple[int, Outcomes]] = deque()
 
     def add(self, now_ms: int, outcomes: Outcomes) -> None:
@@ -129,8 +131,12 @@ class CusumTest:
         """The share of bad requests in the baseline."""
         return self._bad / self._all if self._all else 0.0
 
-    def update(self, now_ms: int, outcomes: Outcomes) -> None:
-        """Add the ``outcomes`` of one reading. Call this also without requests during an episode."""
+    def update(self, now_ms: int, outcomes: Outcomes, served_ms: int) -> None:
+        """Add the ``outcomes`` of one reading. Call this also without requests during an episode.
+
+        ``served_ms`` is when the log last showed any successful request. A log that has gone silent
+        does not show a recovery.
+        """
         if self.episode is not None and now_ms - self.episode.last_bad_ms > MAX_QUIET_MS:
             self.reset()
         if outcomes.bad + outcomes.good and not self.is_alarmed:
@@ -144,7 +150,7 @@ class CusumTest:
         episode.add(now_ms, outcomes)
         # Half a bad request is added (Jeffreys' prior), so that a short history is not overrated.
         normal = min(0.99, max(MIN_NORMAL_SHARE, (self._bad + 0.5) / (self._all + 1)))
-        if now_ms - episode.last_bad_ms > episode.quiet_limit_ms:
+        if served_ms - episode.last_bad_ms > episode.quiet_limit_ms:
             self.reset()
         elif self.is_alarmed:
             self._test_recovery(now_ms, episode, outcomes, normal)
@@ -152,7 +158,9 @@ class CusumTest:
             self._test_rise(now_ms, episode, outcomes, normal)
 
     def reset(self) -> None:
-        """End the current episode."""
+        """End the current episode. A significant burst, such as a restart, does not become normal."""
+        if self.episode is not None and self.episode.is_significant:
+            self._pending.clear()
         self.is_alarmed, self.episode, self._recovery = False, None, 0.0
         self._scores = dict.fromkeys(self._scores, 0.0)
 
@@ -172,6 +180,7 @@ class CusumTest:
             # The cap lets good requests cancel a short burst quickly.
             self._scores[rise] = min(2 * threshold, max(0.0, score + step))
         highest = max(self._scores.values())
+        episode.is_significant |= highest >= threshold
         if highest == 0:
             self.reset()
         elif (

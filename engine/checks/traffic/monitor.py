@@ -85,23 +85,23 @@ class Series:
             self.mean_ms += (duration_ms - self.mean_ms) / self._timed
         return is_slow
 
-    def update(self, now_ms: int, reading: Reading | None, weight: float) -> None:
-        """Add ``reading``. None means that there were no requests."""
+    def update(self, now_ms: int, reading: Reading | None, weight: float, served_ms: int) -> None:
+        """Add ``reading``, or None without requests. ``served_ms`` is the log's last success."""
         if reading is not None:
             self.last_ms = now_ms
             self.requests += reading.requests
             self.failed += reading.failed
             counts = (reading.requests, reading.failed, reading.slow)
             self.history.add(now_ms, counts, reading.durations_ms, weight)
-            self.errors.update(now_ms, reading.errors)
-            self.latency.update(now_ms, reading.latency)
+            self.errors.update(now_ms, reading.errors, served_ms)
+            self.latency.update(now_ms, reading.latency, served_ms)
             episode = self.latency.episode
             if episode is not None and now_ms - episode.started_ms > RELEARN_LATENCY_MS:
                 self._timed = 0
             return
         for test in self.tests:
             if test.episode is not None:
-                test.update(now_ms, Outcomes())
+                test.update(now_ms, Outcomes(), served_ms)
 
 
 class LogMonitor:
@@ -118,7 +118,7 @@ class LogMonitor:
         self._ignored = settings.ignore_paths
         self._slo_ms = slo_ms
         self._first_ms: int | None = None
-        self._expired_ms = 0
+        self._expired_ms = self._served_ms = 0
 
     def add(
         self, now_ms: int, requests: Iterable[Request], weight: float = 1
@@ -160,6 +160,8 @@ class LogMonitor:
         for (route, upstream), cell in cells.items():
             for total in (site, by_route[route], by_upstream[upstream]):
                 _merge(total, cell)
+        if site.errors.good:
+            self._served_ms = now_ms
         site_was_failing = self.site.errors.is_alarmed
         alarmed = [
             (name, index)
@@ -167,10 +169,10 @@ class LogMonitor:
             for index, test in enumerate(it.tests)
             if test.is_alarmed
         ]
-        self.site.update(now_ms, site if cells else None, weight)
+        self.site.update(now_ms, site if cells else None, weight, self._served_ms)
         for table, readings in ((self.routes, by_route), (self.upstreams, by_upstream)):
             for name, series in table.items():
-                series.update(now_ms, readings.get(name), weight)
+                series.update(now_ms, readings.get(name), weight, self._served_ms)
                 if site_was_failing and not self.site.errors.is_alarmed:
                     _end_with_site(series, now_ms)
         for name, index in alarmed:

@@ -135,6 +135,18 @@ def test_a_burst_of_two_seconds_is_quiet() -> None:
     Site(100).stays_quiet(30).stays_quiet(2, change(status=502)).stays_quiet(30)
 
 
+def test_a_burst_does_not_slow_down_later_detection() -> None:
+    site = Site(5).stays_quiet(40).stays_quiet(4, change(status=502)).stays_quiet(70)
+    assert "normally 0 %" in site.finds(7, BROKEN_PAGE).summary
+
+
+def test_a_log_that_goes_silent_during_an_outage_is_no_recovery() -> None:
+    site = Site().stays_quiet(60)
+    site.finds(7, change(status=500))
+    site.per_s = 0
+    assert all(site.second() for _ in range(60))
+
+
 def test_a_route_that_often_fails_is_compared_with_its_own_rate() -> None:
     site = Site(10)
     site.stays_quiet(
