@@ -84,6 +84,10 @@ class BurnRate:
             return 0.0
         return bad / (good + bad) / self._budget * (seen / minutes)
 
+    def bad(self, minutes: int) -> int:
+        """Return the number of bad requests in the last ``minutes``."""
+        return 0 if self._first_min is None else self._since(self._bad, minutes)
+
     def _since(self, totals: "array[int]", minutes: int) -> int:
         assert self._first_min is not None
         size, before = len(totals), self._now_min - minutes

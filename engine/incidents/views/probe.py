@@ -6,6 +6,7 @@ import msgspec
 
 from engine.analysis.burn_rate import BurnRate
 from engine.consensus.cluster.fleet_manifest import Objective
+from engine.incidents.views.traffic_budget import TrafficBudget
 from engine.stream.state import SloRow
 
 SECONDS = 120
@@ -34,6 +35,8 @@ class ProbeHistory:
         self._seconds: deque[ProbeSecond] = deque(maxlen=SECONDS)
         self._since_ms = 0
         self._budget = BurnRate(objective.availability_permille)
+        self.traffic = TrafficBudget(objective)
+        """The error budget by real traffic, which replaces that by the probe once there is any."""
         self.malformed = 0
         """Number of log lines that could not be parsed."""
 
@@ -67,7 +70,7 @@ class ProbeHistory:
 
     def burning(self) -> str:
         """Describe the error budget's burn rate if it warrants a page or a ticket. Otherwise return ""."""
-        found = self._budget.burning()
+        found = (self.traffic if self.traffic.has_traffic else self._budget).burning()
         if not found:
             return ""
         rule, burn = found[0]

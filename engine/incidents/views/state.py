@@ -150,6 +150,7 @@ class Projection:
         """Return the state that UI clients should show now."""
         council, story = self._council, self.story
         self._window.forget_alerts(now_ms)
+        self._probe.traffic.update(self._window.checks.requests, now_ms)
         services, links = self._fleet_rows(now_ms)
         failing = {it.callee for it in links.values() if it.health is Health.BROKEN}
         incident = incident_to_show(council, story, now_ms, failing)
