@@ -685,7 +685,7 @@ def read_recording(ledger: Path, progress: Callable[[str], None]) -> object:
 def open_past(place: Path) -> object:
     """Open the incident history of the data directory or ledger at ``place``, for the console."""
     past = importlib.import_module("engine.incidents.postmortem.history")
-    return past.IncidentHistory(past.ledger_at(place))
+    return past.IncidentHistory(past.ledger_at(place), for_people=True)
 
 
 def answer_question(

@@ -183,7 +183,7 @@ def run(args: argparse.Namespace) -> int:
 
     ledger = args.ledger or ledger_at(args.run_dir or default_data_dir())
     try:
-        past = IncidentHistory(ledger)
+        past = IncidentHistory(ledger, for_people=True)
         try:
             rows = past.all(_progress)
             _progress("")

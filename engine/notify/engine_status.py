@@ -10,6 +10,7 @@ from typing import Literal
 import msgspec
 
 from engine.core.types import FaultKind, ServiceName
+from engine.stream.findings import ShownFinding
 
 
 class NotificationStage(StrEnum):
@@ -57,6 +58,9 @@ class EscalationAlarm(msgspec.Struct, frozen=True):
 
     The engine replaces it with a redacted example for the notifier.
     """
+    cause_status: str = ""
+    """``confirmed``, ``suspected`` or ``unknown``. Empty for an alarm about the swarm itself."""
+    finding: ShownFinding | None = None
 
     @property
     def in_words(self) -> str:
@@ -75,6 +79,9 @@ class FieldLabel(StrEnum):
     CHANGES = "Recent changes"
     CAUSE = "Cause"
     SUSPECTED = "Suspected cause"
+    CONFIRMED = "Cause (confirmed)"
+    FINDING = "Finding"
+    NEXT_COMMAND = "Next command"
     ORCHESTRATOR = "Orchestrator"
     LOG = "Log"
     EARLIER_LOG = "Earlier log"
@@ -100,6 +107,7 @@ _WEBHOOK_KEYS: dict[str, str] = {
     FieldLabel.CHANGES: "Changed before",
     FieldLabel.CAUSE: "Why",
     FieldLabel.SUSPECTED: "Suspected",
+    FieldLabel.CONFIRMED: "Suspected",
     FieldLabel.ORCHESTRATOR: "Its orchestrator says",
     FieldLabel.LOG: "Its log says",
     FieldLabel.EARLIER_LOG: "Its log said earlier",
@@ -202,6 +210,10 @@ class OpenProblem(msgspec.Struct, frozen=True, omit_defaults=True):
     template: str = ""
     """Template of the log line that supports the diagnosis. Empty if there is none."""
     failures: tuple[Failure, ...] = ()
+    cause_status: str = ""
+    """``confirmed``, ``suspected`` or ``unknown``. Empty for an alarm about the swarm itself."""
+    finding: ShownFinding | None = None
+    """The finding that confirms the cause, or else the incident's first other finding."""
 
 
 class IncidentResolution(msgspec.Struct, frozen=True, array_like=True):

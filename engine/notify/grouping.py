@@ -314,6 +314,8 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
             well_since_ms=worst.last.well_since_ms if worst.open and len(open_ones) == 1 else 0,
             revision=max(case.revision for case in urgent or cases),
             numbers=tuple(sorted(number for case in about for number in case.numbers)),
+            cause_status=worst.last.cause_status,
+            finding=worst.last.finding,
             is_storm=cases[0].shared or len(keys) > MAX_SEPARATE_NOTIFICATIONS,
         )
 

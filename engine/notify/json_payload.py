@@ -27,6 +27,8 @@ def body_of(letter: Notification, now_ms: int) -> bytes:
         "waits_until": iso_timestamp(message.waits_until_ms),
         "url": message.url,
         "facts": {fact.key: fact.words for fact in message.facts},
+        "cause_status": message.cause_status or None,
+        "finding": message.finding,
     }
     happened = iso_timestamp(letter.happened_ms or now_ms)
     return msgspec.json.encode({"type": letter.event, "timestamp": happened, "data": data})

@@ -15,6 +15,7 @@ from engine.notify.engine_status import (
     NotificationStage,
 )
 from engine.notify.summary.formatting import capitalize_first, format_time_span
+from engine.stream.findings import ShownFinding
 
 MAX_TEXT_CHARACTERS = 300
 """Maximum length of one piece of external text."""
@@ -64,6 +65,10 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     """What else is failing when the end is announced. A change of it alone is never sent."""
     numbers: tuple[int, ...] = ()
     """The numbers of the open incidents, or of the last ones once all are resolved."""
+    cause_status: str = ""
+    """``confirmed``, ``suspected`` or ``unknown`` for the most urgent incident, otherwise empty."""
+    finding: ShownFinding | None = None
+    """The finding that confirms the cause of that incident, or else its first other finding."""
 
     @property
     def is_over(self) -> bool:

@@ -69,6 +69,7 @@ from engine.notify.summary.impact import ImpactTracker
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.server.agent_replacement import AgentReplacementManager
 from engine.server.commit_lookup import CommitLookup
+from engine.server.finding_texts import FindingTexts
 from engine.server.first_operator import FirstOperator
 from engine.server.housekeeping import Housekeeping
 from engine.server.incident_logs import IncidentLogs
@@ -94,7 +95,7 @@ from engine.telemetry.buffer import TelemetryBuffer
 from engine.telemetry.collector import Collector
 from engine.telemetry.ignored_services import read_ignored_services
 from engine.telemetry.records import MetricPoint, TraceSpan
-from engine.telemetry.samples import Observation
+from engine.telemetry.samples import ChecksObservation, Observation
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister
 from engine.telemetry.span_intake import serve_span_intake
@@ -208,6 +209,7 @@ class Engine:
         self._folder = Housekeeping(paths.private)
         self._runbooks = RunbookLookup(paths, self._council)
         self._incident_logs = IncidentLogs(paths.engine_ledger, self._council, clock)
+        self._findings = FindingTexts(paths.engine_ledger, self._council)
         self._commits = CommitLookup(repository_of(self._settings, paths))
         self._warnings: list[str] = []
         """Warnings about the engine itself, shown in the UI in addition to escalations."""
@@ -274,6 +276,7 @@ class Engine:
             self._trace.close()
             self._sightings.close()
             self._incident_logs.close()
+            self._findings.close()
             self._tape.close()
             self._store.close()
 
@@ -398,6 +401,8 @@ class Engine:
     def _see_elsewhere(self, seen: Observation) -> None:
         self._window.add(seen)
         self._tape.see(seen)
+        if isinstance(seen, ChecksObservation):
+            self._findings.see(seen.report)
 
     def _remember(self, record: MetricPoint | TraceSpan) -> None:
         self._window.remember(record)
@@ -612,6 +617,9 @@ class Engine:
                 await asyncio.sleep(SHOW_EVERY_S)
                 continue
             feelings.see(self._shown, [it.key for it in self._council.open_incidents])
+            self._findings.update(self._clock.unix_ms())
+            feelings.findings = self._findings.notified
+            self._projection.findings = self._findings.worst
             situation = situation_of(
                 self._replay,
                 self._window,

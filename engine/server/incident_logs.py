@@ -225,7 +225,7 @@ class IncidentLogs:
 
 def _suspect(incident: IncidentLifecycleState) -> str:
     """Return the service that is the incident's most likely cause, or "" if there is no diagnosis."""
-    diagnosis = incident.told_diagnosis
+    diagnosis = incident.last_conclusive_diagnosis
     return diagnosis.hypotheses[0].service if diagnosis is not None and diagnosis.hypotheses else ""
 
 
@@ -234,7 +234,7 @@ def _relevant_logs(incident: IncidentLifecycleState) -> dict[str, bool]:
 
     Each service maps to whether its log is part of the incident's evidence.
     """
-    diagnosis = incident.told_diagnosis
+    diagnosis = incident.last_conclusive_diagnosis
     hypotheses = diagnosis.hypotheses[:1] if diagnosis is not None else ()
     signals = [it.signal for hypothesis in hypotheses for it in hypothesis.evidence]
     for anomalies in (incident.anomalies, *incident.witnesses.values()):
@@ -251,7 +251,7 @@ def _cited(
 
     ``suspects`` limits this to that many of the most likely causes.
     """
-    diagnosis = incident.told_diagnosis
+    diagnosis = incident.last_conclusive_diagnosis
     for hypothesis in diagnosis.hypotheses[:suspects] if diagnosis is not None else ():
         for evidence in hypothesis.evidence:
             if evidence.template and evidence.signal.kind is not SignalKind.EVENTS:

@@ -6,6 +6,7 @@ from typing import Protocol
 import msgspec
 
 from engine.core.types import FaultKind
+from engine.stream.findings import ShownFinding
 from engine.stream.recording import Progress, StreamRecording
 from engine.stream.state import StreamRow
 
@@ -42,6 +43,10 @@ class PastIncident(StreamRow, frozen=True):
     """Whether the cause is certain enough to be stated as a fact."""
     times_observed: bool = False
     """Whether the agents recorded its times. Otherwise they are the engine's times of receipt."""
+    cause_status: str = "unknown"
+    """``confirmed`` if a check shows the cause, ``suspected`` if it is inferred, else ``unknown``."""
+    finding: ShownFinding | None = None
+    """The finding that confirms the cause, or else the incident's first other finding."""
 
     @property
     def done(self) -> str:

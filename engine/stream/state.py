@@ -12,6 +12,8 @@ from enum import StrEnum
 
 import msgspec
 
+from engine.stream.findings import ShownFinding
+
 PROBE_SOURCE = "promise to users"
 """Key of the synthetic probe in ``ScreenState.sources``. It is present only if a probe is configured."""
 
@@ -166,6 +168,12 @@ class IncidentRow(StreamRow, frozen=True):
     """The stack trace of that line."""
     log_ms: int | None = None
     """When the engine read that line."""
+    cause_status: str | None = None
+    """``confirmed``, ``suspected`` or ``unknown``. Null if not reported."""
+    cause: str | None = None
+    """The confirmed or suspected cause in words. Empty if it is unknown; null if not reported."""
+    finding: ShownFinding | None = None
+    """The finding that confirms the cause, or else the incident's first other finding."""
 
 
 class LedgerRow(StreamRow, frozen=True):

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 import msgspec
 
 from engine.incidents.runbooks.entry import SearchMatch
+from engine.stream.findings import ShownFinding
 from engine.stream.past_incidents import PastIncident
 
 
@@ -23,6 +24,10 @@ class Incident(msgspec.Struct, frozen=True):
     """The suspected service, or empty if no cause was found."""
     kind: str
     done: str
+    cause_status: str = "unknown"
+    """``confirmed`` if a check shows the cause, ``suspected`` if it is inferred, else ``unknown``."""
+    finding: ShownFinding | None = None
+    """The incident's main finding, described by its check's title, its object and its value."""
 
 
 class IncidentListResult(msgspec.Struct, frozen=True):
@@ -71,6 +76,8 @@ def _incident(it: PastIncident) -> Incident:
         it.service,
         it.kind,
         it.done,
+        it.cause_status,
+        it.finding,
     )
 
 

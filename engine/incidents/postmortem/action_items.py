@@ -9,6 +9,7 @@ from engine.incidents.postmortem.model import ActionItem, EarlierIncident
 from engine.incidents.postmortem.wording import completed_actions, format_elapsed, join_with_and
 from engine.incidents.views.blockers import not_done_because
 from engine.notify.summary.formatting import capitalize_first
+from engine.notify.summary.model import SuspectedCause
 from engine.telemetry.known_causes import CAUSES
 
 REPLACE = f"{COMMAND} admin replace-agent"
@@ -52,6 +53,7 @@ def derive_action_items(
     told: str = "",
     meanwhile: Sequence[str] = (),
     is_frozen: bool = False,
+    confirmed: SuspectedCause | None = None,
 ) -> Iterator[ActionItem]:
     """Yield the action items for an incident: first what unblocks it, then follow-ups on its cause.
 
@@ -64,13 +66,17 @@ def derive_action_items(
         told: The ID of a known cause found in the service's log, such as ``certificate-expired``.
         meanwhile: Descriptions of concurrent incidents.
         is_frozen: Whether a freeze of automation is blocking the fix.
+        confirmed: The confirmed cause, which takes the place of the diagnosis.
     """
     if is_frozen:
         yield ActionItem(
             text="Unfreeze automation, or fix the incident manually.", command=f"{COMMAND} unfreeze"
         )
-    diagnosis = incident.told_diagnosis
-    suspect = diagnosis.hypotheses[0] if diagnosis is not None and diagnosis.hypotheses else None
+    diagnosis = incident.last_conclusive_diagnosis
+    suspect = confirmed or (diagnosis.hypotheses[0] if diagnosis is not None else None)
+    finding = confirmed.finding if confirmed is not None else None
+    if finding is not None and finding.next_command and not incident.status.is_closed:
+        yield ActionItem(text="Look at the cause.", command=finding.next_command)
     if suspect is not None and is_sure:
         known = CAUSES.get(told)
         exactly = (

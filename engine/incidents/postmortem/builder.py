@@ -46,7 +46,7 @@ from engine.notify.summary.formatting import (
     summary_text,
 )
 from engine.notify.summary.impact import MAX_GAP_MS
-from engine.notify.summary.model import IncidentSummary
+from engine.notify.summary.model import IncidentSummary, SuspectedCause
 from engine.stream.state import ScreenState
 
 MAX_ANOMALIES = 6
@@ -83,6 +83,8 @@ def build_postmortem(
     has_helped = any(it.helped for it in account.deeds)
     times = _times(gathered, incident, felt, began_ms, has_helped=has_helped, is_alone=not before)
     cause = replace(_cause(incident, gathered), is_sure=account.cause is not None)
+    if account.cause is not None and account.cause.is_confirmed:
+        cause = _confirmed(cause, account.cause)
     meanwhile = tuple(islice(_concurrent_causes(gathered), MAX_CONCURRENT))
     tries = tuple(_fix_attempts(gathered, incident, account))
     alike = tuple(_similar_incidents(gathered, cause.suspect))
@@ -115,6 +117,7 @@ def build_postmortem(
                 told=cause.suspect.told if cause.suspect else "",
                 meanwhile=meanwhile,
                 is_frozen=account.is_frozen,
+                confirmed=account.cause if cause.is_confirmed else None,
             )
         ),
         certificates=tuple(_certificates(incident)),
@@ -124,6 +127,8 @@ def build_postmortem(
         failing=impact.error_graphs(seen, cause.suspect.service if cause.suspect else ""),
         doubts=tuple(doubts),
         account=account,
+        cause_status=account.cause_status,
+        finding=account.finding,
         meanwhile=meanwhile,
     )
 
@@ -290,7 +295,7 @@ def _timeline(gathered: IncidentCollector, felt: Impact) -> list[TimelineMoment]
 
 
 def _cause(incident: IncidentLifecycleState, gathered: IncidentCollector) -> RootCauseAnalysis:
-    diagnosis = incident.told_diagnosis
+    diagnosis = incident.last_conclusive_diagnosis
     if diagnosis is None or not diagnosis.hypotheses:
         return RootCauseAnalysis()
     first, *others = diagnosis.hypotheses
@@ -310,6 +315,21 @@ def _cause(incident: IncidentLifecycleState, gathered: IncidentCollector) -> Roo
         less_likely=less_likely,
         ruled_out=_distinct(ruled_out, [suspect, *less_likely]),
     )
+
+
+def _confirmed(diagnosed: RootCauseAnalysis, cause: SuspectedCause) -> RootCauseAnalysis:
+    """Return the analysis for a confirmed cause, with the evidence of a diagnosis that agrees."""
+    agrees = diagnosed.suspect is not None and diagnosed.suspect.service == cause.service
+    suspect = PostmortemSuspect(
+        text=broke(cause, over=True),
+        service=cause.service,
+        kind=cause.kind,
+        probability=cause.permille / 1_000,
+        reasons=diagnosed.suspect.reasons if agrees and diagnosed.suspect is not None else (),
+        told=logged_cause_id(cause),
+    )
+    analysis = diagnosed if agrees else RootCauseAnalysis()
+    return replace(analysis, suspect=suspect, is_confirmed=True)
 
 
 def _distinct(

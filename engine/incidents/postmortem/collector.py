@@ -23,7 +23,9 @@ from engine.core.types import (
 from engine.incidents.postmortem.timeline import phrase_of
 from engine.incidents.views.timelines import IncidentTimelines
 from engine.notify.summary.builder import is_held_by_freeze, recorded_classifier
+from engine.notify.summary.findings import findings_of
 from engine.notify.summary.model import CALLED, OffLedgerDetails, PagingEvent
+from engine.stream.findings import ShownFinding
 from engine.stream.state import TimelineEntry
 
 MAX_RECORD = 2_000
@@ -58,6 +60,9 @@ class IncidentCollector:
         """
         self.beside = beside
         self.reads = recorded_classifier(beside)
+        self.texts: Sequence[ShownFinding] = ()
+        """The incident's findings with their own texts. Empty if an LLM may receive the result."""
+        self._findings: tuple[ShownFinding, ...] = ()
         self.key = IncidentKey(key)
         self.council = council
         self.incident: IncidentLifecycleState | None = None
@@ -130,6 +135,7 @@ class IncidentCollector:
         if self.incident is None:
             self._begin(number, at_ms)
         self.incident, self.last = incident, number
+        self._findings = findings_of(incident, self.council, self._findings)
         if it.kind == "decided":
             self.decided_ms[incident.attempt.number] = at_ms
         elif it.kind == "acted on":
@@ -167,6 +173,11 @@ class IncidentCollector:
             for it in self.council.open_incidents
             if it.key != self.key and it.status is not IncidentStatus.CLAIMED
         )
+
+    @property
+    def findings(self) -> tuple[ShownFinding, ...]:
+        """The findings that the incident has had, including those that have cleared."""
+        return tuple({it.id: it for it in (*self._findings, *self.texts)}.values())
 
     @property
     def _is_open(self) -> bool:

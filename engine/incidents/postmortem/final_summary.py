@@ -37,6 +37,7 @@ def build_final_summary(
         thawed_by=unfrozen_by_in(gathered.record) if gathered.frozen_ms else "",
         taken_over_by=taken_over_in(gathered.record),
         was_handed_over=was_escalated_in(gathered.record),
+        findings=gathered.findings,
         called=tuple(gathered.called),
         approved_by=next(reversed(gathered.approvals.values()), ""),
     )

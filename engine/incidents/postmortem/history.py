@@ -10,17 +10,19 @@ from msgspec.structs import replace
 
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.ledger.epoch_file import effective_fleet
+from engine.consensus.state_machine.cause_status import CauseStatus
 from engine.core.codec import Malformed
 from engine.core.paths import STATE_HISTORY_FILE_NAME, DataPaths
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import FaultKind
+from engine.incidents.finding_store import read_findings
 from engine.incidents.postmortem.as_text import WIDTH
 from engine.incidents.postmortem.builder import build_postmortem
 from engine.incidents.postmortem.collector import NO_EXTRA_DETAILS, IncidentCollector
 from engine.incidents.postmortem.impact import FailurePeriod, failure_periods
 from engine.incidents.postmortem.index import IncidentIndex
 from engine.incidents.postmortem.ledger_reader import LedgerFileReplayer
-from engine.incidents.postmortem.listing import NOISE, with_impact_start
+from engine.incidents.postmortem.listing import NOISE, with_finding_text, with_impact_start
 from engine.incidents.postmortem.log_examples import with_log_examples
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.probe_evidence import ProbeEvidence, probe_evidence
@@ -31,6 +33,7 @@ from engine.incidents.state_history import read_between, read_incident_details
 from engine.notify.summary.formatting import broke, describe_alerts, logged_cause_id
 from engine.notify.summary.model import OffLedgerDetails, SuspectedCause
 from engine.notify.summary.phrases import UNNAMED_ALERT
+from engine.stream.findings import ShownFinding
 from engine.stream.past_incidents import PastIncident
 from engine.stream.recording import StreamRecording
 from engine.stream.state import ScreenState
@@ -65,13 +68,18 @@ def ledger_at(place: Path) -> Path:
 class IncidentHistory:
     """Lists, describes and replays the incidents of one ledger."""
 
-    def __init__(self, ledger: Path, cache: Path | None = None) -> None:
+    def __init__(
+        self, ledger: Path, cache: Path | None = None, *, for_people: bool = False
+    ) -> None:
         """Open the ledger file ``ledger``. ``cache`` is the directory for its index.
+
+        Findings have their own texts only if ``for_people`` is set. An LLM must not receive them.
 
         Raises:
             Malformed: The ledger cannot be used. The message names the file and the fix.
         """
         self.ledger = ledger
+        self._for_people = for_people
         self._fold = LedgerFileReplayer(ledger)
         self._index = IncidentIndex(self._fold, cache)
 
@@ -112,6 +120,8 @@ class IncidentHistory:
             began = with_impact_start(rows, failure_periods(self._index.colours()), hold_ms)
             by_key = {it.key: it for it in began}
             rows = [by_key[row.key] for row in rows]
+        texts = self._finding_texts()
+        rows = [with_finding_text(row, texts.get(row.key, ())) for row in rows]
         return [
             _with_observed_details(self._from_first_failure(row, beside), beside.get(row.key))
             for row in rows
@@ -152,6 +162,7 @@ class IncidentHistory:
         is_open = not found.row.closed_ms
         beside = self._beside().get(key, NO_EXTRA_DETAILS)
         gathered = IncidentCollector(key, replay.council, replay.epochs, beside)
+        gathered.texts = self._finding_texts().get(key, ())
         for entry, happenings, at_ms in self._fold.follow(replay, None if is_open else last):
             gathered.ordered(entry, happenings, found.aligned_ms(entry.sequence_number, at_ms))
         doubts = list(self._fold.doubts)
@@ -230,6 +241,11 @@ class IncidentHistory:
         )
         return StreamRecording(str(self._fold.path), tuple(frames[:MAX_FRAMES]), missing=missing)
 
+    def _finding_texts(self) -> Mapping[str, Sequence[ShownFinding]]:
+        """Return each incident's findings at their worst. The result is empty for an LLM."""
+        stored = read_findings(self._fold.path) if self._for_people else {}
+        return {key: [it.worst for it in findings] for key, findings in stored.items()}
+
     def _beside(self) -> Mapping[str, OffLedgerDetails]:
         path = self._fold.path.with_name(STATE_HISTORY_FILE_NAME)
         return read_incident_details(path) if path.is_file() else {}
@@ -251,7 +267,7 @@ def _with_observed_details(row: PastIncident, beside: OffLedgerDetails | None) -
     if beside.alerts and row.title.startswith(UNNAMED_ALERT):
         return replace(row, title=describe_alerts(beside.alerts, over=over))
     line, heard = next((it for it in beside.lines if it[0] in row.words), ("", ""))
-    if not heard:
+    if not heard or (row.finding is not None and row.cause_status == CauseStatus.CONFIRMED):
         return row
     cause = SuspectedCause(row.service, FaultKind(row.kind), told=row.told, line=line)
     exact = replace(cause, told=heard)

@@ -12,6 +12,7 @@ from engine.incidents.postmortem.impact import FailurePeriod, periods_during
 from engine.incidents.views.operation_text import describe
 from engine.notify.summary.builder import SummaryContext, build_summary
 from engine.notify.summary.formatting import describe_actions, describe_problem, logged_cause_id
+from engine.stream.findings import ShownFinding
 from engine.stream.past_incidents import PastIncident
 
 MAX_WORDS = 32
@@ -29,19 +30,24 @@ def row_of(
     said: Iterable[str] = (),
     council: IncidentStateMachine | None = None,
     noted: str = "",
+    findings: Sequence[ShownFinding] = (),
 ) -> PastIncident:
     """Return the summary of ``incident`` that is shown in the incident list.
 
     ``said`` holds the notes that people wrote, and ``noted`` is the newest one. The state machine
-    ``council`` supplies the actions that were taken outside the swarm.
+    ``council`` supplies the actions that were taken outside the swarm. ``findings`` holds the
+    incident's earlier findings, which the state machine drops when they clear.
     """
-    account = build_summary(incident, council, SummaryContext(opened_ms, closed_ms))
-    diagnosis = incident.told_diagnosis
+    account = build_summary(
+        incident, council, SummaryContext(opened_ms, closed_ms, findings=findings)
+    )
+    diagnosis = incident.last_conclusive_diagnosis
     suspects = diagnosis.hypotheses if diagnosis is not None else ()
+    best = next(iter(account.suspects or suspects), None)
     seen = (*incident.anomalies, *(it for found in incident.witnesses.values() for it in found))
     signals = [it.signal for it in seen]
     services = (
-        *(it.service for it in suspects[:1]),
+        *(it.service for it in account.suspects[:1] or suspects[:1]),
         incident.subject,
         *(name for it in signals for name in (it.service, it.caller) if name),
     )
@@ -52,14 +58,26 @@ def row_of(
         status=incident.status,
         opened_ms=opened_ms,
         closed_ms=closed_ms,
-        service=suspects[0].service if suspects else "",
-        kind=suspects[0].kind if suspects else "",
+        service=best.service if best is not None else "",
+        kind=best.kind if best is not None else "",
         services=tuple(dict.fromkeys(services)),
         repair=describe_actions(account),
         words=tuple(dict.fromkeys((*said, *templates)))[:MAX_WORDS],
         told=logged_cause_id(account.suspects[0]) if account.suspects else "",
         noted=noted,
         is_sure=account.cause is not None,
+        cause_status=account.cause_status,
+        finding=account.finding,
+    )
+
+
+def with_finding_text(row: PastIncident, texts: Iterable[ShownFinding]) -> PastIncident:
+    """Return the incident ``row`` with its finding's own text, if that is among ``texts``."""
+    if row.finding is None:
+        return row
+    text = next((it for it in texts if it.id == row.finding.id), row.finding)
+    return replace(
+        row, title=row.title.replace(row.finding.statement, text.statement), finding=text
     )
 
 
@@ -120,7 +138,8 @@ class IncidentListBuilder:
             if isinstance(it.operation, NoteAdded | ExternalNoteAdded | IncidentClosedManually):
                 said = (*said, describe(it.operation))
                 noted = it.operation.text or noted
+            findings = (old.finding,) if old is not None and old.finding is not None else ()
             self.rows[incident.key] = row_of(
-                incident, opened_ms, closed_ms, said, self._council, noted
+                incident, opened_ms, closed_ms, said, self._council, noted, findings
             )
             self.changed.add(incident.key)

@@ -8,6 +8,7 @@ import msgspec
 
 from engine.core.types import Certificate
 from engine.notify.summary.model import IncidentSummary
+from engine.stream.findings import ShownFinding
 from engine.stream.state import TimelineEntry
 from engine.telemetry.log_examples import LogExample
 
@@ -85,6 +86,8 @@ class RootCauseAnalysis(PostmortemPart, frozen=True, kw_only=True):
     ruled_out: tuple[PostmortemSuspect, ...] = ()
     is_sure: bool = True
     """Whether the suspect is certain enough to be presented as the cause."""
+    is_confirmed: bool = False
+    """Whether a direct check or the orchestrator shows the cause."""
 
 
 class FixAttempt(PostmortemPart, frozen=True, kw_only=True):
@@ -204,3 +207,7 @@ class Postmortem(PostmortemPart, frozen=True, kw_only=True):
     """Whether the agents recorded its times. Otherwise they are the engine's times of receipt."""
     clock_step_ms: int = 0
     """How far the clocks were stepped while it was open. Times are by the clock after the step."""
+    cause_status: str = "unknown"
+    """``confirmed`` if a check shows the cause, ``suspected`` if it is inferred, else ``unknown``."""
+    finding: ShownFinding | None = None
+    """The finding that confirms the cause, or else the first other one. ``account`` has them all."""

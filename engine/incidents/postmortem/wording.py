@@ -6,6 +6,7 @@ from engine.core.types import Anomaly, FaultKind, HypothesisEvidence, Repair, Si
 from engine.incidents.postmortem.model import RootCauseAnalysis
 from engine.notify.summary import model as account
 from engine.notify.summary.actions import completed_actions as completed_actions
+from engine.notify.summary.findings import CHECKS_BY_TITLE
 from engine.notify.summary.formatting import broke, capitalize_first, format_time_span
 from engine.notify.summary.phrases import describe_action, describe_anomaly
 from engine.notify.summary.phrases import join_with_and as join_with_and
@@ -89,6 +90,8 @@ def describe_reason(evidence: HypothesisEvidence) -> str:
     if earlier:
         return f"similar to {earlier}, which had this cause"
     signal = evidence.signal
+    if check := CHECKS_BY_TITLE.get(evidence.template):
+        return f"the check {check.id} found the problem in {signal.service}"
     asked = f"from {signal.caller} to {signal.service}" if signal.caller else f"to {signal.service}"
     if signal.kind is SignalKind.TRAFFIC and not signal.caller:
         # This also fires without request metrics, because a process's metrics stop when it exits.

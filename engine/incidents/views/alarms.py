@@ -35,10 +35,12 @@ from engine.notify.self_monitoring import (
 )
 from engine.notify.summary.builder import (
     classify_template,
+    confirmed_cause,
     describe_hypothesis,
     is_stopped_by_freeze,
 )
 from engine.notify.summary.formatting import logged_cause_id
+from engine.notify.summary.model import SuspectedCause
 from engine.remediation.resources.bindings import Binding, Kubernetes
 from engine.telemetry.known_causes import CAUSES
 from engine.telemetry.sliding_window import SlidingWindow
@@ -103,6 +105,10 @@ def escalation_alarms(
             incident=incident.key,
             attempts=_planned(incident),
         )
+        confirmed = confirmed_cause(incident, council)
+        if confirmed is not None and confirmed.finding is not None:
+            alarms.append(_with_confirmed_cause(alarm, confirmed, incident))
+            continue
         suspected = _suspected(incident)
         if suspected is None and alarm.why == NOTHING_LEFT:
             alarm = msgspec.structs.replace(alarm, why=NOT_FOUND)
@@ -186,6 +192,38 @@ def _with_plan(
     )
 
 
+def _with_confirmed_cause(
+    alarm: EscalationAlarm, cause: SuspectedCause, incident: IncidentLifecycleState
+) -> EscalationAlarm:
+    """Return ``alarm`` with a cause that a direct check confirms, and with the usual fix for it."""
+    known = CAUSES.get(cause.told)
+    why = alarm.why
+    if why_not := next(filter(None, map(not_done_because, reversed(incident.attempts))), ""):
+        why = f"the fix was not applied: {why_not}"
+    elif done := _executed_fixes(incident):
+        why = f"{FIX_FAILED_PREFIX} {done}"
+    return msgspec.structs.replace(
+        alarm,
+        why=why,
+        service=ServiceName(cause.service),
+        fault=cause.kind,
+        probability_permille=cause.permille,
+        remedy=known.remedy if known is not None else "",
+    )
+
+
+def _executed_fixes(incident: IncidentLifecycleState) -> str:
+    """List the actions that were executed, as in ``restart web and to restart db``."""
+    done = (
+        action_in_words(action)
+        for attempt in incident.attempts
+        if attempt.certificate is not None
+        for step, action in enumerate(attempt.certificate.plan.actions)
+        if attempt.outcomes.get(step) is OutcomeKind.DONE
+    )
+    return " and to ".join(dict.fromkeys(done))
+
+
 def _with_failed_fixes(
     alarm: EscalationAlarm,
     incident: IncidentLifecycleState,
@@ -193,20 +231,14 @@ def _with_failed_fixes(
     council: IncidentStateMachine,
 ) -> EscalationAlarm:
     """Add the fixes that did not help, and where to look next, to ``alarm``."""
-    done = [
-        action_in_words(action)
-        for attempt in incident.attempts
-        if attempt.certificate is not None
-        for step, action in enumerate(attempt.certificate.plan.actions)
-        if attempt.outcomes.get(step) is OutcomeKind.DONE
-    ]
+    done = _executed_fixes(incident)
     if not done:
         return alarm
     called = [it.callee for it in council.manifest.call if it.caller == best.service]
     below = f" and of its dependencies: {', '.join(called[:MAX_DEPENDENCIES])}" if called else ""
     return msgspec.structs.replace(
         alarm,
-        why=f"{FIX_FAILED_PREFIX} {' and to '.join(dict.fromkeys(done))}",
+        why=f"{FIX_FAILED_PREFIX} {done}",
         remedy=f"check the log of {best.service}{below}",
         line=next((it.template for it in best.evidence if it.template and not incident_in(it)), ""),
     )

@@ -1,6 +1,6 @@
 """Selects the incident that the UI shows, and builds its row. No I/O."""
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 
 from engine.agents.scope import causes_of, initial_services, joined_subjects
 from engine.agents.suppression import restart_block_reason
@@ -21,9 +21,10 @@ from engine.incidents.views.commands import NO_BINDINGS, describe_plan_commands
 from engine.incidents.views.commands import proposal_to_show as proposal_to_show
 from engine.incidents.views.operation_text import hypothesis_in_words
 from engine.incidents.views.timelines import IncidentTimelines
-from engine.notify.summary.builder import build_summary
-from engine.notify.summary.formatting import describe_problem
+from engine.notify.summary.builder import SummaryContext, build_summary
+from engine.notify.summary.formatting import broke, describe_problem
 from engine.remediation.resources.bindings import Binding
+from engine.stream.findings import ShownFinding
 from engine.stream.state import IncidentRow
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -112,28 +113,35 @@ def incident_row(
     window: SlidingWindow | None = None,
     now_ms: int = 0,
     failing: Collection[str] = (),
+    findings: Sequence[ShownFinding] = (),
 ) -> IncidentRow:
     """Build the UI row for ``incident``.
 
     ``resources`` supplies the plan's exact commands. The recent telemetry in ``window`` is used to
     explain why there is no plan yet. ``failing`` lists the services whose user-facing probes fail.
+    ``findings`` holds the incident's findings with their texts.
     """
+    account = build_summary(incident, council, SummaryContext(findings=findings))
+    best = next(iter(account.suspects), None)
     plan = proposal.plan if proposal is not None else None
-    diagnosis = incident.last_diagnosis
+    diagnosis = incident.last_conclusive_diagnosis
     hypotheses = diagnosis.hypotheses if diagnosis is not None else ()
     accepts = proposal.count(AssessmentVerdict.ACCEPT) if proposal is not None else 0
     rejects = proposal.count(AssessmentVerdict.REJECT) if proposal is not None else 0
     certificate = incident.attempt.certificate
     return IncidentRow(
         key=incident.key,
-        title=with_joined(title_of(incident, council), incident, council),
+        title=with_joined(describe_problem(account), incident, council),
         status=incident.status,
         version=incident.version,
         attempt=incident.attempt.number,
         opened_ms=story.opened_ms.get(incident.key, 0),
         closed_ms=story.closed_ms.get(incident.key, 0),
         hypotheses=tuple(hypothesis_in_words(hypothesis) for hypothesis in hypotheses),
-        suspect=hypotheses[0].service if hypotheses else "",
+        suspect=best.service if best is not None else "",
+        cause_status=account.cause_status,
+        cause=broke(best, over=account.is_over) if best is not None else "",
+        finding=account.finding,
         target=plan.actions[0].service if plan is not None and plan.actions else "",
         plan=describe_plan_commands(plan, resources, council.manifest)
         if plan is not None

@@ -7,6 +7,8 @@ the engine has read it too. Everything else is typed values in fixed phrases.
 
 from collections.abc import Iterator, Mapping
 
+from msgspec.structs import replace
+
 from engine.agents.scope import joined_subjects
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
@@ -41,11 +43,12 @@ from engine.notify.engine_status import (
     NotificationStage,
     OpenProblem,
 )
+from engine.notify.message import MAX_TEXT_CHARACTERS
 from engine.notify.summary.formatting import (
+    broke,
     capitalize_first,
     describe_change,
     describe_impact,
-    describe_suspect,
     headline,
     logged_cause_id,
     strip_measurements,
@@ -58,6 +61,7 @@ from engine.remediation.resources.bindings import Binding
 from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_NAMED = 6
+MAX_HEADLINE_COMMAND = 100
 CURRENT_LINE_MS = 30_000
 """A line that has not been logged for this long is quoted as a past error."""
 CONSOLE = f"{COMMAND} console"
@@ -92,7 +96,7 @@ def troubles(
     """
     alarms = [*escalation_alarms(council, window, now_ms, resources), *fault_limit_alarms(council)]
     waiting = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
-    accounts = {
+    accounts: dict[str, IncidentSummary] = {
         it.key: open_incident_summary(it, council, window, opened_ms, feelings) for it in waiting
     }
     alarms += freeze_alarms(council, {key for key, it in accounts.items() if it.felt.well_since_ms})
@@ -132,7 +136,13 @@ def troubles(
         for alarm in alarms
         if alarm.kind == "violated"
     )
-    return (*found, *own), tuple(alarms)
+    return (*found, *own), tuple(_with_finding(it, accounts.get(it.incident)) for it in alarms)
+
+
+def _with_finding(alarm: EscalationAlarm, account: IncidentSummary | None) -> EscalationAlarm:
+    if account is None:
+        return alarm
+    return replace(alarm, cause_status=account.cause_status, finding=account.finding)
 
 
 def _build_failure(
@@ -156,6 +166,7 @@ def _build_failure(
         *((NotificationField(FieldLabel.ALSO_AFFECTED, ", ".join(joined)),) if joined else ()),
         *failed_checks(incident, account, window),
         *_cause(account),
+        *_findings(account),
         *_log_line(incident, account, window, now_ms),
         NotificationField(
             FieldLabel.STATUS,
@@ -192,6 +203,8 @@ def _build_failure(
         is_undiagnosed=not account.suspects,
         template=account.suspects[0].line if account.suspects else "",
         failures=failures,
+        cause_status=account.cause_status,
+        finding=account.finding,
     )
 
 
@@ -199,7 +212,8 @@ def _fault_key(account: IncidentSummary) -> str:
     """Return a key for the fault that is the same if the fault recurs."""
     if account.suspects:
         best = account.suspects[0]
-        return f"{best.service} {best.kind} {logged_cause_id(best)}".rstrip()
+        check = best.finding.check if best.finding is not None else ""
+        return " ".join(filter(None, (best.service, best.kind, logged_cause_id(best), check)))
     return " ".join(sorted(it.name for it in account.alerts)) or account.subject
 
 
@@ -255,10 +269,30 @@ def _cause(account: IncidentSummary) -> Iterator[NotificationField]:
     best = account.suspects[0]
     named = [best] if best.is_sure else account.suspects
     yield NotificationField(
-        FieldLabel.SUSPECTED, ", ".join(describe_suspect(it, over=False) for it in named)
+        FieldLabel.CONFIRMED if best.is_confirmed else FieldLabel.SUSPECTED,
+        ", or ".join(dict.fromkeys(broke(it, over=False) for it in named)),
     )
     if best.complaint:
         yield NotificationField(FieldLabel.ORCHESTRATOR, best.complaint)
+
+
+def _findings(account: IncidentSummary) -> Iterator[NotificationField]:
+    """Yield the first finding other than the confirmed cause, and the command to run next."""
+    cause = account.suspects[0].finding if account.suspects else None
+    if other := next((it for it in account.findings if it != cause), None):
+        yield NotificationField(FieldLabel.FINDING, other.statement)
+    if command := _next_command(account, MAX_TEXT_CHARACTERS):
+        yield NotificationField(FieldLabel.NEXT_COMMAND, command)
+
+
+def _next_command(account: IncidentSummary, max_chars: int) -> str:
+    """Return the next command of the incident's main finding, or "" if there is none.
+
+    A command that a channel would cut off is replaced with the command that shows it in full.
+    """
+    command = account.finding.next_command if account.finding is not None else ""
+    number = account.incident.rpartition("#")[2]
+    return command if len(command) <= max_chars else f"{COMMAND} incident show {number}"
 
 
 def _log_line(
@@ -272,7 +306,7 @@ def _log_line(
     The field is labeled as a past error if the line is no longer logged or users are no longer affected.
     """
     line = account.suspects[0].line if account.suspects else ""
-    diagnosis = incident.told_diagnosis
+    diagnosis = incident.last_conclusive_diagnosis
     if not line or window is None or diagnosis is None:
         return
     cited = (it for hypothesis in diagnosis.hypotheses for it in hypothesis.evidence)
@@ -352,6 +386,10 @@ def _first_step(
             if stage is NotificationStage.ASKS
             else capitalize_first(plan)
         )
+    is_confirmed = bool(account.suspects) and account.suspects[0].finding is not None
+    command = _next_command(account, MAX_HEADLINE_COMMAND)
+    if command and (is_confirmed or not account.suspects) and not council.frozen:
+        return f"Run: {command}"
     if alarm is not None and alarm.remedy:
         return capitalize_first(alarm.remedy)
     return f"Check {account.suspects[0].service} first" if account.suspects else ""

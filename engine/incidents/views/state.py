@@ -20,6 +20,7 @@ from engine.incidents.views.questions import UnknownNameQuestions
 from engine.incidents.views.swarm import AgentProcessInfo, ReceivedVitals, agent_rows, swarm_row
 from engine.incidents.views.timelines import IncidentTimelines
 from engine.remediation.resources.bindings import Binding
+from engine.stream.findings import FindingsByIncident  # noqa: TC001
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, SourceRow, SwarmRow
 from engine.stream.wire import LaneEvent
 from engine.telemetry.sliding_window import SlidingWindow
@@ -95,6 +96,8 @@ class Projection:
         self._heard: dict[AgentId, ReceivedVitals] = {}
         self._agents = frozenset(member.id for member in council.genesis.agents)
         self._fleet: tuple[int, dict[str, ServiceRow], dict[str, LinkRow]] | None = None
+        self.findings: FindingsByIncident = {}
+        """The findings of each incident with their texts, by incident key."""
         self._served = UserProbeTracker()
         self._ready_ms: int | None = None
         """When a quorum of agents was last healthy. None before the first time."""
@@ -173,14 +176,14 @@ class Projection:
             slo=self._probe.row(),
             incident=incident_row(
                 *(incident, proposal, council, story, self.resources),
-                *(self._window, now_ms, failing),
+                *(self._window, now_ms, failing, self.findings.get(incident.key, ())),
             )
             if incident is not None
             else None,
             beside={
                 it.key: incident_row(
                     *(it, proposal_to_show(it, council), council, story, self.resources),
-                    *(self._window, now_ms, failing),
+                    *(self._window, now_ms, failing, self.findings.get(it.key, ())),
                 )
                 for it in other_open_incidents(incident, council)
             },

@@ -35,6 +35,7 @@ from engine.notify.summary.builder import (
 from engine.notify.summary.formatting import describe_response, follow_up_task, headline
 from engine.notify.summary.impact import MIN_IMPACT_PERMILLE, ImpactTracker
 from engine.notify.summary.model import ExternalAlert, IncidentSummary, UserImpact
+from engine.notify.summary.phrases import VISITORS
 from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_ANOMALIES = 2
@@ -78,6 +79,7 @@ def _closed_summary(
         thawed_by=unfrozen_by_in(timeline),
         taken_over_by=taken_over_in(timeline),
         was_handed_over=was_escalated_in(timeline),
+        findings=feelings.findings.get(key, ()) if feelings is not None else (),
     )
     # Use a log line that agents quote only if the engine saw it too while the incident was open.
     account = build_summary(incident, council, seen, lambda it: read.get(it.template))
@@ -110,6 +112,7 @@ def open_incident_summary(
         felt=felt,
         signs=agreed_anomalies(incident, council)[:MAX_ANOMALIES],
         alerts=_alerts(incident, council, window),
+        findings=feelings.findings.get(incident.key, ()) if feelings is not None else (),
         commits=feelings.commits if feelings is not None else (),
     )
     # The cause must not change when its log line leaves the window.
@@ -194,7 +197,7 @@ def agreed_anomalies(
     The most likely comes first. Each has the values of the agent with the median measurement.
     """
     known = {spec.name for spec in council.manifest.service}
-    callers = {call.caller for call in council.manifest.call} | known | {""}
+    callers = {call.caller for call in council.manifest.call} | known | {"", VISITORS}
     voices = Counter(
         signal for seen in incident.witnesses.values() for signal in {it.signal for it in seen}
     )

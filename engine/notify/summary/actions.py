@@ -33,7 +33,7 @@ def _related_changes(
     """Return the changes in a time range to services that may have caused ``incident``."""
     if council is None or not council.lives:
         return []
-    diagnosis = incident.told_diagnosis
+    diagnosis = incident.last_conclusive_diagnosis
     suspected = diagnosis.hypotheses if diagnosis is not None else ()
     shown = {incident.subject, *(it.signal.service for it in incident.anomalies)}
     near = {*shown, *(it.service for it in suspected)}

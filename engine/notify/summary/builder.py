@@ -7,8 +7,11 @@ from functools import lru_cache
 import msgspec
 from msgspec.structs import replace
 
+from engine.checks.registry import CHECKS
 from engine.consensus.cluster.epoch_config import amendments_of
+from engine.consensus.cluster.finding_refs import machine_subject
 from engine.consensus.state_machine import IncidentStateMachine
+from engine.consensus.state_machine.cause_status import CauseStatus, incident_cause
 from engine.consensus.state_machine.incident_history import incident_in
 from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
 from engine.core.types import (
@@ -22,6 +25,7 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.notify.summary.actions import actions_taken, changes_before
+from engine.notify.summary.findings import CHECKS_BY_TITLE, findings_of
 from engine.notify.summary.model import (
     CommitRange,
     ExternalAlert,
@@ -33,6 +37,7 @@ from engine.notify.summary.model import (
     UserImpact,
 )
 from engine.notify.summary.phrases import describe_anomaly
+from engine.stream.findings import ShownFinding
 from engine.stream.state import TimelineEntry
 from engine.telemetry.known_causes import cause_in
 from engine.telemetry.probe_failures import TLS_CAUSES, reason_in
@@ -71,6 +76,8 @@ class SummaryContext(msgspec.Struct, frozen=True):
     """
     frozen_ms: int = 0
     thawed_by: str = ""
+    findings: Sequence[ShownFinding] = ()
+    """The incident's findings with their texts. Empty if the summary may go to an LLM."""
 
 
 EMPTY_CONTEXT = SummaryContext()
@@ -126,7 +133,7 @@ def build_summary(
         alerts=seen.alerts,
         suspects=tuple(
             replace(it, is_sure=False) if _is_in_doubt(it, in_vain) else it
-            for it in suspects_of(incident, council, reads)
+            for it in suspects_of(incident, council, reads, seen.findings)
         ),
         changes=tuple(changes_before(incident, council, noticed_ms, seen.commits)),
         called=seen.called,
@@ -140,6 +147,7 @@ def build_summary(
         is_frozen=council is not None and is_held_by_freeze(incident, council),
         frozen_ms=seen.frozen_ms,
         thawed_by=seen.thawed_by,
+        findings=findings_of(incident, council, seen.findings),
     )
 
 
@@ -228,12 +236,44 @@ def suspects_of(
     incident: IncidentLifecycleState,
     council: IncidentStateMachine | None,
     reads: EvidenceClassifier = classify_template,
+    texts: Sequence[ShownFinding] = (),
 ) -> Iterator[SuspectedCause]:
-    """Yield the top suspects of the latest diagnosis that are services of the fleet."""
-    diagnosis = incident.told_diagnosis
+    """Yield the confirmed cause, or else the fleet's top suspects in the last conclusive diagnosis."""
+    if (confirmed := confirmed_cause(incident, council, reads, texts)) is not None:
+        yield confirmed
+        return
+    diagnosis = incident.last_conclusive_diagnosis
     for it in diagnosis.hypotheses[:MAX_SUSPECTS] if diagnosis is not None else ():
         if council is None or council.manifest.spec(it.service) is not None:
             yield describe_hypothesis(it, council, reads)
+
+
+def confirmed_cause(
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine | None,
+    reads: EvidenceClassifier = classify_template,
+    texts: Sequence[ShownFinding] = (),
+) -> SuspectedCause | None:
+    """Return the cause that a direct check or the orchestrator confirms, or None.
+
+    ``texts`` holds the incident's findings as the engine received them.
+    """
+    cause = incident_cause(council, incident) if council is not None else None
+    if cause is None or cause.status is not CauseStatus.CONFIRMED or cause.fault is None:
+        return None
+    found = SuspectedCause(cause.service, cause.fault, 1_000)
+    if cause.hypothesis is not None:
+        found = describe_hypothesis(cause.hypothesis, council, reads)
+    found = replace(found, kind=cause.fault, is_sure=True, is_confirmed=True)
+    if cause.finding is None:
+        return found
+    check = CHECKS.get(cause.finding.check)
+    return replace(
+        found,
+        service=found.service or machine_subject(cause.finding.object.node),
+        told=check.cause if check is not None else "",
+        finding=findings_of(incident, council, texts)[0],
+    )
 
 
 def describe_hypothesis(
@@ -246,6 +286,8 @@ def describe_hypothesis(
     The result includes the log line, failed check and orchestrator report that support it.
     """
     quoted = [one for one in it.evidence if one.template and not incident_in(one)]
+    direct = next(filter(None, (CHECKS_BY_TITLE.get(one.template) for one in quoted)), None)
+    quoted = [one for one in quoted if one.template not in CHECKS_BY_TITLE]
     check = next((one.template for one in quoted if reason_in(one.template)), "")
     quoted = [one for one in quoted if not reason_in(one.template)]
     believed = [(one, said) for one in quoted if (said := reads(one)) is not None]
@@ -258,7 +300,7 @@ def describe_hypothesis(
         kind=it.kind,
         permille=it.probability_permille,
         is_sure=_is_sure(it, council),
-        told=TLS_CAUSES.get(reason_in(check), told),
+        told=(direct and direct.cause) or TLS_CAUSES.get(reason_in(check), told),
         check=check,
         line=line,
         complaint=next(complaints, ""),
@@ -283,7 +325,7 @@ def _is_in_doubt(it: SuspectedCause, in_vain: Collection[str]) -> bool:
     ``in_vain`` holds the services whose fix did not help. A crash, or a cause that a log line or
     the orchestrator confirms, is never doubtful.
     """
-    is_told = bool(it.told or it.complaint) or it.kind is FaultKind.CRASH
+    is_told = bool(it.is_confirmed or it.told or it.complaint) or it.kind is FaultKind.CRASH
     return it.service in in_vain and not is_told
 
 

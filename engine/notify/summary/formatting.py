@@ -27,6 +27,7 @@ from engine.notify.summary.phrases import (
     join_with_and,
     resolution_name,
 )
+from engine.telemetry.check_results import TRAFFIC_PREFIX
 from engine.telemetry.known_causes import CAUSES
 
 MAX_QUOTED_NOTES = 2
@@ -69,7 +70,7 @@ def logged_cause_id(cause: SuspectedCause) -> str:
 
     Return "" if the diagnosed fault kind, such as a bad deployment, is more informative.
     """
-    return "" if cause.kind in _SPECIFIC_FAULT_KINDS else cause.told
+    return "" if cause.kind in _SPECIFIC_FAULT_KINDS and cause.finding is None else cause.told
 
 
 def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
@@ -77,6 +78,8 @@ def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
 
     ``release`` is the version that is named if the cause is a bad deployment.
     """
+    if cause.finding is not None:
+        return cause.finding.statement
     phrase = CAUSE_PHRASES.get(logged_cause_id(cause), FAULT_PHRASES[cause.kind])
     if is_about_database(cause):
         phrase = DATABASE_LOGIN_PHRASE
@@ -98,7 +101,9 @@ def _describe_cause(account: IncidentSummary, cause: SuspectedCause, *, over: bo
 
 
 def _observed_symptom(account: IncidentSummary) -> str:
-    """Describe the incident's alerts or its first anomaly, or return "" if it has neither."""
+    """Describe the incident's first finding, its alerts or its first anomaly; "" if it has none."""
+    if account.finding is not None:
+        return account.finding.statement
     if account.alerts:
         return describe_alerts(account.alerts, over=account.is_over)
     return account.signs[0].partition(" (usually ")[0] if account.signs else ""
@@ -182,6 +187,9 @@ def headline(account: IncidentSummary) -> str:
     Example: ``40% of checkout requests fail: payments cannot log in to its database``.
     """
     impact, cause = describe_impact(account), account.cause
+    if cause is not None and cause.finding is not None:
+        confirmed = f"Cause (confirmed): {cause.finding.statement}"
+        return capitalize_first(". ".join(filter(None, (impact, confirmed))))
     if impact and _has_recovered(account):
         # The fault may be fixed already, so the headline must not state that it still exists.
         if cause is None:
@@ -190,6 +198,8 @@ def headline(account: IncidentSummary) -> str:
         return capitalize_first(f"{impact}; they failed because {why}")
     if cause is not None:
         return capitalize_first(": ".join(filter(None, (impact, describe_problem(account)))))
+    if account.finding is not None and account.finding.check.startswith(TRAFFIC_PREFIX):
+        impact = ""  # The finding has its own share of failed requests.
     seen = ": ".join(filter(None, (impact, _observed_symptom(account))))
     return capitalize_first(f"{seen or _assumed_symptom(account)}; {_CAUSE_UNKNOWN}")
 
@@ -224,8 +234,8 @@ def describe_losses(account: IncidentSummary) -> str:
 
 
 def describe_suspect(cause: SuspectedCause, *, over: bool) -> str:
-    """Describe a suspected cause with its probability, such as ``payments crashed (41%)``."""
-    return f"{broke(cause, over=over)} ({cause.permille / 10:.0f}%)"
+    """Describe a cause with its status, such as ``payments crashed (suspected)``."""
+    return f"{broke(cause, over=over)} ({'confirmed' if cause.is_confirmed else 'suspected'})"
 
 
 # --- actions and outcome --------------------------------------------------------------------------

@@ -12,6 +12,7 @@ from math import exp
 from msgspec.structs import replace
 
 from engine.notify.summary.model import CommitRange, IncidentSummary, OffLedgerDetails, UserImpact
+from engine.stream.findings import FindingsByIncident  # noqa: TC001
 from engine.stream.state import Health, LinkRow, ScreenState
 
 MAX_GAP_MS = 5_000
@@ -185,6 +186,8 @@ class ImpactTracker:
         """The last summary of each incident while it was open, with alert names and log lines that are not in the ledger."""
         self.commits: tuple[CommitRange, ...] = ()
         """The commits between the releases that the summaries in ``told`` mention."""
+        self.findings: FindingsByIncident = {}
+        """The findings of each incident with their texts, by incident key."""
         self.failing: int | None = None
         """The current share of failed user requests in per mille, or None if not measured."""
 

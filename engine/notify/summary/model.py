@@ -2,7 +2,9 @@
 
 import msgspec
 
+from engine.consensus.state_machine.cause_status import CauseStatus
 from engine.core.types import ChangeInitiator, FaultKind
+from engine.stream.findings import ShownFinding
 
 
 class SummaryStruct(msgspec.Struct, frozen=True):
@@ -47,6 +49,10 @@ class SuspectedCause(SummaryStruct, frozen=True):
     """The problem that the service's orchestrator reports."""
     check: str = ""
     """The failing check and its reason, such as ``health check: HTTP status 503``."""
+    is_confirmed: bool = False
+    """Whether a direct check or the orchestrator shows this cause."""
+    finding: ShownFinding | None = None
+    """The finding that confirms the cause."""
 
 
 class ExternalAlert(SummaryStruct, frozen=True):
@@ -168,6 +174,20 @@ class IncidentSummary(SummaryStruct, frozen=True):
     """How long a freeze delayed the fix."""
     thawed_by: str = ""
     """The person who lifted the freeze."""
+    findings: tuple[ShownFinding, ...] = ()
+    """The findings of direct checks that belong to the incident, with the confirmed cause first."""
+
+    @property
+    def cause_status(self) -> CauseStatus:
+        """Whether the cause is confirmed, suspected or unknown."""
+        if not self.suspects:
+            return CauseStatus.UNKNOWN
+        return CauseStatus.CONFIRMED if self.suspects[0].is_confirmed else CauseStatus.SUSPECTED
+
+    @property
+    def finding(self) -> ShownFinding | None:
+        """The finding that confirms the cause, or else the incident's first other finding."""
+        return self.findings[0] if self.findings else None
 
     @property
     def cause(self) -> SuspectedCause | None:

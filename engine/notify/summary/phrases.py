@@ -24,6 +24,8 @@ from engine.core.types import (
     SignalKind,
 )
 
+VISITORS = "visitors"
+"""The caller in the signals of requests that an access log shows."""
 _TENSE_CHOICE = re.compile(r"\[([^|\]]*)\|([^\]]*)\]")
 
 FAULT_PHRASES = {
@@ -144,7 +146,18 @@ def _action_phrase(action: Repair) -> tuple[str, ...]:
 
 def describe_anomaly(anomaly: Anomaly, *, over: bool = True) -> str:
     """Describe an anomaly in plain words, for a reader who does not know the signal names."""
-    return in_tense(_anomaly_phrase(anomaly), over=over)
+    return in_tense(_finding_phrase(anomaly) or _anomaly_phrase(anomaly), over=over)
+
+
+def _finding_phrase(anomaly: Anomaly) -> str:
+    """Describe an anomaly that stands for a check's finding, and so has no measured values; else ""."""
+    signal = anomaly.signal
+    if signal.caller == VISITORS:
+        how = "[are|were] slow" if signal.kind is SignalKind.LATENCY else "[fail|failed]"
+        return f"user requests to {signal.service} {how}"
+    if signal.kind is SignalKind.EVENTS and anomaly.observed_permille == 1_000:
+        return f"a check [reports|reported] a problem with {signal.service}"
+    return ""
 
 
 def _anomaly_phrase(anomaly: Anomaly) -> str:

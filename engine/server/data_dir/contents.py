@@ -95,6 +95,7 @@ KINDS = (
     DataFileKind("engine/trace.sqlite", "the agents' messages", 64 * MIB, "the engine: 200,000"),
     DataFileKind("engine/sightings.sqlite", "the state history", 512 * MIB, "the engine: two hours, incidents longer"),
     DataFileKind("engine/log-examples.sqlite", "redacted log lines of incidents", 64 * MIB, "the engine: 1,000 lines"),
+    DataFileKind("engine/finding-texts.sqlite", "the texts of incidents' findings", 128 * MIB, "the engine: 2,000 findings"),
     DataFileKind("engine/handover.jsonl", "sent notifications", MIB, "an earlier release; only read"),
     DataFileKind("engine/events.cursor", "the position of the last event sent", KIB, "overwritten"),
     DataFileKind("engine/evidence/**", "evidence against Byzantine agents", 64 * MIB, "one for each agent"),

@@ -1,0 +1,41 @@
+"""The form in which notifications, UI clients and JSON output present a check's finding. No I/O."""
+
+from collections.abc import Mapping, Sequence
+
+import msgspec
+
+
+class FindingObject(msgspec.Struct, frozen=True):
+    """The object that a finding is about, such as a database session or a mount point."""
+
+    kind: str
+    name: str
+
+
+class ShownFinding(msgspec.Struct, frozen=True):
+    """One finding of a direct check, with its texts. The texts and the object's name are untrusted."""
+
+    id: str
+    """The digest of the finding's identity in the ledger, in hexadecimal."""
+    check: str
+    object: FindingObject
+    summary: str
+    next_command: str = ""
+    """The read-only shell command to run next."""
+    details: tuple[str, ...] = ()
+    service: str = ""
+    """The service that has the problem. Empty if a machine has it."""
+    node: str = ""
+    """The node on which the check ran. Empty for the engine's own machine."""
+    is_critical: bool = False
+    value: int = 0
+    since_ms: int = 0
+
+    @property
+    def statement(self) -> str:
+        """The summary without a final full stop, followed by the node if it is another machine."""
+        summary = self.summary.rstrip(".")
+        return f"{summary} (on node {self.node})" if self.node else summary
+
+
+FindingsByIncident = Mapping[str, Sequence[ShownFinding]]
