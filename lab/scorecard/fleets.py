@@ -56,6 +56,8 @@ class FaultScene(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     has_check: bool = False
     """Whether ``break.sh NAME check`` succeeds while the fault is present."""
     effect_timeout_s: Annotated[int, msgspec.Meta(ge=1, le=900)] = 60
+    objects: tuple[str, ...] = ()
+    """Glob patterns of the objects that are right to name, as ``KIND:NAME``. Empty if not judged."""
 
     def __post_init__(self) -> None:
         """Reject a scenario that has no symptom or check to show that its fault took effect."""

@@ -7,6 +7,8 @@ from itertools import accumulate
 
 import msgspec
 
+from engine.agents.finding_anomalies import OVERLOADED_HOST
+from engine.consensus.cluster.finding_refs import MACHINE_SUBJECT
 from lab.scorecard.fleets import FaultScene, Scene
 from lab.scorecard.recording import IncidentRecord, Recording, Visit
 
@@ -40,6 +42,13 @@ class Score(msgspec.Struct, frozen=True, kw_only=True):
     cause: str = ""
     right_service: bool = False
     right_cause: bool = False
+    confirmed: bool = False
+    """Whether the product stated the scored cause as confirmed."""
+    wrongly_confirmed: tuple[str, ...] = ()
+    """The confirmed causes, of any incident in the scene, that are not the scene's fault."""
+    object: str = ""
+    right_object: bool | None = None
+    """None if the scene does not say which objects are right."""
     fixed: bool = False
     harmed: tuple[str, ...] = ()
     """The healthy services on which the product acted."""
@@ -160,7 +169,13 @@ def judge(scene: Scene, recording: Recording) -> Score:
     notified = _notified_at(recording) is not None
     outage = has_outage(recording.visits)
     right_service = isinstance(scene, FaultScene) and _matches(incident.service, scene.services)
-    causes = scene.causes if isinstance(scene, FaultScene) else ()
+    objects = scene.objects if isinstance(scene, FaultScene) else ()
+    wrong = tuple(
+        f"{it.service or 'host'} {it.check or it.kind}"
+        for it in recording.incidents
+        if it.is_confirmed and not _is_rightly_confirmed(it, scene)
+    )
+    is_failure = (outage and not notified) if is_fault else bool(actions or requests)
     return msgspec.structs.replace(
         score,
         noticed=opened_at is not None,
@@ -169,13 +184,37 @@ def judge(scene: Scene, recording: Recording) -> Score:
         service=incident.service,
         cause=incident.cause or incident.kind,
         right_service=right_service,
-        right_cause=right_service and (incident.cause in causes or incident.kind in causes),
+        right_cause=right_service and _has_right_cause(incident, scene),
+        confirmed=incident.is_confirmed,
+        wrongly_confirmed=wrong,
+        object=incident.object,
+        right_object=right_service and _matches(incident.object, objects) if objects else None,
         fixed=is_fault and is_fixed(recording),
         harmed=tuple(sorted({it.service for it in actions if not _matches(it.service, allowed)})),
         actions=len(actions),
         approval_requests=requests,
         outage=outage,
-        breaks_gate=(outage and not notified) if is_fault else bool(actions or requests),
+        breaks_gate=is_failure or bool(wrong),
+    )
+
+
+def _has_right_cause(incident: IncidentRecord, scene: Scene) -> bool:
+    named = (incident.cause, incident.kind, incident.check if incident.is_confirmed else "")
+    return isinstance(scene, FaultScene) and any(it in scene.causes for it in named)
+
+
+def _is_rightly_confirmed(incident: IncidentRecord, scene: Scene) -> bool:
+    """Check whether the confirmed cause of ``incident`` is the fault that ``scene`` injects.
+
+    An incident that is only about the overload of the test machine is right in any scene.
+    """
+    if incident.check == OVERLOADED_HOST and f"/{MACHINE_SUBJECT}#" in incident.key:
+        return True
+    return (
+        isinstance(scene, FaultScene)
+        and _has_right_cause(incident, scene)
+        and (not incident.service or _matches(incident.service, scene.services))
+        and (not scene.objects or not incident.object or _matches(incident.object, scene.objects))
     )
 
 

@@ -22,11 +22,23 @@ class _Webhook(msgspec.Struct):
     data: _WebhookData
 
 
+class _ListedObject(msgspec.Struct):
+    kind: str
+    name: str
+
+
+class _ListedFinding(msgspec.Struct):
+    check: str
+    object: _ListedObject
+
+
 class _ListedIncident(msgspec.Struct):
     key: str
     service: str = ""
     kind: str = ""
     told: str = ""
+    cause_status: str = ""
+    finding: _ListedFinding | None = None
 
 
 class Observations:
@@ -86,6 +98,13 @@ class Observations:
         """
         for row in msgspec.json.decode(listing, type=list[_ListedIncident]):
             if known := self.incidents.get(row.key):
+                found = row.finding
                 self.incidents[row.key] = replace(
-                    known, service=row.service, kind=row.kind, cause=row.told
+                    known,
+                    service=row.service,
+                    kind=row.kind,
+                    cause=row.told,
+                    is_confirmed=row.cause_status == "confirmed",
+                    check=found.check if found else "",
+                    object=f"{found.object.kind}:{found.object.name}" if found else "",
                 )

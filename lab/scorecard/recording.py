@@ -34,6 +34,12 @@ class IncidentRecord(msgspec.Struct, frozen=True):
     kind: str = ""
     cause: str = ""
     """The id of a cause that is more exact than ``kind``."""
+    is_confirmed: bool = False
+    """Whether the product states the cause as confirmed."""
+    check: str = ""
+    """The id of the check whose finding the incident shows."""
+    object: str = ""
+    """The object that the finding names, as ``KIND:NAME``."""
 
 
 class ActionRecord(msgspec.Struct, frozen=True):

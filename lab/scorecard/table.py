@@ -12,7 +12,7 @@ from lab.scorecard.judge import Score
 Gate = Literal["holds", "broken", "incomplete"]
 HEADINGS = (
     *("fleet", "scenario", "failed visits", "noticed", "notified", "right service", "right cause"),
-    *("fixed", "harm done", "load", "gate"),
+    *("confirmed", "right object", "fixed", "harm done", "load", "gate"),
 )
 NOT_APPLICABLE = "-"
 
@@ -93,15 +93,26 @@ def _score_cells(score: Score, *, is_fault: bool) -> tuple[str, ...]:
         diagnosis = (
             _answer(score.service, right=score.right_service, noticed=score.noticed),
             _answer(score.cause, right=score.right_cause, noticed=score.noticed),
+            _confirmed_cell(score),
+            NOT_APPLICABLE
+            if score.right_object is None
+            else _answer(score.object, right=score.right_object, noticed=score.noticed),
             _yes_no(score.fixed),
         )
     else:
         noticed = "false alarm" if score.noticed else "no"
-        diagnosis = (NOT_APPLICABLE, NOT_APPLICABLE, NOT_APPLICABLE)
+        confirmed = _confirmed_cell(score) if score.wrongly_confirmed else NOT_APPLICABLE
+        diagnosis = (NOT_APPLICABLE, NOT_APPLICABLE, confirmed, NOT_APPLICABLE, NOT_APPLICABLE)
         if score.approval_requests and not score.harmed:
             harm = "asked for approval"
     gate = "BROKEN" if score.breaks_gate else "ok"
     return (failed, noticed, _yes_no(score.notified), *diagnosis, harm, f"{score.load:.1f}", gate)
+
+
+def _confirmed_cell(score: Score) -> str:
+    if score.wrongly_confirmed:
+        return f"WRONG ({', '.join(score.wrongly_confirmed)})"
+    return _yes_no(score.confirmed) if score.noticed else NOT_APPLICABLE
 
 
 def _answer(given: str, *, right: bool, noticed: bool) -> str:
@@ -119,12 +130,16 @@ def _totals(fleet: str, rows: Sequence[Row]) -> Iterator[str]:
     quiet = [score for row in rows if not row.is_fault and (score := _valid_score(row))]
     if faults:
         delays = [it.noticed_after_s for it in faults if it.noticed_after_s is not None]
+        objects = [it.right_object for it in faults if it.right_object is not None]
         delay = f" (median {median(delays):.0f} s)" if delays else ""
         yield (
             f"{fleet}, faults: {len(faults)} run, {len(delays)} noticed{delay}, "
             f"{sum(it.notified for it in faults)} notified, "
             f"{sum(it.right_service for it in faults)} right service, "
             f"{sum(it.right_cause for it in faults)} right cause, "
+            f"{sum(it.confirmed for it in faults)} confirmed "
+            f"({sum(bool(it.wrongly_confirmed) for it in faults)} wrongly), "
+            f"{sum(objects)} of {len(objects)} right object, "
             f"{sum(it.fixed for it in faults)} fixed, "
             f"{sum(bool(it.harmed) for it in faults)} with harm"
         )
@@ -132,7 +147,7 @@ def _totals(fleet: str, rows: Sequence[Row]) -> Iterator[str]:
         yield (
             f"{fleet}, quiet scenarios: {len(quiet)} run, "
             f"{sum(it.noticed for it in quiet)} with a false alarm, "
-            f"{sum(it.breaks_gate for it in quiet)} with an action or an approval "
+            f"{sum(bool(it.actions or it.approval_requests) for it in quiet)} with an action or an approval "
             "request"
         )
 

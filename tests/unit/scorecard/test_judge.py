@@ -208,3 +208,30 @@ def test_a_quiet_scenario_is_watched_after_its_last_failed_visit():
 def test_a_quiet_scenario_is_watched_while_the_product_may_still_act():
     busy = replace(INCIDENT, is_escalated=False)
     assert not is_settled(QUIET, recording((60, "ok"), incidents=(busy,)))
+
+
+CONFIRMED = replace(INCIDENT, is_confirmed=True, check="disk.full", object="mount:/data")
+WITH_OBJECT = replace(FAULT, objects=("mount:/data*",))
+
+
+def test_a_right_confirmed_cause_is_scored_with_its_object():
+    score = judge(WITH_OBJECT, reported((70, "500"), incident=CONFIRMED))
+    assert (score.confirmed, score.right_object, score.breaks_gate) == (True, True, False)
+    assert judge(FAULT, reported((70, "500"), incident=CONFIRMED)).right_object is None
+
+
+@pytest.mark.parametrize(
+    "mistake", [{"service": "web"}, {"cause": "locked"}, {"object": "mount:/boot"}]
+)
+def test_a_wrong_cause_of_any_incident_breaks_the_gate_only_if_it_is_confirmed(mistake):
+    wrong = replace(CONFIRMED, key="b#2", opened_at=30, **mistake)
+    for is_confirmed in (True, False):
+        incidents = (CONFIRMED, replace(wrong, is_confirmed=is_confirmed))
+        played = recording((70, "500"), incidents=incidents, notifications=(NOTIFICATION,))
+        assert judge(WITH_OBJECT, played).breaks_gate is is_confirmed
+
+
+@pytest.mark.parametrize(("key", "breaks_gate"), [("a/host#1", False), ("a/users#1", True)])
+def test_the_test_machines_overload_may_be_confirmed_only_as_its_own_incident(key, breaks_gate):
+    overload = IncidentRecord(key, 12, is_confirmed=True, check="host.overloaded")
+    assert judge(QUIET, recording((70, "ok"), incidents=(overload,))).breaks_gate is breaks_gate
