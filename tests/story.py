@@ -271,9 +271,9 @@ def recovered(state: ScreenState) -> ScreenState:
     slo = SloRow("checkout", True, 7000, 1.0, history)
     return _step(
         replace(state, at_ms=at_ms, incident=incident, slo=slo),
-        ("recovered", "detection-1", "attempt 1: its window is back to habit"),
-        ("recovered", "diagnosis-1", "attempt 1: its window is back to habit"),
-        ("recovered", "prediction-1", "attempt 1: its window is back to habit"),
+        ("recovered", "detection-1", "attempt 1: the telemetry is back to normal"),
+        ("recovered", "diagnosis-1", "attempt 1: the telemetry is back to normal"),
+        ("recovered", "prediction-1", "attempt 1: the telemetry is back to normal"),
         ("closed", "council", "recovered"),
     )
 

@@ -222,7 +222,7 @@ class AgentReplacementManager:
             case StartSuccessorRequest() | SwitchReleaseRequest() if not self._governs(
                 wish.operator
             ):
-                return format_refusal("this operator's role does not allow this command")
+                return format_refusal("this operator's role does not allow the operation")
             case SubmitChangeRequest():
                 submission = submission_in(wish.submission)
                 if submission.author != wish.operator:

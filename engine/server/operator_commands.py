@@ -251,7 +251,7 @@ class OperatorCommandRouter:
 
     def _require_governing(self, author: AuthorId) -> None:
         if not self._replay.council.law.lets(author, OperatorRole.GOVERN):
-            raise Malformed("this operator's role does not allow this command")
+            raise Malformed("this operator's role does not allow the operation")
 
     async def _relay(self, submission: Submission, payload: bytes) -> None:
         # The bus has subjects only for the bootstrap operators. Agents check only the signature.

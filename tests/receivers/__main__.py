@@ -45,8 +45,8 @@ async def main() -> None:
             )
             SETTINGS.write_text(office.settings(*ways))
             print(f"{SETTINGS} is written; in another terminal:")
-            print(f"  .venv/bin/python main.py tell --test --config {SETTINGS}")
-            print(f"  .venv/bin/python main.py up --drill demo --tell {SETTINGS}")
+            print(f"  .venv/bin/python main.py notify test --config {SETTINGS}")
+            print(f"  .venv/bin/python main.py demo --drill demo --notify {SETTINGS}")
             print("what you type here is asked in the channel, once somebody listens", flush=True)
             try:
                 await ask_what_is_typed(office)

@@ -248,7 +248,7 @@ def _describe_start(name: str, window: SlidingWindow, now_ms: int) -> str:
     ago = f"{ago_s} s ago" if ago_s else "just now"
     from_ms = view.judged_from_ms if view.is_overdue(now_ms) else view.outage_from_ms
     judged = f"grace period until {format_utc_time(from_ms)} UTC"
-    return f"started {ago}{_BY.get(view.life.by, '')}; {judged}"
+    return f"started{_BY.get(view.life.by, '')} {ago}; {judged}"
 
 
 def _starting_dependency_note(name: str, window: SlidingWindow, now_ms: int) -> str:

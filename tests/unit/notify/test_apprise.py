@@ -60,7 +60,7 @@ async def test_a_notification_is_delivered(tmp_path: Path, receiver: Receiver) -
     await way.send(Notification(DeliveryAction.OPEN, MESSAGE, "a1-1"))
 
     (got,) = receiver.got
-    assert got["title"] == "[shop] payments crash. It needs you."
+    assert got["title"] == "[shop] Escalated. payments crash. A responder is needed."
     assert got["type"] == "failure"
 
 

@@ -36,7 +36,7 @@ MESSAGE = NotificationMessage(
     stage=NotificationStage.PEOPLE,
     title="payments crash",
     facts=(
-        NotificationField("Broken", "orders→payments errors 89 %"),
+        NotificationField("Broken", "orders→payments errors 89%"),
         NotificationField("You can", "look: main.py console"),
     ),
     keys=("shop/payments#1",),
@@ -97,7 +97,7 @@ async def test_a_test_notification_is_opened_and_resolved_on_every_channel(
     assert {it.way for it in results} == {"slack", "webhook", "pagerduty", "command", "mail"}
     (posted,) = office.slack.roots
     assert "TEST" in posted["text"]
-    assert "over" in posted["text"]
+    assert "Resolved" in posted["text"]
     assert [it["status"] for it in office.pagerduty.alerts] == ["resolved"]
     assert [it["type"] for it in office.webhook.events.values()] == [
         "incident.opened",
@@ -141,7 +141,7 @@ async def test_a_missing_or_world_readable_secret_is_reported(
     with pytest.raises(Malformed, match="chmod 600"):
         await slack.way.send(letter())
     token.unlink()
-    with pytest.raises(Malformed, match=r"mode 0600, or into \$SLACK_BOT_TOKEN"):
+    with pytest.raises(Malformed, match=r"mode 0600, or set \$SLACK_BOT_TOKEN"):
         await slack.way.send(letter())
 
 
@@ -162,7 +162,7 @@ async def test_no_error_holds_an_address(
         said.append(str(error.value))
 
     assert "404" in said[0]
-    assert "cannot be reached" in said[1]
+    assert "cannot connect" in said[1]
     assert not [it for it in said if "hidden" in it or "127.0.0.1:" in it]
 
 
@@ -219,7 +219,7 @@ async def test_a_rejection_by_the_mail_server_is_quoted(
 ) -> None:
     (mail,) = crew(office, session, 'mail = "gone@example.com"')
 
-    with pytest.raises(DeliveryError, match=r"\(550: no such user\); look at the addresses"):
+    with pytest.raises(DeliveryError, match=r"\(550: no such user\); check the addresses"):
         await mail.way.send(letter())
 
 
@@ -242,7 +242,7 @@ def test_what_to_do_is_read_also_below_a_long_first_line() -> None:
     first, section, *_ = render_slack_message(message, None, buttons=False)["blocks"]  # type: ignore[misc]
 
     assert "Restart it" not in str(first)
-    assert section["text"]["text"].startswith("*Restart it*")  # type: ignore[index]
+    assert section["text"]["text"].startswith("*Escalated. Restart it*")  # type: ignore[index]
 
 
 async def test_a_hostile_name_mentions_nobody_and_adds_no_header(
@@ -339,7 +339,7 @@ async def test_an_answer_without_end_is_not_read_for_ever(session: aiohttp.Clien
     async with RawTestServer(talk) as endless:
         url = str(endless.make_url("/"))
 
-        with pytest.raises(DeliveryError, match="longer than 8 MiB"):
+        with pytest.raises(DeliveryError, match="larger than 8 MiB"):
             await send_http_request(session, "POST", url)
         # A caller that only needs the status does not wait for the body.
         assert (await send_http_request(session, "POST", url, status_only=True)).status == 200

@@ -114,7 +114,7 @@ async def test_the_test_finds_a_mention_that_discord_ignores(office: Office, ses
 
 
 def test_a_role_s_name_is_refused() -> None:
-    with pytest.raises(ValueError, match="discord_mention: 'oncall' is no role id"):
+    with pytest.raises(ValueError, match="discord_mention: 'oncall' is not a role ID"):
         NotifyConfig(discord=1, discord_mention="oncall")
 
 

@@ -52,7 +52,7 @@ async def test_one_message_is_updated_and_two_replies_notify(
         # If a service cannot be searched for a lost message, the message may be posted twice.
         lost = way == "telegram" and moment == "before its receipt"
         assert len(chat.roots) == 1 + lost
-        assert "over" in text_of(chat.roots[-1])
+        assert "Resolved" in text_of(chat.roots[-1])
         assert len(chat.replies) == 2
 
 
@@ -73,7 +73,7 @@ async def test_a_deleted_chat_does_not_block_delivery_to_the_newly_configured_on
 
         found = [text_of(message) for message in chat.messages.values()]
         for name in ("payments", "orders"):
-            assert any(f"{name} crash. It is over" in it for it in found)
+            assert any(f"Resolved. {name} crash." in it for it in found)
         assert it.teller.notices == ()
 
 
@@ -98,7 +98,7 @@ async def test_the_incident_page_url_is_a_link(office: Office, session) -> None:
     for one in crew(office, session, TELEGRAM, DISCORD, "teams = true"):
         await one.way.send(letter(message=replace(MESSAGE, url=url)))
 
-    assert f"Its page: {url}" in office.telegram.roots[0]["text"]
+    assert f"Incident page: {url}" in office.telegram.roots[0]["text"]
     assert f"** {url}" in office.discord.roots[0]["content"]
     (button,) = office.teams.cards[0]["actions"]
     assert (button["type"], button["url"]) == ("Action.OpenUrl", url)
@@ -131,8 +131,8 @@ async def test_a_requested_retry_delay_is_respected(
 @pytest.mark.parametrize(
     ("line", "said"),
     [
-        ("telegram = -5", "chat not found; add the bot to that chat"),
-        ("discord = 5", "10003; look at the channel's id"),
+        ("telegram = -5", "chat not found; add the bot to the chat"),
+        ("discord = 5", "10003; check the channel ID"),
     ],
 )
 async def test_a_missing_chat_is_reported(office: Office, session, line, said) -> None:
@@ -150,7 +150,7 @@ async def test_no_error_holds_a_token(office: Office, session, way: str) -> None
         (office.secrets / name).write_text(wrong)
         with pytest.raises((DeliveryError, Malformed)) as error:
             await one.way.send(letter())
-        assert name in str(error.value) or "cannot be reached" in str(error.value)
+        assert name in str(error.value) or "cannot connect" in str(error.value)
         assert wrong not in str(error.value)
 
 
@@ -213,8 +213,8 @@ async def test_teams_gets_every_page_and_its_end_and_nothing_else(tmp_path: Path
         await it.play(60)
 
         first, last = it.office.teams.texts
-        assert first.startswith("[shop] payments crash. It needs you.")
-        assert "It is over" in last
+        assert first.startswith("[shop #1] Escalated. payments crash. A responder is needed.")
+        assert "Resolved." in last
 
 
 async def test_a_card_is_never_too_large(office: Office, session) -> None:
@@ -255,7 +255,7 @@ async def test_a_telegram_group_member_may_acknowledge_and_add_notes(tmp_path: P
         chat.click(root["message_id"], "note")
         await until(lambda: len(chat.answered) == 3, 5)
         assert heard == []
-        assert "Reply to the message" in chat.answered[-1]["text"]
+        assert "reply to the message" in chat.answered[-1]["text"]
 
         chat.reply(reply["message_id"], "a new disk is coming")
         chat.click(root["message_id"], "acknowledge", id_="old")
@@ -266,9 +266,9 @@ async def test_a_telegram_group_member_may_acknowledge_and_add_notes(tmp_path: P
             ("ana7", "a new disk is coming"),
             ("ana7", ""),
         ]
-        assert "ana7 looks after it" in chat.roots[0]["text"]
+        assert "Acknowledged by ana7" in chat.roots[0]["text"]
         (row,) = chat.roots[0]["reply_markup"]["inline_keyboard"]
-        assert [button["text"] for button in row] == ["Note"]
+        assert [button["text"] for button in row] == ["Add note"]
 
 
 async def test_a_telegram_chat_is_ours_however_its_name_is_written(tmp_path: Path) -> None:
@@ -307,7 +307,7 @@ async def test_a_discord_channel_member_may_acknowledge_and_add_notes(tmp_path: 
             ("ana", "a new disk is coming"),
             ("ana", ""),
         ]
-        assert "ana looks after it" in text_of(chat.roots[0])
+        assert "Acknowledged by ana" in text_of(chat.roots[0])
         await until(lambda: chat.beats > 1, 5)
 
 
@@ -318,7 +318,7 @@ async def test_reconnects_to_discord_back_off_when_it_closes_connections(tmp_pat
         async with listening(it, "Discord"):
             ear = vars(it.teller)["_ears"]["Discord"]
             await until(lambda: ear.why, 5)
-            assert ear.why == "it does not take the connection"
+            assert ear.why == "Discord rejected the session"
             await asyncio.sleep(60)
             assert 3 <= it.office.discord.not_taken <= 7, "each pause is twice the one before"
 
@@ -341,5 +341,5 @@ async def test_the_reason_why_responses_cannot_be_received_is_shown_in_the_ui(
         await until(lambda: all(ear.why for ear in ears), 5)
 
         said = " ".join(it.teller.notices)
-        assert "nobody can answer in Discord: it allows no further connection today" in said
-        assert "in Telegram: it refuses: Unauthorized; write a new token into the secret" in said
+        assert "cannot receive acknowledgements from Discord: Discord's daily connection limit is reached" in said
+        assert "from Telegram: Telegram returned an error: Unauthorized; write a new token into the secret" in said

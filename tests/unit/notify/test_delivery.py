@@ -21,7 +21,7 @@ async def test_slack_has_exactly_one_message(tmp_path: Path, moment: str) -> Non
         await it.play(120)
 
         (message,) = it.office.slack.roots
-        assert "over" in message["text"]
+        assert "Resolved" in message["text"]
         assert (
             len(it.office.slack.replies) == 2
         )  # One reply asks for a person, and one reports the end.
@@ -73,14 +73,14 @@ async def test_a_receiver_that_is_away_gets_the_newest_state_and_no_backlog(tmp_
         for receiver in (it.office.slack, it.office.webhook):
             receiver.faults.is_down = True
         await it.play(40, trouble())
-        assert any("NOT told by slack" in notice for notice in it.said[-1].notices)
+        assert any("via slack have FAILED" in notice for notice in it.said[-1].notices)
         await it.play(20)
         for receiver in (it.office.slack, it.office.webhook):
             receiver.faults.is_down = False
         await it.play(120)
 
         (message,) = it.office.slack.roots
-        assert "over" in message["text"]
+        assert "Resolved" in message["text"]
         # A 503 may come from a proxy after delivery, so the resolution is always sent.
         (event,) = it.office.webhook.events.values()
         assert event["type"] == "incident.closed"
@@ -125,4 +125,4 @@ async def test_a_newly_configured_channel_gets_the_notification(tmp_path: Path) 
         await it.play(60)
 
         assert [message["channel"] for message in slack.roots] == ["C0000001", CHANNEL]
-        assert all("over" in message["text"] for message in slack.roots)
+        assert all("Resolved" in message["text"] for message in slack.roots)

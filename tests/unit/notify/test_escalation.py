@@ -168,7 +168,7 @@ async def test_a_command_gets_typed_fields_and_no_shell(tmp_path: Path, telling:
     await telling.play(1, ALARM)
 
     assert told.read_text() == f"{FORM}\n"
-    assert telling.teller.notices == ("shop/checkout#1: people were told",)
+    assert telling.teller.notices == ("shop/checkout#1: escalation delivered",)
     assert next(open_notification_lines(telling.paths)).endswith(": handover command")
 
 
@@ -234,8 +234,8 @@ async def test_a_failure_is_tried_again_and_shown(tmp_path: Path, telling: Telli
 
     assert len(received(told)) == 3
     (notice,) = telling.teller.notices
-    assert notice.startswith("shop/checkout#1: NOT handed over: ")
-    assert "ended with 3" in notice
+    assert notice.startswith("shop/checkout#1: escalation NOT delivered: ")
+    assert "exited with status 3" in notice
     assert telling.teller.senders["handover command"].is_page_stuck
 
 
@@ -278,7 +278,7 @@ async def test_a_command_that_hangs_is_ended_with_all_that_it_started(
     await telling.play(1, ALARM)
 
     assert time.monotonic() - began_s < 5
-    assert "took over 0.5 s" in telling.teller.notices[0]
+    assert "timed out after 0.5 s" in telling.teller.notices[0]
     group = int((tmp_path / "pid").read_text())
     await until(lambda: not _members(group))
 
@@ -356,7 +356,7 @@ async def test_a_webhook_that_fails_or_points_elsewhere_is_tried_again(
     await telling.play(20, ALARM)
 
     assert len(hook.got) == 3
-    assert telling.teller.notices == ("shop/checkout#1: people were told",)
+    assert telling.teller.notices == ("shop/checkout#1: escalation delivered",)
 
 
 async def test_a_webhook_has_the_time_that_the_policy_gives_it(
@@ -367,7 +367,7 @@ async def test_a_webhook_has_the_time_that_the_policy_gives_it(
 
     await telling.play(1, ALARM)
 
-    assert "no answer within 0.2 s" in telling.teller.notices[0]
+    assert "no response within 0.2 s" in telling.teller.notices[0]
 
 
 async def test_a_failed_alarm_is_delivered_once_the_receiver_accepts_it(
@@ -384,7 +384,7 @@ async def test_a_failed_alarm_is_delivered_once_the_receiver_accepts_it(
 
     assert len(hook.got) == 2
     assert len(received(told)) == 1, "who took it is not told again"
-    assert telling.teller.notices == ("shop/checkout#1: people were told",)
+    assert telling.teller.notices == ("shop/checkout#1: escalation delivered",)
 
 
 async def test_alarms_that_are_refused_hold_up_no_other(telling: Telling, hook: type[Hook]) -> None:
@@ -435,7 +435,7 @@ def test_a_test_sends_one_marked_alarm(
     tell_command.add_arguments(parser)
     where = ["--config", str(tmp_path / given)] if given else ["--run-dir", str(tmp_path)]
 
-    with pytest.raises(CommandError, match="tell --test handover"):
+    with pytest.raises(CommandError, match="notify test handover"):
         tell_command.run(parser.parse_args(["--test", *where]))
     assert not told.exists()
     assert tell_command.run(parser.parse_args(["--test", "handover", *where])) == 0
@@ -447,7 +447,7 @@ def test_a_test_sends_one_marked_alarm(
 def test_doctor_reports_the_escalation_target_if_one_is_configured() -> None:
     (found,) = examine_handover(EscalationConfig(("page",)))
 
-    assert found.detail.endswith("main.py tell --test handover")
+    assert found.detail.endswith("main.py notify test handover")
     assert not list(examine_handover(EscalationConfig()))
 
 
@@ -466,7 +466,7 @@ async def test_the_released_class_sends_each_alarm_once(tmp_path: Path) -> None:
 
     assert [message["at_ms"] for message in received(told)] == [1, 3]
     assert received(told)[0]["cluster"] == GENESIS.cluster.hex()[:12]
-    assert (hand.notices, hand.is_stuck) == (("shop/checkout#1: people were told",), False)
+    assert (hand.notices, hand.is_stuck) == (("shop/checkout#1: escalation delivered",), False)
 
 
 async def test_the_released_class_reports_failed_deliveries(tmp_path: Path) -> None:
@@ -477,8 +477,8 @@ async def test_the_released_class_reports_failed_deliveries(tmp_path: Path) -> N
         await hand.tell([ALARM], 7)
 
     assert failing.is_stuck
-    assert "NOT handed over" in failing.notices[0]
-    assert "nobody is named in [handover]" in nobody.notices[0]
+    assert "escalation NOT delivered" in failing.notices[0]
+    assert "no channel is configured in [handover]" in nobody.notices[0]
 
 
 # --- channels in the policy -----------------------------------------------------------------------

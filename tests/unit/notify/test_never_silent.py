@@ -128,7 +128,7 @@ async def test_a_plan_that_awaits_approval_is_notified(tmp_path: Path, acknowled
             late = replace(late, acknowledged="ana", acknowledged_until_ms=until_ms)
         await it.play(10, late)
         before = rung(it)
-        await it.play(10, replace(late, stage=NotificationStage.ASKS, do="Approve or refuse this"))
+        await it.play(10, replace(late, stage=NotificationStage.ASKS, do="Approval required"))
 
         # An unacknowledged PagerDuty alert keeps paging anyway.
         silent = {"pagerduty"} if acknowledged == "by nobody" else set()
@@ -143,10 +143,10 @@ async def test_a_plan_that_awaits_approval_is_notified(tmp_path: Path, acknowled
 async def test_approval_is_requested_after_a_short_freeze_that_advised_a_manual_fix(
     tmp_path: Path,
 ) -> None:
-    asks = replace(trouble(), stage=NotificationStage.ASKS, do="Approve or refuse this")
+    asks = replace(trouble(), stage=NotificationStage.ASKS, do="Approval required")
     async with rehearsal(tmp_path, *EVERYWHERE[:-1]) as it:
         await it.play(10, asks)
-        await it.play(20, replace(asks, stage=NotificationStage.PEOPLE, do="Mend it yourself"))
+        await it.play(20, replace(asks, stage=NotificationStage.PEOPLE, do="Fix it manually"))
         before = rung(it)
         await it.play(10, asks)
 
@@ -156,7 +156,7 @@ async def test_approval_is_requested_after_a_short_freeze_that_advised_a_manual_
 async def test_the_approver_of_an_unsuccessful_plan_is_paged_for_the_next_one(
     tmp_path: Path,
 ) -> None:
-    asks = replace(trouble(), stage=NotificationStage.ASKS, do="Approve or refuse this")
+    asks = replace(trouble(), stage=NotificationStage.ASKS, do="Approval required")
     async with rehearsal(tmp_path, *EVERYWHERE[:-1]) as it:
         await it.play(10, asks)
         before = rung(it)
@@ -254,6 +254,6 @@ async def test_a_chat_with_an_unparsable_response_is_retried() -> None:
     task = asyncio.create_task(ear.run())
     await until(lambda: bool(ear.why) or task.done())
     assert not task.done()
-    assert ear.why == "Discord answers what nobody understands (KeyError)"
+    assert ear.why == "Discord sent an invalid response (KeyError)"
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)

@@ -52,7 +52,7 @@ async def test_a_second_incident_with_another_cause_pages_on_every_channel(
         await it.play(3, incident(2, "a full disk"))
 
         assert more(it, before) == set(before)
-        assert it.office.mail.mails[-1]["Subject"] == "[shop] web has a full disk"
+        assert it.office.mail.mails[-1]["Subject"] == "[shop #2] web has a full disk"
         statuses = [alert["status"] for alert in it.office.pagerduty.alerts]
         assert statuses == ["resolved", "triggered"]
         before = rung(it)

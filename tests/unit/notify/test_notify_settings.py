@@ -40,15 +40,15 @@ def test_a_step_that_names_nobody_is_skipped(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ('page = "telegraph"', "no way; there are slack, webhook, pagerduty"),
-        ('page = "slack"', "add slack"),
-        ('webhook = "http://example.com/x"', "must be https"),
+        ('page = "telegraph"', "unknown channel 'telegraph'; the channels are slack, webhook, pagerduty"),
+        ('page = "slack"', "add the setting slack"),
+        ('webhook = "http://example.com/x"', "must be an https URL"),
         ('command = ["page"]', "absolute path"),
         ('quiet = "at night"', "22:00-07:00"),
         ('zone = "Mars"', "Europe/London"),
         ('[tell.smtp]\nserver = "smtp.example.com"', "smtp.example.com:587"),
         ('[tell.smtp]\nserver = "smtp.example.com:25"\ntls = "none"', "on this machine"),
-        ('[tell.addresses]\nslack = "http://example.com"', "must be https"),
+        ('[tell.addresses]\nslack = "http://example.com"', "must be an https URL"),
         ('slak = "#x"', "slak"),
     ],
 )

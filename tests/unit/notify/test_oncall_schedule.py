@@ -78,7 +78,7 @@ def test_doctor_names_schedule_gaps_and_the_time_zone() -> None:
 
     said = [it.detail for it in examine_notify(tell)]
 
-    assert any("on duty: mon 00:00 to tue 00:00; everybody is called then" in it for it in said)
+    assert any("on call: mon 00:00 to tue 00:00. During a gap, everyone is paged" in it for it in said)
     assert any("this machine's clock" in it for it in said)
 
 
@@ -86,7 +86,7 @@ def test_doctor_names_schedule_gaps_and_the_time_zone() -> None:
 def test_an_invalid_time_is_rejected(tmp_path: Path, when: str) -> None:
     (tmp_path / "tell.toml").write_text(f'[tell]\npage = [{{ by = "pagerduty", when = "{when}" }}]')
 
-    with pytest.raises(Malformed, match=f"{when}.* is no time of the week; write mon-fri"):
+    with pytest.raises(Malformed, match=f"{when}.* is not a valid shift; write it like mon-fri"):
         read_notify_config(tmp_path / "tell.toml")
 
 

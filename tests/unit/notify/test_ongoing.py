@@ -8,19 +8,18 @@ from engine.notify.engine_status import CurrentUserImpact, OpenProblem
 from tests.unit.notify.rehearsal import rehearsal, trouble
 from tests.unit.notify.test_new_causes import CHANNELS
 
-BUT = "This incident is over, but"
 
 
 @pytest.mark.parametrize(
     ("others", "failing", "expected"),
     [
-        ((), 0, "It is over."),
-        ((), 1_000, f"{BUT} user requests are failing now."),
-        ((trouble(2, "redis"),), 1_000, f"{BUT} shop/redis#2 is still open: redis crash."),
+        ((), 0, ""),
+        ((), 1_000, " Note: user requests are failing now."),
+        ((trouble(2, "redis"),), 1_000, " Note: shop/redis#2 is still open: redis crash."),
         (
             (trouble(2, "redis"), trouble(3, "cart")),
             0,
-            f"{BUT} 2 others are still open, including shop/redis#2: redis crash.",
+            " Note: 2 other incidents are still open, including shop/redis#2: redis crash.",
         ),
     ],
 )
@@ -32,7 +31,7 @@ async def test_the_end_of_an_incident_names_what_still_fails(
         await it.play(20)
         await it.play(20, *others, users=CurrentUserImpact("users", failing))
 
-        headline = f"[shop] payments crash. {expected}"
+        headline = f"[shop #1] Resolved. payments crash.{expected}"
         assert it.office.mail.mails[-1].get_content().splitlines()[0] == headline
         assert it.office.slack.replies[-1]["text"].endswith(headline)
         sent = len(it.office.mail.mails), len(it.office.slack.replies)

@@ -47,7 +47,7 @@ async def test_the_command_shows_who_was_notified_and_who_responded(tmp_path: Pa
 
         (line,) = open_notification_lines(it.paths)
 
-    assert line.endswith("; ana answered")
+    assert line.endswith("; acknowledged by ana")
 
 
 async def test_the_next_person_is_paged_when_nobody_responds(tmp_path: Path) -> None:
@@ -79,7 +79,7 @@ async def test_setting_the_clock_back_delays_no_page(tmp_path: Path) -> None:
         await it.play(5)
         it.clock.behind_ms *= 2
         await it.play(40)
-        assert "It is over." in it.office.mail.mails[-1].get_content()
+        assert "Resolved." in it.office.mail.mails[-1].get_content()
 
 
 async def test_an_acknowledgement_stops_paging_until_it_expires(tmp_path: Path) -> None:
@@ -102,7 +102,7 @@ async def test_a_late_answer_reopens_nothing(tmp_path: Path) -> None:
 
         first, last = it.office.mail.mails
         assert str(last["Subject"]) == f"Re: {first['Subject']}"
-        assert last.get_content().startswith("[shop] payments crash. It is over.")
+        assert last.get_content().startswith("[shop #1] Resolved. payments crash.")
 
 
 async def test_a_channel_that_rejects_a_page_is_skipped_and_shown_in_the_ui(
@@ -115,7 +115,7 @@ async def test_a_channel_that_rejects_a_page_is_skipped_and_shown_in_the_ui(
         await it.play(20, trouble())
 
         assert mailed(it) == ["ana@example.com"]
-        assert any("pagerduty took no page" in notice for notice in it.said[-1].notices)
+        assert any("paging via pagerduty failed" in notice for notice in it.said[-1].notices)
         it.office.pagerduty.faults.is_down = False
         await it.play(200, trouble())
         # A late page would be for an incident that another person is handling.
@@ -214,7 +214,7 @@ async def test_a_response_during_notifier_startup_counts(
         it.teller.take(NotificationResponse("e1", name, "ana", "slack"))
         await it.play(2, trouble())
 
-        assert "ana looks after it" in it.office.slack.roots[0]["text"]
+        assert "Acknowledged by ana" in it.office.slack.roots[0]["text"]
 
 
 def test_the_log_accepts_entries_only_from_an_authorised_notifier() -> None:

@@ -99,7 +99,7 @@ async def test_reconnects_to_slack_back_off_when_it_closes_sockets(tmp_path: Pat
             await asyncio.sleep(2)
 
             assert len(office.slack.opened_s) <= 3
-            assert "ten connections of this app are open already" in listening.why
+            assert "already has ten open connections" in listening.why
             office.slack.ends_sockets = ""
             await until(lambda: not listening.why)
 
@@ -128,7 +128,7 @@ async def test_an_acknowledgement_in_pagerduty_stops_paging(tmp_path: Path) -> N
         await it.play(5, trouble())
 
         (message,) = it.office.slack.roots
-        assert "Ana Ito looks after it" in message["text"]
+        assert "Acknowledged by Ana Ito" in message["text"]
         memory = vars(vars(it.teller)["_dispatcher"])["_memory"]
         assert [(one.person, one.text) for one in memory.speech.waiting] == [
             ("Ana Ito", ""),

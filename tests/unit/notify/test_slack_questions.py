@@ -156,6 +156,6 @@ async def test_a_thread_is_known_when_its_incident_is_long_over(tmp_path: Path) 
         it.start()
         (message,) = it.office.slack.roots
 
-        assert "over" in message["text"]
+        assert "Resolved" in message["text"]
         assert it.teller.incident_at(message["ts"]) == "7"
         assert it.teller.incident_at("1") == ""

@@ -65,11 +65,11 @@ async def test_a_flapping_service_is_one_message_that_changes(tmp_path: Path) ->
             await it.play(10)
 
         assert len(it.office.slack.roots) == 1
-        assert "mending it does not last" in str(it.office.slack.roots[0]["blocks"])
+        assert "the fix does not last" in str(it.office.slack.roots[0]["blocks"])
         assert len(it.office.pagerduty.alerts) == 1
         assert len(it.office.mail.mails) == 1
         await it.play(700)
-        assert "over" in it.office.slack.roots[0]["text"]
+        assert "Resolved" in it.office.slack.roots[0]["text"]
         assert [alert["status"] for alert in it.office.pagerduty.alerts] == ["resolved"]
         assert len(it.office.mail.mails) == 2
 

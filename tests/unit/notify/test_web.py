@@ -131,9 +131,9 @@ def test_the_page_of_a_plan_says_what_its_button_does_and_where_one_approves() -
 
     text = Tags(render_incident_page(asks, PageViewer("ana", fresh="f" * 32), BEGAN_MS, UTC)).text
 
-    assert "This button only ends the calling; it approves nothing." in text
+    assert "Acknowledge only stops the paging; it does not approve the plan." in text
     assert (
-        f"Approve or refuse the plan in: main.py console, until {format_time_of_day(until_ms, UTC)}."
+        f"Approve or reject the plan by {format_time_of_day(until_ms, UTC)} with main.py console."
         in text
     )
 
@@ -143,18 +143,18 @@ def test_the_page_says_since_when_users_are_served_again() -> None:
         render_incident_page(sheet(well_since_ms=BEGAN_MS + 4_000), ANONYMOUS_VIEWER, BEGAN_MS, UTC)
     ).text
 
-    assert f"served again since {format_time_of_day(BEGAN_MS, UTC)}" in text
+    assert f"succeeded again since {format_time_of_day(BEGAN_MS, UTC)}" in text
 
 
 def test_a_silent_engine_is_reported() -> None:
-    assert "said nothing" not in render_incident_page(
+    assert "has not reported" not in render_incident_page(
         sheet(), ANONYMOUS_VIEWER, BEGAN_MS + 5_000, UTC
     )
-    assert "said nothing" in render_incident_page(sheet(), ANONYMOUS_VIEWER, BEGAN_MS + 60_000, UTC)
+    assert "has not reported" in render_incident_page(sheet(), ANONYMOUS_VIEWER, BEGAN_MS + 60_000, UTC)
     # Without recent data the page must not report that all is healthy.
-    assert "Nothing is open" in render_incident_list([], BEGAN_MS, "ana", BEGAN_MS + 5_000, UTC)
+    assert "No open incidents" in render_incident_list([], BEGAN_MS, "ana", BEGAN_MS + 5_000, UTC)
     for known_ms in (0, BEGAN_MS - 60_000):
-        assert "Nothing is open" not in render_incident_list([], known_ms, "ana", BEGAN_MS, UTC)
+        assert "No open incidents" not in render_incident_list([], known_ms, "ana", BEGAN_MS, UTC)
 
 
 def test_a_curve_has_few_points_however_long_it_lasts_and_keeps_its_gaps() -> None:
@@ -180,11 +180,11 @@ def test_a_clock_that_is_put_back_does_not_stop_the_curve() -> None:
 @pytest.mark.parametrize(
     ("subject", "permille", "said"),
     [
-        ("checkout", 0, "Checkout worked for everybody"),
-        ("checkout", 3, "Checkout failed for fewer than 1 in 100 in the worst 10 s"),
-        ("checkout", 400, "Checkout failed for 4 in 10 in the worst 10 s"),
-        ("checkout", 1_000, "Checkout failed for nearly everybody in the worst 10 s"),
-        (EXTERNAL_CALLER, 400, "Requests failed for 4 in 10 in the worst 10 s"),
+        ("checkout", 0, "No checkout requests failed"),
+        ("checkout", 3, "Less than 1% of checkout requests failed in the worst 10 s"),
+        ("checkout", 400, "40% of checkout requests failed in the worst 10 s"),
+        ("checkout", 1_000, "Nearly 100% of checkout requests failed in the worst 10 s"),
+        (EXTERNAL_CALLER, 400, "40% of user requests failed in the worst 10 s"),
     ],
 )
 def test_the_curve_has_a_matching_text_description(subject: str, permille: int, said: str) -> None:
@@ -235,8 +235,8 @@ def test_a_person_who_responds_to_a_repeated_page_is_listed_again() -> None:
     assert found is not None
     assert [it.person for it in found.called] == ["", "ana", "ana", "ana"]
     assert [describe_page(it) for it in found.called[1:3]] == [
-        "ana answered by link",
-        "called ana by command",
+        "ana acknowledged via link",
+        "paged ana via command",
     ]
 
 
@@ -361,7 +361,7 @@ async def test_the_link_in_a_message_opens_its_page_until_long_after_its_end(
             assert "the swarm did this" in await answer.text()
         it.clock.now_ms += 40 * DAY_MS
         async with browser.get(f"http://127.0.0.1:{it.teller.pages.server.port}/{link}") as answer:
-            assert (answer.status, "is gone" in await answer.text()) == (410, True)
+            assert (answer.status, "no longer available" in await answer.text()) == (410, True)
         task.cancel()
         await asyncio.gather(task, return_exceptions=True)
 
@@ -372,7 +372,7 @@ async def test_a_personal_link_lets_only_its_owner_respond(
     lines = ('mail = "ana@example.com"',)
     async with opened(tmp_path, *lines) as (it, here), aiohttp.ClientSession() as browser:
         await it.play(3, trouble())
-        found = re.search(r"Its page: (\S+)", it.office.mail.mails[0].get_content())
+        found = re.search(r"Incident page: (\S+)", it.office.mail.mails[0].get_content())
         assert found is not None
         page, ours = (
             here + found[1].removeprefix(PUBLIC),
@@ -403,9 +403,9 @@ async def test_a_personal_link_lets_only_its_owner_respond(
         note = {**fields(html), "id": "n" * 32, "do": "note", "text": "<b>new</b> password"}
         async with browser.post(page, data=note, headers=ours) as answer:
             html = await answer.text()
-        assert "ana@example.com looks after it" in html
+        assert "Acknowledged by ana@example.com" in html
         assert "&lt;b&gt;new&lt;/b&gt; password" in html
-        assert html.count("answered by link") == 1
+        assert html.count("acknowledged via link") == 1
 
 
 async def test_a_note_sent_before_the_first_engine_report_appears_on_the_page(
@@ -472,7 +472,7 @@ async def test_a_port_in_use_is_reported_and_stops_no_message(tmp_path: Path) ->
             task = asyncio.create_task(pages.server.run())
             await until(lambda: bool(pages.server.why))
             await it.play(3, trouble())
-            assert any("links in messages do not open" in one for one in it.said[-1].notices)
+            assert any("cannot serve the incident pages" in one for one in it.said[-1].notices)
             assert it.office.webhook.events
             task.cancel()
             await asyncio.gather(task, return_exceptions=True)
@@ -497,7 +497,7 @@ def test_a_link_by_command_needs_a_name_and_an_address(tmp_path: Path) -> None:
     with pytest.raises(Malformed, match="public_url"):
         personal_link(paths, "ana", BEGAN_MS)
     write_notifier_config(paths, NotifierProcessConfig(NotifyConfig(public_url=PUBLIC)))
-    with pytest.raises(Malformed, match="whose it is"):
+    with pytest.raises(Malformed, match="name is required"):
         personal_link(paths, "\u200f ", BEGAN_MS)
 
     link = personal_link(paths, "ana", BEGAN_MS + DAY_MS).rpartition("/")[2]
@@ -516,7 +516,7 @@ async def test_a_link_by_command_lists_what_is_open(tmp_path: Path) -> None:
             rows = re.findall(r'href="([^":]+)"', await answer.text())
         assert len(rows) == 2
         async with browser.get(f"{here}/{rows[1]}") as answer:
-            assert "I look after it" in await answer.text()
+            assert "Acknowledge" in await answer.text()
         # Deleting the key invalidates all links, and a new key is created.
         key.unlink()
         async with browser.get(f"{here}/{rows[1]}") as answer:

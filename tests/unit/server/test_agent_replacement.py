@@ -117,11 +117,11 @@ def test_a_successor_is_started_once_however_often_it_is_requested(door: Door) -
 @pytest.mark.parametrize(
     ("change", "by", "why"),
     [
-        ({"agent": AgentId(AuthorId("nobody-1"))}, OPERATOR, "no agent 'nobody-1' in this swarm"),
-        ({"at_ms": 1}, OPERATOR, "too old"),
-        ({"cluster": b"x" * 32}, OPERATOR, "not of an operator of this cluster"),
-        ({"operator": AuthorId(DETECTION)}, DETECTION, "not of an operator of this cluster"),
-        ({}, DETECTION, "the signature does not verify"),
+        ({"agent": AgentId(AuthorId("nobody-1"))}, OPERATOR, "unknown agent 'nobody-1'"),
+        ({"at_ms": 1}, OPERATOR, "has expired"),
+        ({"cluster": b"x" * 32}, OPERATOR, "the request is not signed by an operator of this cluster"),
+        ({"operator": AuthorId(DETECTION)}, DETECTION, "the request is not signed by an operator of this cluster"),
+        ({}, DETECTION, "the signature is invalid"),
     ],
 )
 def test_a_rejected_request_gives_the_reason(
@@ -148,7 +148,7 @@ def test_an_operator_without_the_admin_role_starts_no_process(door: Door) -> Non
         type=ClusterConfigStatus,
     )
 
-    assert answer == "refused: it takes another duty than this operator has"
+    assert answer == "refused: this operator's role does not allow the operation"
     assert not door.supervisor.added
     assert (standing.people[ana], standing.people[OPERATOR]) == (
         OperatorRole.RESPOND,
@@ -167,7 +167,7 @@ def test_no_agent_is_replaced_if_more_than_f_are_proven_byzantine(door: Door) ->
 
     answer = door.wish(StartSuccessorRequest(*door.who(), COMMUNICATION))  # type: ignore[arg-type]
 
-    assert "more than 1 agents are proven to lie" in answer
+    assert "more than 1 agents are proven Byzantine" in answer
 
 
 def test_a_change_is_forwarded_only_if_the_requesting_operator_signed_it(door: Door) -> None:
@@ -175,7 +175,7 @@ def test_a_change_is_forwarded_only_if_the_requesting_operator_signed_it(door: D
     _, other = door.court.sign(DETECTION, AutomationFrozen(door.court.command()))
 
     assert door.wish(SubmitChangeRequest(*door.who(), own)) == "{}"  # type: ignore[arg-type]
-    assert "not the operator's own" in door.wish(SubmitChangeRequest(*door.who(), other))  # type: ignore[arg-type]
+    assert "signed by another operator" in door.wish(SubmitChangeRequest(*door.who(), other))  # type: ignore[arg-type]
     assert [it.author for it in door.relayed] == [OPERATOR]
 
 
@@ -186,7 +186,7 @@ def test_the_status_shows_pending_and_ignored_replacements(door: Door) -> None:
 
     bad = msgspec.structs.replace(door.court.replaced(COMMUNICATION), claim=bytes(64))
     door.replacements.followed(door.court.say(OPERATOR, bad))
-    assert standing().objection == "nobody proves to hold this key"
+    assert standing().objection == "the sender did not prove to hold this key"
     change = door.court.replaced(COMMUNICATION)
     door.replacements.followed(door.court.say(OPERATOR, change))
 
@@ -210,7 +210,7 @@ def test_the_policy_status_shows_active_pending_and_ignored_changes(
     door.replacements.followed(court.say(OPERATOR, again))
     found = standing()
     assert (found.answered, found.pending) == (again.command, None)
-    assert found.objection == "this policy is in force, or ordered, already"
+    assert found.objection == "this policy is already in effect or pending"
     counts = court.configured(wanted)
     door.replacements.followed(court.say(OPERATOR, counts))
     found = standing()
@@ -363,7 +363,7 @@ def test_a_successor_without_the_votes_that_its_key_may_have_cast_is_void(tmp_pa
     (paths.successor(COMMUNICATION, 1) / "votes").unlink()
 
     assert again.public_key == first.public_key
-    with pytest.raises(VotesDamaged, match="give it a new key"):
+    with pytest.raises(VotesDamaged, match="Give it a new key"):
         new_key(paths, COMMUNICATION, 1)
 
 
@@ -372,7 +372,7 @@ def test_a_damaged_claim_is_named(tmp_path: Path) -> None:
     assert read_claim(path) is None
     path.write_text("{")
 
-    with pytest.raises(Malformed, match="remove it, its agent writes it anew"):
+    with pytest.raises(Malformed, match="Remove the file, and its agent will write it again"):
         read_claim(path)
 
 

@@ -51,7 +51,7 @@ async def test_the_first_named_operator_becomes_an_admin_and_ends_enrolment(
         await enrol(instance, ANA)
         await enrol(instance, ANA)
 
-        with pytest.raises(CommandError, match="ask one of them for an invitation"):
+        with pytest.raises(CommandError, match="ask an admin for an invitation"):
             await enrol(instance, BEN)
 
     claim = FirstOperatorClaim(BEN, instance.court.key_of(BEN)[1])
@@ -66,7 +66,7 @@ async def test_only_the_holder_of_a_named_key_enrols(
     instance = deployment(tmp_path, monkeypatch)
     async with instance.running():
         for name, key in ((ANA, "another key"), (AuthorId("cem"), "")):
-            with pytest.raises(CommandError, match="does not know your key"):
+            with pytest.raises(CommandError, match="does not accept your key"):
                 await enrol(instance, name, key)
 
     forged = FirstOperatorClaim(ANA, instance.court.key_of(ANA, "another key")[1])

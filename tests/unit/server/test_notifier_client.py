@@ -15,7 +15,7 @@ from engine.notify.engine_status import (
 from engine.server.notifier_client import NotifierClient
 
 HANGS = EscalationAlarm(
-    "vm/prices#3 asks 1", "asks", "the swarm waits for your word", "vm/prices#3", service="prices"
+    "vm/prices#3 asks 1", "asks", "approval required", "vm/prices#3", service="prices"
 )
 
 
@@ -31,7 +31,7 @@ def test_the_notice_that_nobody_was_paged_lasts_until_the_incident_ends(tmp_path
 
     assert asyncio.run(told(calm)) == ()
     troubled = asyncio.run(told(EngineStatusReport(2, "shop", "00", 0, alarms=(HANGS,))))
-    assert troubled == ("prices: nobody was paged: nobody is named in [notify] or [handover]",)
+    assert troubled == ("prices: nobody was paged: no channel is configured in [notify] or [handover]",)
     assert asyncio.run(told(calm)) == ()
 
 

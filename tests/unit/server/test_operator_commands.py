@@ -81,8 +81,8 @@ def _without_what_was_seen(court: Court) -> SignedCommand:
         (_forged, "not signed by an operator"),
         (_altered, "not signed by an operator"),
         (_of_a_stranger, "not signed by an operator"),
-        (_about_another_plan, "another plan than was shown"),
-        (_without_what_was_seen, "another plan than was shown"),
+        (_about_another_plan, "different plan than the one shown"),
+        (_without_what_was_seen, "different plan than the one shown"),
         (lambda _: SignedCommand("c-1", b"nonsense"), ""),
     ],
 )
@@ -105,8 +105,8 @@ async def test_nothing_else_is_passed_on(
     [
         ("frozen", True, ""),
         ("stopped, whatever that is called", True, ""),
-        ("refused: older than the last word", False, "refused: older than the last word"),
-        ("", False, "refused: the actuator does not answer; the agents are told to stop"),
+        ("refused: the command is older than the latest freeze or unfreeze", False, "refused: the command is older than the latest freeze or unfreeze"),
+        ("", False, "refused: the actuator is not responding; the freeze was sent to the agents"),
     ],
 )
 async def test_the_reply_to_a_freeze_follows_the_actuator_response(
@@ -139,8 +139,8 @@ async def test_a_freeze_that_cannot_reach_the_actuator_still_stops_the_agents(
     reply = await channel.take(command)
 
     assert (reply.accepted, len(channel._relays)) == (False, int(stops))
-    assert reply.reason.startswith("refused: the actuator does not answer")
-    assert ("the agents are told to stop" in reply.reason) == stops
+    assert reply.reason.startswith("refused: the actuator is not responding")
+    assert ("the freeze was sent to the agents" in reply.reason) == stops
     channel.close()
     await bus.close()
 
@@ -173,7 +173,7 @@ async def test_an_invitee_may_register_a_key_and_submit_nothing_else(tmp_path: P
     mine = await channel.take(_accepted(court))
 
     assert freeze.reason == "not signed by an operator"
-    assert again.reason == "not a new Ed25519 key"
+    assert again.reason == "the key is not an Ed25519 key, or was used before"
     assert (mine.accepted, mine.reason) == (True, "")
     channel.close()
     await bus.close()
@@ -189,7 +189,7 @@ async def test_an_enrolled_operator_may_send_the_commands_of_their_role(tmp_path
     now_ms = SystemClock().unix_ms()
 
     assert (await channel.take(ana.note(CHECKOUT, "looking", now_ms))).accepted
-    assert "another duty" in (await channel.take(ana.drill("quiet", 1, now_ms))).reason
+    assert "role does not allow" in (await channel.take(ana.drill("quiet", 1, now_ms))).reason
     assert (await channel.take(_operator(court).drill("quiet", 1, now_ms))).accepted
     assert drills.ordered == [OPERATOR]
     channel.close()

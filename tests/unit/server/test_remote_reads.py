@@ -58,9 +58,9 @@ async def test_a_question_is_answered_by_the_command_itself(readings: RemoteRead
     ("words", "why"),
     [
         (("ask", "fail"), "nothing\nis there"),
-        (("ask", "much"), "too long to be sent"),
-        (("ask", "--ledger=x"), "own machine only"),
-        (("engine",), "own machine only"),
+        (("ask", "much"), "too long to send"),
+        (("ask", "--ledger=x"), "only on the engine's host"),
+        (("engine",), "only on the engine's host"),
         (("ask", "why\0"), "null byte"),
     ],
 )
@@ -82,14 +82,14 @@ async def test_what_takes_too_long_says_so(
     said, refused = await _told(readings, _wish("ask", "slow"))
 
     assert refused
-    assert "does not answer within 1 s" in said
+    assert "did not respond within 1 s" in said
     assert sys.executable not in said
 
 
 async def test_an_invalid_time_zone_is_rejected(readings: RemoteReadRunner) -> None:
     wish = replace(_wish("ask"), minutes_east=1 << 62)
 
-    assert await _told(readings, wish) == ("refused: there is no such time zone", True)
+    assert await _told(readings, wish) == ("refused: invalid time zone", True)
 
 
 async def test_nobody_else_and_nothing_else_is_answered(readings: RemoteReadRunner) -> None:
@@ -97,5 +97,5 @@ async def test_nobody_else_and_nothing_else_is_answered(readings: RemoteReadRunn
     said = await readings.answer(sign_operator_request(wish, signer_of(STRANGER)))
     other = ClusterStatusRequest(wish.cluster, OPERATOR, wish.at_ms, CommandId(""))
 
-    assert said.words == "refused: the signature does not verify"
-    assert await _told(readings, other) == ("refused: nothing is asked", True)
+    assert said.words == "refused: the signature is invalid"
+    assert await _told(readings, other) == ("refused: the request is not a read-only command", True)

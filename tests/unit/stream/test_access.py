@@ -109,7 +109,7 @@ async def test_a_viewer_token_is_read_only() -> None:
             reply = decode_from_server(await connection.recv())
 
     assert hello.scope == "viewer"
-    assert reply == CommandReply("c-1", False, "this token is for looking only")
+    assert reply == CommandReply("c-1", False, "this token is read-only")
 
 
 async def test_a_connection_closes_when_its_token_expires() -> None:
@@ -148,7 +148,7 @@ async def test_only_pages_from_an_allowed_origin_may_connect() -> None:
 
 @pytest.mark.parametrize("host", ["0.0.0.0", "192.0.2.1", "::", "board.example"])
 def test_plaintext_is_served_only_on_loopback(host: str) -> None:
-    with pytest.raises(Malformed, match="TLS only"):
+    with pytest.raises(Malformed, match="TLS is required"):
         ListenConfig(host).check()
 
 

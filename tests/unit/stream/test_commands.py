@@ -113,5 +113,5 @@ def test_the_operators_name_is_looked_up_in_the_genesis_by_key(tmp_path: Path) -
     assert Operator.load(tmp_path / "operator.key", tmp_path / "genesis.json").name == "anna"
 
     Ed25519Signer.load_or_create(tmp_path / "stranger.key")
-    with pytest.raises(KeyFileError, match="knows no operator with this key"):
+    with pytest.raises(KeyFileError, match="has no operator with this key"):
         Operator.load(tmp_path / "stranger.key", tmp_path / "genesis.json")

@@ -200,7 +200,7 @@ def test_the_token_file_is_for_its_owner_only(tmp_path: Path) -> None:
         read_token(tmp_path / "token")
     (tmp_path / "short").write_text("abc\n")
     (tmp_path / "short").chmod(0o600)
-    with pytest.raises(Malformed, match="no token"):
+    with pytest.raises(Malformed, match="no valid token"):
         read_token(tmp_path / "short")
 
 
@@ -459,7 +459,7 @@ async def test_a_link_comes_back_when_the_engine_restarts(tmp_path: Path) -> Non
     waits = [event for event in watcher.events if isinstance(event, ReconnectPending)]
     assert len(watcher.all(Connected)) == 2
     assert "not up yet" in waits[0].reason
-    assert any("going away" in wait.reason for wait in waits)
+    assert any("shutting down" in wait.reason for wait in waits)
     assert not paths.stream_address.exists()
 
 
@@ -487,12 +487,12 @@ async def test_a_rejected_token_is_reported_and_retried(tmp_path: Path) -> None:
 
         first = watcher.events[0]
         assert isinstance(first, ReconnectPending)
-        assert first.reason == "the engine refused the token"
+        assert first.reason == "the engine rejected the token"
 
 
 def test_the_newest_running_instance_is_found(tmp_path: Path) -> None:
     place = EngineLocator(registry=tmp_path / "runs")
-    with pytest.raises(EngineUnavailable, match=r"start yours: main.py engine"):
+    with pytest.raises(EngineUnavailable, match=r"start yours with main.py serve engine"):
         place.target()
     dead = DataPaths(tmp_path / "dead").make()
     live = DataPaths(tmp_path / "live").make()

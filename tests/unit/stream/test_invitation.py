@@ -29,7 +29,7 @@ def test_a_truncated_invitation_is_rejected() -> None:
     ).word
 
     for length in range(len(word)):
-        with pytest.raises(Malformed, match=r"no whole invitation|is no address"):
+        with pytest.raises(Malformed, match=r"incomplete or invalid|not a valid address"):
             read_invitation(word[:length])
 
 

@@ -110,9 +110,9 @@ async def test_a_revoked_operator_is_disconnected_and_cannot_reconnect(tmp_path:
 
             court.begin_epoch()
             await until(lambda: len(watcher.reasons) > 1)
-            assert watcher.reasons[0] == "your key counts no more"
-            assert "your key counts no more" in watcher.reasons[1]
-        with pytest.raises(NotAdmitted, match="your key does not count there"):
+            assert watcher.reasons[0] == "your key is no longer valid"
+            assert "your key is no longer valid" in watcher.reasons[1]
+        with pytest.raises(NotAdmitted, match="your key is unknown or was revoked"):
             await bob.say(lambda: SignedCommand("late", b"x"))
 
 
@@ -123,7 +123,7 @@ async def test_a_one_time_key_sees_no_state_and_may_send_only_one_command(tmp_pa
         async with Watcher(ana.target) as watcher:
             await until(lambda: watcher.reasons)
         assert watcher.state is None
-        assert "opens nothing but the way to one's own" in watcher.reasons[0]
+        assert "can only be used to register your own key" in watcher.reasons[0]
         assert (await ana.say(lambda: SignedCommand("c-1", b"x"))).accepted
         assert ana.epoch == court.genesis.epoch
 
@@ -133,7 +133,7 @@ async def test_a_remote_client_signs_for_the_epoch_that_it_is_shown(tmp_path: Pa
     async with _engine(court, tmp_path) as hub:
         afar = _afar(court, hub, OPERATOR)
         operator = afar.operator()
-        with pytest.raises(ValueError, match="not said yet"):
+        with pytest.raises(ValueError, match="not sent its current epoch yet"):
             operator.freeze(1)
         link = afar.link(lambda _: None)
         following = asyncio.create_task(link.run())
@@ -163,7 +163,7 @@ async def test_an_abandoned_query_is_cancelled_but_a_command_is_not(
     async with _engine(court, tmp_path, slowly) as hub:
         bob = _afar(court, hub, OTHER_OPERATOR)
         for name, about in (("question", ABOUT_QUERY), ("order", "")):
-            with pytest.raises(EngineUnavailable, match="silent"):
+            with pytest.raises(EngineUnavailable, match="not responding"):
                 await bob.say(
                     lambda name=name, about=about: SignedCommand(name, b"x", about=about), 0.2
                 )

@@ -63,18 +63,18 @@ def test_a_running_local_instance_is_preferred_to_remote_engines(
 
 
 def test_an_unknown_name_lists_the_saved_engines(engines: SavedEngines) -> None:
-    with pytest.raises(EngineUnavailable, match="remembered are: prod, shop"):
+    with pytest.raises(EngineUnavailable, match="saved engines: prod, shop"):
         _meant("shap", engines)
-    with pytest.raises(EngineUnavailable, match="no engine is called"):
+    with pytest.raises(EngineUnavailable, match="no saved engine is named"):
         _meant("../shop", engines)
 
 
 def test_a_damaged_file_and_a_key_readable_by_others_are_named(engines: SavedEngines) -> None:
     engines.key_file("shop").chmod(0o644)
-    with pytest.raises(EngineUnavailable, match=r"shop\.key: others can read"):
+    with pytest.raises(EngineUnavailable, match=r"shop\.key: other users can read"):
         _meant("shop", engines)
     (engines.folder / "prod.json").write_text("{}")
-    with pytest.raises(EngineUnavailable, match=r"prod\.json: says of no engine"):
+    with pytest.raises(EngineUnavailable, match=r"prod\.json: invalid engine file"):
         _meant("prod", engines)
 
 
@@ -96,7 +96,7 @@ def test_a_new_key_replaces_the_old_one_only_after_it_takes_effect(
     before = engines.key_file("shop").read_bytes()
     with pytest.raises(Malformed, match="--as NAME"):
         engines.begin("shop", PROD)
-    with pytest.raises(Malformed, match=r"knows you as ana already; .* for bob: --as NAME"):
+    with pytest.raises(Malformed, match=r"saved for the operator ana; .* for bob with --as NAME"):
         engines.begin("shop", msgspec.structs.replace(SHOP, person=AuthorId("bob")))
 
     engines.begin("shop", SHOP)
@@ -130,5 +130,5 @@ def test_an_open_client_continues_with_a_newly_accepted_key(engines: SavedEngine
         own.public_key, Domain.SUBMISSION, signed.payload, signed.signature
     )
     engines.forget("shop")
-    with pytest.raises(EngineUnavailable, match="no engine is called 'shop'"):
+    with pytest.raises(EngineUnavailable, match="no saved engine is named 'shop'"):
         found.target()

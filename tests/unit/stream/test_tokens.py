@@ -64,19 +64,19 @@ def test_a_token_is_issued_into_a_file_of_its_own_listed_and_revoked(paths: Data
     assert 7.9 < (grant.expires_ms / 1000 - time.time()) / 3600 <= 8
     assert out.stat().st_mode & 0o777 == 0o600
     assert token not in done.stdout
-    assert "valid  alice" in _token(paths, "list").stdout
+    assert "valid    alice" in _token(paths, "list").stdout
     assert _token(paths, "revoke", "alice").returncode == 0
-    assert "no token was issued" in _token(paths, "list").stdout
+    assert "no tokens have been issued" in _token(paths, "list").stdout
     assert grant.id in read_revoked(paths.revoked_tokens)
 
 
 @pytest.mark.parametrize(
     ("words", "code", "complaint"),
     [
-        (("issue", "../alice"), 1, "is no name of a token"),
-        (("issue", "alice", "--hours", "0"), 2, "is no number of hours"),
-        (("issue", "alice", "--hours", "nan"), 2, "is no number of hours"),
-        (("revoke", "bob"), 1, "no token bob was issued"),
+        (("issue", "../alice"), 1, "is not a valid token name"),
+        (("issue", "alice", "--hours", "0"), 2, "is not a number of hours"),
+        (("issue", "alice", "--hours", "nan"), 2, "is not a number of hours"),
+        (("revoke", "bob"), 1, "no token named bob"),
         (("issue", "alice", "--out", "/nowhere/at/all"), 1, "No such file"),
     ],
 )
@@ -95,9 +95,9 @@ def test_a_name_is_given_once_and_no_file_is_overwritten(paths: DataPaths) -> No
     issued = _issued(paths)
     issued.issue(Grant(AccessScope.VIEWER, "wall"))
 
-    with pytest.raises(Malformed, match="issued already"):
+    with pytest.raises(Malformed, match="named wall already exists"):
         issued.issue(Grant(AccessScope.VIEWER, "wall"))
-    with pytest.raises(Malformed, match="exists already"):
+    with pytest.raises(Malformed, match="token already exists"):
         issued.issue(Grant(AccessScope.VIEWER, "other"), paths.stream_token)
     assert [grant.name for grant in issued.all()] == ["wall"]
 

@@ -32,7 +32,7 @@ def test_a_closed_incident_has_an_end_time_although_requests_still_failed(tmp_pa
     assert told.ended_ms
     assert "until now" not in text
     assert "until the incident closed at" in text
-    assert "worked again" not in text
+    assert "succeeded again" not in text
 
 
 def test_the_cause_is_not_among_its_own_alternatives(tmp_path: Path) -> None:

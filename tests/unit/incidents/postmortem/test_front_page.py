@@ -35,13 +35,13 @@ def test_the_first_page_has_the_summary_in_order_and_the_next_steps(
     found = [
         page.find(it)
         for it in (
-            "Checkout failed for 5 in 10: payments could not log in to its database",
-            "What was broken",
-            "5 in 10 of those who used checkout",
+            "50% of checkout requests failed: payments could not log in to its database",
+            "Symptom",
+            "50% of checkout requests.",
             "24 min on 9 March 2026, from 14:05 to 14:29",
-            "About 1,400 of 2,900 requests",
-            "95 % sure",
-            "another release of payments",
+            "About 1,400 of 2,900 user requests",
+            "95% confidence",
+            "a new release of payments",
             "4f3efd4",
             "anna renewed the password by hand",
             "renew the password or key",
@@ -67,9 +67,9 @@ def test_all_of_it_fits_into_a_narrow_panel(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("permille", "whom"),
     [
-        (0, "the swarm, which asks as one of them, was not served"),
-        (400, "4 in 10 of all users"),
-        (990, "Nearly everybody."),
+        (0, "the probe of the user-facing URL failed"),
+        (400, "40% of all user requests"),
+        (990, "Nearly 100% of all user requests."),
     ],
 )
 def test_a_failed_probe_is_reported_as_user_impact(
@@ -86,7 +86,7 @@ def test_a_failed_probe_is_reported_as_user_impact(
     text = " ".join(render_postmortem(lasting, DocumentFormat.TEXT, UTC).split())
 
     assert whom in text
-    assert "Nobody has counted failed requests so far." in text
+    assert "No failed requests were counted so far." in text
 
 
 def test_without_a_known_cause_concurrent_failures_are_named(tmp_path: Path) -> None:
@@ -102,8 +102,8 @@ def test_without_a_known_cause_concurrent_failures_are_named(tmp_path: Path) -> 
 
     text = " ".join(render_postmortem(told, DocumentFormat.TEXT, UTC).split())
 
-    assert "Nobody found out. At the same time payments crashed (shop/checkout#1)." in text
-    assert "Find out whether it was because payments crashed" in text
+    assert "Unknown. At the same time, payments crashed (shop/checkout#1)." in text
+    assert "Find the root cause, which the agents did not identify. Start with what happened at the same time: payments crashed" in text
 
 
 def test_the_probe_results_are_drawn() -> None:

@@ -33,7 +33,7 @@ def test_a_list_has_the_newest_first(run: Path, capsys: pytest.CaptureFixture[st
     assert incident("list", "--run-dir", run) == 0
 
     titles, second, first = capsys.readouterr().out.splitlines()
-    assert titles.split() == ["incident", "began", "took", "status", "what", "repair"]
+    assert titles.split() == ["incident", "started", "duration", "status", "title", "fix"]
     assert second.startswith("shop/catalog#2")
     assert "payments crash" in first
     assert first.endswith("restarted payments")
@@ -46,7 +46,7 @@ def test_without_a_live_instance_the_most_recent_one_is_used_and_named(
 
     said = capsys.readouterr()
     assert [row["key"] for row in json.loads(said.out)] == [CHECKOUT]
-    assert said.err.startswith(f"no run is alive; this is the newest that was: {run}\n")
+    assert said.err.startswith(f"no instance is running; using the newest stopped one: {run}\n")
 
 
 def test_an_incident_is_named_by_its_number(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -75,9 +75,9 @@ def test_an_export_brings_certificates_that_verify(
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [
-        (["show", "7"], "'7' is no incident here; the newest are: shop/catalog#2, shop/checkout#1"),
-        (["export", "1", "--template", "{run}/own.md"], "own.md: line 1: there is no $who"),
-        (["export", "1", "--format", "json", "--template", "{run}/own.md"], "not JSON"),
+        (["show", "7"], "'7' was not found. The newest incidents are: shop/catalog#2, shop/checkout#1"),
+        (["export", "1", "--template", "{run}/own.md"], "own.md: line 1: unknown variable $who"),
+        (["export", "1", "--format", "json", "--template", "{run}/own.md"], "not with JSON"),
         (["export", "1", "--template", "{run}/none.md"], "No such file"),
     ],
 )
@@ -105,7 +105,7 @@ def test_a_copy_of_a_log_says_that_it_ends_and_not_what_is_open_now(
     assert incident("list", "--run-dir", copy) == 0
     assert "  log ends  " in capsys.readouterr().out
     assert incident("show", "--run-dir", copy) == 0
-    assert "not over when the log ended" in capsys.readouterr().out
+    assert "Still open when the ledger ends" in capsys.readouterr().out
 
     (run / "engine" / "ledger.sqlite").unlink()
     (copy / "ledger.sqlite").rename(run / "engine" / "ledger.sqlite")

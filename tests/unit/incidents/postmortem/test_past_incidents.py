@@ -220,7 +220,7 @@ def test_the_ledger_is_found_in_an_instance_or_drill_directory(tmp_path: Path) -
     assert ledger_at(tmp_path / "run") == in_run
     assert ledger_at(tmp_path / "drill") == in_drill
     assert ledger_at(in_run) == in_run
-    with pytest.raises(Malformed, match="there is no ledger here"):
+    with pytest.raises(Malformed, match="no ledger found"):
         IncidentHistory(ledger_at(tmp_path / "nothing"), tmp_path)
 
 

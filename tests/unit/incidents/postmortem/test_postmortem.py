@@ -73,8 +73,8 @@ def test_the_postmortem_has_times_cause_fix_and_proof(tmp_path: Path) -> None:
     it = told(mended(), tmp_path)
 
     assert it.summary == (
-        "For 13 s checkout failed: payments crashed. "
-        "The swarm noticed it after 2.0 s and restarted payments by itself, so nobody had to act."
+        "Checkout requests failed for 13 s: payments crashed. "
+        "Incident Commander detected the failure after 2.0 s and restarted payments automatically, so nobody had to act."
     )
     assert it.began_ms == BEGAN_MS
     assert it.impact.bad == ((BEGAN_MS, BEGAN_MS + 13_000),)
@@ -82,7 +82,7 @@ def test_the_postmortem_has_times_cause_fix_and_proof(tmp_path: Path) -> None:
     assert it.cause.suspect.reasons[1].text.endswith("“connection to <ip> timed out”")
     assert [suspect.service for suspect in it.cause.ruled_out] == ["orders"]
     (tried,) = it.tries
-    assert (tried.outcome, len(tried.accepted_by)) == ("done, and it helped", 4)
+    assert (tried.outcome, len(tried.accepted_by)) == ("applied, and it helped", 4)
     (signed,) = it.certificates
     assert signed.digest == tried.certificate
     assert [moment.entry for moment in it.timeline if "certificate" in moment.text] != [0]
@@ -91,7 +91,7 @@ def test_the_postmortem_has_times_cause_fix_and_proof(tmp_path: Path) -> None:
 def test_without_a_probe_no_user_impact_is_claimed(tmp_path: Path) -> None:
     it = told(mended(probe=False), tmp_path)
 
-    assert it.summary.startswith("Payments crashed. The swarm restarted")
+    assert it.summary.startswith("Payments crashed. Incident Commander restarted")
     assert it.times.notice_ms is None
     assert "No data" in render_postmortem(it, DocumentFormat.TEXT)
 
@@ -125,10 +125,10 @@ def test_probe_results_give_the_duration_of_user_impact(tmp_path: Path) -> None:
     assert it.impact.bad == ((BEGAN_MS - 22_000, BEGAN_MS + 7_000),)
     assert it.began_ms == BEGAN_MS - 22_000
     assert it.times.notice_ms == 22_000
-    assert it.summary.startswith("For 29 s checkout failed")
+    assert it.summary.startswith("Nearly 100% of checkout requests failed for 29 s")
     assert "The agents measured this" in text
     assert "No probe" not in text
-    assert "obody measured" not in text
+    assert "No data" not in text
 
 
 def test_there_is_no_time_to_detect_if_nothing_failed_before(tmp_path: Path) -> None:
@@ -142,7 +142,7 @@ def test_there_is_no_time_to_detect_if_nothing_failed_before(tmp_path: Path) -> 
 
     assert it.impact.bad == ((BEGAN_MS + 2_000, BEGAN_MS + 7_000),)
     assert it.times.notice_ms is None
-    assert "noticed it after" not in it.summary
+    assert "detected the failure after" not in it.summary
 
 
 def test_notifications_report_the_same_impact() -> None:
@@ -171,7 +171,7 @@ def test_the_approver_is_named_and_the_fix_is_not_called_automatic(tmp_path: Pat
 
     it = told(court, tmp_path)
 
-    assert it.summary.endswith("restarted payments once alice had approved.")
+    assert it.summary.endswith("restarted payments after alice approved.")
     assert it.tries[0].approved_by == "alice"
 
 
@@ -187,8 +187,8 @@ def test_an_open_incident_is_reported_as_open(tmp_path: Path) -> None:
 
     assert it.ended_ms == 0
     assert it.times.total_ms is None
-    assert it.summary.endswith("The swarm is working on it.")
-    assert it.tries[0].outcome == "not done"
+    assert it.summary.endswith("Incident Commander is working on it.")
+    assert it.tries[0].outcome == "not applied"
 
 
 def observed(court: Court) -> None:
@@ -215,10 +215,10 @@ def handed_over(court: Court) -> None:
 @pytest.mark.parametrize(
     ("way", "rules", "summary", "task"),
     [
-        (observed, OBSERVE, "The swarm knows a repair and may only observe", "Decide whether"),
-        (undone, DRILL_RULES, "The swarm is working on it", "made it worse"),
-        (taken_over, DRILL_RULES, "People have it in hand", "why payments crashed"),
-        (handed_over, DRILL_RULES, "handed it to people", "has repaired nothing"),
+        (observed, OBSERVE, "has a fix, but the policy is observe-only", "Decide whether"),
+        (undone, DRILL_RULES, "Incident Commander is working on it", "made the failure worse"),
+        (taken_over, DRILL_RULES, "An operator has taken over", "why payments crashed"),
+        (handed_over, DRILL_RULES, "escalated the incident", "applied no fix"),
     ],
 )
 def test_each_incident_outcome_has_a_summary(
@@ -247,8 +247,8 @@ def test_a_person_who_responds_through_another_tool_is_named(tmp_path: Path) -> 
 
     said = [it.text for it in told(court, tmp_path).timeline]
 
-    assert "said that Eve (Slack) looked after it" in said
-    assert "passed on from Eve (Slack): the disk is new" in said
+    assert "recorded that Eve (Slack) acknowledged the incident" in said
+    assert "recorded a note from Eve (Slack): the disk is new" in said
 
 
 def test_responders_are_named_and_only_the_notifier_can_record_pages(
@@ -263,7 +263,7 @@ def test_responders_are_named_and_only_the_notifier_can_record_pages(
 
     text = render_postmortem(told(court, tmp_path), DocumentFormat.TEXT, UTC)
 
-    assert "answered" in text
+    assert "Eve acknowledged via" in text
     assert "Eve" in text
     assert "by a lie" not in text.partition("TIMELINE")[0]
 
@@ -283,10 +283,10 @@ def test_nothing_contradicts_that_a_fix_was_unsuccessful(tmp_path: Path) -> None
 
     assert "which did not help" in it.summary
     assert "I restarted postgres by hand" in it.summary
-    assert it.tries[0].outcome == "done, and it did not help"
+    assert it.tries[0].outcome == "applied, but it did not help"
     assert it.times.mend_ms is None
-    assert "The cause is not known; most suspected is that payments stopped answering" in text
-    assert "Find out what was wrong with checkout" in text
+    assert "Unknown; the most likely cause is that payments stopped responding" in text
+    assert "Find the root cause of the failure at checkout" in text
     assert "nobody had to act" not in text
 
 
@@ -306,7 +306,7 @@ def test_an_earlier_incident_with_the_same_cause_is_remembered(tmp_path: Path) -
     it = told(court, tmp_path, key)
 
     assert [earlier.key for earlier in it.alike] == [CHECKOUT]
-    assert any("it has happened 2 times" in task.text for task in it.tasks)
+    assert any("It has occurred 2 times" in task.text for task in it.tasks)
 
 
 def test_what_the_probe_says_twice_is_one_span() -> None:
@@ -427,14 +427,14 @@ def test_a_template_of_ones_own_is_filled_in(tmp_path: Path) -> None:
         it, DocumentFormat.MARKDOWN, UTC, "Dear ${service} team, $summary It cost $$5.\n\n$tasks"
     )
 
-    assert text.startswith("Dear payments team, For 13 s checkout failed")
+    assert text.startswith("Dear payments team, Checkout requests failed for 13 s")
     assert "It cost $5." in text
     assert "- [ ] Find out why payments crashed" in text
 
 
 @pytest.mark.parametrize(
     ("template", "said"),
-    [("a\n$b", r"line 2: there is no \$b; these exist: .*timeline"), ("5 $ more", r"write \$\$")],
+    [("a\n$b", r"line 2: \$b; the variables are: .*timeline"), ("5 $ more", r"write \$\$")],
 )
 def test_a_template_with_an_unknown_name_gets_the_known_ones(
     tmp_path: Path, template: str, said: str
@@ -453,7 +453,7 @@ def test_an_incident_that_people_ended_says_how(tmp_path: Path) -> None:
     )
     court.say(OPERATOR, ending)
 
-    assert "People ended it as false-alarm" in told(court, tmp_path).summary
+    assert "An operator closed the incident as false-alarm" in told(court, tmp_path).summary
 
 
 @pytest.mark.parametrize(

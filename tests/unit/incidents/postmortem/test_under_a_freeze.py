@@ -39,9 +39,9 @@ def test_during_a_freeze_no_work_is_claimed_and_unfreezing_is_the_first_task(
 ) -> None:
     told = told_of(held(), tmp_path)
 
-    assert "repairs nothing while automation is frozen" in told.summary
+    assert "applies no fixes while automation is frozen" in told.summary
     assert "working on it" not in told.summary
-    assert told.tasks[0].command == "main.py thaw"
+    assert told.tasks[0].command == "main.py unfreeze"
 
 
 def test_afterwards_the_freeze_duration_and_who_ended_it_are_reported(tmp_path: Path) -> None:
@@ -53,9 +53,9 @@ def test_afterwards_the_freeze_duration_and_who_ended_it_are_reported(tmp_path: 
 
     told = told_of(court, tmp_path)
 
-    assert "A freeze held the swarm back for 8.0 s." in told.summary
-    assert f"once {OPERATOR} had let automation go on" in told.summary
-    assert all(it.command != "main.py thaw" for it in told.tasks)
+    assert "A freeze blocked automatic fixes for 8.0 s." in told.summary
+    assert f"once {OPERATOR} unfroze automation" in told.summary
+    assert all(it.command != "main.py unfreeze" for it in told.tasks)
 
 
 def test_a_plan_that_expired_during_a_freeze_is_not_called_rejected(tmp_path: Path) -> None:
@@ -65,7 +65,7 @@ def test_a_plan_that_expired_during_a_freeze_is_not_called_rejected(tmp_path: Pa
     for agent in AGENTS[:2]:
         court.say(agent, PlanOutdated(CHECKOUT, plan))
 
-    assert [it.outcome for it in told_of(court, tmp_path).tries] == ["not done: it was out of date"]
+    assert [it.outcome for it in told_of(court, tmp_path).tries] == ["not applied: the plan was out of date"]
 
 
 def test_a_freeze_after_the_repair_held_nothing_back(tmp_path: Path) -> None:
@@ -79,14 +79,14 @@ def test_a_freeze_after_the_repair_held_nothing_back(tmp_path: Path) -> None:
 
     summary = told_of(court, tmp_path).summary
 
-    assert "by itself, so nobody had to act" in summary
+    assert "automatically, so nobody had to act" in summary
     assert "freeze" not in summary
 
 
 def test_no_unfreeze_is_suggested_in_observe_mode(tmp_path: Path) -> None:
     observe = Rules(automation=Automation(Policy.OBSERVE, Policy.OBSERVE, Policy.OBSERVE))
 
-    assert all(it.command != "main.py thaw" for it in told_of(held(observe), tmp_path).tasks)
+    assert all(it.command != "main.py unfreeze" for it in told_of(held(observe), tmp_path).tasks)
 
 
 @pytest.mark.parametrize("was_frozen", [True, False])
@@ -110,4 +110,4 @@ def test_the_last_message_mentions_an_unfreeze_only_if_it_ended_a_freeze(
 
     (last,) = closed_incident_summaries(council, story)
 
-    assert ("had let automation go on" in repr(last)) is was_frozen
+    assert ("unfroze automation" in repr(last)) is was_frozen

@@ -66,7 +66,7 @@ def test_a_plan_that_lapsed_says_so_and_why():
 
     court.elapse(IncidentStep.ACT)
 
-    assert held(court) == f"its last plan lapsed before it was carried out: {LIMIT}"
+    assert held(court) == f"the last plan expired before it was executed: {LIMIT}"
 
 
 def test_a_plan_that_finally_ran_is_not_shown_as_blocked():
@@ -86,10 +86,10 @@ def test_a_plan_that_finally_ran_is_not_shown_as_blocked():
 @pytest.mark.parametrize(
     ("operation", "said"),
     [
-        (AutomationFrozen(CommandId("f")), "all automation is frozen: main.py thaw lets it go on"),
+        (AutomationFrozen(CommandId("f")), "all automation is frozen; to resume, run main.py unfreeze"),
         (
             MaintenanceStarted(CommandId("p"), (PAYMENTS,), 1_800_000_000_000, "an upgrade"),
-            "people work on payments until 08:00:00 UTC: main.py resume payments ends that",
+            "payments is in a maintenance window until 08:00:00 UTC; to end it, run main.py maintenance end payments",
         ),
     ],
 )
@@ -110,9 +110,9 @@ def test_an_unapproved_plan_is_reported_as_such_after_escalation():
     court.open()
     court.propose(restart())
     court.accept(*AGENTS[:3])
-    assert held(court) == "policy wants an operator's yes"
+    assert held(court) == "the policy requires an operator's approval"
 
     court.elapse(IncidentStep.APPROVE)
 
-    assert held(court) == "nobody approved its plan in time"
-    assert escalation_alarms(court.council)[0].why == "nobody approved its plan in time"
+    assert held(court) == "the plan was not approved in time"
+    assert escalation_alarms(court.council)[0].why == "the plan was not approved in time"

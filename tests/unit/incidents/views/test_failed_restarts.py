@@ -65,14 +65,14 @@ def told(seconds: int, *, waits_for: tuple[ServiceName, ...] = (), court: Court)
 
 
 def test_a_starting_service_is_given_time_first() -> None:
-    assert "it is still starting" in told(5, court=given_up())
+    assert "is still starting" in told(5, court=given_up())
 
 
 def test_a_restart_that_has_not_helped_is_called_so_with_what_it_waits_for() -> None:
     said = told(15, waits_for=(POSTGRES,), court=given_up())
 
-    assert "somebody has restarted it, which has not helped" in said
-    assert "look at postgres, for which it waits" in said
+    assert "restarted manually or by a deployment, but requests to it still hang" in said
+    assert "check postgres, which payments is waiting for" in said
 
 
 def test_what_was_changed_before_is_named() -> None:
@@ -84,4 +84,4 @@ def test_what_was_changed_before_is_named() -> None:
     )
     court.council.lives[POSTGRES] = [change]
 
-    assert told(15, court=court).endswith("last: somebody changed the settings of postgres")
+    assert told(15, court=court).endswith("last change: somebody changed the configuration of postgres")

@@ -64,7 +64,7 @@ def test_a_database_that_is_gone_is_to_be_started_and_too_few_agents_are_named()
     alarm = alarm_of(given_up(proposes=True), ProcessLifecycleState.ENDED)
 
     assert alarm.in_words == (
-        "postgres: nothing was done: 3 of 5 agents agreed to a repair, 4 have to; "
+        "postgres: only 3 of 5 agents voted for the fix, and 4 votes are required; "
         "start postgres: supervisorctl -s unix:///run/s.sock start postgres"
     )
 
@@ -81,14 +81,14 @@ def test_starting_is_not_advised_for_a_service_that_could_not_be_started() -> No
 
     alarm = alarm_of(court, ProcessLifecycleState.ENDED)
 
-    assert alarm.remedy == "look at the log of postgres: it could not be started"
+    assert alarm.remedy == "check the log of postgres, which failed to start"
 
 
 def test_a_manually_stopped_service_is_reported_with_the_advice_to_start_it() -> None:
     alarm = alarm_of(given_up(proposes=False), ProcessLifecycleState.STOPPED)
 
     assert alarm.in_words == (
-        "postgres: the swarm leaves postgres alone, as somebody has stopped it; "
+        "postgres: postgres is not restarted because it was stopped manually; "
         "start postgres: supervisorctl -s unix:///run/s.sock start postgres"
     )
 
@@ -96,7 +96,7 @@ def test_a_manually_stopped_service_is_reported_with_the_advice_to_start_it() ->
 def test_starting_is_not_advised_for_a_failed_job() -> None:
     alarm = alarm_of(given_up(proposes=False), ProcessLifecycleState.DEAD, job=True)
 
-    assert alarm.remedy == "look at the log of postgres"
+    assert alarm.remedy == "check the log of postgres"
 
 
 def test_a_workload_that_shall_have_no_pods_is_not_started_by_a_restart() -> None:
@@ -114,4 +114,4 @@ def test_what_too_few_agents_agreed_to_is_offered_to_people() -> None:
 def test_where_nothing_was_proposed_the_log_comes_first() -> None:
     alarm = alarm_of(given_up(proposes=False), ProcessLifecycleState.STARTING)
 
-    assert alarm.remedy == "look at the log of postgres"
+    assert alarm.remedy == "check the log of postgres"

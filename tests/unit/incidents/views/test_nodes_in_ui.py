@@ -19,6 +19,6 @@ def rows(now_ms):
 def test_no_status_is_shown_for_a_service_once_its_node_is_silent() -> None:
     heard, silent = rows(2_000)["stock"], rows(20_000)["stock"]
 
-    assert (heard.health, heard.place, heard.mended_by) == (Health.OK, "db1", "hands at db1")
+    assert (heard.health, heard.place, heard.mended_by) == (Health.OK, "db1", "executor on db1")
     assert heard.seen_by
-    assert (silent.health, silent.note, silent.seen_by) == (Health.UNKNOWN, "db1 is not heard", "")
+    assert (silent.health, silent.note, silent.seen_by) == (Health.UNKNOWN, "db1 is unreachable", "")

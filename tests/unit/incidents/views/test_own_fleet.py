@@ -51,8 +51,8 @@ def test_an_unconfigured_source_is_named_with_the_reason_and_the_swarm_is_health
 
     assert not window.is_stale(NOW_MS + 9_500)
     assert state.notices[:2] == (
-        "no status of gateway, catalog, cart and 3 more: nothing is configured that gives it",
-        "no status of payments: what runs it does not answer",
+        "no status for gateway, catalog, cart and 3 more: no orchestrator is configured",
+        "no status for payments: the orchestrator is not responding",
     )
     assert state.services["orders"].health is Health.OK
     assert (state.services["cart"].health, state.services["cart"].note) == (
@@ -69,7 +69,7 @@ def test_what_an_orchestrator_has_started_again_says_what_it_died_of() -> None:
 
     row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
 
-    assert (row.health, row.note) == (Health.OK, "started again after out of memory")
+    assert (row.health, row.note) == (Health.OK, "restarted after out of memory")
 
 
 @pytest.mark.parametrize(
@@ -86,7 +86,7 @@ def test_a_service_stopped_by_a_signal_is_not_shown_as_healthy(
 
     row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
 
-    assert (row.health, row.note) == (health, "a signal has stopped it")
+    assert (row.health, row.note) == (health, "suspended by a signal")
 
 
 @pytest.mark.parametrize(
@@ -96,13 +96,13 @@ def test_a_service_stopped_by_a_signal_is_not_shown_as_healthy(
             ProcessLifecycle(ProcessLifecycleState.STOPPED, NOW_MS, Who.PERSON),
             False,
             Health.WARN,
-            "stopped by somebody",
+            "stopped manually",
         ),
         (
             ProcessLifecycle(ProcessLifecycleState.RESTARTED, NOW_MS, Who.PERSON),
             True,
             Health.WARN,
-            "started just now by somebody else; judged from 08:00:25 UTC on",
+            "started manually just now; grace period until 08:00:25 UTC",
         ),
         (
             ProcessLifecycle(ProcessLifecycleState.DEAD, NOW_MS),
@@ -128,9 +128,9 @@ def test_manual_work_is_shown_as_such(
 @pytest.mark.parametrize(
     ("is_job", "pages_fail", "health", "note"),
     [
-        (True, True, Health.OK, "has done its work"),
-        (False, False, Health.WARN, "not running: ended by itself, code 0"),
-        (False, True, Health.BROKEN, "not running: ended by itself, code 0"),
+        (True, True, Health.OK, "completed"),
+        (False, False, Health.WARN, "not running: exited, code 0"),
+        (False, True, Health.BROKEN, "not running: exited, code 0"),
     ],
 )
 def test_only_a_job_that_exited_cleanly_is_shown_as_done(
@@ -182,8 +182,8 @@ def test_a_failing_site_names_the_starting_service_that_explains_it_and_until_wh
 
     row = Projection(Court().council, window).state(NOW_MS + 81_000).services["orders"]
 
-    whose = "payments was started 20 s ago by somebody else; judged from 08:01:23 UTC on"
-    assert (row.health, row.note) == (Health.WARN, f"fails its users, as {whose}")
+    whose = "payments was started manually 20 s ago; grace period until 08:01:23 UTC"
+    assert (row.health, row.note) == (Health.WARN, f"user requests fail because {whose}")
 
 
 def test_the_reason_for_waiting_on_an_orchestrator_is_shown_instead_of_a_plan() -> None:
@@ -199,7 +199,7 @@ def test_the_reason_for_waiting_on_an_orchestrator_is_shown_instead_of_a_plan() 
     row = Projection(court.council, window).state(NOW_MS + 1_500).incident
 
     assert row is not None
-    why = "payments is left alone, as its orchestrator is starting it again by itself"
+    why = "payments is not restarted because its orchestrator is already restarting it"
     assert row.plan == f"none yet: {why}"
 
 
@@ -217,7 +217,7 @@ def test_calls_and_alerts_give_the_health_of_a_service_without_a_status() -> Non
 
     assert (rows["payments"].health, rows["payments"].errors) == (Health.BROKEN, 0.5)
     assert rows["orders"].health is Health.OK
-    assert (rows["cart"].health, rows["cart"].note) == (Health.WARN, "an alert fires")
+    assert (rows["cart"].health, rows["cart"].note) == (Health.WARN, "alert firing")
 
 
 def test_an_alert_makes_a_dead_service_no_better() -> None:
@@ -227,7 +227,7 @@ def test_an_alert_makes_a_dead_service_no_better() -> None:
 
     row = Projection(Court().council, window).state(NOW_MS + 500).services["orders"]
 
-    assert (row.health, row.note) == (Health.BROKEN, "is gone")
+    assert (row.health, row.note) == (Health.BROKEN, "not running")
 
 
 def test_a_plan_that_waits_for_approval_shows_the_very_command() -> None:
@@ -252,7 +252,7 @@ def test_a_notice_of_what_is_only_observed_shows_the_very_command_too() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
     notices = Projection(court.council, window, RESOURCES).state(NOW_MS).notices
 
-    (said,) = [it for it in notices if "may only observe here" in it]
+    (said,) = [it for it in notices if "is observe-only" in it]
     assert "/opt/pay restart 'all of it'" in said
 
 
@@ -268,7 +268,7 @@ def test_a_service_that_fails_its_users_is_broken_regardless_of_other_signals() 
 
     row = Projection(Court().council, window).state(now_ms).services["orders"]
 
-    assert (row.health, row.note) == (Health.BROKEN, "does not serve its users")
+    assert (row.health, row.note) == (Health.BROKEN, "user probe fails")
 
 
 def test_the_subject_of_an_open_incident_is_not_shown_as_healthy() -> None:
@@ -284,7 +284,7 @@ def test_the_subject_of_an_open_incident_is_not_shown_as_healthy() -> None:
     court.all_say(AGENTS[:2], IncidentOpened(court.council.next_key("payments"), (ANOMALY,)))
 
     row = projection.state(NOW_MS + 1).services["payments"]
-    assert (row.health, row.note) == (Health.WARN, "agents see trouble here")
+    assert (row.health, row.note) == (Health.WARN, "open incident")
 
 
 def test_a_service_that_fails_its_callers_stays_unhealthy_between_two_reports() -> None:

@@ -70,7 +70,7 @@ DIAGNOSIS_SAID = IncidentDiagnosed(
 )
 PLAN_SAID = (
     "restart payments (pid 4711, release 1.0.0); low risk; undo none; "
-    "reaches gateway, orders, payments"
+    "affects gateway, orders, payments"
 )
 
 
@@ -151,7 +151,7 @@ def test_a_policy_change_is_described_and_shown_from_its_epoch_on() -> None:
 def test_an_invalid_policy_is_described_as_such() -> None:
     words = describe(PolicyChanged(CommandId("c"), b"no rules"))
 
-    assert words.startswith("no policy (")
+    assert words.startswith("invalid policy (")
     assert words.endswith("), from the next epoch on")
 
 
@@ -168,11 +168,11 @@ def test_the_timeline_covers_an_incident_from_its_claim_to_its_end() -> None:
     court.act()
     court.recover()
 
-    seen = "orders→payments errors 90 % (usually 1 %)"
+    seen = "orders→payments errors 90% (usually 1%)"
     assert _story(court) == [
         ("opened", "detection-1", seen),
         ("corroborated", "prediction-1", seen),
-        ("open", "council", "2 agents see it: it is an incident"),
+        ("open", "council", "confirmed by 2 agents"),
         ("diagnosed", "diagnosis-1", "payments crash 0.97 (payments liveness +4.2)"),
         (
             "proposed",
@@ -185,9 +185,9 @@ def test_the_timeline_covers_an_incident_from_its_claim_to_its_end() -> None:
         ("decided", "council", "accepted by 3 of 5 (3 needed)"),
         ("certificate", "council", f"{court.row.certificate[:12]} signed by 4 of 5"),
         ("acted", "actuator", "step 1 done"),
-        ("recovered", "detection-1", "its window is back to habit"),
-        ("recovered", "diagnosis-1", "its window is back to habit"),
-        ("recovered", "prediction-1", "its window is back to habit"),
+        ("recovered", "detection-1", "the telemetry is back to normal"),
+        ("recovered", "diagnosis-1", "the telemetry is back to normal"),
+        ("recovered", "prediction-1", "the telemetry is back to normal"),
         ("closed", "council", "recovered"),
     ]
     assert court.state.timeline[-1].outcome == IncidentStatus.RECOVERED
@@ -285,7 +285,7 @@ def test_an_ignored_operator_command_is_shown_and_a_late_agent_is_not() -> None:
     kinds = [(kind, text) for kind, _, text in _story(court)]
     assert kinds[-1] == (
         "taken-over",
-        "without effect: the incident is at version 2, not 77",
+        "had no effect: the incident has changed: it is at version 2, not 77",
     )
 
 
@@ -297,7 +297,7 @@ def test_freezes_and_notes_appear_in_the_timeline() -> None:
 
     assert _story(court)[-2:] == [
         ("noted", "alice", "on it"),
-        ("frozen", "alice", "all automation stops"),
+        ("frozen", "alice", "all automation is frozen"),
     ]
     assert court.state.swarm is not None
     assert court.state.swarm.frozen
@@ -425,7 +425,7 @@ def test_the_probe_history_is_what_the_probe_wrote() -> None:
     assert slo.held_ms == 5000
     assert slo.history == (1000,) * 12 + (400,) * 3 + (1000,) * 5
     assert slo.success == pytest.approx(41 / 50)
-    assert "the SLO probe is silent" in projection.state(NOW_MS + 40_000).notices
+    assert "no data from the SLO probe" in projection.state(NOW_MS + 40_000).notices
 
 
 def test_the_ui_state_survives_encoding_and_deltas() -> None:
@@ -468,4 +468,4 @@ def test_attempts_without_any_plan_are_not_counted() -> None:
     court.recover()
 
     told = [text for kind, _, text in _story(court) if kind == "recovered"]
-    assert told[0] == "its window is back to habit"
+    assert told[0] == "the telemetry is back to normal"

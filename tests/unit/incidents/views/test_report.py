@@ -103,7 +103,7 @@ def test_a_restart_by_others_is_what_the_swarm_would_have_done():
 
     other = actual_outcome(account, [EARLIER, run], 0)
 
-    assert other == (("payments was restarted, not by the swarm",), True)
+    assert other == (("payments was restarted, not by the agents",), True)
 
 
 def test_what_the_swarm_did_for_another_incident_is_not_put_down_to_others():
@@ -119,7 +119,7 @@ def test_a_new_release_by_others_does_not_match_the_plan():
 
     other = actual_outcome(account, [EARLIER, run], 0)
 
-    assert other.words == ("payments went from release 1.1.0 to 1.2.0, not by the swarm",)
+    assert other.words == ("payments went from release 1.1.0 to 1.2.0, not by the agents",)
     assert other.fits is False
 
 
@@ -171,7 +171,7 @@ def test_a_repair_that_could_not_be_done_is_not_called_right():
         found.append((fit.fits, fit.fails, fit.unknown))
 
     assert found == [(1, 0, 0), (0, 0, 1)]
-    assert "and tried to, but could not" in "\n".join(format_text(told, 0))
+    assert "the fix was attempted, but failed" in "\n".join(format_text(told, 0))
 
 
 def test_an_incident_that_ended_before_is_left_out():
@@ -226,7 +226,7 @@ def test_process_changes_are_stored_and_survive_an_engine_restart(tmp_path):
 
 @pytest.mark.parametrize("text", ["yesterday", "", "3", "2026-13-01", "-1h"])
 def test_an_invalid_time_is_rejected_with_the_expected_format(text):
-    with pytest.raises(argparse.ArgumentTypeError, match="write 2026-05-01"):
+    with pytest.raises(argparse.ArgumentTypeError, match="Examples: 2026-05-01"):
         since_ms(text)
 
 
@@ -238,7 +238,7 @@ def test_a_report_begins_when_its_reader_says():
 def test_observe_mode_gives_the_command_to_run_instead_of_reporting_a_failure():
     (alarm,) = escalation_alarms(observed().council, None, 0, RESOURCES)
 
-    assert (alarm.kind, alarm.why) == ("handed-over", "the swarm may only observe here")
+    assert (alarm.kind, alarm.why) == ("handed-over", "the policy for this service is observe-only")
     assert "supervisord restarts pay" in alarm.remedy
 
 
@@ -257,4 +257,4 @@ def test_under_a_freeze_the_plan_dates_from_the_vote_and_the_unfreeze_is_reporte
 
     assert court.account.planned_ms == voted_ms
     assert "5 of 5 agents agree" in court.account.plan
-    assert court.account.said == (f"{OPERATOR}: said that automation goes on",)
+    assert court.account.said == (f"{OPERATOR}: reported that automation is unfrozen",)

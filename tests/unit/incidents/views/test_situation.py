@@ -82,29 +82,29 @@ def test_where_nothing_has_a_name_of_its_own_it_is_for_all_users(
     court.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
     court.say(PREDICTION, IncidentCorroborated(key, (ANOMALY,)))
 
-    assert facts(only(court))["For"] == "all users"
+    assert facts(only(court))["Affected"] == "all users"
 
 
 def test_a_message_says_what_is_broken_why_and_what_its_reader_can_do() -> None:
     trouble = only(asking())
 
     assert (trouble.title, trouble.stage) == ("Payments crashed", NotificationStage.ASKS)
-    assert trouble.do == "Approve or refuse this: restart payments"
+    assert trouble.do == "Approval required: restart payments"
     said = facts(trouble)
-    assert said["Broken"] == "90 % of requests from orders to payments fail (usually 1 %)"
-    assert said["For"] == "whoever uses checkout"
-    assert said["Suspected"] == "payments crashed (97 %)"
+    assert said["Symptom"] == "90% of requests from orders to payments fail (usually 1%)"
+    assert said["Affected"] == "users of checkout"
+    assert said["Suspected cause"] == "payments crashed (97%)"
     assert "supervisord restarts pay" in said["Plan"]
-    assert said["Reaches"] == "gateway, orders, payments"
-    assert len(said["Digest"]) == 12
-    assert "approve it with a" in said["You can"]
+    assert said["Blast radius"] == "gateway, orders, payments"
+    assert len(said["Plan digest"]) == 12
+    assert "press a to approve" in said["Next step"]
 
 
 def test_in_observe_mode_the_notification_gives_the_manual_step() -> None:
     trouble = only(asking(Policy.OBSERVE))
 
     assert trouble.stage is NotificationStage.PEOPLE
-    assert "main.py trust payments ask" in facts(trouble)["You can"]
+    assert "main.py trust payments ask" in facts(trouble)["Next step"]
 
 
 def test_during_a_freeze_people_are_paged_once_there_is_a_suspect() -> None:
@@ -119,7 +119,7 @@ def test_during_a_freeze_people_are_paged_once_there_is_a_suspect() -> None:
 
     (trouble,), (alarm,) = troubles(court.council, None, {})
     assert trouble.stage is NotificationStage.PEOPLE
-    assert trouble.do == "Mend it yourself: the swarm repairs nothing until main.py thaw"
+    assert trouble.do == "Fix it manually, or allow automatic fixes again with main.py unfreeze"
     assert (alarm.why, alarm.service, alarm.attempts) == ("all automation is frozen", PAYMENTS, 0)
     assert freeze_alarms(court.council, well={CHECKOUT}) == []
 
@@ -131,8 +131,8 @@ def test_nobody_is_paged_for_an_approval_that_a_freeze_would_block() -> None:
     (trouble,), (alarm,) = troubles(court.council, SlidingWindow(MANIFEST, awaits_all=False), {})
 
     assert (trouble.stage, alarm.why) == (NotificationStage.PEOPLE, "all automation is frozen")
-    assert trouble.do == "Mend it yourself: the swarm repairs nothing until main.py thaw"
-    assert "approve" not in facts(trouble)["You can"]
+    assert trouble.do == "Fix it manually, or allow automatic fixes again with main.py unfreeze"
+    assert "approve" not in facts(trouble)["Next step"]
 
 
 def test_a_claim_of_one_agent_is_no_news() -> None:
@@ -166,11 +166,11 @@ def test_a_log_line_is_included_if_the_engine_has_also_read_it() -> None:
         DIAGNOSIS,
         IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.ERRORS, 900, evidence),)),
     )
-    assert "Its log says" not in facts(only(court, window))
+    assert "Log" not in facts(only(court, window))
 
     window.add(LogObservation(1_000, "payments", "error", LINE, 5, "disk-full"))
 
-    assert facts(only(court, window))["Its log says"] == f"“{LINE}”"
+    assert facts(only(court, window))["Log"] == f"“{LINE}”"
 
 
 def test_a_quote_from_an_agent_is_also_omitted_from_the_resolved_message() -> None:
@@ -207,7 +207,7 @@ def test_a_maintenance_window_pages_nobody() -> None:
     trouble = only(court)
 
     assert trouble.is_planned
-    assert "people work on payments" in facts(trouble)["The swarm"]
+    assert "payments is in a maintenance window" in facts(trouble)["Status"]
 
 
 def test_the_outcome_is_reported() -> None:
@@ -218,7 +218,7 @@ def test_the_outcome_is_reported() -> None:
     ((key, how),) = [(it.key, it.how) for it in closed_incident_summaries(court.council)]
 
     assert key == CHECKOUT
-    assert how == "The swarm restarted payments by itself, so nobody had to act."
+    assert how == "Incident Commander restarted payments automatically, so nobody had to act."
 
 
 def test_a_repair_that_somebody_approved_was_not_done_by_the_swarm_alone() -> None:
@@ -230,7 +230,7 @@ def test_a_repair_that_somebody_approved_was_not_done_by_the_swarm_alone() -> No
 
     (end,) = closed_incident_summaries(court.council)
 
-    assert end.how == "The swarm restarted payments once an operator had approved."
+    assert end.how == "Incident Commander restarted payments after an operator approved."
 
 
 def test_since_when_is_what_the_engine_learnt() -> None:
@@ -264,7 +264,7 @@ def test_an_incident_that_covers_others_names_them() -> None:
     trouble = only(court)
     row = Projection(court.council, SlidingWindow(MANIFEST)).state(1_000).incident
 
-    assert trouble.title == "Payments crashed and 1 more"
-    assert facts(trouble)["Also in trouble"] == "cart"
+    assert trouble.title == "Payments crashed (and 1 more service)"
+    assert facts(trouble)["Also affected"] == "cart"
     assert row is not None
     assert row.title == "payments crashed, cart"

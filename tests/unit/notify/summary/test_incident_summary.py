@@ -116,7 +116,7 @@ def test_the_first_line_says_who_is_affected_how_much_and_why() -> None:
     account = told(court, felt=UserImpact("checkout", 400))
 
     assert headline(account) == (
-        "Checkout fails for 4 in 10: payments cannot log in to its database"
+        "40% of checkout requests fail: payments cannot log in to its database"
     )
 
 
@@ -127,7 +127,7 @@ def test_a_guess_is_no_headline() -> None:
 
     account = told(court)
 
-    assert headline(account) == "90 % of requests from orders to payments fail"
+    assert headline(account) == "90% of requests from orders to payments fail; cause unknown"
     assert [it.permille for it in account.suspects] == [20]
 
 
@@ -162,18 +162,18 @@ def test_an_alert_keeps_its_own_name_everywhere(tmp_path: Path) -> None:
 
     feelings = ImpactTracker()
     ((trouble,), _alarms) = troubles(court.council, window, {}, feelings=feelings)
-    assert trouble.title == "The alert “HighErrorRate” about payments fires"
+    assert trouble.title == "The alert “HighErrorRate” about payments is firing; cause unknown"
 
     court.all_say(AGENTS[:2], SymptomSourcesCleared(CHECKOUT, sources_of(window, seen)))
     court.recover()
     (end,) = closed_incident_summaries(court.council, None, feelings)
-    assert end.title == "The alert “HighErrorRate” about payments fired"
+    assert end.title == "The alert “HighErrorRate” about payments fired; cause unknown"
 
     past = kept(court, feelings, tmp_path)
     assert [it.title for it in past.all()] == ["the alert “HighErrorRate” about payments fired"]
     told_later = past.postmortem(CHECKOUT)
     assert told_later.summary.startswith("The alert “HighErrorRate”")
-    assert [it.who for it in told_later.timeline if "what showed it" in it.text] == [AGENTS[:2]] * 2
+    assert [it.who for it in told_later.timeline if "cited " in it.text] == [AGENTS[:2]] * 2
 
 
 def test_external_names_are_shown_in_full() -> None:
@@ -182,7 +182,7 @@ def test_external_names_are_shown_in_full() -> None:
 
     assert (
         describe_alerts([ExternalAlert(name, PAYMENTS)], over=False)
-        == f"the alert “{name}” about payments fires"
+        == f"the alert “{name}” about payments is firing"
     )
     assert describe_action(back) == "rolled payments back from v[1|2]{} to v[0|1]"
 
@@ -194,9 +194,9 @@ def test_every_log_cause_has_a_phrase_that_names_its_service_once(cause: str) ->
 
 @pytest.mark.parametrize(
     ("permille", "words"),
-    [(1000, "nearly everybody"), (430, "4 in 10"), (97, "1 in 10"), (31, "3 in 100")],
+    [(1000, "nearly 100%"), (430, "40%"), (97, "10%"), (31, "3%")],
 )
-def test_a_share_is_formatted_in_everyday_words(permille: int, words: str) -> None:
+def test_a_share_is_formatted_as_a_rounded_percentage(permille: int, words: str) -> None:
     assert format_user_share(permille) == words
 
 
@@ -206,14 +206,14 @@ def test_a_share_is_formatted_in_everyday_words(permille: int, words: str) -> No
         (
             "OSError: [Errno 28] No space left on device: '/dev/shm/torch_1'",
             "shared-memory-full",
-            "The shared memory of payments is used up",
-            "Give its container more of it (shm_size), or have it use less",
+            "The shared memory of payments is full",
+            "Give the container more shared memory (shm_size), or reduce its usage",
         ),
         (
             "tls: certificate is expired or not yet valid",
             "certificate-out-of-time",
-            "A certificate that payments needs is not valid by its dates",
-            "Compare its dates with the machine's clock",
+            "A certificate that payments needs is expired or not yet valid",
+            "Compare the certificate's dates with the machine's clock",
         ),
     ],
 )
@@ -261,7 +261,7 @@ def test_a_repair_that_helped_is_the_swarms() -> None:
 
     assert (
         describe_response(told(court))
-        == "The swarm restarted payments by itself, so nobody had to act."
+        == "Incident Commander restarted payments automatically, so nobody had to act."
     )
 
 
@@ -274,8 +274,8 @@ def test_an_unsuccessful_fix_is_never_reported_as_a_success() -> None:
 
     said = describe_response(told(court))
 
-    assert said.startswith("The swarm restarted payments, which did not help")
-    assert "It ended after 1 min by itself or by people" in said
+    assert said.startswith("Incident Commander restarted payments, which did not help")
+    assert "was resolved after 1 min, by itself or by a manual fix" in said
 
 
 def test_what_somebody_restarted_is_not_credited_to_the_swarm() -> None:
@@ -287,7 +287,7 @@ def test_what_somebody_restarted_is_not_credited_to_the_swarm() -> None:
     account = told(court)
 
     assert describe_actions(account) == "restarted payments and somebody restarted postgres"
-    assert "whether that helped is not known, as others did something, too" in describe_response(
+    assert "it is unknown whether that helped, because other changes were made at the same time" in describe_response(
         account
     )
     assert "nobody had to act" not in describe_response(account)
@@ -306,7 +306,7 @@ def test_a_fix_that_could_not_run_is_reported_as_attempted() -> None:
 
     assert describe_actions(account) == "tried to restart payments"
     assert describe_response(account).startswith(
-        "The swarm tried to restart payments, which did not help: it did not start."
+        "Incident Commander tried to restart payments, which did not help: it did not start."
     )
 
 
@@ -334,11 +334,11 @@ def test_what_people_did_is_not_denied() -> None:
     court = Court()
     court.open()
     court.recover()
-    assert "the swarm did nothing about it" in describe_response(told(court))
+    assert "without any action by Incident Commander" in describe_response(told(court))
 
     said = describe_response(told(court, said=(ResponderNote("alice: I renewed it by hand"),)))
 
-    assert said == "People wrote: “alice: I renewed it by hand”. It was over after 1 min."
+    assert said == "Notes: “alice: I renewed it by hand”. The incident was resolved after 1 min."
 
 
 def test_a_manual_takeover_is_reported_and_the_fix_is_not_called_automatic() -> None:
@@ -349,8 +349,8 @@ def test_a_manual_takeover_is_reported_and_the_fix_is_not_called_automatic() -> 
 
     said = describe_response(told(court, taken_over_by="alice"))
 
-    assert "whether that helped is not known, as alice had taken it over" in said
-    assert "Alice looked after it. It was over after 1 min." in said
+    assert "it is unknown whether that helped, because alice had taken over the incident" in said
+    assert "Alice responded to the incident. The incident was resolved after 1 min." in said
 
 
 def test_the_person_who_acknowledged_may_have_resolved_it() -> None:
@@ -359,7 +359,7 @@ def test_the_person_who_acknowledged_may_have_resolved_it() -> None:
     court.say(OPERATOR, IncidentAcknowledged(court.command(), CHECKOUT, 1, "ana", "slack"))
     court.recover()
 
-    assert describe_response(told(court)) == "Ana looked after it. It was over after 1 min."
+    assert describe_response(told(court)) == "Ana responded to the incident. The incident was resolved after 1 min."
 
 
 def test_what_was_altered_before_is_a_change_and_no_repair() -> None:
@@ -382,9 +382,9 @@ def test_a_manual_close_is_reported_with_its_reason() -> None:
     )
     court.say(OPERATOR, how)
 
-    assert describe_response(told(court)) == "People ended it as false-alarm after 1 min."
+    assert describe_response(told(court)) == "An operator closed the incident as false-alarm after 1 min."
     assert [it.how for it in closed_incident_summaries(court.council)] == [
-        "People ended it as false-alarm."
+        "An operator closed the incident as false-alarm."
     ]
 
 
@@ -395,7 +395,7 @@ def test_the_number_of_failed_requests_is_reported_at_the_end() -> None:
     court.recover()
 
     assert describe_response(told(court, felt=felt)).endswith(
-        "About 340 of 1,200 requests of users failed."
+        "About 340 of 1,200 user requests failed."
     )
 
 
@@ -476,17 +476,17 @@ def test_all_messages_report_the_same_impact(tmp_path: Path) -> None:
         is_bad = second < 4
         feelings.see(picture(second + 1, 0.25 * is_bad, 200 if is_bad else 1_000), [CHECKOUT])
     ((trouble,), _alarms) = troubles(court.council, None, {}, feelings=feelings)
-    assert trouble.title.startswith("Checkout works again, still open: ")
+    assert trouble.title == "Checkout requests succeed again; the cause of the failure is unknown"
     court.recover()
 
     (end,) = closed_incident_summaries(court.council, None, feelings)
     account = kept(court, feelings, tmp_path).postmortem(CHECKOUT).account
 
-    assert end.title.startswith("Checkout failed for 8 in 10: ")
-    assert end.how.endswith("About 15 requests of users failed.")
+    assert end.title.startswith("80% of checkout requests failed: ")
+    assert end.how.endswith("About 15 user requests failed.")
     assert account is not None
-    assert format_user_share(account.felt.permille) == "8 in 10"
-    assert describe_response(account).endswith("About 15 requests of users failed.")
+    assert format_user_share(account.felt.permille) == "80%"
+    assert describe_response(account).endswith("About 15 user requests failed.")
 
 
 def test_a_title_with_a_share_has_no_other_number_below_it() -> None:
@@ -517,7 +517,7 @@ def test_remaining_tasks_are_reported_at_the_end() -> None:
     (message,) = board.step(EngineStatusReport(2_000, "shop", "00", 0, ended=over), (), 2_000)
 
     assert message.headline().endswith(
-        "It is over. If nobody has fixed the cause: renew the password or key, and give it to the service."
+        "If not done yet: renew the password or key, and update it in the service's configuration."
     )
 
 
@@ -528,7 +528,7 @@ def test_an_escalated_incident_is_not_reported_as_resolving_by_itself() -> None:
 
     said = describe_response(told(court, was_handed_over=True))
 
-    assert said == "The swarm had handed it to people. It was over after 1 min."
+    assert said == "Incident Commander had escalated the incident. It was resolved after 1 min."
 
 
 def test_current_user_impact_comes_from_the_best_available_source() -> None:

@@ -100,7 +100,7 @@ def test_a_key_is_accepted_on_systems_without_file_modes(
 ) -> None:
     made = signing.Ed25519Signer.load_or_create(tmp_path / "own.key")
     (tmp_path / "own.key").chmod(0o666)  # Windows reports this mode for all files.
-    with pytest.raises(signing.KeyFileError, match="others can read"):
+    with pytest.raises(signing.KeyFileError, match="other users can read"):
         signing.Ed25519Signer.load(tmp_path / "own.key")
 
     monkeypatch.setattr(signing, "os", SimpleNamespace(name="nt"))

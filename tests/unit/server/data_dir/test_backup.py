@@ -113,10 +113,10 @@ def test_a_ledger_that_is_written_meanwhile_stays_as_it_was(run: DataPaths, tmp_
 @pytest.mark.parametrize(
     ("target", "why"),
     [
-        ("run/a.backup", "lies in the run itself"),
-        ("nowhere/a.backup", "no such folder"),
-        ("run", "this is a folder"),
-        ("mine.toml", "no backup"),
+        ("run/a.backup", "inside the data directory"),
+        ("nowhere/a.backup", "directory does not exist"),
+        ("run", "is a directory"),
+        ("mine.toml", "not (a|an Incident Commander) backup"),
     ],
 )
 def test_a_backup_overwrites_no_other_file(run: DataPaths, target: str, why: str) -> None:
@@ -208,7 +208,7 @@ def link() -> tarfile.TarInfo:
 def test_no_file_is_written_outside_the_new_directory(tmp_path: Path, name: str) -> None:
     (tmp_path / "a.backup").write_bytes(archive(tarfile.TarInfo(name)))
 
-    with pytest.raises(Malformed, match="belongs in no run's folder"):
+    with pytest.raises(Malformed, match="not a valid file for a data directory"):
         restore(tmp_path / "a.backup", tmp_path / "new", LATER_MS, silent)
 
     assert [path.name for path in tmp_path.iterdir()] == ["a.backup"]
@@ -217,10 +217,10 @@ def test_no_file_is_written_outside_the_new_directory(tmp_path: Path, name: str)
 @pytest.mark.parametrize(
     ("data", "why"),
     [
-        (b"", "no backup"),
-        (b"hello", "no backup"),
+        (b"", "not (a|an Incident Commander) backup"),
+        (b"hello", "not (a|an Incident Commander) backup"),
         (gzip.compress(b"hello", mtime=0), "damaged"),
-        (archive(link()), "belongs in no run's folder"),
+        (archive(link()), "not a valid file for a data directory"),
         (archive(format=2), "newer release"),
         (archive(files=3), "damaged"),
     ],

@@ -28,7 +28,7 @@ from tests.unit.server.data_dir.test_backup import LATER_MS, MADE_MS, silent
 GAP = "DELETE FROM entries WHERE sequence_number IN (3, 4)"
 DAMAGES = {
     GAP: "entries 3 to 4 are missing",
-    "UPDATE entries SET chain = zeroblob(32) WHERE sequence_number = 2": "entry 2: its chain digest",
+    "UPDATE entries SET chain = zeroblob(32) WHERE sequence_number = 2": "entry 2: the stored hash",
 }
 
 
@@ -145,7 +145,7 @@ def test_doctor_reports_a_gap_before_and_after_the_engine_has_found_it(
 def test_doctor_reports_the_fault_of_a_running_engine() -> None:
     fault = LedgerFault("cannot write", "free space")
 
-    (finding,) = ledger_faults(["the SLO probe is silent", fault.notice])
+    (finding,) = ledger_faults(["no data from the SLO probe", fault.notice])
 
     assert (finding.status, finding.detail, finding.mend) == (DoctorStatus.MISSING, *fault)
 

@@ -132,8 +132,8 @@ def test_the_low_disk_message_rarely_changes(free: int, total: int, bound: int) 
 
 def test_a_full_disk_is_reported_with_its_consequences() -> None:
     assert describe_low_disk(DiskCapacity(50 * GIB, 100 * GIB), "/run") == ""
-    assert "2.0 GiB left" in describe_low_disk(DiskCapacity(3 * GIB // 2, 100 * GIB), "/run")
-    assert "agents on this node vote on nothing" in describe_low_disk(
+    assert "2.0 GiB free" in describe_low_disk(DiskCapacity(3 * GIB // 2, 100 * GIB), "/run")
+    assert "agents on this node stop voting" in describe_low_disk(
         DiskCapacity(MIN_FREE_BYTES - 1, GIB), "/run"
     )
 
@@ -168,9 +168,9 @@ def test_the_ui_shows_the_low_disk_its_largest_file_and_the_fix(
     usage = Usage(100 * GIB, 50 * GIB, 50 * GIB)
     keeping.look()
 
-    assert f"the disk of {run.root} has under 2.0 GiB left" in notice
-    assert "most of it engine/trace.sqlite" in notice
-    assert f"main.py doctor --run-dir {run.root}" in notice
+    assert f"the disk of {run.root} has less than 2.0 GiB free" in notice
+    assert "the largest part is engine/trace.sqlite" in notice
+    assert f"main.py doctor --data-dir {run.root}" in notice
     assert keeping.notices == ()
 
 
@@ -183,9 +183,9 @@ def test_doctor_lists_the_largest_files_first_with_their_limits(
 
     disk, ledgers, trace, unknown, rest = examine_disk(run.root)
 
-    assert disk == DoctorFinding("run's disk", DoctorStatus.OK, "50 GiB of 100 GiB free")
-    assert "agents/*/ledger.sqlite × 5: an agent's ledger, grows with the log" in ledgers.detail
-    assert "64 MiB at most" in trace.detail
+    assert disk == DoctorFinding("disk", DoctorStatus.OK, "50 GiB of 100 GiB free")
+    assert "agents/*/ledger.sqlite × 5: an agent's ledger, grows with the ledger" in ledgers.detail
+    assert "at most 64 MiB" in trace.detail
     assert (unknown.status, unknown.detail.partition(":")[0]) == (DoctorStatus.OPTIONAL, "core.1")
     assert "small files" in rest.detail
 

@@ -57,7 +57,7 @@ def test_a_name_without_end_is_refused_before_it_is_in_memory(tmp_path: Path, ki
     path = bomb(tmp_path, member("x", 3_072 * MIB, kind))
 
     def refused(given: Path) -> None:
-        with pytest.raises(Malformed, match=r"bomb\.backup: .* more than it announces"):
+        with pytest.raises(Malformed, match=r"bomb\.backup: .* larger than its header declares"):
             unpack(given, tmp_path / "run")
 
     assert_held_at_its_limit(refused, lambda _: path)
@@ -66,7 +66,7 @@ def test_a_name_without_end_is_refused_before_it_is_in_memory(tmp_path: Path, ki
 def test_a_file_longer_than_announced_is_not_unpacked(tmp_path: Path) -> None:
     path = bomb(tmp_path, member("engine/ledger.sqlite", 3_072 * MIB), announced=SPARE_BYTES)
 
-    with pytest.raises(Malformed, match="more than it announces; nothing was restored"):
+    with pytest.raises(Malformed, match="larger than its header declares; nothing was restored"):
         unpack(path, tmp_path / "run")
     assert not (tmp_path / "run").exists()
 
@@ -74,7 +74,7 @@ def test_a_file_longer_than_announced_is_not_unpacked(tmp_path: Path) -> None:
 def test_more_files_than_announced_are_refused(tmp_path: Path) -> None:
     path = bomb(tmp_path, member("one", 0), member("two", 0))
 
-    with pytest.raises(Malformed, match="more than it announces"):
+    with pytest.raises(Malformed, match="larger than its header declares"):
         unpack(path, tmp_path / "run")
     assert not (tmp_path / "run/two").exists()
 
@@ -82,7 +82,7 @@ def test_more_files_than_announced_are_refused(tmp_path: Path) -> None:
 def test_what_follows_the_last_file_is_not_read_for_ever(tmp_path: Path) -> None:
     path = bomb(tmp_path, member("one", 0), bytes(1_024))
 
-    with pytest.raises(Malformed, match="more than it announces"):
+    with pytest.raises(Malformed, match="larger than its header declares"):
         unpack(path, tmp_path / "run")
 
 

@@ -21,7 +21,7 @@ NOW_MS = 1_790_000_000_000
 BEGAN = Outage(1, NOW_MS - 30_000)
 SITE = BEGAN.with_state(site=True, swarm=False, is_told=False, why="status 503")
 SWARM = BEGAN.with_state(site=False, swarm=True, is_told=False, why="")
-BOTH = SWARM.with_state(site=True, swarm=True, is_told=False, why="no answer in time")
+BOTH = SWARM.with_state(site=True, swarm=True, is_told=False, why="timed out")
 
 
 def message_of(*outages: Outage) -> NotificationMessage:
@@ -36,16 +36,16 @@ def message_of(*outages: Outage) -> NotificationMessage:
 
 def test_headline_says_what_is_gone_and_where_to_look() -> None:
     for outage, headline in (
-        (SITE, "The site does not answer from outside, and its swarm sees nothing wrong. Look at"),
+        (SITE, "The site is unreachable from outside, but Incident Commander detects no failure. Check the network"),
         (
             SITE.with_state(site=True, swarm=False, is_told=None, why=""),
-            "The site does not answer from outside; its swarm is heard. Look at what lies between",
+            "The site is unreachable from outside; Incident Commander is reachable. Check the network path",
         ),
-        (SWARM, "The swarm is not heard; the site answers. Look at its machine: main.py doctor."),
-        (BOTH, "Neither the site nor its swarm answers. Look whether its machines have power"),
+        (SWARM, "Incident Commander is unreachable; the site is up. Run main.py doctor on the engine's host."),
+        (BOTH, "The site and Incident Commander are both unreachable. Check that the hosts have power"),
     ):
         message = message_of(outage)
-        assert message.headline().startswith(f"[shop] {headline}")
+        assert message.headline().startswith(f"[shop] Escalated. {headline}")
         assert message.is_open_page
 
 
@@ -60,8 +60,8 @@ def test_outage_that_changes_and_ends_stays_one_message() -> None:
     over = message_of(SWARM, BOTH, replace(well, ended_ms=NOW_MS))
 
     assert over.name == message_of(SWARM).name
-    assert over.headline() == "[shop] Neither the site nor its swarm answered. It is over."
-    assert over.facts[0].words == "The site answers from outside again, and its swarm is heard"
+    assert over.headline() == "[shop] Resolved. The site and Incident Commander were both unreachable."
+    assert over.facts[0].words == "The site and Incident Commander are reachable from outside again"
 
 
 def test_an_acknowledged_swarm_outage_pages_again_when_the_site_fails_too() -> None:
@@ -78,7 +78,7 @@ def test_reason_is_short_and_has_no_address() -> None:
     for why, reason in (
         ("status 503", "status 503"),
         (f"{host}:default [Name or service not known]", "Name or service not known"),
-        (f"{host}:True [Connect call failed ('192.0.2.1', 443)]", "nobody takes the connection"),
+        (f"{host}:True [Connect call failed ('192.0.2.1', 443)]", "the connection was not accepted"),
         (f"{host}:True [SSLCertVerificationError: (1, '[SSL: X] {expired} (_ssl.c:1)')]", expired),
     ):
         assert short_failure_reason(f"{url}: {why}", url) == reason
@@ -123,5 +123,5 @@ def test_channels_are_read_from_a_settings_file(tmp_path: Path) -> None:
     file.write_text("[handover]\nwithin_ms = 0\n")
     with pytest.raises(Malformed, match=r"outside\.toml: handover: .*within_ms"):
         read_notify_settings(file)
-    with pytest.raises(Malformed, match="cannot read it"):
+    with pytest.raises(Malformed, match="cannot read the file"):
         read_notify_settings(tmp_path / "none.toml")

@@ -135,16 +135,16 @@ async def test_a_site_that_stops_and_then_hangs_is_one_message_until_it_is_healt
         assert not it.message
 
         await site.stop()
-        await until(lambda: "its swarm sees nothing wrong" in it.message)
+        await until(lambda: "Incident Commander detects no failure" in it.message)
         await until(lambda: alerts)
         site.hangs = True
         await site.start()
         asked = site.asked
         await until(lambda: site.asked > asked + 3)
-        assert "does not answer" in it.message
+        assert "The site is unreachable" in it.message
 
         site.hangs = False
-        await until(lambda: "It is over" in it.message)
+        await until(lambda: "Resolved." in it.message)
         await until(lambda: alerts[0]["status"] == "resolved")
         assert len(alerts) == 1
         assert [said.green for said in it.swarm.said] == [True, False, True]
@@ -159,13 +159,13 @@ async def test_a_lost_site_is_reported_once_although_the_monitor_restarts(
             await until(lambda: it.swarm.said)
             it.swarm.is_there = False
             await it.site.stop()
-            await until(lambda: "Neither the site nor its swarm answers" in it.message)
+            await until(lambda: "The site and Incident Commander are both unreachable" in it.message)
 
         async with it.watcher():
             await it.site.start()
-            await until(lambda: "The site answers again" in it.message)
+            await until(lambda: "The site is reachable again" in it.message)
             it.swarm.is_there = True
-            await until(lambda: "It is over" in it.message)
+            await until(lambda: "Resolved." in it.message)
             await until(lambda: it.office.pagerduty.alerts[0]["status"] == "resolved")
         assert len(it.office.pagerduty.alerts) == 1
 

@@ -24,7 +24,7 @@ def notices(deed_ms: int) -> list[str]:
 def test_the_action_of_a_node_is_reported_although_its_clock_is_a_minute_behind() -> None:
     (told,) = notices(220_000 - FRESH_MS)
 
-    assert told.endswith("while cut off it used a permit: restart-service stock (done)")
+    assert told.endswith("while disconnected, it used a permit: restart-service stock (done)")
 
 
 def test_an_action_from_long_before_is_not_reported() -> None:
@@ -43,6 +43,6 @@ def test_services_on_a_silent_node_are_reported_as_unmonitored() -> None:
 
     situation = EngineStatusReport(62_000, "shop", "c", 0, away=(away,))
     (alarm,) = SelfMonitor().step(situation, 0, 0)
-    assert alarm.why == "db1 is not heard, so nothing watches stock there"
+    assert alarm.why == "node db1 is unreachable, so nothing monitors stock there"
     absences.hear(DB1, 63_000)
     assert [*absences.silent(FLEET, at, 64_000)] == []

@@ -76,7 +76,7 @@ async def test_an_agent_that_computes_is_waited_for(successor: SlowSuccessor) ->
 async def test_the_wait_ends_without_progress(
     successor: SlowSuccessor, cpu_s: Callable[[float], float], given_up_by_s: float
 ) -> None:
-    with pytest.raises(CommandError, match=r"not replaced in time.*see the log on db1"):
+    with pytest.raises(CommandError, match=r"timed out replacing the agent.*see the log on db1"):
         await successor.replace(cpu_s, healthy_at_s=10 * MAX_WAIT_S)
 
     assert successor.now_s <= given_up_by_s + 10

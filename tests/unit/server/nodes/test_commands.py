@@ -77,7 +77,7 @@ async def test_changing_the_listen_address_prints_the_command_for_each_node(
         paths, "10.0.0.2:8700", None, "db2", "main.py place add db2"
     )
 
-    assert "on db1: incident-commander join --at 10.0.0.2:8700" in capsys.readouterr().out
+    assert "on db1, run: incident-commander node join --address 10.0.0.2:8700" in capsys.readouterr().out
 
 
 @pytest.mark.parametrize("address", ["192.168.1.7", "192.168.1.7:65535"])
@@ -99,9 +99,9 @@ async def test_a_machine_that_is_already_a_node_gets_the_next_steps(
     await node_add._add_new_services(paths, None, standing, name, Policy.OBSERVE)
 
     said = capsys.readouterr().out
-    assert "db1 is a place already, with stock" in said
-    assert "join --look" in said
-    assert "place remove db1" in said
+    assert "db1 is already a node, with stock" in said
+    assert "node join --rescan" in said
+    assert "node remove db1" in said
 
 
 async def test_the_committed_key_is_that_of_the_machine_that_was_shown(
@@ -115,7 +115,7 @@ async def test_the_committed_key_is_that_of_the_machine_that_was_shown(
     monkeypatch.setattr(node_add, "fetch_config_status", standing_now)
     other = replace(request(), public_key=Ed25519Signer.from_seed(bytes([1]) * 32).public_key)
 
-    with pytest.raises(CommandError, match="two machines have come"):
+    with pytest.raises(CommandError, match="two machines used this join command"):
         await node_add._enrol(None, AuthorId("db1"), lambda: other, KEY.public_key)
 
 

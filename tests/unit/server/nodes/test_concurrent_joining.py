@@ -122,7 +122,7 @@ async def test_joining_again_changes_nothing_even_after_the_token_is_revoked(
         token = await new_token(instance, capsys)
         await instance.join(token, "web1", "nginx")
         await instance.command("place token revoke ansible")
-        assert "stay: web1" in capsys.readouterr().out
+        assert "keep their access: web1" in capsys.readouterr().out
         before = instance.council.digest()
 
         await instance.join(token, "web1", "nginx")
@@ -153,7 +153,7 @@ async def test_a_second_host_cannot_take_a_node_and_the_advice_works(
         token = await new_token(instance, capsys)
         first = await instance.join(token, "web1", "nginx")
 
-        with pytest.raises(Malformed, match=r"web1 is already in use.*--name.*place remove web1"):
+        with pytest.raises(Malformed, match=r"web1 is already in use.*--name.*node remove web1"):
             await instance.join(token, "web1", "nginx", host="other")
 
         posts = amendments_of(instance.council.genesis).posts
@@ -226,7 +226,7 @@ async def test_the_line_of_a_revoked_operator_is_void(instance: Instance) -> Non
         ).word
         await instance.command(f"operator dismiss {OTHER_OPERATOR}")
 
-        with pytest.raises(Malformed, match="this line is void"):
+        with pytest.raises(Malformed, match="invitation is no longer valid"):
             await instance.join(line, "web1", "nginx")
 
 
@@ -245,7 +245,7 @@ async def test_a_node_is_a_bus_server_only_while_an_operator_allows_it(
 
         assert await is_denied()
         await instance.command("place bus")
-        assert "asks to run a bus server at 127.0.0.3:8800" in capsys.readouterr().out
+        assert "waiting for permission to run a bus server at 127.0.0.3:8800" in capsys.readouterr().out
         await instance.command("place bus web1")
         assert not await is_denied()
         await instance.command("place bus web1 --deny")
@@ -291,13 +291,13 @@ async def test_the_join_command_reads_a_token_file_and_keeps_its_first_name(
             await run("web1")
         token = await new_token(instance, capsys)
         file.write_text(token[:-9])
-        with pytest.raises(CommandError, match="place token create"):
+        with pytest.raises(CommandError, match="node token create"):
             await run("web1")
         file.write_text(token + "\n")
 
         assert await run("Web1.example.com") == await run("renamed") == 0
 
-        with pytest.raises(CommandError, match=r"has joined as web1.*main.py leave"):
+        with pytest.raises(CommandError, match=r"has joined as web1.*main.py node leave"):
             await run("web1", "--name", "web2")
     assert instance.nodes_by_service() == {"nginx": "web1"}
 

@@ -84,8 +84,8 @@ def test_no_node_can_use_the_key_of_another(paths: DataPaths, tmp_path: Path) ->
     key = BusKey(tmp_path / "one").public
     paths.bus_member("db2").write_text(key + "\n")
 
-    assert "somebody else has this key" in refusal(paths, key)
-    assert "no key to the bus" in refusal(paths, "U")
+    assert "another client already uses this bus key" in refusal(paths, key)
+    assert "invalid bus key" in refusal(paths, "U")
     assert not paths.bus_member("db1").exists()
 
 

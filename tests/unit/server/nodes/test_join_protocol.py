@@ -47,8 +47,8 @@ def test_a_request_is_what_its_key_has_signed_for_this_cluster_just_now() -> Non
         ({}, b"", "no machine is awaited as db1"),
         ({}, bytes(32), "no machine is awaited as db1"),
         ({"cluster": bytes(32)}, KEY.public_key, "another cluster"),
-        ({"at_ms": NOW - 90_000}, KEY.public_key, "clocks .* differ by 90 s"),
-        ({"name": "../db1"}, KEY.public_key, "no name of a machine"),
+        ({"at_ms": NOW - 90_000}, KEY.public_key, "clock and .* differ by 90 s"),
+        ({"name": "../db1"}, KEY.public_key, "not a valid node name"),
     ],
 )
 def test_anything_else_is_refused_with_its_reason(
@@ -61,7 +61,7 @@ def test_anything_else_is_refused_with_its_reason(
 def test_an_oversized_request_is_rejected_unread() -> None:
     bomb = replace(request(), found=zlib.compress(bytes(64 << 20), 9))
 
-    with pytest.raises(Malformed, match="more than 262144 bytes"):
+    with pytest.raises(Malformed, match="larger than 262144 bytes"):
         bomb.what_runs()
 
 

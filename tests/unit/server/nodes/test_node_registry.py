@@ -122,7 +122,7 @@ def test_only_a_running_monitor_or_a_heartbeat_counts_as_paging(registry: NodeRe
     assert paging_finding(never, has_heartbeat=True).status is DoctorStatus.OK
     assert "has never run" in problems(never, "monitor")[0]
     assert not problems(running, "monitor")
-    assert "is silent" in problems(silent, "monitor")[0]
+    assert "is unreachable" in problems(silent, "monitor")[0]
 
 
 def test_a_monitor_of_an_older_release_may_be_quiet_for_a_minute(registry: NodeRegistry) -> None:
@@ -180,7 +180,7 @@ def test_a_move_warns_of_an_unreachable_node_and_of_its_permit(registry: NodeReg
     registry.contact(M2, NOW_MS)
 
     assert unreachable.startswith("m2 is unreachable")
-    assert holds.startswith("m2 holds a permit")
+    assert holds.startswith("m2 may restart payments while disconnected")
     assert not [*move_warnings(PAYMENTS, M3, fleet, state_of(registry), NOW_MS)]
 
 
