@@ -75,7 +75,7 @@ class LinkRow(StreamRow, frozen=True):
     health: Health | None = None
     """The result of the synthetic probe on this link, or null if the link has real request counts."""
     note: str = ""
-    """The probe's result as short text: ``found well``, ``slow``, ``failing`` or ``hanging``."""
+    """The probe's result as short text: ``healthy``, ``slow``, ``failing`` or ``hanging``."""
     since_ms: int = 0
     """Unix milliseconds since which the probe has had this result, or 0 if the link is not probed."""
 

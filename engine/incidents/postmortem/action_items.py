@@ -90,8 +90,8 @@ def derive_action_items(
         others = join_with_and(meanwhile)
         yield ActionItem(
             text=(
-                "Find the root cause, which the agents did not identify. Check whether it was "
-                f"that {others}."
+                "Find the root cause, which the agents did not identify. Start with what "
+                f"happened at the same time: {others}."
             )
         )
     else:

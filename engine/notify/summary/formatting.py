@@ -200,7 +200,11 @@ def headline(account: IncidentSummary) -> str:
         return capitalize_first(": ".join(filter(None, (impact, describe_problem(account)))))
     if account.finding is not None and account.finding.check.startswith(TRAFFIC_PREFIX):
         impact = ""  # The finding has its own share of failed requests.
-    seen = ": ".join(filter(None, (impact, _observed_symptom(account))))
+    symptom = _observed_symptom(account)
+    # Two different percentages in one line would seem to contradict each other.
+    seen = ": ".join(
+        filter(None, (impact, _PERCENT_PREFIX.sub("", symptom) if impact else symptom))
+    )
     return capitalize_first(f"{seen or _assumed_symptom(account)}; {_CAUSE_UNKNOWN}")
 
 

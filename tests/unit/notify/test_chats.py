@@ -341,5 +341,11 @@ async def test_the_reason_why_responses_cannot_be_received_is_shown_in_the_ui(
         await until(lambda: all(ear.why for ear in ears), 5)
 
         said = " ".join(it.teller.notices)
-        assert "cannot receive acknowledgements from Discord: Discord's daily connection limit is reached" in said
-        assert "from Telegram: Telegram returned an error: Unauthorized; write a new token into the secret" in said
+        assert (
+            "cannot receive acknowledgements from Discord: Discord's daily connection limit is reached"
+            in said
+        )
+        assert (
+            "from Telegram: Telegram returned an error: Unauthorized; write a new token into the secret"
+            in said
+        )

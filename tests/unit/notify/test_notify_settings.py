@@ -40,7 +40,10 @@ def test_a_step_that_names_nobody_is_skipped(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ('page = "telegraph"', "unknown channel 'telegraph'; the channels are slack, webhook, pagerduty"),
+        (
+            'page = "telegraph"',
+            "unknown channel 'telegraph'; the channels are slack, webhook, pagerduty",
+        ),
         ('page = "slack"', "add the setting slack"),
         ('webhook = "http://example.com/x"', "must be an https URL"),
         ('command = ["page"]', "absolute path"),

@@ -78,8 +78,10 @@ def test_doctor_names_schedule_gaps_and_the_time_zone() -> None:
 
     said = [it.detail for it in examine_notify(tell)]
 
-    assert any("on call: mon 00:00 to tue 00:00. During a gap, everyone is paged" in it for it in said)
-    assert any("this machine's clock" in it for it in said)
+    assert any(
+        "has gaps: mon 00:00 to tue 00:00. During a gap, everyone is paged" in it for it in said
+    )
+    assert any("this machine's time zone" in it for it in said)
 
 
 @pytest.mark.parametrize("when", ["weekdays", "mon-fri 8-20", "mon 08:00", "25:00-26:00", "mon 24:30-25:00"])  # fmt: skip

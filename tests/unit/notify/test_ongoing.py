@@ -9,7 +9,6 @@ from tests.unit.notify.rehearsal import rehearsal, trouble
 from tests.unit.notify.test_new_causes import CHANNELS
 
 
-
 @pytest.mark.parametrize(
     ("others", "failing", "expected"),
     [

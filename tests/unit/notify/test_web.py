@@ -150,7 +150,9 @@ def test_a_silent_engine_is_reported() -> None:
     assert "has not reported" not in render_incident_page(
         sheet(), ANONYMOUS_VIEWER, BEGAN_MS + 5_000, UTC
     )
-    assert "has not reported" in render_incident_page(sheet(), ANONYMOUS_VIEWER, BEGAN_MS + 60_000, UTC)
+    assert "has not reported" in render_incident_page(
+        sheet(), ANONYMOUS_VIEWER, BEGAN_MS + 60_000, UTC
+    )
     # Without recent data the page must not report that all is healthy.
     assert "No open incidents" in render_incident_list([], BEGAN_MS, "ana", BEGAN_MS + 5_000, UTC)
     for known_ms in (0, BEGAN_MS - 60_000):

@@ -119,8 +119,16 @@ def test_a_successor_is_started_once_however_often_it_is_requested(door: Door) -
     [
         ({"agent": AgentId(AuthorId("nobody-1"))}, OPERATOR, "unknown agent 'nobody-1'"),
         ({"at_ms": 1}, OPERATOR, "has expired"),
-        ({"cluster": b"x" * 32}, OPERATOR, "the request is not signed by an operator of this cluster"),
-        ({"operator": AuthorId(DETECTION)}, DETECTION, "the request is not signed by an operator of this cluster"),
+        (
+            {"cluster": b"x" * 32},
+            OPERATOR,
+            "the request is not signed by an operator of this cluster",
+        ),
+        (
+            {"operator": AuthorId(DETECTION)},
+            DETECTION,
+            "the request is not signed by an operator of this cluster",
+        ),
         ({}, DETECTION, "the signature is invalid"),
     ],
 )

@@ -31,7 +31,9 @@ def test_the_notice_that_nobody_was_paged_lasts_until_the_incident_ends(tmp_path
 
     assert asyncio.run(told(calm)) == ()
     troubled = asyncio.run(told(EngineStatusReport(2, "shop", "00", 0, alarms=(HANGS,))))
-    assert troubled == ("prices: nobody was paged: no channel is configured in [notify] or [handover]",)
+    assert troubled == (
+        "prices: nobody was paged: no channel is configured in [notify] or [handover]",
+    )
     assert asyncio.run(told(calm)) == ()
 
 

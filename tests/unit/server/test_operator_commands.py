@@ -105,7 +105,11 @@ async def test_nothing_else_is_passed_on(
     [
         ("frozen", True, ""),
         ("stopped, whatever that is called", True, ""),
-        ("refused: the command is older than the latest freeze or unfreeze", False, "refused: the command is older than the latest freeze or unfreeze"),
+        (
+            "refused: the command is older than the latest freeze or unfreeze",
+            False,
+            "refused: the command is older than the latest freeze or unfreeze",
+        ),
         ("", False, "refused: the actuator is not responding; the freeze was sent to the agents"),
     ],
 )

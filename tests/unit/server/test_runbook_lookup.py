@@ -65,7 +65,7 @@ async def test_a_missing_directory_is_reported_and_harms_nothing(paths: DataPath
 
     await named(naming, shown(court))
 
-    assert naming.notices[0].startswith("/nowhere: no folder of runbooks is here")
+    assert naming.notices[0].startswith("/nowhere: no such runbook directory")
 
 
 async def test_no_lookup_runs_without_a_directory(tmp_path: Path) -> None:

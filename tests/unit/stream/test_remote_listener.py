@@ -67,11 +67,16 @@ async def test_nothing_is_sent_to_a_server_with_a_different_certificate(tmp_path
         url, token = read_remote_listener_status(paths).url, read_token(paths.stream_token)
         async with Watcher(lambda: ConnectionTarget(url, token, pinned=other)) as watcher:
             await until(lambda: watcher.reasons)
-        assert "certificate is not trusted: it differs from the one that you acc" in watcher.reasons[0]
+        assert (
+            "certificate is not trusted: it differs from the one that you acc" in watcher.reasons[0]
+        )
         assert "invite you again" in watcher.reasons[0]
         async with Watcher(lambda: ConnectionTarget(url, token)) as watcher:
             await until(lambda: watcher.reasons)
-        assert "self-signed certificate; to trust it, get an invitation from the engine" in watcher.reasons[0]
+        assert (
+            "self-signed certificate; to trust it, get an invitation from the engine"
+            in watcher.reasons[0]
+        )
         assert hub.counters.unauthorised == 0
 
 

@@ -89,7 +89,7 @@ def test_a_release_unknown_to_git_is_reported(checkout: Checkout, release: str) 
 
     found = told(checkout, "1.0", release)
 
-    assert found.why_not.startswith("git does not know")
+    assert found.why_not.startswith("git has no commit or tag for")
     assert not found.newest
 
 
@@ -146,7 +146,7 @@ async def test_the_incident_summary_lists_the_commits_of_a_release_everywhere(
     def message() -> str:
         ((trouble,), _) = troubles(court.council, None, {CHECKOUT: BEGAN_MS}, feelings=feelings)
         feelings.commits = naming.of(feelings.told.values())
-        return next(it.words for it in trouble.facts if it.label == "Changed before")
+        return next(it.words for it in trouble.facts if it.label == "Recent changes")
 
     assert "commit" not in message()
     looking = asyncio.create_task(naming.run())

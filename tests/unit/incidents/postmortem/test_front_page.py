@@ -33,7 +33,7 @@ def test_the_first_page_has_the_summary_in_order_and_the_next_steps(
     page, _, rest = render_postmortem(told, form, UTC).partition(RESTS[form])
 
     found = [
-        page.find(it)
+        " ".join(page.split()).find(it)
         for it in (
             "50% of checkout requests failed: payments could not log in to its database",
             "Symptom",
@@ -103,7 +103,8 @@ def test_without_a_known_cause_concurrent_failures_are_named(tmp_path: Path) -> 
     text = " ".join(render_postmortem(told, DocumentFormat.TEXT, UTC).split())
 
     assert "Unknown. At the same time, payments crashed (shop/checkout#1)." in text
-    assert "Find the root cause, which the agents did not identify. Start with what happened at the same time: payments crashed" in text
+    assert "Find the root cause, which the agents did not identify." in text
+    assert "same time: payments crashed" in text
 
 
 def test_the_probe_results_are_drawn() -> None:

@@ -53,7 +53,7 @@ def test_an_incident_is_named_by_its_number(run: Path, capsys: pytest.CaptureFix
     for name in ("1", "#1", CHECKOUT):
         assert incident("show", name, "--run-dir", run) == 0
         assert capsys.readouterr().out.startswith(
-            f"For 13 s checkout failed: payments crashed  ({CHECKOUT}, over)"
+            f"Checkout requests failed for 13 s: payments crashed  ({CHECKOUT}, Resolved)"
         )
 
 
@@ -75,7 +75,10 @@ def test_an_export_brings_certificates_that_verify(
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [
-        (["show", "7"], "'7' was not found. The newest incidents are: shop/catalog#2, shop/checkout#1"),
+        (
+            ["show", "7"],
+            "'7' was not found. The newest incidents are: shop/catalog#2, shop/checkout#1",
+        ),
         (["export", "1", "--template", "{run}/own.md"], "own.md: line 1: unknown variable $who"),
         (["export", "1", "--format", "json", "--template", "{run}/own.md"], "not with JSON"),
         (["export", "1", "--template", "{run}/none.md"], "No such file"),

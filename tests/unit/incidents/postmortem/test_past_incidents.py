@@ -239,7 +239,7 @@ def test_an_incident_of_a_later_epoch_is_found_reported_and_replayed(
 
     assert row.opened_ms
     (tried,) = past.postmortem(row.key).tries
-    assert (tried.approved_by, tried.outcome) == (OPERATOR, "done")
+    assert (tried.approved_by, tried.outcome) == (OPERATOR, "applied")
     assert (
         past.replay(row.key).frames[-1].state.ledger[-1].chain
         == chronicle.epochs.head[1].hex()[:12]

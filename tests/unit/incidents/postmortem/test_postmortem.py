@@ -434,7 +434,10 @@ def test_a_template_of_ones_own_is_filled_in(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("template", "said"),
-    [("a\n$b", r"line 2: \$b; the variables are: .*timeline"), ("5 $ more", r"write \$\$")],
+    [
+        ("a\n$b", r"line 2: unknown variable \$b; the variables are: .*timeline"),
+        ("5 $ more", r"write \$\$"),
+    ],
 )
 def test_a_template_with_an_unknown_name_gets_the_known_ones(
     tmp_path: Path, template: str, said: str

@@ -54,7 +54,7 @@ def test_afterwards_the_freeze_duration_and_who_ended_it_are_reported(tmp_path: 
     told = told_of(court, tmp_path)
 
     assert "A freeze blocked automatic fixes for 8.0 s." in told.summary
-    assert f"once {OPERATOR} unfroze automation" in told.summary
+    assert f"after {OPERATOR} unfroze automation" in told.summary
     assert all(it.command != "main.py unfreeze" for it in told.tasks)
 
 
@@ -65,7 +65,9 @@ def test_a_plan_that_expired_during_a_freeze_is_not_called_rejected(tmp_path: Pa
     for agent in AGENTS[:2]:
         court.say(agent, PlanOutdated(CHECKOUT, plan))
 
-    assert [it.outcome for it in told_of(court, tmp_path).tries] == ["not applied: the plan was out of date"]
+    assert [it.outcome for it in told_of(court, tmp_path).tries] == [
+        "not applied: the plan was out of date"
+    ]
 
 
 def test_a_freeze_after_the_repair_held_nothing_back(tmp_path: Path) -> None:

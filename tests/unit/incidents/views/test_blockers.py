@@ -49,7 +49,9 @@ def test_a_certified_plan_says_what_keeps_the_actuator_from_it():
     (trouble,), _ = troubles(court.council, None, {})
 
     assert held(court) == LIMIT
-    assert {fact.label: fact.words for fact in trouble.facts}["The swarm"] == f"waits: {LIMIT}"
+    assert {fact.label: fact.words for fact in trouble.facts}[
+        "Status"
+    ] == f"Incident Commander is waiting: {LIMIT}"
 
 
 def test_the_explanation_of_the_actuator_is_in_the_incident_timeline():
@@ -86,7 +88,10 @@ def test_a_plan_that_finally_ran_is_not_shown_as_blocked():
 @pytest.mark.parametrize(
     ("operation", "said"),
     [
-        (AutomationFrozen(CommandId("f")), "all automation is frozen; to resume, run main.py unfreeze"),
+        (
+            AutomationFrozen(CommandId("f")),
+            "all automation is frozen; to resume, run main.py unfreeze",
+        ),
         (
             MaintenanceStarted(CommandId("p"), (PAYMENTS,), 1_800_000_000_000, "an upgrade"),
             "payments is in a maintenance window until 08:00:00 UTC; to end it, run main.py maintenance end payments",

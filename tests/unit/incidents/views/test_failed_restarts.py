@@ -84,4 +84,6 @@ def test_what_was_changed_before_is_named() -> None:
     )
     court.council.lives[POSTGRES] = [change]
 
-    assert told(15, court=court).endswith("last change: somebody changed the configuration of postgres")
+    assert told(15, court=court).endswith(
+        "last change: somebody changed the configuration of postgres"
+    )

@@ -21,4 +21,8 @@ def test_no_status_is_shown_for_a_service_once_its_node_is_silent() -> None:
 
     assert (heard.health, heard.place, heard.mended_by) == (Health.OK, "db1", "executor on db1")
     assert heard.seen_by
-    assert (silent.health, silent.note, silent.seen_by) == (Health.UNKNOWN, "db1 is unreachable", "")
+    assert (silent.health, silent.note, silent.seen_by) == (
+        Health.UNKNOWN,
+        "db1 is unreachable",
+        "",
+    )

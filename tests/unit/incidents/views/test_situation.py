@@ -104,7 +104,7 @@ def test_in_observe_mode_the_notification_gives_the_manual_step() -> None:
     trouble = only(asking(Policy.OBSERVE))
 
     assert trouble.stage is NotificationStage.PEOPLE
-    assert "main.py trust payments ask" in facts(trouble)["Next step"]
+    assert "main.py policy trust payments ask" in facts(trouble)["Next step"]
 
 
 def test_during_a_freeze_people_are_paged_once_there_is_a_suspect() -> None:

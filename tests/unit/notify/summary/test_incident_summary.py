@@ -287,8 +287,9 @@ def test_what_somebody_restarted_is_not_credited_to_the_swarm() -> None:
     account = told(court)
 
     assert describe_actions(account) == "restarted payments and somebody restarted postgres"
-    assert "it is unknown whether that helped, because other changes were made at the same time" in describe_response(
-        account
+    assert (
+        "it is unknown whether that helped, because other changes were made at the same time"
+        in describe_response(account)
     )
     assert "nobody had to act" not in describe_response(account)
 
@@ -359,7 +360,10 @@ def test_the_person_who_acknowledged_may_have_resolved_it() -> None:
     court.say(OPERATOR, IncidentAcknowledged(court.command(), CHECKOUT, 1, "ana", "slack"))
     court.recover()
 
-    assert describe_response(told(court)) == "Ana responded to the incident. The incident was resolved after 1 min."
+    assert (
+        describe_response(told(court))
+        == "Ana responded to the incident. The incident was resolved after 1 min."
+    )
 
 
 def test_what_was_altered_before_is_a_change_and_no_repair() -> None:
@@ -382,7 +386,10 @@ def test_a_manual_close_is_reported_with_its_reason() -> None:
     )
     court.say(OPERATOR, how)
 
-    assert describe_response(told(court)) == "An operator closed the incident as false-alarm after 1 min."
+    assert (
+        describe_response(told(court))
+        == "An operator closed the incident as false-alarm after 1 min."
+    )
     assert [it.how for it in closed_incident_summaries(court.council)] == [
         "An operator closed the incident as false-alarm."
     ]
@@ -497,7 +504,7 @@ def test_a_title_with_a_share_has_no_other_number_below_it() -> None:
 
     ((trouble,), _alarms) = troubles(court.council, None, {}, feelings=feelings)
 
-    broken = next(it.words for it in trouble.facts if it.label == "Broken")
+    broken = next(it.words for it in trouble.facts if it.label == "Symptom")
     assert broken == "requests from orders to payments fail"
 
 

@@ -36,13 +36,22 @@ def message_of(*outages: Outage) -> NotificationMessage:
 
 def test_headline_says_what_is_gone_and_where_to_look() -> None:
     for outage, headline in (
-        (SITE, "The site is unreachable from outside, but Incident Commander detects no failure. Check the network"),
+        (
+            SITE,
+            "The site is unreachable from outside, but Incident Commander detects no failure. Check the network",
+        ),
         (
             SITE.with_state(site=True, swarm=False, is_told=None, why=""),
             "The site is unreachable from outside; Incident Commander is reachable. Check the network path",
         ),
-        (SWARM, "Incident Commander is unreachable; the site is up. Run main.py doctor on the engine's host."),
-        (BOTH, "The site and Incident Commander are both unreachable. Check that the hosts have power"),
+        (
+            SWARM,
+            "Incident Commander is unreachable; the site is up. Run main.py doctor on the engine's host.",
+        ),
+        (
+            BOTH,
+            "The site and Incident Commander are both unreachable. Check that the hosts have power",
+        ),
     ):
         message = message_of(outage)
         assert message.headline().startswith(f"[shop] Escalated. {headline}")
@@ -60,7 +69,9 @@ def test_outage_that_changes_and_ends_stays_one_message() -> None:
     over = message_of(SWARM, BOTH, replace(well, ended_ms=NOW_MS))
 
     assert over.name == message_of(SWARM).name
-    assert over.headline() == "[shop] Resolved. The site and Incident Commander were both unreachable."
+    assert (
+        over.headline() == "[shop] Resolved. The site and Incident Commander were both unreachable."
+    )
     assert over.facts[0].words == "The site and Incident Commander are reachable from outside again"
 
 
@@ -78,7 +89,10 @@ def test_reason_is_short_and_has_no_address() -> None:
     for why, reason in (
         ("status 503", "status 503"),
         (f"{host}:default [Name or service not known]", "Name or service not known"),
-        (f"{host}:True [Connect call failed ('192.0.2.1', 443)]", "the connection was not accepted"),
+        (
+            f"{host}:True [Connect call failed ('192.0.2.1', 443)]",
+            "the connection was not accepted",
+        ),
         (f"{host}:True [SSLCertVerificationError: (1, '[SSL: X] {expired} (_ssl.c:1)')]", expired),
     ):
         assert short_failure_reason(f"{url}: {why}", url) == reason

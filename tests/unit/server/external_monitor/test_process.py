@@ -159,7 +159,9 @@ async def test_a_lost_site_is_reported_once_although_the_monitor_restarts(
             await until(lambda: it.swarm.said)
             it.swarm.is_there = False
             await it.site.stop()
-            await until(lambda: "The site and Incident Commander are both unreachable" in it.message)
+            await until(
+                lambda: "The site and Incident Commander are both unreachable" in it.message
+            )
 
         async with it.watcher():
             await it.site.start()

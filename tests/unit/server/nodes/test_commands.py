@@ -77,7 +77,10 @@ async def test_changing_the_listen_address_prints_the_command_for_each_node(
         paths, "10.0.0.2:8700", None, "db2", "main.py place add db2"
     )
 
-    assert "on db1, run: incident-commander node join --address 10.0.0.2:8700" in capsys.readouterr().out
+    assert (
+        "on db1, run: incident-commander node join --address 10.0.0.2:8700"
+        in capsys.readouterr().out
+    )
 
 
 @pytest.mark.parametrize("address", ["192.168.1.7", "192.168.1.7:65535"])
@@ -120,7 +123,7 @@ async def test_the_committed_key_is_that_of_the_machine_that_was_shown(
 
 
 @pytest.mark.parametrize(
-    "wrong", [("--times", "101"), ("--times", "-1"), ("--within", "2d"), ("--for", "31d")]
+    "wrong", [("--times", "101"), ("--times", "-1"), ("--period", "2d"), ("--for", "31d")]
 )
 def test_a_permission_beyond_its_limits_is_refused_by_its_flag(
     tmp_path: Path, wrong: tuple[str, str]
@@ -128,5 +131,5 @@ def test_a_permission_beyond_its_limits_is_refused_by_its_flag(
     parser = argparse.ArgumentParser()
     node.add_arguments(parser)
 
-    with pytest.raises(CommandError, match=f"^{wrong[0]} is"):
+    with pytest.raises(CommandError, match=f"^{wrong[0]} must be"):
         node.run(parser.parse_args(["permit", "db", *wrong, "--run-dir", str(tmp_path)]))

@@ -245,7 +245,10 @@ async def test_a_node_is_a_bus_server_only_while_an_operator_allows_it(
 
         assert await is_denied()
         await instance.command("place bus")
-        assert "waiting for permission to run a bus server at 127.0.0.3:8800" in capsys.readouterr().out
+        assert (
+            "waiting for permission to run a bus server at 127.0.0.3:8800"
+            in capsys.readouterr().out
+        )
         await instance.command("place bus web1")
         assert not await is_denied()
         await instance.command("place bus web1 --deny")

@@ -114,7 +114,11 @@ def test_no_observation_is_dated_after_its_report(charter: EpochConfig) -> None:
 
 @pytest.mark.parametrize(
     ("but", "why"),
-    [({"author": "db2"}, "not a node"), ({"cluster": bytes(32)}, "not a node"), ({}, "signature is invalid")],
+    [
+        ({"author": "db2"}, "not a node"),
+        ({"cluster": bytes(32)}, "not a node"),
+        ({}, "signature is invalid"),
+    ],
 )
 def test_a_report_signed_with_another_key_is_rejected(
     charter: EpochConfig, but: dict[str, object], why: str
