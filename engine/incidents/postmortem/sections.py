@@ -33,6 +33,7 @@ from engine.notify.summary.formatting import (
     headline,
     request_name,
 )
+from engine.stream.labels import event_label
 from engine.stream.past_incidents import NOTHING_DONE
 
 Clock = Callable[[int], str]
@@ -313,7 +314,13 @@ class PostmortemSections:
     def _record(self) -> Block:
         told = self._told
         rows = tuple(
-            (self._moment(it.at_ms), author_name(it.who), it.kind, it.text, str(it.sequence_number))
+            (
+                self._moment(it.at_ms),
+                author_name(it.who),
+                event_label(it.kind),
+                it.text,
+                str(it.sequence_number),
+            )
             for it in told.record
         )
         blocks: list[Block] = [TableBlock(("time", "who", "kind", "what", "entry"), rows)]

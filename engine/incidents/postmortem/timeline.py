@@ -31,6 +31,7 @@ from engine.incidents.views.operation_text import (
 from engine.notify.summary.builder import EvidenceClassifier, classify_template, describe_hypothesis
 from engine.notify.summary.formatting import broke
 from engine.notify.summary.model import CALLED
+from engine.stream.labels import author_label
 from engine.stream.state import TimelineEntry
 
 MERGE_WITHIN_MS = 10_000
@@ -207,7 +208,7 @@ def _who(row: TimelineEntry) -> tuple[str, ...]:
 
 def author_name(who: str) -> str:
     """Return the display name of a timeline entry's author, which may be the agents as a whole."""
-    return {"council": "agents", "teller": "notifier"}.get(who, who)
+    return "notifier" if who == "teller" else author_label(who)
 
 
 def _text(row: TimelineEntry) -> str:

@@ -538,7 +538,7 @@ async def test_plain_text_output_follows_an_engine_through_a_restart(tmp_path: P
         telling.cancel()
         await asyncio.gather(telling, return_exceptions=True)
 
-    assert sum(" opened " in line for line in said) >= 1
+    assert sum(" detected " in line for line in said) >= 1
     assert all(line.endswith("\n") for line in said)
 
 
