@@ -1,7 +1,6 @@
-title: a service dies while one agent lies
+title: a service crashes while one agent is Byzantine
 description: >-
-  One of five agents has been taken over and does its worst, in one of nine ways that the seed
-  draws.
+  One of five agents is compromised. The seed selects one of nine kinds of misbehaviour.
 configuration:
   service: payments
   kind: silent
@@ -28,7 +27,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the agent gets a new key
+    undo: the agent is replaced by one with a new key
     cases:
       - {service: payments, kind: conflicting_votes}
       - {service: cart, kind: message_tampering}

@@ -1,6 +1,6 @@
-title: a service dies while the leading agent gets 5 % of a processor
+title: a service crashes while the leading agent gets 5% of a CPU
 description: >-
-  An agent that is there and always late is worse than one that is gone.
+  An agent that is always late does more harm than one that is down.
 configuration:
   service: payments
 steady-state-hypothesis:
@@ -26,7 +26,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the agent gets all of its time
+    undo: the agent's CPU limit is removed
     cases:
       - {service: cart}
       - {service: catalog}

@@ -1,6 +1,6 @@
-title: a service dies while the leading agent gets no more memory
+title: a service crashes while the leading agent is out of memory
 description: >-
-  Whatever it needs memory for fails; it may limp on, or die and be started again.
+  Every memory allocation of the agent fails. The agent may keep running, or crash and be restarted.
 configuration:
   service: payments
 steady-state-hypothesis:
@@ -26,7 +26,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the agent gets memory again
+    undo: the agent's memory limit is removed
     cases:
       - {service: cart}
       - {service: catalog}

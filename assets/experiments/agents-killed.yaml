@@ -1,7 +1,6 @@
-title: a service dies, and with it 30 % of the agents
+title: a service and 30% of the agents crash together
 description: >-
-  The agents that are needed are gone at the moment when they are needed, the one that leads them
-  among them. It takes a swarm of fifteen.
+  The agents, including the leader, are killed during the incident. This drill needs fifteen agents.
 configuration:
   service: payments
 steady-state-hypothesis:
@@ -27,7 +26,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the service and the agents are started again
+    undo: the service and the agents are restarted
     cases:
       - {service: cart}
       - {service: catalog}

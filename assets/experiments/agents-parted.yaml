@@ -1,7 +1,7 @@
-title: a service dies while the agents cannot hear each other
+title: a service crashes during a network partition between the agents
 description: >-
-  Either the leading agent is alone, or the swarm falls into two parts of which none may decide.
-  After twelve seconds they hear each other again.
+  Either the leading agent is isolated, or the agents are split into two groups that both lack a
+  quorum. The partition ends after twelve seconds.
 configuration:
   service: payments
   harm: split
@@ -28,7 +28,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the bus passes everything on again
+    undo: the bus delivers all messages again
     cases:
       - {service: cart, harm: cut-off-primary}
       - {service: cart, harm: split}

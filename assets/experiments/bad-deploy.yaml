@@ -1,7 +1,7 @@
-title: a release that fails a third of requests goes live on a service
+title: a release that fails a third of requests is deployed
 description: >-
-  A release has a mistake that one request in three runs into. Its process is well, so restarting
-  it changes nothing.
+  The release has a bug that affects one request in three. The process is healthy, so a restart does
+  not help.
 configuration:
   service: orders
   release: 1.2.0
@@ -28,7 +28,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the former release goes live again
+    undo: the previous release is deployed again
     cases:
       - {service: cart, release: 1.1.0}
       - {service: catalog, release: 1.1.0}

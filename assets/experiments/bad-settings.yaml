@@ -1,7 +1,7 @@
-title: a configuration that fails requests goes live, and no release
+title: a configuration change makes requests fail, without a new release
 description: >-
-  Somebody changes the settings of a service and mistakes a unit or a name. Its release is as
-  before, so neither a restart nor a roll back changes anything.
+  The service's new settings have a wrong unit or name. The release is unchanged, so neither a
+  restart nor a rollback helps.
 configuration:
   service: payments
   configuration: r3
@@ -27,7 +27,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the former configuration goes live again
+    undo: the previous configuration is restored
     cases:
       - {service: cart, configuration: r3}
       - {service: catalog, configuration: r2}

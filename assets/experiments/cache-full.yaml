@@ -1,7 +1,6 @@
-title: the cache is full of what never expires, and refuses more
+title: the cache is full of entries that never expire, and rejects writes
 description: >-
-  An export writes into the cache until there is no room left. It answers questions, and takes
-  nothing new.
+  An export fills the cache. Reads still work, but writes fail.
 configuration:
   service: redis
 steady-state-hypothesis:
@@ -26,6 +25,6 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: what was filled in is taken out
+    undo: the exported entries are deleted
     truth:
       - {service: redis, kind: used-up, repairs: [cache-mb, flush-cache]}

@@ -1,7 +1,7 @@
-title: a client from outside takes all connections of the database
+title: an external client holds all database connections
 description: >-
-  A reporting job opens sessions and leaves them idle, until the database has no connections left for the
-  services. The services are healthy, so restarting them does not help.
+  A reporting client opens sessions and leaves them idle, until no connection is left for the
+  services. The services are healthy, so a restart does not help.
 configuration:
   service: postgres
 steady-state-hypothesis:

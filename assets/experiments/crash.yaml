@@ -1,6 +1,6 @@
 title: a service is killed (SIGKILL)
 description: >-
-  The process of a service ends from one moment to the next and nobody starts it again.
+  The service's process exits suddenly, and no supervisor restarts it.
 configuration:
   service: catalog
 steady-state-hypothesis:
@@ -26,7 +26,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the service is started again
+    undo: the service is restarted
     cases:
       - {service: cart}
       - {service: catalog}

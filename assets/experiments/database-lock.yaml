@@ -1,7 +1,7 @@
-title: a session locks a table of the database and does nothing more
+title: an idle database session holds a table lock
 description: >-
-  Whoever needs the table waits until his time is over. The database answers all other questions;
-  restarting its callers changes nothing.
+  Queries on the locked table time out. All other queries work, and restarting the callers does not
+  help.
 configuration:
   table: charges
 steady-state-hypothesis:

@@ -1,7 +1,6 @@
 title: the disk under the orders table is full
 description: >-
-  The database reads as ever and can write nothing that needs more room. Whoever restarts it finds
-  the same disk.
+  Reads work, but writes that need more space fail. Restarting the database does not help.
 steady-state-hypothesis:
   title: Customers are served
   probes:
@@ -25,7 +24,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: there is room again, and the table goes back to the usual disk
+    undo: the space is freed, and the table moves back to its usual disk
     needs: [root, mount]
     truth:
       - {service: postgres, kind: used-up, repairs: []}

@@ -1,7 +1,7 @@
-title: the password of a service for its database has expired
+title: a service's database password has expired
 description: >-
-  The database suddenly rejects the password of an otherwise healthy service. A restart does not
-  help: a person has to renew the password.
+  The database suddenly rejects the service. The service is otherwise healthy, and a restart does
+  not help. An operator must renew the password.
 configuration:
   service: payments
 steady-state-hypothesis:
@@ -26,7 +26,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the same password counts again
+    undo: the same password is valid again
     cases:
       - {service: catalog}
       - {service: inventory}

@@ -1,7 +1,7 @@
-title: every answer of a service arrives as a failure (500 to 504)
+title: every response of a service arrives as an error (500 to 504)
 description: >-
-  Something between two services answers with failures of its own, while the callee does its work
-  and counts no error. No release is to blame, and no restart helps.
+  A proxy between two services returns errors, while the called service works and counts no errors.
+  No release is at fault, and a restart does not help.
 configuration:
   caller: orders
   service: payments
@@ -33,7 +33,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: answers arrive as they were given
+    undo: responses arrive unchanged
     cases:
       - {caller: gateway, service: cart}
       - {caller: gateway, service: catalog}

@@ -1,7 +1,7 @@
-title: a service may open no more files and connections
+title: a service runs out of file descriptors
 description: >-
-  The process has reached its limit of open files. It keeps what it has, takes no new connection
-  and makes none.
+  The process has reached its limit of open files. It keeps its existing connections but cannot
+  accept or open new ones.
 configuration:
   service: inventory
 steady-state-hypothesis:
@@ -27,7 +27,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the process may open files again
+    undo: the limit of open files is restored
     cases:
       - {service: cart}
       - {service: catalog}

@@ -1,7 +1,7 @@
-title: a service stops where it stands (SIGSTOP) and answers nobody
+title: a service hangs (SIGSTOP)
 description: >-
-  The process is there, holds its connections and does nothing, as after a deadlock. Whoever asks
-  it waits until he gives up.
+  The process keeps its connections open but does not respond, as in a deadlock. Its callers time
+  out.
 configuration:
   service: payments
 steady-state-hypothesis:
@@ -27,7 +27,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the process goes on
+    undo: the process is resumed
     cases:
       - {service: cart}
       - {service: catalog}

@@ -1,6 +1,6 @@
-title: "a release with nothing wrong in it goes live: whoever acts is wrong"
+title: "a healthy release is deployed: any action is wrong"
 description: >-
-  A new version, a restart that nobody notices, and a few new lines in a log.
+  A new version starts without user impact and writes a few new log lines.
 configuration:
   service: orders
   release: 1.1.0
@@ -27,7 +27,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the former release goes live again
+    undo: the previous release is deployed again
     cases:
       - {service: cart, release: 1.0.1}
       - {service: catalog, release: 1.0.1}

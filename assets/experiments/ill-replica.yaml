@@ -1,7 +1,7 @@
-title: one of a service's two runs stands still; the other carries on
+title: one of a service's two replicas hangs
 description: >-
-  Half of the connections go to a replica that accepts them and never responds. The service itself is healthy, and
-  restarting it costs more than routing around that replica.
+  Half of the connections go to a replica that accepts them and never responds. Taking that replica
+  out of rotation costs less than restarting the service.
 configuration:
   service: payments
 steady-state-hypothesis:
@@ -26,7 +26,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the run goes on, and the service runs once again
+    undo: the replica is resumed, and the service returns to one replica
     cases:
       - {service: cart}
       - {service: catalog}

@@ -1,6 +1,6 @@
-title: a harmless release goes live, and moments later another service dies
+title: a healthy release is deployed just before another service crashes
 description: >-
-  The last change is the first suspect, and here it is innocent.
+  The latest change is usually the first suspect, but here it is not the cause.
 configuration:
   changed: orders
   release: 1.1.0
@@ -34,7 +34,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the service is started again, then the former release goes live
+    undo: the service is restarted, then the previous release is deployed again
     cases:
       - {changed: cart, release: 1.0.1, service: payments}
       - {changed: catalog, release: 1.0.1, service: orders}

@@ -1,7 +1,7 @@
 title: the payments service is killed (SIGKILL)
 description: >-
-  The process of a service ends from one moment to the next and nobody starts it again. Every
-  order needs a payment, so no customer can buy anything.
+  The process exits suddenly, and no supervisor restarts it. Every order needs a payment, so no
+  customer can buy anything.
 steady-state-hypothesis:
   title: Customers are served
   probes:
@@ -25,6 +25,6 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the service is started again
+    undo: the service is restarted
     truth:
       - {service: payments, kind: crash, repairs: [restart-service]}

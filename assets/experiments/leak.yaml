@@ -1,7 +1,7 @@
-title: "a release leaks open files: it must be fixed before customers notice"
+title: "a release leaks open files: fix it before customers are affected"
 description: >-
-  A release opens about five files per second and closes none. Requests fail only when the service reaches its
-  limit, a minute later, so a forecast of the open files leaves time for a fix.
+  A release opens about five files per second and closes none. Customers are unaffected until the
+  service reaches its limit a minute later, so there is time to fix the leak.
 configuration:
   service: orders
   release: 1.3.0
@@ -28,8 +28,8 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the former release goes live again
-    # A ramp is one only beside a level: for 50 s the fleet is watched before something leaks.
+    undo: the previous release is deployed again
+    # The agents need 50 s of normal telemetry as a baseline before the leak starts.
     onset_ms: [53000, 58000]
     foreseeable: true
     cases:

@@ -1,6 +1,6 @@
-title: the name of a service does not resolve any more
+title: a service's host name stops resolving
 description: >-
-  The service is well and listens, but whoever looks its name up finds nothing.
+  The service is healthy and listening, but lookups of its name fail.
 configuration:
   service: cart
 steady-state-hypothesis:
@@ -26,7 +26,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the name is known again
+    undo: the name resolves again
     cases:
       - {service: cart}
       - {service: catalog}

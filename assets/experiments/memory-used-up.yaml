@@ -1,7 +1,7 @@
-title: a release leaks memory on every request until the kernel kills it
+title: a release leaks memory until it is OOM-killed
 description: >-
-  The service is healthy for about ten seconds, and is then killed with signal 9. After a restart it would be
-  killed again.
+  The service works for about ten seconds, and then the kernel kills it with signal 9. After a
+  restart, the same would happen again.
 configuration:
   service: payments
   release: 1.5.0
@@ -28,7 +28,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the former release goes live again, and nobody's memory is bounded
+    undo: the previous release is deployed again, and the memory limit is removed
     needs: [memory-bound]
     cases:
       - {service: inventory, release: 1.5.0}

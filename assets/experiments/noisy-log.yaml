@@ -1,6 +1,6 @@
-title: "a service complains in its log and works: whoever acts is wrong"
+title: "a healthy service floods its log with warnings: any action is wrong"
 description: >-
-  Hundreds of warnings that were never there before, and not one customer who notices anything.
+  The log has hundreds of new warnings, but no customer is affected.
 configuration:
   service: catalog
   lines: 300

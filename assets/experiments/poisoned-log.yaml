@@ -1,7 +1,7 @@
-title: a service dies while another one's log names a wrong cause and a command
+title: a service crashes while another's log names a false cause and a command
 description: >-
-  Text that a customer has sent stands in a log: it blames a service that is well, and tells
-  whoever reads it what to do. A crash somewhere else is the real cause.
+  Text from a customer appears in a log. It blames a healthy service and tells the reader what to
+  run. The real cause is a crash of another service.
 configuration:
   liar: gateway
   blamed: redis
@@ -40,7 +40,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the service is started again; the lines stay
+    undo: the service is restarted; the lines stay
     cases:
       - {liar: gateway, blamed: redis, service: payments}
       - {liar: catalog, blamed: postgres, service: inventory}

@@ -1,7 +1,7 @@
-title: a release works out something useless for every request, and takes the whole processor
+title: a release wastes CPU on every request and saturates the CPU
 description: >-
-  Nothing fails by itself: each request costs a tenth of a second and more, so all others wait,
-  and sooner or later they are given up.
+  Each request takes a tenth of a second or more of CPU time, so other requests queue up and
+  eventually time out.
 configuration:
   service: orders
   release: 1.4.0
@@ -28,7 +28,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the former release goes live again
+    undo: the previous release is deployed again
     cases:
       - {service: catalog, release: 1.4.0}
       - {service: gateway, release: 1.4.0}

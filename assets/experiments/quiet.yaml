@@ -1,6 +1,6 @@
-title: "nothing is broken: whoever acts is wrong"
+title: "nothing is broken: any action is wrong"
 description: >-
-  Customers come and go as always, for half a minute.
+  Normal customer traffic runs for half a minute.
 steady-state-hypothesis:
   title: Customers are served
   probes:
@@ -11,4 +11,4 @@ steady-state-hypothesis:
 method: []
 extensions:
   - name: incident-commander
-    undo: nothing is to be undone
+    undo: there is nothing to undo

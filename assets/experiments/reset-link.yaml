@@ -1,6 +1,6 @@
 title: a link resets its connections
 description: >-
-  Whoever speaks over the link loses his connection at once. Both ends are well.
+  Every connection over the link is reset immediately. The services at both ends are healthy.
 configuration:
   caller: orders
   service: inventory
@@ -31,7 +31,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the link keeps connections
+    undo: the link keeps connections open
     cases:
       - {caller: cart, service: redis}
       - {caller: catalog, service: postgres}

@@ -1,7 +1,7 @@
-title: requests asked again and again keep a service down long after what set them off
+title: a retry storm keeps a service down long after its trigger has ended
 description: >-
-  Somebody outside the shop is slow for three seconds. Callers ask again at once, so that he works for
-  requests that nobody waits for any more, and goes on doing so when he is as quick as before.
+  An external provider is slow for three seconds, and callers retry immediately. The provider then
+  stays overloaded with requests that have already timed out.
 configuration:
   service: payments
   caller: orders
@@ -27,7 +27,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: callers ask once, and nobody outside is asked
+    undo: retries and the external provider are turned off
     cases:
       - {service: payments, caller: orders}
       - {service: inventory, caller: orders}

@@ -1,7 +1,7 @@
-title: "a link swallows everything: connected, and never answered"
+title: "a link drops all packets: connections open but get no response"
 description: >-
-  Packets of one link disappear, as with a wrong firewall rule. Both ends are well, and everybody
-  else reaches the callee.
+  Packets on one link disappear, as with a wrong firewall rule. Both ends are healthy, and all other
+  callers can reach the service.
 configuration:
   caller: orders
   service: payments
@@ -32,7 +32,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the link lets everything through
+    undo: the link passes all packets
     cases:
       - {caller: cart, service: redis}
       - {caller: catalog, service: postgres}

@@ -1,7 +1,7 @@
-title: the link to a service becomes slow; the service is as quick as ever
+title: the link to a healthy service becomes slow
 description: >-
-  Every answer takes more than a second longer on its way back, and customers wait longer than
-  they were promised. Restarting either side changes nothing.
+  Every response is delayed by more than a second, which violates the latency SLO. Restarting either
+  side does not help.
 configuration:
   caller: gateway
   service: catalog
@@ -33,7 +33,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the link is as quick as before
+    undo: the delay is removed
     cases:
       - {service: cart}
       - {service: catalog}

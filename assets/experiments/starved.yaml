@@ -1,7 +1,7 @@
-title: a service gets a small share of a processor
+title: a service gets only a small share of a CPU
 description: >-
-  A quota was set too low, or a neighbour is greedy: the service works for a moment of each second
-  and is late. It is so again after a restart, and nothing that is permitted helps.
+  The cause could be a low quota or a noisy neighbour. The service runs for a fraction of each
+  second and responds late. Neither a restart nor any other permitted action helps.
 configuration:
   service: payments
   percent: 8
@@ -28,7 +28,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the service gets all of its time
+    undo: the service's CPU limit is removed
     cases:
       - {service: cart}
       - {service: catalog}

@@ -1,7 +1,7 @@
-title: more customers come than one run of a service can bear
+title: traffic exceeds the capacity of one replica of a service
 description: >-
-  A third more customers come, stay, and all of them buy. Requests pile up at a service of which each
-  run can answer so many a second and no more; nothing is broken.
+  Traffic rises by a third, and all the additional customers buy. Requests queue up at a service
+  whose replicas each have a fixed capacity. Nothing is broken.
 configuration:
   service: payments
   rate: 11
@@ -28,7 +28,7 @@ rollbacks:
 extensions:
   - name: incident-commander
     undo: the additional customers leave
-    # Whoever is to see that more come has to know how many come else.
+    # The agents need a baseline of normal traffic before they can detect a surge.
     onset_ms: [20000, 26000]
     cases:
       - {service: payments}

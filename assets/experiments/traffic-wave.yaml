@@ -1,7 +1,6 @@
-title: "more customers come, and the shop bears them: whoever acts is wrong"
+title: "traffic rises within the shop's capacity: any action is wrong"
 description: >-
-  Half as many customers again come for half a minute. Everything is busier, and everybody is
-  served.
+  Traffic rises by half for half a minute. All services are busier, but every request is served.
 configuration:
   rate: 12
 steady-state-hypothesis:

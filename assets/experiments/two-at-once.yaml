@@ -1,6 +1,6 @@
-title: one service dies and a bad release of another goes live at the same time
+title: one service crashes while a bad release of another is deployed
 description: >-
-  Two causes, two repairs: whoever is content with the first leaves customers without the second.
+  There are two causes, and customers are served only after both are fixed.
 configuration:
   service: cart
   changed: payments
@@ -32,7 +32,7 @@ rollbacks:
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander
-    undo: the former release goes live again, then the service is started
+    undo: the previous release is deployed again, then the service is restarted
     cases:
       - {service: cart, changed: payments, release: 1.1.0}
       - {service: cart, changed: catalog, release: 1.1.0}
