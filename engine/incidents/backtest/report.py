@@ -407,7 +407,7 @@ def as_json(report: BacktestReport) -> str:
     """Render the complete report as JSON, with times in Unix seconds."""
     incidents = [
         {
-            "detected": it.noticed,
+            "noticed": it.noticed,
             "told": [telling._asdict() for telling in it.told],
             "done": it.done,
             "ahead_s": it.ahead_s,
