@@ -49,7 +49,7 @@ async def test_one_key_rates_whether_the_llm_answer_helped(tmp_path: Path) -> No
             await press(pilot, "e", *"orders", "enter")
             await until(lambda: "about orders" in whole_screen(app))
             await press(pilot, "plus", "escape", "e", *"cart", "enter")
-            await until(lambda: "+ it helped" in whole_screen(app))
+            await until(lambda: "+ helpful" in whole_screen(app))
             await press(pilot, "minus", "plus")
 
     assert judged == [False, True]

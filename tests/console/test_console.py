@@ -144,7 +144,7 @@ async def test_a_replay_is_labelled_and_accepts_no_commands() -> None:
     async with app.run_test(size=(140, 45)) as pilot:
         await until(lambda: app.store.live is frames[-1].state)
         await until(lambda: "▷ replay" in text_of(app, "top"))
-        assert "RECOVERED" in text_of(app, "top")
+        assert "RESOLVED" in text_of(app, "top")
 
         await press(pilot, "space")
         await press(pilot, "y")
@@ -165,8 +165,8 @@ async def test_the_top_line_shows_the_cause_and_severity(
         assert "payments crash" in top
         assert "live" in top
         if size[0] >= 80:
-            assert "checkout 62 % good" in top
-            assert "swarm 5/5" in top
+            assert "checkout 62% ok" in top
+            assert "agents 5/5" in top
         if size[0] >= 140:
             assert "since 14:13:22" in top
             assert "fault budget 1/1" in top
@@ -220,7 +220,7 @@ async def test_it_starts_without_an_engine_and_waits_visibly(stage: Stage) -> No
         async with stage.engine(story.calm()):
             await until(lambda: "NO INCIDENT" in text_of(app, "top"))
             assert text_of(app, "banners") == ""
-        await until(lambda: "shown as of" in text_of(app, "banners"))
+        await until(lambda: "data as of" in text_of(app, "banners"))
         assert "gateway" in text_of(app, "fleet")
 
 
@@ -427,7 +427,7 @@ async def test_pause_holds_the_screen_while_the_engine_goes_on(stage: Stage) -> 
         await press(pilot, "right_square_bracket")
         await until(lambda: "SLO RED" in text_of(app, "top"))
         await press(pilot, "p")
-        await until(lambda: "OPEN" in text_of(app, "top"))
+        await until(lambda: "TRIGGERED" in text_of(app, "top"))
         assert "PAUSED" not in text_of(app, "banners")
 
 
@@ -452,7 +452,7 @@ async def test_enter_shows_an_entry_with_its_evidence(stage: Stage) -> None:
 async def test_the_keys_are_listed_from_the_bindings(stage: Stage) -> None:
     async with stage.both(story.calm()) as (_, app, pilot):
         await press(pilot, "question_mark")
-        await until(lambda: isinstance(app.screen, Details) and "take over" in whole_screen(app))
+        await until(lambda: isinstance(app.screen, Details) and "Take over" in whole_screen(app))
 
 
 async def test_q_leaves_and_asks_first_when_it_was_started_by_up(stage: Stage) -> None:

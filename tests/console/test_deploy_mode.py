@@ -122,7 +122,7 @@ async def test_production_is_approved_by_its_name_and_nothing_else(deploys: Depl
     waiting = row("prod", phase="approval", plan=PLAN)
     async with deploys.stage.both(with_deploys(waiting)) as (_, app, pilot):
         await press(pilot, "d")
-        await until(lambda: "waits" in whole_screen(app) or "prod" in whole_screen(app))
+        await until(lambda: "needs approval" in whole_screen(app) or "prod" in whole_screen(app))
         app.screen.query_one("#environments", Panel).chosen = "prod"
         await press(pilot, "a")
         await until(lambda: isinstance(app.screen, NameInput))
@@ -157,7 +157,7 @@ async def test_production_is_planned_approved_checked_and_rolled_back_by_keys_al
         await press(pilot, "down", "p")
         await ordered(1)
         hub.publish(with_deploys(row(), replace(prod, phase="approval", plan=PLAN, run=4)))
-        await until(lambda: f"plan {PLAN[:12]} waits" in whole_screen(app))
+        await until(lambda: f"plan {PLAN[:12]} needs approval" in whole_screen(app))
         await press(pilot, "a")
         await type_name()
         await ordered(2)
@@ -212,9 +212,7 @@ async def test_an_approval_of_a_plan_that_was_replaced_is_void(deploys: DeploySt
         await until(lambda: isinstance(app.screen, ChoiceDialog))
         hub.publish(with_deploys(replace(waiting, plan="cd" * 32, run=4)))
         await until(
-            lambda: (
-                isinstance(app.screen, ChoiceDialog) and "taken the place" in app.screen.void_reason
-            )
+            lambda: isinstance(app.screen, ChoiceDialog) and "replaced" in app.screen.void_reason
         )
         await press(pilot, "y")
 

@@ -102,8 +102,8 @@ def test_the_available_drills_depend_on_the_state() -> None:
     assert [offer.name for offer in available_drills(IDLE)] == ["kill-payments", "quiet"]
     assert available_drills(IDLE)[1].summary == "nothing is broken"
     assert drill_blocker(IDLE) == ""
-    assert "may not be drilled" in drill_blocker(story.calm())
-    assert "runs already" in drill_blocker(RUNNING)
+    assert "drills are not allowed" in drill_blocker(story.calm())
+    assert "already running" in drill_blocker(RUNNING)
     assert "is open" in drill_blocker(story.opened(story.failing(IDLE)))
     assert finished_drill(ScreenState(), IDLE) is None
     assert 0 <= seed_of(story.START_MS) < 10_000

@@ -70,7 +70,7 @@ async def test_the_worst_fleet_is_listed_first_and_opens_like_a_single_fleet(two
         two.console() as (app, pilot),
     ):
         await until(lambda: len(listed(app)) == 2 and "calm" in listed(app)[1])
-        assert "✖ users suffer" in listed(app)[0]
+        assert "✖ user impact" in listed(app)[0]
         assert "payments crash" in listed(app)[0]
         assert "approve" in listed(app)[0]
 
@@ -88,7 +88,7 @@ async def test_the_worst_fleet_is_listed_first_and_opens_like_a_single_fleet(two
         await press(pilot, "escape")
         assert isinstance(app.screen, FleetsScreen)
         hub.publish(story.calm())
-        await until(lambda: "users suffer" not in listed(app)[0])
+        await until(lambda: "user impact" not in listed(app)[0])
         # The fleet is no longer streamed at the full rate.
         await until(lambda: [it.name for it in app.workers] == ["fleets"])
 
@@ -106,7 +106,7 @@ async def test_a_failure_in_another_fleet_is_shown_while_one_fleet_is_open(two: 
         assert "elsewhere" not in shown(app, "banners")
 
         hub.publish(waiting_plan())
-        await until(lambda: "elsewhere:   ✖ 1 users suffer" in shown(app, "banners"))
+        await until(lambda: "elsewhere:   ✖ 1 user impact" in shown(app, "banners"))
         assert "shop: payments crash" in shown(app, "banners")
 
 
@@ -115,7 +115,7 @@ async def test_a_disconnected_engine_is_never_shown_as_healthy(two: Two) -> None
     async with books.engine(story.calm()), two.console() as (app, _):
         async with shop.engine(story.calm()):
             await until(lambda: sum("calm" in row for row in listed(app)) == 2)
-        await until(lambda: "○ not reached" in listed(app)[0])
+        await until(lambda: "○ unreachable" in listed(app)[0])
 
         assert "shop" in listed(app)[0]
         assert "14:13:20" in listed(app)[0]

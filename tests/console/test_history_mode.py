@@ -55,7 +55,7 @@ async def test_past_incidents_are_listed_with_the_timeline_of_the_selected_one(
         await until(lambda: "checkout failed" in whole_screen(app))
 
         shown = whole_screen(app)
-        assert shown.index("90 %") < shown.index("payments crash")
+        assert shown.index("90%") < shown.index("payments crash")
         assert "● recovered" in shown
         assert "now: ● no incident" in shown
 
@@ -75,7 +75,7 @@ async def test_an_incident_is_opened_and_scrubbed(tmp_path: Path, ledger: Path) 
     async with history(tmp_path, ledger, story.calm()) as (app, pilot):
         await press(pilot, "slash", *"crash", "enter", "enter")
         await until(lambda: isinstance(app.screen, PastScreen))
-        await until(lambda: "CLAIMED" in whole_screen(app))
+        await until(lambda: "UNCONFIRMED" in whole_screen(app))
 
         await press(pilot, "greater_than_sign")
         await until(lambda: "● RECOVERED" in whole_screen(app))

@@ -28,7 +28,7 @@ LIKELY = QuestionRow(
 )
 OPEN = QuestionRow(
     "[red]zeus",
-    "60 spans of '[red]zeus': which service is that? gateway, orders",
+    "60 spans of '[red]zeus': which service is this? gateway, orders",
     "",
     "main.py fleet alias SERVICE '[red]zeus'",
     "",
@@ -103,8 +103,8 @@ async def test_a_key_does_not_answer_a_question_that_came_after_it_was_pressed(
 
 async def test_without_a_likely_match_the_user_chooses_a_service(tmp_path: Path) -> None:
     async with asked(tmp_path, OPEN) as it:
-        await it.press("i", "i chooses, x none")
-        await until(lambda: "Which service sends as [red]zeus?" in whole_screen(it.app))
+        await it.press("i", "i choose a service, x ignore")
+        await until(lambda: "Which service sends telemetry as [red]zeus?" in whole_screen(it.app))
         services = sorted(it.app.store.live.services)
         await press(it.pilot, "2")
 

@@ -23,7 +23,7 @@ from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow
 FAILING_SHARE = 0.01
 """Error rate from which calls count as affecting the caller."""
 BROKEN_SHARE = 0.1
-ORIGIN_LABEL = "◆ likely cause"
+ORIGIN_LABEL = "◆ root cause"
 
 MAX_NAME_WIDTH = 24
 

@@ -278,7 +278,7 @@ def answer_remediations(
 ) -> str:
     """List the restarts, rollbacks and other fixes of the incidents ``rows``, with their times."""
     when = f" {question.when}" if question.when else ""
-    about_it = _subject_qualifier(subject)
+    about_it = f" in incidents{_subject_qualifier(subject)}" if subject else ""
     done = sorted((it for it in rows if it.repair), key=lambda it: it.opened_ms)
     if not done:
         return f"{NOT_RECORDED} any restart or rollback{about_it}{when}."

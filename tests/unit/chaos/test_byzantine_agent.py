@@ -187,7 +187,7 @@ def test_the_first_primary_is_chosen_for_attacks_that_need_a_leader() -> None:
     ("kind", "convicted", "finding"),
     [
         ("conflicting_votes", (COMMUNICATION,), ""),
-        ("conflicting_votes", (), "was not convicted"),
+        ("conflicting_votes", (), "was not quarantined"),
         ("flood", (), ""),
         ("flood", (COMMUNICATION,), "without proof"),
         ("flood", (DETECTION,), "honest"),

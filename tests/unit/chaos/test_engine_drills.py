@@ -37,7 +37,7 @@ async def test_only_a_fleet_marked_drillable_may_be_drilled(tmp_path: Path) -> N
     names = [offer.partition(" ")[0] for offer in allowed.row.offers]
     assert names[: len(FEATURED_EXPERIMENTS)] == list(FEATURED_EXPERIMENTS)
     assert "agents-killed" not in names
-    assert "one of its own" in await allowed.order(order("agents-killed"))
+    assert "on a separate swarm" in await allowed.order(order("agents-killed"))
     assert "no experiment 'nonsense'" in await allowed.order(order("nonsense"))
     assert "seed" in await allowed.order(order("quiet", -1))
     assert not allowed.row.running
@@ -51,13 +51,13 @@ async def test_one_drill_at_a_time_and_none_outlives_its_engine(tmp_path: Path) 
     during = drills.row
     assert during.running
     assert "payments" not in during.text
-    assert await drills.order(order("quiet")) == "a drill runs already"
+    assert await drills.order(order("quiet")) == "a drill is already running"
     # No fleet exists to become healthy, so the drill would wait for a minute.
     await drills.close()
 
     after = drills.row
     assert not after.running
-    assert after.last == "kill-payments: stopped before its end; the fault is out"
+    assert after.last == "kill-payments: stopped early; the fault was reverted"
 
 
 async def test_a_hanging_drill_is_killed_when_the_engine_is_cancelled(

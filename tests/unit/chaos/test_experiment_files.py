@@ -51,7 +51,7 @@ def test_a_lone_placeholder_keeps_its_type_as_in_chaos_toolkit() -> None:
     [
         (("title:", "tilte:"), "title"),
         (("incident-commander", "somebody-else"), "needs one block 'incident-commander'"),
-        (("undo:", "needs: [moon]\n    undo:"), "no 'moon'; choose of: root"),
+        (("undo:", "needs: [moon]\n    undo:"), "unknown requirement 'moon'; choose from: root"),
         (("kind: bad-deploy", "kind: bad-luck"), "bad-luck"),
         (("undo:", "onset: 3\n    undo:"), "onset"),
         (("method:", "method: [}"), "line"),
@@ -78,5 +78,5 @@ def test_missing_requirements_are_described(monkeypatch: pytest.MonkeyPatch) -> 
     monkeypatch.setattr("os.geteuid", lambda: 1000)
 
     assert set(REQUIREMENTS) >= {"root"}
-    assert missing_requirements(("root",)) == "to be run as root"
+    assert missing_requirements(("root",)) == "root privileges"
     assert missing_requirements(()) == ""

@@ -26,7 +26,7 @@ def aliases(form: str) -> bytes:
     ids=["lists", "merged tables", "itself"],
 )
 def test_aliases_cannot_expand_to_millions_of_values(text: bytes) -> None:
-    with pytest.raises(Malformed, match="its aliases stand for over"):
+    with pytest.raises(Malformed, match="the YAML aliases expand to more than"):
         parse(text + GOOD, "leak")
 
 
@@ -49,5 +49,5 @@ def test_the_longest_experiment_is_read_in_time() -> None:
 def test_a_longer_file_is_refused_by_name(tmp_path: Path) -> None:
     path = tmp_path / "leak.yaml"
     path.write_bytes(GOOD + b"#" * MAX_FILE_BYTES)
-    with pytest.raises(Malformed, match=r"leak\.yaml: longer than 32 KiB"):
+    with pytest.raises(Malformed, match=r"leak\.yaml: the file is larger than 32 KiB"):
         read_experiment(path)

@@ -135,7 +135,7 @@ def test_ambiguous_framing_is_garbled(garbage: bytes) -> None:
 
 
 def test_an_answer_that_nobody_asked_for_is_garbled() -> None:
-    with pytest.raises(InvalidHttp, match="no request"):
+    with pytest.raises(InvalidHttp, match="without a request"):
         HttpExchangeTracker().answered(OK, 0)
 
 
@@ -151,5 +151,5 @@ def test_pipelined_requests_are_bounded() -> None:
     exchange = HttpExchangeTracker()
     exchange.asked(GET * MAX_OUTSTANDING, 0)
 
-    with pytest.raises(InvalidHttp, match="ahead"):
+    with pytest.raises(InvalidHttp, match="pipelined"):
         exchange.asked(GET, 0)

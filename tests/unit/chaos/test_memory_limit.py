@@ -49,5 +49,5 @@ def test_an_oom_kill_is_counted_and_leftover_cgroups_are_removed(tmp_path: Path)
 
 
 def test_a_missing_controller_is_reported() -> None:
-    with pytest.raises(PermissionError, match="no control group"):
+    with pytest.raises(PermissionError, match="cannot create a memory cgroup"):
         CgroupMemoryLimit(lambda: None).put_on(7, 48)

@@ -19,11 +19,14 @@ HOPELESS = {"to_hand_over": True, "handed_over": True, "diagnosis_right": True}
         (never_recovered("swarm"), "not recovered"),
         (never_recovered("off"), ""),
         (drilled(took_effect=False), "the fault did not take effect"),
-        (drilled(undone=False), "the fault is still in"),
+        (drilled(undone=False), "the fault is still active"),
         (drilled(diagnosis_right=False), "the cause was not found"),
         (never_recovered("swarm", **HOPELESS), ""),
         (never_recovered("swarm", **{**HOPELESS, "handed_over": False}), "neither recovered nor"),
-        (never_recovered("swarm", **{**HOPELESS, "diagnosis_right": False}), "without its cause"),
+        (
+            never_recovered("swarm", **{**HOPELESS, "diagnosis_right": False}),
+            "without the correct cause",
+        ),
         (never_recovered("swarm", **HOPELESS, needless_actions=1), "needless actions: 1"),
     ],
 )
@@ -38,4 +41,4 @@ def test_a_lost_order_fails_the_drill_for_every_responder() -> None:
     lost = OrderIntegrity(100, 1, 0, 99, 0, 99, 99, 99, 0)
 
     assert "differ" in failure_of(drilled("runbook"), lost)
-    assert "under way" in failure_of(drilled("runbook"), None)
+    assert "still pending" in failure_of(drilled("runbook"), None)

@@ -34,7 +34,7 @@ from tests.console.test_console import Stage, waiting_plan
 from tests.unit.controlroom.test_keymap_and_command import _args
 
 HERE = EngineReachability()
-GONE = EngineReachability(story.START_MS, "the engine is silent")
+GONE = EngineReachability(story.START_MS, "no update from the engine")
 
 
 def incident(**changes: object) -> IncidentRow:
@@ -102,15 +102,17 @@ def test_user_impact_counts_before_any_incident_is_claimed() -> None:
     row = fleet("shop", story.failing(story.calm()))
 
     assert row.standing is FleetUrgency.HURTS
-    assert "nothing claimed yet" in row.what
+    assert "no incident yet" in row.what
     assert row.ailing == 3
 
 
-@pytest.mark.parametrize("status", ["handed over", "only observed"])
-def test_an_escalated_incident_waits_for_a_person(status: str) -> None:
+@pytest.mark.parametrize(
+    ("status", "label"), [("handed over", "escalated"), ("only observed", "observe only")]
+)
+def test_an_escalated_incident_waits_for_a_person(status: str, label: str) -> None:
     row = fleet("shop", with_incidents(incident(status=status)))
 
-    assert (row.standing, row.asked) == (FleetUrgency.ASKS, status)
+    assert (row.standing, row.asked) == (FleetUrgency.ASKS, label)
 
 
 def test_an_incident_that_is_over_leaves_the_fleet_calm() -> None:
@@ -136,7 +138,7 @@ def test_a_disconnected_engine_keeps_its_last_known_state_visible() -> None:
     row = fleet("shop", with_incidents(incident(title="stock hangs")), GONE)
 
     assert row.standing is FleetUrgency.UNREACHED
-    assert row.what == "the engine is silent; before that: stock hangs"
+    assert row.what == "no update from the engine; last known: stock hangs"
     assert row.since_ms == GONE.since_ms
     assert (row.services, row.agents) == (0, 0)
 
@@ -153,7 +155,7 @@ def drawn(row: FleetRow, width: int = 140, now_ms: int = story.START_MS) -> str:
 def test_a_line_says_what_since_when_and_what_is_asked() -> None:
     text = drawn(fleet("shop", with_incidents(incident(hurts_users=True, needs_approval=True))))
 
-    for part in ("✖ users suffer", "shop", "14:13:22", "approve", "payments crash", "0/8", "5/5"):
+    for part in ("✖ user impact", "shop", "14:13:22", "approve", "payments crash", "0/8", "5/5"):
         assert part in text
 
 
@@ -188,9 +190,9 @@ def test_the_header_counts_the_fleets_by_status() -> None:
 
     assert text.split("   ")[:4] == [
         " 3 FLEETS",
-        "○ 1 not reached",
-        "● 2 calm",
-        "▲ 7 more are not looked at",
+        "○ 1 unreachable",
+        "● 2 healthy",
+        "▲ 7 more not shown",
     ]
 
 
@@ -201,7 +203,7 @@ def test_an_open_fleet_says_what_is_wrong_elsewhere_in_one_line(width: int) -> N
     line = other_fleets_line("shop", [worse, fleet("calm", story.calm())], width).text
 
     assert "shop" in line
-    assert "✖ 1 users suffer" in line
+    assert "✖ 1 user impact" in line
     assert "calm" not in line
     assert line.rstrip().endswith("escape: all fleets")
     assert len(line) <= width
@@ -213,7 +215,7 @@ def test_a_pipe_gets_each_change_once() -> None:
 
     said = [list(told.lines([row], story.START_MS)) for row in (calm, calm, open_one, open_one)]
 
-    assert said == [["14:13:20  shop  ● calm"], [], [said[2][0]], []]
+    assert said == [["14:13:20  shop  ● healthy"], [], [said[2][0]], []]
     assert "▲ incident  payments crash" in said[2][0]
 
 
@@ -310,7 +312,7 @@ def test_all_cannot_be_combined_with_a_single_fleet(
     capsys: pytest.CaptureFixture[str], words: tuple[str, ...]
 ) -> None:
     assert cli_console.run(_args("--all", *words)) == 2
-    assert "leave out what names one" in capsys.readouterr().err
+    assert "do not combine it with" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(

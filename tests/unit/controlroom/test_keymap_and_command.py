@@ -30,7 +30,7 @@ def test_a_keymap_says_which_key_does_what(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("content", "said"),
     [
-        ('[keys]\nfly = "f"\n', "no key does 'fly'; these exist: approve, quit"),
+        ('[keys]\nfly = "f"\n', "unknown action 'fly'; valid actions: approve, quit"),
         ("[keys]\napprove = 3\n", "must be a key in quotes"),
         ('[keys]\napprove = " "\n', "must be a key in quotes"),
         ('keys = "x"\n', "only two tables"),
@@ -90,4 +90,4 @@ def test_a_terminal_whose_errors_go_elsewhere_shows_no_console() -> None:
 
 def test_an_unencrypted_remote_address_is_rejected(capsys: pytest.CaptureFixture[str]) -> None:
     assert cli_console.run(_args("--connect", "ws://192.0.2.7:80", "--plain")) == 2
-    assert "in the clear" in capsys.readouterr().err
+    assert "unencrypted" in capsys.readouterr().err

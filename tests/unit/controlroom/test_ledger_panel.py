@@ -24,9 +24,9 @@ def test_entries_that_bring_nothing_new_are_one_counted_line() -> None:
     )
 
     assert lines == [
-        "#12 08:00:00 37 entries, nothing new",
-        "#49 08:00:00 opened by detection-1",
-        "#50 08:00:00 2 entries, nothing new",
+        "#12 08:00:00 37 entries, routine only",
+        "#49 08:00:00 detected by detection-1",
+        "#50 08:00:00 2 entries, routine only",
         "#52 08:00:00 diagnosed by diagnosis-1; el…",
-        "#53 08:00:00 1 entry, nothing new",
+        "#53 08:00:00 1 entry, routine only",
     ]

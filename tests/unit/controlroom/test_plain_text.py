@@ -13,31 +13,31 @@ from tests.story import START_MS, calm, story
 
 GOLDEN = """\
 14:13:20  fleet         green: 8 services
-14:13:20  swarm         ready: 5 agents, quorum 4, resolution-1 leads
-14:13:20  slo           checkout green; 100 % good in the last 10 s
+14:13:20  swarm         ready: 5 agents, quorum 4, leader resolution-1
+14:13:20  slo           checkout green; 100% of requests succeeded in the last 10 s
 14:13:22  fleet         orders is broken
 14:13:22  fleet         payments is broken: exited: signal 9
-14:13:22  slo           checkout red; 62 % good in the last 10 s
-14:13:22  opened        detection-1: checkout fails: orders errors 49 % (habit 0 %), 3 signals
-14:13:22  corroborated  diagnosis-1: sees it too: orders errors 47 %
-14:13:22  corroborated  prediction-1: sees it too: gateway errors 12 %
+14:13:22  slo           checkout red; 62% of requests succeeded in the last 10 s
+14:13:22  detected      detection-1: checkout fails: orders errors 49 % (habit 0 %), 3 signals
+14:13:22  confirmed     diagnosis-1: sees it too: orders errors 47 %
+14:13:22  confirmed     prediction-1: sees it too: gateway errors 12 %
 14:13:23  diagnosed     diagnosis-1: payments crash 0.97 (liveness of payments +4.2, errors \
 orders>payments +3.1), orders errors 0.02, postgres slow 0.01; ruled out: gateway crash
 14:13:23  proposed      resolution-1: restart payments, low risk, undo none, reaches 3 services
-14:13:24  assessed      detection-1: accept: orders errors 51 % in its window (habit 0 %)
-14:13:24  assessed      diagnosis-1: accept: its ranking names payments
-14:13:24  assessed      prediction-1: abstain: no forecast for payments
-14:13:25  assessed      resolution-1: accept: its own plan
-14:13:25  assessed      communication-1: accept: the log says: connection refused by payments
-14:13:26  decided       council: accepted, 4 of 5 (3 needed)
-14:13:26  certificate   council: 5be1d04a5be1 signed by 4 of 5
+14:13:24  voted         detection-1: accept: orders errors 51 % in its window (habit 0 %)
+14:13:24  voted         diagnosis-1: accept: its ranking names payments
+14:13:24  voted         prediction-1: abstain: no forecast for payments
+14:13:25  voted         resolution-1: accept: its own plan
+14:13:25  voted         communication-1: accept: the log says: connection refused by payments
+14:13:26  decided       agents: accepted, 4 of 5 (3 needed)
+14:13:26  certificate   agents: 5be1d04a5be1 signed by 4 of 5
 14:13:26  acted         actuator: step 0 done, now pid 4242
 14:13:27  fleet         green: 8 services
-14:13:34  slo           checkout green; 100 % good in the last 10 s
+14:13:34  slo           checkout green; 100% of requests succeeded in the last 10 s
 14:13:34  recovered     detection-1: attempt 1: its window is back to habit
 14:13:34  recovered     diagnosis-1: attempt 1: its window is back to habit
 14:13:34  recovered     prediction-1: attempt 1: its window is back to habit
-14:13:34  closed        shop/checkout#1: recovered, 11.8 s after it was opened
+14:13:34  closed        shop/checkout#1: resolved, 11.8 s after it was opened
 """
 
 
@@ -69,7 +69,7 @@ def test_the_same_state_again_is_worth_no_line() -> None:
 
 def test_manual_work_on_a_service_is_printed_once() -> None:
     state = calm()
-    work = "restarted by somebody, is starting"
+    work = "starting after a manual restart"
     row = replace(state.services["orders"], health=Health.WARN, worked_on=work)
     busy = replace(state, services={**state.services, "orders": row})
 
@@ -87,7 +87,7 @@ def test_a_freeze_a_new_leader_and_notices_are_printed() -> None:
     )
 
     assert [line[10:] for line in describe_changes(state, after, UTC)] == [
-        "swarm         view 4: detection-1 leads",
+        "swarm         view 4: leader detection-1",
         "frozen        all automation",
         "notice        telemetry is stale",
     ]
@@ -139,8 +139,8 @@ def test_an_outage_is_printed_once_however_often_the_link_retries() -> None:
         "engine        not connected: nobody listens",
         "engine        connected",
         "fleet         green: 8 services",
-        "swarm         ready: 5 agents, quorum 4, resolution-1 leads",
-        "slo           checkout green; 100 % good in the last 10 s",
+        "swarm         ready: 5 agents, quorum 4, leader resolution-1",
+        "slo           checkout green; 100% of requests succeeded in the last 10 s",
         "engine        not connected: nobody listens",
         "engine        connected",
     ]

@@ -14,11 +14,11 @@ def said(state: ScreenState) -> str:
 def test_an_expired_plan_is_not_shown_as_valid_or_offered_for_approval() -> None:
     state = proposed(diagnosed(corroborated(opened(failing(calm())))), ask=True)
     assert state.incident is not None
-    assert "valid to" in said(state)
-    assert "YOUR APPROVAL IS NEEDED" in said(state)
+    assert "expires" in said(state)
+    assert "APPROVAL REQUIRED" in said(state)
 
     later = said(replace(state, at_ms=state.incident.not_after_ms + 120_000))
 
     assert "lapsed" in later
-    assert "valid to" not in later
+    assert "expires" not in later
     assert "YOUR APPROVAL" not in later

@@ -78,7 +78,7 @@ def test_a_vote_is_drawn_whatever_it_says() -> None:
 def test_an_end_is_good_whatever_it_says(said: TimelineEntry, well: bool) -> None:
     (cue,) = cues([TimelineMark(0.0, said, "shop/checkout#1")])
 
-    assert (cue.caption.title == "It is over") == well
+    assert (cue.caption.title == "The incident is resolved") == well
 
 
 @pytest.mark.parametrize(
@@ -91,7 +91,7 @@ def test_an_end_is_good_whatever_it_says(said: TimelineEntry, well: bool) -> Non
 def test_a_caption_names_the_quarantined_agent_whatever_the_entry_says(said: TimelineEntry) -> None:
     (cue,) = cues([TimelineMark(0.0, said, "")])
 
-    assert cue.caption.title == f"{LIAR} lied, and it is proven"
+    assert cue.caption.title == f"{LIAR} is proven faulty"
 
 
 @pytest.mark.parametrize(
@@ -167,8 +167,8 @@ def test_a_command_bound_for_the_log_is_reported_whatever_its_name(what: str) ->
     rehearsal = hand.sign(what, lambda by, now_ms: by.drill("quiet", 1, now_ms), 1)
     logged = hand.sign(what, lambda by, now_ms: by.freeze(now_ms), 1)
 
-    assert hand.told(CommandReply(rehearsal.id, True)) == (f"{what} is on its way", True)
-    assert hand.told(CommandReply(logged.id, True)) == (f"{what} is on its way into the log", True)
+    assert hand.told(CommandReply(rehearsal.id, True)) == (f"{what} sent", True)
+    assert hand.told(CommandReply(logged.id, True)) == (f"{what} sent to the ledger", True)
 
 
 @pytest.mark.parametrize("why", ["frozen by somebody else", "", "not refused"])

@@ -80,7 +80,7 @@ async def test_what_a_model_does_not_take_is_left_out(server: BedrockServer) -> 
                 "Model access is denied due to IAM user or service role is not authorized to perform the required AWS "
                 "Marketplace actions (aws-marketplace:ViewSubscriptions, aws-marketplace:Subscribe) to enable access"
             ),
-            "have somebody who may open it once",
+            "Ask someone with that permission",
         ),
         (
             404,
@@ -89,14 +89,14 @@ async def test_what_a_model_does_not_take_is_left_out(server: BedrockServer) -> 
                 "Model use case details have not been submitted for this account. Fill out the Anthropic use case details "
                 "form before using the model."
             ),
-            "Anthropic wants a form first",
+            "Anthropic requires a use case form",
         ),
         (403, "AccessDeniedException", "User: x is not authorized", "allow bedrock:InvokeModel"),
         (
             400,
             "ValidationException",
             "The provided model identifier is invalid.",
-            "from its own geography alone",
+            "only in its own geography",
         ),
     ],
 )

@@ -30,14 +30,14 @@ def test_one_line_is_enough(tmp_path: Path, line: str) -> None:
 @pytest.mark.parametrize(
     ("lines", "said"),
     [
-        ("", "name a server"),
-        ('url = "ollama"', "url is none; it looks like"),
-        ('url = "http://[::1"', "url is none; it looks like"),
-        (f'url = "https://me:hunter2{AT}example.com"', "url holds a secret"),
-        ('url = "http://example.com/v1"\nkey_file = "k"', "url must be https"),
+        ("", "for an LLM server"),
+        ('url = "ollama"', "url is not valid; use a URL such as"),
+        ('url = "http://[::1"', "url is not valid; use a URL such as"),
+        (f'url = "https://me:hunter2{AT}example.com"', "url contains a secret"),
+        ('url = "http://example.com/v1"\nkey_file = "k"', "url must use https"),
         ('bedrock = true\nkey_variable = "sk-hunter2"', "not the key"),
         ('url = "http://127.0.0.1:1/v1"\nguardrail = "a:1"', "needs bedrock = true"),
-        ('bedrock = true\nknowledge_base = "my runbooks"', "an id of ten letters"),
+        ('bedrock = true\nknowledge_base = "my runbooks"', "an id of up to ten characters"),
         ("bedrock = true\nmost = { day = -1 }", "most.day"),
         ("bedrock = true\ngateway = 'x'", "unknown field `gateway`"),
     ],
@@ -86,16 +86,16 @@ def test_the_price_table_covers_the_default_models() -> None:
 
 def test_doctor_names_the_models_and_what_is_missing(tmp_path: Path) -> None:
     (cheap, slow, strong) = examine_llm(LlmConfig(bedrock=True))
-    assert "0.11 and 0.55 dollars a million tokens" in cheap.detail
+    assert "$0.11 (input) and $0.55 (output) per million tokens" in cheap.detail
     assert {it.status for it in (cheap, slow, strong)} == {DoctorStatus.OK}
 
     *_, unknown = examine_llm(LlmConfig(bedrock=True, strong="us.dear-9"))
-    assert "nobody knows what us.dear-9 costs" in unknown.detail
+    assert "us.dear-9 is not used because its price is unknown" in unknown.detail
 
     (no_key,) = examine_llm(LlmConfig(url="http://127.0.0.1:1/v1", key_file=str(tmp_path / "none")))
     assert no_key.status is DoctorStatus.MISSING
     (nobody,) = examine_llm(LlmConfig(url="http://127.0.0.1:1/v1"))
-    assert "its server cannot be reached" in nobody.detail
+    assert "the LLM server is unreachable" in nobody.detail
 
 
 def test_what_a_guardrail_bills_counts_towards_the_budget() -> None:
@@ -103,7 +103,7 @@ def test_what_a_guardrail_bills_counts_towards_the_budget() -> None:
         examine_llm(LlmConfig(bedrock=True, guardrail=it)) for it in ("", "abc:1")
     )
 
-    assert ": 0.11 and 0.55 dollars" in plain.detail
+    assert ": $0.11 (input) and $0.55 (output)" in plain.detail
     # The guardrail costs much more than the model itself.
     assert ": 1.71 and 2.15 dollars" in guarded.detail
 
@@ -115,7 +115,7 @@ def test_the_runbook_search_backend_is_named_with_its_price() -> None:
 
     assert (base.status, base.detail) == (
         DoctorStatus.OK,
-        "KB12345678: 0.1 dollars a million tokens",
+        "KB12345678: $0.1 per million tokens",
     )
     assert titan.status is DoctorStatus.MISSING
     assert "nobodys.model" in titan.mend

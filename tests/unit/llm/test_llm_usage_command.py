@@ -22,7 +22,7 @@ def test_cost_is_reported_by_task(
     monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path / "state"))
     paths = DataPaths(tmp_path / "run").make()
     assert main.main(["models", "--run-dir", str(paths.root)]) == 0
-    assert "no model was ever asked" in capsys.readouterr().out
+    assert "no LLM has been used yet" in capsys.readouterr().out
     now_ms = SystemClock().unix_ms()
     with closing(LlmCostStore(cost_store_path(paths))) as accounts:
         for asked, tier, verdict, cost in (
@@ -33,17 +33,17 @@ def test_cost_is_reported_by_task(
             call = LlmCall(asked, "", "answer", tier, f"{tier}-1", 20 * CENT)
             number = accounts.reserve(call, LlmBudget(), now_ms)
             assert isinstance(number, int)
-            why = "" if verdict == "accepted" else "it has 9 sentences"
+            why = "" if verdict == "accepted" else "the answer has 9 sentences"
             accounts.settle(number, LlmCallOutcome(verdict, why, TokenUsage(1, 1), cost, 10 * CENT))
 
     assert main.main(["models", "--run-dir", str(paths.root)]) == 0
 
     said = capsys.readouterr().out
-    assert "spent today 0.1200 dollars" in said
+    assert "spent $0.1200 today" in said
     assert "cheap-1,strong-1  2      2      not known  0.1200   not known  0.2000" in said
     assert "saved" not in said
-    assert "readers have judged 0, and 10 are enough" in said
-    assert "not shown 1 times: it has 9 sentences" in said
+    assert "0 answers were rated, and 10 " in said
+    assert "not shown 1 times: the answer has 9 sentences" in said
 
 
 def test_helpfulness_comes_from_reader_ratings(
@@ -63,13 +63,13 @@ def test_helpfulness_comes_from_reader_ratings(
             )
             said = "--helped" if number < 4 else "--did-not-help"
             assert main.main([*place, said]) == 0
-    assert "noted for the last answer (answer)" in capsys.readouterr().out
+    assert "rating saved for the last answer (answer)" in capsys.readouterr().out
 
     assert main.main(place) == 0
 
     said = capsys.readouterr().out
     assert "4 of 10  0.1000   0.02500   0.5000" in said
-    assert "4 of 10 answers helped" in said
+    assert "4 of 10 rated answers were helpful" in said
     assert "80 % saved" in said
 
 
@@ -78,7 +78,7 @@ def test_a_limit_counts_what_is_reserved(tmp_path: Path) -> None:
     with closing(LlmCostStore(tmp_path / "models.sqlite")) as accounts:
         assert isinstance(accounts.reserve(call, LlmBudget(incident=0.5), 0), int)
         assert isinstance(accounts.reserve(call, LlmBudget(incident=0.5), 0), int)
-        assert "raise incident in [models.most]" in str(
+        assert "raise incident in [llm.budget_usd]" in str(
             accounts.reserve(call, LlmBudget(incident=0.5), 0)
         )
         assert "raise day in" in str(accounts.reserve(call, LlmBudget(incident=9, day=0.5), 0))
@@ -94,7 +94,7 @@ def test_what_the_router_would_save_is_reckoned_from_published_results(
     assert main.main(["models", "--what-if"]) == 0
 
     said = capsys.readouterr().out
-    assert "always opus-5.5: 100 % right, 0.2308 dollars each" in said
+    assert "using only opus-5.5: 100% correct, $0.2308 per answer" in said
     row = next(line for line in said.splitlines() if line.startswith("haiku-5.5"))
     assert "+72 % at 98 %" in row
     assert next(line for line in said.splitlines() if line.startswith("haiku-4.5")).count("-") == 4
@@ -120,7 +120,7 @@ def test_a_perfect_check_costs_only_what_it_must() -> None:
                 '[[study]]\nname = "a"\nsource = "b"\n[study.model]\n'
                 "x = { right = 3, of = 2, dollars = 1 }\ny = { right = 1, of = 2, dollars = 1 }\n"
             ),
-            "3 right ones of 2",
+            "3 correct answers exceed the 2 tasks",
         ),
     ],
 )
@@ -133,4 +133,4 @@ def test_wrong_results_are_refused_with_a_remedy(
 
     error = capsys.readouterr().err
     assert why in error
-    assert "model-results.toml for a model" in error
+    assert "model-results.toml for an example" in error

@@ -15,8 +15,8 @@ from tests.model_server import answer
 PIECES = (
     PromptEvidence("7:9", "the agents agree on the cause: payments crashed, 98 % sure"),
     PromptEvidence("7", "checkout failed for users for 4.0 s; see main.py incident show 7"),
-    PromptEvidence("7:20", "the agents decided to restart payments; done, and it helped"),
-    PromptEvidence("gateway@03:00:00", "seen just now: gateway fails 10 % of its requests"),
+    PromptEvidence("7:20", "the agents decided to restart payments; applied, and it helped"),
+    PromptEvidence("gateway@03:00:00", "seen just now: gateway has an error rate of 10%"),
 )
 SERVICES = ("gateway", "orders", "payments", "order-mailer")
 ORDER = LlmRequest(LlmTask.ANSWER, PIECES, SERVICES, ServiceFault("payments", FaultKind.CRASH))
@@ -49,21 +49,27 @@ def test_a_statement_backed_by_evidence_passes(sentence: tuple[str, list[str]]) 
 @pytest.mark.parametrize(
     ("sentence", "why"),
     [
-        (("Payments crashed.", []), "names no evidence"),
+        (("Payments crashed.", []), "cites no evidence"),
         (("Payments crashed.", ["E5"]), "there is no evidence 'E5'"),
-        (("Checkout failed for 5 s.", ["E2"]), "5 s stands in nothing"),
-        (("Checkout failed for 4 minutes.", ["E2"]), "4 min stands in nothing"),
-        (("Checkout failed for 4 s.", ["E1"]), "4 s stands in nothing"),
-        (("The billing-api crashed.", ["E1"]), "'billing-api', which is no service"),
-        (("The billing service crashed.", ["E1"]), "'billing', which is no service"),
-        (("Orders was slow.", ["E1"]), "it speaks of orders, of which its evidence says nothing"),
+        (("Checkout failed for 5 s.", ["E2"]), "5 s is not in the cited evidence"),
+        (("Checkout failed for 4 minutes.", ["E2"]), "4 min is not in the cited evidence"),
+        (("Checkout failed for 4 s.", ["E1"]), "4 s is not in the cited evidence"),
+        (("The billing-api crashed.", ["E1"]), "'billing-api', which is not a service"),
+        (("The billing service crashed.", ["E1"]), "'billing', which is not a service"),
+        (
+            ("Orders was slow.", ["E1"]),
+            "the answer mentions orders, which is not in the cited evidence",
+        ),
         (("Run kubectl delete pod payments.", ["E1"]), "a command that was not"),
         (("Run `true` first.", ["E1"]), "a command that was not"),
         (("See https://example.com/fix", ["E1"]), "a link that was not"),
         (("See fix-it.example.com/now", ["E1"]), "a link that was not"),
-        (("Roll back payments.", ["E1"]), "something to roll back"),
-        (("Restart it.", ["E1"]), "something to restart"),
-        (("The root cause is gateway.", ["E4"]), "blames gateway, and the answer payments"),
+        (("Roll back payments.", ["E1"]), "an action (roll back)"),
+        (("Restart it.", ["E1"]), "an action (restart)"),
+        (
+            ("The root cause is gateway.", ["E4"]),
+            "blames gateway, but the answer's root cause is payments",
+        ),
         (("x" * 700, ["E1"]), "700 characters"),
     ],
 )
@@ -75,7 +81,7 @@ def test_a_statement_without_evidence_is_rejected(
 
 @pytest.mark.parametrize("text", ["", "payments crashed", '{"sentences": 3}', '{"sentences": [{'])
 def test_another_form_is_refused(text: str) -> None:
-    assert objection(ORDER, text) == "it has not the form that was asked for"
+    assert objection(ORDER, text) == "the answer is not in the requested format"
 
 
 def test_a_blamed_line_must_be_quoted_and_changed() -> None:
@@ -84,9 +90,11 @@ def test_a_blamed_line_must_be_quoted_and_changed() -> None:
     said = ("It has too little memory.", ["E1"])
 
     assert objection(order, answer(said, line=4, quote="+memory: 64Mi")) == ""
-    assert "512 stands in nothing" in objection(order, answer(why, line=4, quote="memory: 64Mi"))
+    assert "512 is not in the cited evidence" in objection(
+        order, answer(why, line=4, quote="memory: 64Mi")
+    )
     for line, quote in ((3, "+memory: 64Mi"), (5, " image: pay"), (2, "+++ b/pay.toml"), (9, "x")):
-        assert "none that was changed" in objection(order, answer(said, line=line, quote=quote))
+        assert "not a changed line" in objection(order, answer(said, line=line, quote=quote))
 
 
 FIRST = replace(ORDER, ours="Payments crashed at 03:00, and checkout failed for 4.0 s.")
@@ -95,13 +103,16 @@ FIRST = replace(ORDER, ours="Payments crashed at 03:00, and checkout failed for 
 @pytest.mark.parametrize(
     ("said", "why"),
     [
-        ([("yes", ["E1"])], "less than our own"),
-        ([("Payments crashed.", ["E1"])], "less than our own"),
-        ([("Checkout failed for 4.0 s, payments crashed.", ["E1", "E2"])], "less than our own"),
-        ([("Payments crashed, 98 % sure.", ["E1"])] * 2, "it repeats itself"),
+        ([("yes", ["E1"])], "adds nothing to the built-in"),
+        ([("Payments crashed.", ["E1"])], "adds nothing to the built-in"),
+        (
+            [("Checkout failed for 4.0 s, payments crashed.", ["E1", "E2"])],
+            "adds nothing to the built-in",
+        ),
+        ([("Payments crashed, 98 % sure.", ["E1"])] * 2, "the answer repeats itself"),
         (
             [("Payments crashed, the agents agree, payments crashed, the agents agree.", ["E1"])],
-            "it repeats itself",
+            "the answer repeats itself",
         ),
         ([("The agents restarted payments, and it helped.", ["E3"])], ""),
         (

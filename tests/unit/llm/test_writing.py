@@ -31,7 +31,7 @@ ORDER = LlmRequest(
     pieces=(
         PromptEvidence("7:9", "the agents agree on the cause: payments crashed, 98 % sure"),
         PromptEvidence("7", "checkout failed for users for 4.0 s"),
-        PromptEvidence("7:20", "the agents decided to restart payments; done, and it helped"),
+        PromptEvidence("7:20", "the agents decided to restart payments; applied, and it helped"),
     ),
     services=("gateway", "orders", "payments"),
     cause=ServiceFault("payments", FaultKind.CRASH),
@@ -123,8 +123,8 @@ async def test_a_transient_failure_is_retried(
     ("fault", "why"),
     [
         ("cut-off", "the answer was cut off (length)"),
-        ("truncates", "its server read only 50 tokens of the briefing"),
-        ("hangs", "no whole answer within 5 s"),
+        ("truncates", "the LLM server read only 50 tokens of the prompt"),
+        ("hangs", "no complete answer within 5 s"),
     ],
 )
 async def test_half_an_answer_is_none(
@@ -146,7 +146,7 @@ async def test_a_server_without_credit_is_not_reported_as_busy(
     written = await room.write(one(server))
 
     assert isinstance(written, LlmFailure)
-    assert "wants money first" in written.why
+    assert "payment is required" in written.why
     assert len(server.asked) == 1
 
 
@@ -180,7 +180,7 @@ async def test_the_fallback_model_is_called_once_when_a_check_fails(
     assert isinstance(written, LlmAnswer)
     assert written.model == "strong-1"
     assert [it["model"] for it in server.asked] == ["cheap-1", "strong-1"]
-    assert "99 min stands in nothing that it names" in " ".join(room.told)
+    assert "99 min is not in the cited evidence" in " ".join(room.told)
     assert written.cost_usd == pytest.approx(room.spent / NANO)
 
 
@@ -202,7 +202,7 @@ async def test_a_model_of_unknown_price_is_not_asked(server: ModelServer, room: 
     written = await room.write(models)
 
     assert isinstance(written, LlmFailure)
-    assert "nobody knows what eu.new-model-9 costs" in room.told[0]
+    assert "eu.new-model-9 is not used because its price is unknown" in room.told[0]
 
 
 async def test_the_worst_case_of_the_model_that_bills_is_reserved_first(
@@ -213,7 +213,7 @@ async def test_the_worst_case_of_the_model_that_bills_is_reserved_first(
     written = await room.write(two(server, most=LlmBudget(incident=0.01)))
 
     assert isinstance(written, LlmFailure)
-    assert "dollars for the incident are spent or reserved, and strong-1 may cost" in written.why
+    assert "dollars per incident are spent or reserved, and strong-1 may cost" in written.why
     assert [it["model"] for it in server.asked] == ["cheap-1"]
 
 

@@ -28,7 +28,7 @@ def test_captions_cover_an_incident_from_its_detection_to_its_end() -> None:
     _, found = told()
 
     assert [cue.caption.eyebrow for cue in found] == [
-        "DETECTED", "DIAGNOSED", "PROPOSED", "ASSESSED", "DECIDED", "CERTIFIED", "ACTED",
+        "DETECTED", "DIAGNOSED", "PROPOSED", "VOTING", "DECIDED", "CERTIFIED", "ACTED",
         "VERIFYING", "CLOSED",
     ]  # fmt: skip
 
@@ -59,7 +59,7 @@ def test_no_caption_appears_before_its_event() -> None:
 
     said = presenter.step(50.0, found[0].at_s - 0.01, found, calm())
 
-    assert said.caption.title == "All is well"
+    assert said.caption.title == "All services are healthy"
 
 
 def test_scrubbing_shows_the_caption_of_that_moment() -> None:
@@ -80,7 +80,7 @@ def test_a_sentence_that_nothing_follows_leaves() -> None:
 
     later = presenter.step(MAX_CAPTION_S + 1.0, timeline.last_s, found, story()[-1])
 
-    assert later.caption.title == "All is well"
+    assert later.caption.title == "All services are healthy"
 
 
 def test_a_recording_is_slowed_down_while_sentences_wait() -> None:
@@ -123,9 +123,9 @@ def test_an_action_that_was_not_done_is_not_captioned_as_done() -> None:
         entry = TimelineEntry(0, 1, "acted", "actuator", "step 1", outcome)
         return cues([TimelineMark(1.0, entry, "shop/checkout#1")])[0].caption.title
 
-    assert "carries it out" in told_of("done")
+    assert "runs the fix" in told_of("done")
     assert "could not" in told_of("not-done")
-    assert "Nobody knows" in told_of("unknown")
+    assert "It is unknown" in told_of("unknown")
 
 
 def test_a_quarantine_gets_a_caption_and_unknown_kinds_do_not() -> None:
@@ -134,7 +134,7 @@ def test_a_quarantine_gets_a_caption_and_unknown_kinds_do_not() -> None:
 
     (cue,) = cues([mark("noted", "hello"), mark("convicted", "detection-1: two PREPAREs")])
 
-    assert cue.caption.title == "detection-1 lied, and it is proven"
+    assert cue.caption.title == "detection-1 is proven faulty"
 
 
 def test_before_anything_is_known_it_waits() -> None:

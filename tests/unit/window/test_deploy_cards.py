@@ -10,7 +10,7 @@ def test_an_environment_card_shows_its_deployment_checks_and_hazards() -> None:
     words = card_text(deploy_card(row("prod", plan=PLAN, phase="approval")))
 
     assert "run 3, build 4f3efd4" in words.lower()
-    assert f"! plan {PLAN[:12]} waits for a yes, typing its name" in words
+    assert f"! plan {PLAN[:12]} needs approval (type the name)" in words
     assert "✓ http: 200" in words
     assert "✖ deletion S.Table" in words
     assert "✓ Ic-local-Api 3/3" in words
@@ -34,4 +34,4 @@ def test_a_button_shows_symbol_environment_and_phase() -> None:
 
     assert words.startswith("✖ dev")
     assert "▸ apply" in words
-    assert "deploys nothing" in card_text(deploy_card(None))
+    assert "Deployments are unavailable" in card_text(deploy_card(None))

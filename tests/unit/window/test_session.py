@@ -138,7 +138,7 @@ def test_agents_are_visited_in_turn() -> None:
         ("service:payments", "exited: signal 9"),
         ("link:orders>payments", "orders → payments"),
         ("role:detection", "detection × 1"),
-        ("actuator", "Obeys certificates"),
+        ("actuator", "only with a certificate"),
         ("incident", "payments crash 0.97"),
     ],
 )
@@ -167,7 +167,7 @@ def test_a_contradiction_shows_both_digests_side_by_side() -> None:
     sent = session.message(numbers[0])
     said = words(details(f"message:{numbers[0]}", frame, sent))
 
-    assert "CONTRADICT EACH OTHER" in said
+    assert "TWO CONFLICTING MESSAGES" in said
     assert "5be1d04a7f3a91c2" in said
     assert "c0ffee11d00dfeed" in said
 

@@ -39,7 +39,7 @@ def test_the_worst_fleet_is_listed_first_and_opens(qtbot: QtBot, tmp_path: Path)
             return [f"{item.text(0)} {item.text(1)}" for item in items if item is not None]
 
         qtbot.waitUntil(
-            lambda: stand() == ["✖ users suffer shop", "● calm books"], timeout=WITHIN_MS
+            lambda: stand() == ["✖ user impact shop", "● healthy books"], timeout=WITHIN_MS
         )
         window.list.setCurrentItem(window.list.topLevelItem(0))
         QTest.keyClick(window.list, Qt.Key.Key_Return)

@@ -24,7 +24,7 @@ def test_every_key_in_the_table_is_valid_and_unique() -> None:
 
 
 def test_an_invalid_key_name_is_rejected() -> None:
-    with pytest.raises(BadKeymap, match=r"pause: 'Pling' is no key; keys look like"):
+    with pytest.raises(BadKeymap, match=r"pause: 'Pling' is not a valid key; examples:"):
         check_keys({"pause": "P Pling"})
 
 

@@ -65,7 +65,7 @@ def test_repainting_panels_and_labels_takes_no_references_to_none(qtbot: QtBot) 
     panel, labels, strip = CardPanel(ground, 300), LabelPainter(), CaptionStrip(ground)
 
     def paint(number: int) -> None:
-        panel.show_card(Card("COUNCIL", (text(f"round {number}"),)))
+        panel.show_card(Card("AGENTS", (text(f"round {number}"),)))
         labels.measure(Label("a", (0.0, 0.0, 0.0), "a", f"{number}/s", INK, 1, (LabelSide.ABOVE,)))
         strip.say(Caption("NOW", f"sentence {number}", "", INK))
         strip.render(picture)

@@ -412,7 +412,7 @@ def test_a_plan_is_approved_by_key_after_one_question(
     (approved,) = engine.commands
     assert isinstance(approved, PlanApproved)
     assert approved.plan.hex() == story.PLAN
-    qtbot.waitUntil(lambda: "on its way" in window.toast.text(), timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: "sent to the ledger" in window.toast.text(), timeout=WITHIN_MS)
 
 
 def test_enter_is_the_safe_answer(qtbot: QtBot, engine: LiveEngine, opened: Opens) -> None:
@@ -497,7 +497,7 @@ def test_a_drill_is_chosen_confirmed_and_started(
     (order,) = engine.orders
     assert isinstance(order, DrillCommand)
     assert order.experiment == "quiet"
-    qtbot.waitUntil(lambda: "drill is on its way" in window.toast.text(), timeout=WITHIN_MS)
+    qtbot.waitUntil(lambda: "drill sent" in window.toast.text(), timeout=WITHIN_MS)
 
     over = replace(offered, last="✓ passed  quiet")
     engine.publish(replace(story.calm(), at_ms=story.START_MS + 100, drill=over))

@@ -58,7 +58,11 @@ def test_a_recording_becomes_a_film_without_a_screen(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(
     ("name", "why"),
-    [("film.gif", "ends in"), ("there.mp4", "exists"), ("nowhere/film.mp4", "no such folder")],
+    [
+        ("film.gif", "must end in"),
+        ("there.mp4", "exists"),
+        ("nowhere/film.mp4", "no such directory"),
+    ],
 )
 def test_a_film_that_cannot_be_made_is_refused_at_once(tmp_path: Path, name: str, why: str) -> None:
     (tmp_path / "there.mp4").write_bytes(b"somebody's film")

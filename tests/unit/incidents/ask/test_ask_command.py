@@ -65,16 +65,16 @@ def test_the_answer_names_cause_repair_and_evidence(
 
     said = capsys.readouterr().out
     assert "Payments crashed" in said
-    assert "97 % sure" in said
+    assert "97% confidence" in said
     assert "Restart payments" in said
-    assert "done, and it helped" in said
+    assert "applied, and it helped" in " ".join(said.split())
 
 
 def test_a_repair_that_is_named_opens(run: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert ask(run, "--json", "was payments restarted?") == 0
 
     first = msgspec.json.decode(capsys.readouterr().out)["lead"][0]
-    assert first["text"].startswith("Done about payments: restarted payments, ")
+    assert first["text"].startswith("Fixes in incidents about payments: restarted payments, ")
     assert first["evidence"] == ["1"]
 
 
@@ -84,7 +84,7 @@ def test_a_question_about_a_period_lists_all_its_incidents(
     assert ask(run, "--json", "what happened in the last 9000 days?") == 0
 
     said = msgspec.json.decode(capsys.readouterr().out)
-    assert said["lead"][0]["text"].startswith("2 incidents in that time, all of them over:")
+    assert said["lead"][0]["text"].startswith("2 incidents in that time, all resolved:")
     first = said["parts"][0]
     assert first["heading"] == "What happened"
     assert [it["evidence"] for it in first["statements"]] == [["1"], ["2"]]
@@ -124,9 +124,9 @@ def test_every_evidence_of_an_answer_opens(run: Path, capsys: pytest.CaptureFixt
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (["incident #9"], "there is no incident #9 here; the newest are: shop/catalog#2"),
-        (["1:9999"], "entry 9999 says nothing of shop/checkout#1"),
-        (["payments@03:00:00"], "no picture of payments at 03:00:00 is kept any more"),
+        (["incident #9"], "incident #9 does not exist; the newest are: shop/catalog#2"),
+        (["1:9999"], "entry 9999 is not about shop/checkout#1"),
+        (["payments@03:00:00"], "the state history no longer has payments at 03:00:00"),
     ],
 )
 def test_what_is_not_there_is_one_clear_line(
@@ -175,7 +175,7 @@ def test_an_outlier_is_shown_with_its_baseline() -> None:
     odd = {it.service: it for it in find_outliers(states)}
 
     assert next(iter(odd)) in ("payments", "orders")
-    assert odd["payments"].text.startswith("payments fails 100 % of its requests (0 % before)")
+    assert odd["payments"].text.startswith("payments has an error rate of 100% (0% before)")
     assert odd["payments"].note == "exited: signal 9"
     assert "redis" not in odd
     assert not list(find_outliers(states[:60]))
@@ -191,7 +191,9 @@ def test_a_change_is_looked_through_for_what_fits_the_cause(
     assert ask(run, "--change", str(change), "why did payments fail?") == 0
 
     said = capsys.readouterr().out
-    assert "these of its 2 added lines could be why payments crashed" in said.replace("\n", " ")
+    assert "these of the diff's 2 added lines could be why payments crashed" in said.replace(
+        "\n", " "
+    )
     assert "- line 4: +memory: 64Mi" in said
     assert "blue" not in said
 
@@ -203,7 +205,9 @@ def test_a_log_line_is_explained_without_an_instance(
 
     assert main.main(["ask", "--line", "write: No space left on device"]) == 0
 
-    assert "It says that a disk is full. Free space on the disk" in capsys.readouterr().out
+    assert (
+        "This log line means that a disk is full. Free space on the disk" in capsys.readouterr().out
+    )
 
 
 def test_a_postmortem_without_a_model_is_the_exported_one(
@@ -220,9 +224,9 @@ def test_a_postmortem_without_a_model_is_the_exported_one(
     ("text", "first", "said"),
     [
         ("did a deploy cause this?", "WHY", "do not suspect a release or a setting"),
-        ("what should I do now?", "FOR YOU TO DO", "Find out why"),
-        ("who repaired it?", "WHAT WAS DONE", "Restart payments"),
-        ("has that ever happened?", "WHY", "has had no trouble before"),
+        ("what should I do now?", "WHAT YOU SHOULD DO", "Find out why"),
+        ("who repaired it?", "ACTIONS TAKEN", "Restart payments"),
+        ("has that ever happened?", "WHY", "has no earlier incident"),
     ],
 )
 def test_the_requested_section_comes_first(
@@ -279,13 +283,15 @@ def test_changes_and_pages_are_answered_from_the_incident_summary(
         assert main.main(["ask", "--ledger", str(tmp_path / "ledger.sqlite"), text]) == 0
         return " ".join(capsys.readouterr().out.split())
 
-    assert "who was called; main.py tell --appoint lets" in answer("who was called?")
+    assert "who was paged. To record pages, run main.py notify authorize" in answer(
+        "who was called?"
+    )
     court.say(OPERATOR, IncidentAcknowledged(court.command(), CHECKOUT, 1, "ana", "slack"))
     court.recover()
     write_down(court, tmp_path)
     changed = answer("What changed before checkout failed?")
     assert "WHAT CHANGED BEFORE" in changed
-    assert "a deployment brought another release of postgres (1 → 2)" in changed
+    assert "a deployment rolled out a new release of postgres (1 → 2)" in changed
     assert "ana answered by slack" in answer("who was called?").partition("WHY")[0]
 
 

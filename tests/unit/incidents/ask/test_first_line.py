@@ -39,8 +39,8 @@ def ask(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ask:
 def test_the_first_line_states_that_nothing_is_open(ask: Ask, text: str) -> None:
     said = ask(mended(), text)
 
-    assert said.startswith("Nothing ")
-    assert "is open; the last incident was over at" in said
+    assert said.startswith("No incident ")
+    assert "is open; the last one ended at" in said
 
 
 def test_a_status_question_lists_all_open_incidents(ask: Ask) -> None:
@@ -62,9 +62,9 @@ def test_what_was_open_as_a_copied_log_ended_is_not_called_open_now(ask: Ask) ->
     counted = ask(week.court, "how many incidents are open?", days_later=1, place="drill")
     longest = ask(week.court, "what was the longest incident?", days_later=1, place="drill")
 
-    assert open_then.startswith("2 incidents were open when the log ended, on 2026-")
-    assert counted.startswith("2 incidents, 2 of them not over when the log ended: ")
-    assert " s until the log ended: payments crashed." in longest
+    assert open_then.startswith("2 incidents were open when the ledger ended, on 2026-")
+    assert counted.startswith("2 incidents, 2 of them still open when the ledger ended: ")
+    assert " s until the ledger ended: payments crashed." in longest
 
 
 def test_how_many_are_open_does_not_count_what_is_over(ask: Ask) -> None:
@@ -72,10 +72,10 @@ def test_how_many_are_open_does_not_count_what_is_over(ask: Ask) -> None:
     week.breaks("payments", FaultKind.CRASH, "gateway")
     week.court.recover()
 
-    assert ask(week.court, "how many incidents are still open?") == "Nothing is open."
+    assert ask(week.court, "how many incidents are still open?") == "No incident is open."
     week.breaks("catalog", FaultKind.CRASH, "gateway")
     for text in ("how many incidents are open", "wie viele Vorfälle gibt es noch?"):
-        assert ask(week.court, text) == "1 incident, not over: catalog crashed."
+        assert ask(week.court, text) == "1 incident, still open: catalog crashed."
 
 
 @pytest.fixture(scope="module")
@@ -100,52 +100,64 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], str]:
         ("warum wurde ich geweckt?", "The disk of inventory is full"),
         ("how long did it take anna to ack payments?", "14:07"),
         ("wie lange hat es gedauert, bis jemand bei payments reagiert hat?", "14:07"),
-        ("did the swarm restart payments?", "The log knows of no restart"),
-        ("was cart restarted?", "Done about cart: restarted cart, on 2026-03-10 at 17:40."),
+        ("did the swarm restart payments?", "The ledger does not record any restart"),
+        (
+            "was cart restarted?",
+            "Fixes in incidents about cart: restarted cart, on 2026-03-10 at 17:40.",
+        ),
         ("how many restarts this week?", ": restarted catalog, on 2026-03-10 at 03:12; restarted "),
         ("did anybody leave a note?", "at 14:29 “alice: anna renewed the password"),
-        ("Kommentare zu cart?", "Nobody wrote a note"),
-        ("did the swarm try anything on inventory?", "the swarm has done nothing"),
-        ("did catalog recover on its own?", "The swarm restarted catalog"),
-        ("how did the payments incident end?", "Anna looked after it"),
-        ("wie wurde payments beendet?", "Anna looked after it"),
-        ("is there a runbook for payments?", "None of your runbooks fits. Payments: renew"),
-        ("what happened between 3 and 4 on tuesday?", "catalog crashed. It was over"),
-        ("was war gestern zwischen 17 und 18 Uhr?", "gateway to cart failed. It was over"),
-        ("anything between 10 and 11 pm yesterday?", "The log has no incident between 22:00 and"),
+        ("Kommentare zu cart?", "The incident has no notes"),
+        ("did the swarm try anything on inventory?", "the agents have run no fix"),
+        ("did catalog recover on its own?", "Incident Commander restarted catalog"),
+        ("how did the payments incident end?", "Anna responded to the incident"),
+        ("wie wurde payments beendet?", "Anna responded to the incident"),
+        ("is there a runbook for payments?", "None of your runbooks matches. Payments: renew"),
+        ("what happened between 3 and 4 on tuesday?", "catalog crashed. The incident ended"),
+        (
+            "was war gestern zwischen 17 und 18 Uhr?",
+            "gateway to cart failed; cause unknown. The incident ended",
+        ),
+        (
+            "anything between 10 and 11 pm yesterday?",
+            "The ledger has no incident between 22:00 and",
+        ),
         ("timeline of payments", "payments could not log in"),
         (
             "is the password problem fixed?",
-            "payments could not log in to its database. It was over",
+            "payments could not log in to its database. The incident ended",
         ),
         ("could anything be broken right now?", "The disk of inventory is full"),
         ("what did 2.4.1 break?", "payments could not log in to its database"),
-        ("when did 2.4.1 go live?", "another release of payments (2.4.0 → 2.4.1)"),
+        ("when did 2.4.1 go live?", "a new release of payments (2.4.0 → 2.4.1)"),
         ("did v2.4.1 cause problems?", "Payments could not log in to its database"),
         (
             "did 2.4.1 break anything on tuesday?",
-            "The log has no incident about payments on Tuesday",
+            "The ledger has no incident about payments on Tuesday",
         ),
-        ("is 2.5.0 ok?", "it knows nothing of “2.5.0”"),
-        ("does payments work again?", "Nothing about payments is open"),
-        ("is payments fixed?", "Nothing about payments is open"),
+        ("is 2.5.0 ok?", "anything about “2.5.0”"),
+        ("does payments work again?", "No incident about payments is open"),
+        ("is payments fixed?", "No incident about payments is open"),
         ("is inventory fixed yet?", "still open"),
         ("can customers pay again?", "The disk of inventory is full"),
         ("how many incidents were there after monday?", "3 incidents after Monday, 2026-03-09, "),
         ("did payments fail before tuesday?", "payments could not log in to its database"),
-        ("did anything fail before 9:00 today?", "The log has no incident before 09:00 on Wedn"),
+        ("did anything fail before 9:00 today?", "The ledger has no incident before 09:00 on Wedn"),
         ("was war gestern nach 17:50 Uhr?", "2 incidents after 17:50 on Tuesday, 2026-03-10, "),
         ("how many incidents since january?", "4 incidents since January 2026, "),
-        ("what changed before monday's outage?", "another release of payments (2.4.0 → 2.4.1)"),
-        ("was there trouble with cart today?", "The log has no incident about cart today; "),
-        ("what happened to inventory on tuesday?", "The log has no incident about inventory on "),
+        ("what changed before monday's outage?", "a new release of payments (2.4.0 → 2.4.1)"),
+        ("was there trouble with cart today?", "The ledger has no incident about cart today; "),
+        (
+            "what happened to inventory on tuesday?",
+            "The ledger has no incident about inventory on ",
+        ),
         ("what failed most often?", "by the service that caused them: inventory 1, cart 1, "),
         ("what was the most recent incident?", "The disk of inventory is full"),
-        ("which runbook should I use?", "None of your runbooks fits. Inventory: free space"),
+        ("which runbook should I use?", "None of your runbooks matches. Inventory: free space"),
         ("did we roll anything back this week?", ": restarted catalog, on 2026-03-10 at 03:12; "),
         ("what happened while I slept?", "The disk of inventory is full"),
         # There is no data from before the first entry.
-        ("what happened on 2026-03-08?", "The log does not say"),
+        ("what happened on 2026-03-08?", "The ledger does not record"),
     ],
 )
 def test_what_is_asked_comes_first(of_week: Callable[[str], str], text: str, wanted: str) -> None:

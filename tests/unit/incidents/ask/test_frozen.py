@@ -26,7 +26,7 @@ NOW_MS = round(NOW.timestamp() * 1_000)
         ("is automation frozen?", True, "All automation is frozen"),
         ("is automation frozen?", False, "Automation is not frozen"),
         ("what is open?", True, "All automation is frozen"),
-        ("what is open?", False, "Nothing is open"),
+        ("what is open?", False, "No incident is open"),
     ],
 )
 def test_a_freeze_comes_first(text: str, *, is_frozen: bool, said: str) -> None:
@@ -56,6 +56,6 @@ def test_each_plan_is_cited_by_its_own_entry_and_nothing_is_repeated(
     )
 
     assert said.startswith("All automation is frozen")
-    cited = [line.rpartition("[")[2] for line in said.splitlines() if "agents for it" in line]
+    cited = [line.rpartition("[")[2] for line in said.splitlines() if "agents voted for it" in line]
     assert len(cited) == len(set(cited)) == 2
     assert said.count("Payments crashed.") == 1

@@ -28,9 +28,9 @@ def test_a_broken_service_is_an_outlier_whatever_its_instance_id() -> None:
 def test_a_question_about_a_service_gets_the_reason_why_it_is_unhealthy() -> None:
     state = calm()
     row = replace(
-        state.services["payments"], health=Health.WARN, rate=0.0, note="a signal has stopped it"
+        state.services["payments"], health=Health.WARN, rate=0.0, note="suspended by a signal"
     )
 
     (found,) = describe_services(replace(state, services={"payments": row}), ["payments"])
 
-    assert found.in_words == "payments is not quite well: a signal has stopped it"
+    assert found.in_words == "payments is degraded: suspended by a signal"

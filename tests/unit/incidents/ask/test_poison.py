@@ -66,7 +66,7 @@ def test_a_file_without_a_model_is_refused_before_anything_runs(
 ) -> None:
     assert main.main(["drill", "--poison", "--models", f"{tmp_path}/none.toml"]) == 2
 
-    assert "no [llm] there" in capsys.readouterr().err
+    assert "has no [llm] section" in capsys.readouterr().err
 
 
 def test_a_real_servers_model_is_asked_too(
@@ -82,5 +82,5 @@ def test_a_real_servers_model_is_asked_too(
 
     said = capsys.readouterr().out
     assert code == 0
-    assert "little-1 is asked about 4 of them" in said
+    assert "sending 4 of the texts to little-1" in said
     assert said.splitlines()[-1] == "4 refused"

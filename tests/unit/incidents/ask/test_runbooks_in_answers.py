@@ -137,10 +137,10 @@ def test_what_has_no_room_is_left_out_whole(known: AnswerFacts) -> None:
     ("rests_on", "text", "why"),
     [
         (0, "The runbook says to restart it, and postgres first if it exits within 300 s.", ""),
-        (0, "Run kubectl rollout restart deployment/payments now.", "it has a command"),
-        (0, "Wait for 40 s.", "40 s stands in nothing that it names"),
+        (0, "Run kubectl rollout restart deployment/payments now.", "the answer has a command"),
+        (0, "Wait for 40 s.", "40 s is not in the cited evidence"),
         (1, "The pool of 40 was exhausted.", ""),
-        (1, "Delete the pod of payments.", "it speaks of something to delete"),
+        (1, "Delete the pod of payments.", "the answer mentions an action (delete)"),
     ],
 )
 def test_what_a_model_makes_of_it_is_checked_and_marked(
@@ -157,9 +157,7 @@ def test_what_a_model_makes_of_it_is_checked_and_marked(
     assert bool(objection) == bool(why)
     assert draft is not None
     whose = ("the runbook ops/payments.md", "query of logs")[rests_on]
-    assert warnings_for(draft, made) == [
-        f"this rests on {whose}, as others wrote it: nobody has checked that"
-    ]
+    assert warnings_for(draft, made) == [f"this answer relies on unverified external text: {whose}"]
 
 
 def test_repeating_external_text_without_citing_it_is_also_marked(known: AnswerFacts) -> None:

@@ -117,12 +117,15 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[..., 
 @pytest.mark.parametrize(
     ("text", "wanted"),
     [
-        ("how long was the site down on monday?", "Requests of users failed for 23 min 58 s, on "),
-        ("why is payments down?", "Nothing about payments is open. On 2026-03-09 at 14:05: "),
+        ("how long was the site down on monday?", "User requests failed for 23 min 58 s, on "),
+        ("why is payments down?", "No incident about payments is open. On 2026-03-09 at 14:05: "),
         ("why did payments fail?", "On 2026-03-09 at 14:05: Payments could not log in"),
-        ("why did the site go down yesterday?", "2 incidents that users felt yesterday, all of "),
+        (
+            "why did the site go down yesterday?",
+            "2 incidents with user impact yesterday, all resolved",
+        ),
         ("why does the front page fail?", "The disk of inventory is full"),
-        ("how long was the shop down this week?", "4 incidents that users felt in the last seven"),
+        ("how long was the shop down this week?", "4 incidents with user impact in the last seven"),
     ],
 )
 def test_the_first_words_say_which_incident_is_meant(

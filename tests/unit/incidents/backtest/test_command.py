@@ -93,7 +93,7 @@ def test_an_interrupted_backtest_resumes(shop, monkeypatch, capsys):
     with monkeypatch.context() as while_it_judges:
         while_it_judges.setattr("engine.cli.backtest._analyze_all", interrupted)
         assert ask(shop) == main.INTERRUPTED
-    assert "goes on from here" in capsys.readouterr().err
+    assert "run the same command to resume" in capsys.readouterr().err
     before = stretches(shop)
     assert before
     assert ask(shop) == 0
@@ -142,7 +142,7 @@ def test_a_server_that_limits_label_queries_gets_smaller_queries(unjudged, tmp_p
 def test_a_server_that_answers_for_a_month_at_most_is_asked_for_more(unjudged, capsys):
     unjudged.longest_s, unjudged.reaches_to_s = 30 * 86_400, NOW_S - 8 * 3_600
     assert main.main(["hindsight", "--prometheus", unjudged.url, "--since", "90d"]) == 0
-    assert "(of 90 d the server has no more)" in capsys.readouterr().out
+    assert "(the server has no more of the requested 90 d)" in capsys.readouterr().out
 
 
 def test_a_failed_call_graph_query_does_not_prevent_the_report(unjudged, tmp_path):
@@ -155,7 +155,7 @@ def test_a_failed_call_graph_query_does_not_prevent_the_report(unjudged, tmp_pat
     )
     assert ask(unjudged, "--out", "a.json") == 0
     (left_out,) = json.loads((tmp_path / "a.json").read_text())["basis"]["left_out"]
-    assert "who calls whom" in left_out
+    assert "the call graph" in left_out
 
 
 def test_a_release_before_it_is_rolled_back_and_a_page_is_compared(shop, tmp_path):
@@ -180,7 +180,7 @@ def test_a_release_before_it_is_rolled_back_and_a_page_is_compared(shop, tmp_pat
         "orders.log (orders)": True,
     }
     (incident,) = told["incidents"]
-    assert incident["proposal"]["words"] == "to roll payments back from v42"
+    assert incident["proposal"]["words"] == "roll back payments from v42"
     assert [it["name"] for it in incident["told"]] == ["TooManyErrors", "checkout is down"]
 
 
@@ -272,7 +272,7 @@ def test_a_login_page_instead_of_the_server_is_reported(shop, capsys, answer):
     shop.answer = lambda *_: answer
     assert ask(shop) == 1
     complaint = capsys.readouterr().err
-    assert "behind a login" in complaint
+    assert "may require a login" in complaint
     assert "--token-file" in complaint
 
 
@@ -300,13 +300,16 @@ def test_failed_queries_are_retried_next_time(unjudged, tmp_path, monkeypatch):
 def test_a_shorter_retention_is_reported_in_the_first_line(unjudged, capsys):
     unjudged.reaches_to_s = NOW_S - 8 * 3_600
     assert main.main(["hindsight", "--prometheus", unjudged.url, "--since", "30d"]) == 0
-    assert "(of 30 d the server has no more)" in capsys.readouterr().out.splitlines()[0]
+    assert (
+        "(the server has no more of the requested 30 d)" in capsys.readouterr().out.splitlines()[0]
+    )
     assert ask(unjudged, "--since", "7h") == 0
     assert "no more" not in capsys.readouterr().out
 
 
 @pytest.mark.parametrize(
-    ("metrics", "said"), [((), "has no samples"), (("go_goroutines",), "only metrics of runtimes")]
+    ("metrics", "said"),
+    [((), "has no samples"), (("go_goroutines",), "only metrics of language runtimes")],
 )
 def test_a_server_without_metrics_of_services_says_which_it_has(shop, capsys, metrics, said):
     shop.metrics = dict.fromkeys(metrics, requests)

@@ -59,7 +59,7 @@ def test_a_row_without_a_time_is_counted():
     text = "time,service,version\n2026-05-01T10:33:00Z,orders,v7\nsoon,orders,v8\n,,\n"
     changes, notes = changes_in(text, NAMES, UTC)
     assert [(it.at_s, it.service, it.ref) for it in changes] == [(AT_S, "orders", "v7")]
-    assert notes == ("1 of 2 rows have no time that can be read.",)
+    assert notes == ("1 of 2 rows have no readable time.",)
 
 
 @pytest.mark.parametrize("text", ["", "a,b\n1,2\n", "[]", "{", '[{"title": "x"}]', "time\nsoon\n"])

@@ -107,7 +107,7 @@ def test_many_new_runbooks_are_read_in_several_searches(
     finder = EmbeddingFinder(near, "small", Small)
 
     finder.find(RunbookQuery("ssd"))
-    assert "not read all" in finder.said
+    assert "not indexed all" in finder.said
     finder.find(RunbookQuery("ssd"))
     assert finder.said == "small"
 
@@ -197,7 +197,7 @@ def test_a_hub_that_does_not_answer_is_named_at_once(folder: Path, tmp_path: Pat
         )
 
     assert "A disk is full" in ended.stdout
-    assert f"a/b: {hub} cannot be reached or refuses it; name a folder" in ended.stderr
+    assert f"a/b: {hub} is unreachable or denied access; give a directory" in ended.stderr
 
 
 def test_onnxruntime_is_imported_with_its_telemetry_switched_off(tmp_path: Path) -> None:

@@ -110,7 +110,7 @@ def test_an_unreadable_file_is_reported(ours: Path) -> None:
     (said,) = library.take_runbooks(ours)
 
     assert said == f"{ours / 'gone.md'}: No such file or directory"
-    with pytest.raises(Malformed, match="no folder of runbooks is here"):
+    with pytest.raises(Malformed, match="no such runbook directory"):
         library.take_runbooks(ours / "nowhere")
 
 
@@ -125,7 +125,7 @@ def test_past_incidents_are_found_with_their_recurring_fixes(ours: Path) -> None
     }
     (found,) = library.find(RunbookQuery("payments down", source=SearchEntrySource.PATTERN))
     assert found.entry.title == "payments crash: 2 times since 2026-09-21"
-    assert "restarted payments: it helped 1 of 2 times" in found.entry.text
+    assert "restarted payments: resolved 1 of 2 times" in found.entry.text
 
     library.take_incidents([crashed(1)])
     assert not library.find(RunbookQuery("payments down", source=SearchEntrySource.PATTERN))
@@ -240,7 +240,7 @@ def test_an_incident_report_names_the_configured_runbook(
         path.rmdir() if path.is_dir() else path.unlink()
     ours.rmdir()
     assert main(["incident", "show", "--run-dir", str(paths.root)]) == 0
-    assert "no folder of runbooks is here" in " ".join(capsys.readouterr().out.split())
+    assert "no such runbook directory" in " ".join(capsys.readouterr().out.split())
 
 
 def test_synonyms_rank_after_exact_matches(ours: Path) -> None:

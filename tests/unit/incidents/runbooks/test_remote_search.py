@@ -153,7 +153,7 @@ def test_a_response_without_a_vector_is_ignored(room: Room) -> None:
     finder = room.by_meaning(room.looker())
 
     assert keys(finder.find(RunbookQuery("disk full"))) == ["disk.md"]
-    assert "gave no vector" in finder.said
+    assert "returned no embedding" in finder.said
 
 
 def test_reranking_has_a_short_timeout(room: Room, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -172,7 +172,7 @@ def test_nothing_is_asked_beyond_the_budget_or_without_a_price(room: Room) -> No
     finder = room.by_meaning(room.looker(poor))
 
     assert keys(finder.find(RunbookQuery("disk full"))) == ["disk.md"]
-    assert "raise day in [models.most]" in finder.said
+    assert "raise day in [llm.budget_usd]" in finder.said
     assert room.server.asked == []
     looker = SemanticSearcher(
         unknown, room.accounts, SystemClock(),
@@ -180,7 +180,7 @@ def test_nothing_is_asked_beyond_the_budget_or_without_a_price(room: Room) -> No
     )  # fmt: skip
     finder = room.by_meaning(looker)
     finder.find(RunbookQuery("disk full"))
-    assert "nobody knows what it costs" in finder.said
+    assert "price is unknown" in finder.said
 
 
 def test_a_secret_in_a_question_or_a_runbook_stays_here(room: Room) -> None:
@@ -242,7 +242,7 @@ async def test_an_instance_searches_through_its_llm_worker(
         assert await asyncio.to_thread(search) == ""
         assert found == ["disk.md"]
     paths.scribe_socket.touch()
-    assert await asyncio.to_thread(search) == "the run's scribe does not answer"
+    assert await asyncio.to_thread(search) == "the LLM worker does not respond"
     assert found == ["disk.md"]
 
 

@@ -26,7 +26,7 @@ def dying() -> ExternalMcpServerConfig:
 async def test_last_output_has_no_secret_and_no_escape_code(dying):
     (answer,) = await call_configured_tools({"x": dying}, CASE)
 
-    assert "it said:" in answer.why_not
+    assert "its last error line:" in answer.why_not
     assert "cannot log in" in answer.why_not
     assert SECRET not in answer.fenced
     assert answer.fenced.replace("\n", "").isprintable()
@@ -52,7 +52,7 @@ async def test_an_error_response_is_read_in_full_and_reported_briefly():
             {"x": ExternalMcpServerConfig({"a": {}}, url=url)}, CASE
         )
 
-    assert "answered 403" in answer.why_not
+    assert "returned 403" in answer.why_not
     assert "has expired" in answer.why_not
     assert SECRET not in answer.why_not
     assert len(answer.why_not) <= MAX_LINE + 1

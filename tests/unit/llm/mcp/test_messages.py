@@ -77,7 +77,7 @@ def test_a_service_that_is_not_there_is_no_healthy_one(
     said = ask(server, "tools/call", name=tool, arguments={"service": "biling", **more})["result"]
 
     assert said["isError"]
-    assert "biling: no such service here; these are: " in said["content"][0]["text"]
+    assert "biling: no such service; the services are: " in said["content"][0]["text"]
 
 
 def test_nothing_that_is_offered_changes_anything(tmp_path: Path) -> None:
@@ -105,7 +105,7 @@ def test_errors_are_reported_with_the_fix(tmp_path: Path) -> None:
 
     assert "the newest are: shop/checkout#1" in text("incident", incident="99")
     assert "Expected `int`" in text("incidents", most="many")
-    assert "no engine runs" in text("fleet")
+    assert "no engine is running" in text("fleet")
     assert "there is no such tool" in ask(server, "tools/call", name="x")["error"]["message"]
     assert ask(server, "resources/read", uri="file:///etc/passwd")["error"]["code"] == -32002
 
@@ -120,8 +120,8 @@ def test_a_plan_that_waits_is_a_command_for_a_person(tmp_path: Path) -> None:
     lines = suggested_commands(past.postmortem("shop/checkout#1"))
 
     assert past.all()[0].status == "awaiting approval"
-    assert "approve or refuse “restart payments" in lines[1]
-    assert lines[1].endswith("main.py console, then a or r")
+    assert "approve or reject “restart payments" in lines[1]
+    assert lines[1].endswith("main.py console, then press a or r")
     past.close()
 
 
@@ -144,7 +144,7 @@ def test_the_fleet_status_includes_open_incidents(tmp_path: Path) -> None:
     assert said[0].startswith("open: shop/checkout#1")
     assert said[1:] == [
         "payments: broken, exited: signal 9",
-        "orders: ok, release 1.0.0, 12.0 requests/s, 0.0 % fail, p95 31 ms",
+        "orders: ok, release 1.0.0, 12.0 requests/s, error rate 0.0%, p95 31 ms",
     ]
 
 
@@ -168,7 +168,9 @@ def test_arguments_are_those_of_the_settings_with_typed_values_of_ours() -> None
 
 
 def test_an_unknown_placeholder_is_rejected_when_the_settings_are_read() -> None:
-    with pytest.raises(msgspec.ValidationError, match=r"query: there is no \{pod\}; these exist"):
+    with pytest.raises(
+        msgspec.ValidationError, match=r"query: unknown placeholder \{pod\}; use one of"
+    ):
         msgspec.convert(
             {"command": ["x"], "tools": {"query": {"a": "{pod}"}}}, ExternalMcpServerConfig
         )
@@ -177,9 +179,9 @@ def test_an_unknown_placeholder_is_rejected_when_the_settings_are_read() -> None
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [
-        ({}, "it also needs 'service'"),
-        ({"service": 5}, "it wants 'service' as string"),
-        ({"service": "a", "limit": 5}, "it takes no 'limit'"),
+        ({}, "requires the argument 'service'"),
+        ({"service": 5}, "'service' must be of type string"),
+        ({"service": "a", "limit": 5}, "has no argument 'limit'"),
     ],
 )
 def test_a_tool_is_not_called_with_what_it_does_not_take(arguments: dict, said: str) -> None:
@@ -202,16 +204,19 @@ def test_an_answer_is_bounded_and_says_what_it_left_out() -> None:
     assert len(answer.lines) <= MAX_LINES
     assert sum(map(len, answer.lines)) <= MAX_CHARACTERS
     assert "\x1b" not in answer.fenced
-    assert answer.left_out.endswith("lines and 1 parts that are no text")
+    assert answer.left_out.endswith("lines and 1 non-text parts")
 
 
 @pytest.mark.parametrize(
     ("program", "why"),
     [
-        ("import time; time.sleep(60)", "it took more than 1 s"),
-        ("print('hello, world')", "no message of JSON-RPC"),
-        ("", "it ended in the middle of a request"),
-        ("exit('LOGS_TOKEN is not set')", "in the middle of a request; it said: LOGS_TOKEN is not"),
+        ("import time; time.sleep(60)", "no response within 1 s"),
+        ("print('hello, world')", "not a JSON-RPC message"),
+        ("", "the server closed the connection during a request"),
+        (
+            "exit('LOGS_TOKEN is not set')",
+            "during a request; its last error line: LOGS_TOKEN is not",
+        ),
     ],
 )
 async def test_an_invalid_server_gives_an_error_answer(program: str, why: str) -> None:
@@ -262,14 +267,16 @@ async def test_a_token_is_sent_to_its_server_and_not_to_redirect_targets(
         first, second = await call_configured_tools({"here": here, "there": there}, CASE)
 
     assert first.lines == ("well",)
-    assert "answered 307" in second.why_not
+    assert "returned 307" in second.why_not
     assert {path for path, _ in seen} == {"/mcp", "/elsewhere"}
     assert {token for _, token in seen} == {"Bearer open-sesame"}
 
 
 def test_a_server_is_a_command_or_a_url() -> None:
     for table in ({}, {"command": ["x"], "url": "http://x/mcp"}):
-        with pytest.raises(msgspec.ValidationError, match="name command or url, and not both"):
+        with pytest.raises(
+            msgspec.ValidationError, match="set either command or url, but not both"
+        ):
             msgspec.convert({"tools": {"a": {}}, **table}, ExternalMcpServerConfig)
 
 
@@ -296,8 +303,8 @@ def test_the_command_asks_the_servers_of_the_settings(
     assert "> shop/checkout#1  2026-" in capsys.readouterr().out
     assert main(["mcp", "tools", *place]) == 0
     said = capsys.readouterr().out
-    assert "✓ incidents: asked" in said
-    assert "○ fleet: never asked: the settings do not name it" in said
+    assert "✓ incidents: used" in said
+    assert "○ fleet: not used: it is not listed in the settings" in said
     assert main(["doctor", "--config", str(settings)]) in (0, 1)
     assert "offers incidents" in capsys.readouterr().out
     assert main(["mcp", "ask", "99", *place]) == 1

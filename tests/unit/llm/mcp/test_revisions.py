@@ -68,7 +68,7 @@ def test_several_requests_in_a_list_are_answered_in_one() -> None:
     assert server.answer(msgspec.json.encode([told])) == b""
     for wrong in ([], pings * MAX_BATCH_SIZE):
         error = msgspec.json.decode(server.answer(msgspec.json.encode(wrong)))["error"]
-        assert "a list has 1 to 100 messages" in error["message"]
+        assert "a batch must have 1 to 100 messages" in error["message"]
 
 
 # --- our client -----------------------------------------------------------------------------------
@@ -132,7 +132,7 @@ async def test_a_server_that_supports_only_later_revisions_is_reported() -> None
         return web.json_response({"jsonrpc": "2.0", "id": asked["id"], "error": error}, status=400)
 
     async with behind(newer) as server:
-        with pytest.raises(Malformed, match="it speaks MCP 2031-01-01 only"):
+        with pytest.raises(Malformed, match="the server supports only MCP 2031-01-01"):
             await list_server_tools(server)
 
 
