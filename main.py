@@ -627,7 +627,7 @@ COMMANDS = (
     ),
     Command(
         "lab screenshots",
-        "render the documentation's screenshots of the 3D window from recordings",
+        "render the documentation's screenshots of the console and the 3D window",
         "lab.cli.screenshots",
         ("lab screenshots", "lab screenshots --out DIR"),
     ),

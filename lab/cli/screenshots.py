@@ -1,4 +1,4 @@
-"""``lab screenshots``: render the documentation's 3D window images from recordings."""
+"""``lab screenshots``: render the documentation's images of the console and the 3D window from recordings."""
 
 import argparse
 import sys
@@ -24,12 +24,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     """Render the screenshots. No display is needed."""
     try:
-        from lab.bench import documentation_pictures
+        from lab.bench import console_picture, documentation_pictures
     except ModuleNotFoundError as error:
         raise CommandError(
             f"{error.name} is not installed. Run make window, then try again."
         ) from None
     args.out.mkdir(parents=True, exist_ok=True)
+    if not args.only or args.only == console_picture.NAME:
+        path = args.out / f"{console_picture.NAME}.svg"
+        path.write_text(console_picture.console_svg(), encoding="utf-8")
+        _print_size(path)
+        if args.only:
+            return 0
     found = 0
     for shot in documentation_pictures.shots():
         if args.only and shot.name != args.only:
@@ -37,8 +43,12 @@ def run(args: argparse.Namespace) -> int:
         path = args.out / f"window-{shot.name}.png"
         documentation_pictures.save(shot.picture, path)
         found += 1
-        sys.stdout.write(f"{path}: {path.stat().st_size // 1000} kB\n")
-        sys.stdout.flush()
+        _print_size(path)
     if not found:
         raise CommandError(f"there is no screenshot called {args.only!r}", exit_code=2)
     return 0
+
+
+def _print_size(path: Path) -> None:
+    sys.stdout.write(f"{path}: {path.stat().st_size // 1000} kB\n")
+    sys.stdout.flush()
