@@ -4,7 +4,7 @@ import time
 from abc import abstractmethod
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Generic, Protocol, TypeVar
+from typing import Generic, NamedTuple, Protocol, TypeVar
 
 from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, CollectorResult
 from engine.checks.datastores.connections import CONNECTIONS, refusal_finding
@@ -32,6 +32,8 @@ from engine.checks.model import CheckFinding, CollectorStatus
 
 RETRY_DENIED_MS = 900_000
 """Time until a rejected login is repeated. Each attempt writes an error to the store's log."""
+MAX_RETRY_MS = 60_000
+"""The longest pause between other failed attempts. It grows with the duration of the failure."""
 BUSY_CONNECTION_MS = 10_000
 """A connection's round-trip time counts if it has sent data within this time."""
 DIRECTORY_MS = 60_000
@@ -52,6 +54,15 @@ class StoreConnection(Protocol):
 
 ConnectionT = TypeVar("ConnectionT", bound=StoreConnection)
 ValueT = TypeVar("ValueT")
+
+
+class _Failure(NamedTuple):
+    """A series of failed attempts to connect. A new process or password starts a new series."""
+
+    logins: list[Login]
+    error: StoreError
+    since_ms: int
+    retry_ms: int
 
 
 class PacedReading(Generic[ValueT]):
@@ -104,7 +115,7 @@ class StoreCollector(Collector, Generic[ConnectionT]):
         self._config = config
         self._credentials_dir = credentials_dir
         self._open: tuple[StoreAccess, ConnectionT] | None = None
-        self._denied: tuple[list[Login], int, AccessDeniedError] | None = None
+        self._failure: _Failure | None = None
         self._response = LatencyHistory(RESPONSE_THRESHOLDS)
         self._network = LatencyHistory(NETWORK_THRESHOLDS)
         self._directory: tuple[int, ClientDirectory] | None = None
@@ -159,14 +170,20 @@ class StoreCollector(Collector, Generic[ConnectionT]):
 
     def _connect(self, access: StoreAccess, now_ms: int) -> ConnectionT:
         logins = access.account_logins() + access.administrator_logins()
-        if self._denied is not None:
-            rejected, at_ms, error = self._denied
-            if rejected == logins and 0 <= now_ms - at_ms < RETRY_DENIED_MS:
-                raise AccessDeniedError(str(error))
+        earlier = self._failure if self._failure and self._failure.logins == logins else None
+        if earlier is not None and earlier.since_ms <= now_ms < earlier.retry_ms:
+            raise earlier.error.with_traceback(None)
+        self._failure = None
         try:
             return access.connect(self.open, logins)
-        except AccessDeniedError as denial:
-            self._denied = (logins, now_ms, denial)
+        except StoreFullError:
+            raise
+        except StoreError as error:
+            since_ms = earlier.since_ms if earlier else now_ms
+            wait_ms = min((now_ms - since_ms) // 4, MAX_RETRY_MS)
+            if isinstance(error, AccessDeniedError):
+                wait_ms = RETRY_DENIED_MS
+            self._failure = _Failure(logins, error, since_ms, now_ms + wait_ms)
             raise
 
     def unavailable(

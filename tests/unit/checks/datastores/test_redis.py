@@ -143,3 +143,12 @@ def test_a_password_is_never_guessed_but_can_be_configured(server, client, monit
     )
     with closing(Monitor(server[0].pid, {"db": config})) as configured:
         assert configured.alerts() == []
+
+
+def test_a_rejected_login_is_not_repeated_at_each_run(client, monitor):
+    client.config_set("requirepass", "secret")
+    before = client.info()["total_connections_received"]
+    for _ in range(5):
+        with pytest.raises(CheckUnavailableError):
+            monitor.run()
+    assert client.info()["total_connections_received"] == before + 1
