@@ -33,6 +33,7 @@ MAX_LINES_PER_RUN = 10_000
 MIN_LINES_PER_LOG = 500
 MAX_LOGS = 64
 SEARCH_INTERVAL_MS = 30_000
+QUICK_SEARCH_INTERVAL_MS = 3_000
 SAMPLING_SHOWN_MS = 60_000
 ONCE_RECENT_MS = 300_000
 """A single run counts the requests of this period."""
@@ -189,7 +190,13 @@ class TrafficCollector(Collector):
             since_ms = now_ms - self._searched_ms.get(name, -SEARCH_INTERVAL_MS)
             # A process that has just started may not have opened its log or its port yet.
             is_starting = now_ms - self._restarted_ms.get(name, 0) < SEARCH_INTERVAL_MS
-            interval_ms = 3_000 if is_starting else SEARCH_INTERVAL_MS
+            # An empty file shows that it is an access log only with its first line.
+            is_awaited = (
+                (found := self._found.get(name)) and found.server and not self._has_log(name)
+            )
+            interval_ms = (
+                QUICK_SEARCH_INTERVAL_MS if is_starting or is_awaited else SEARCH_INTERVAL_MS
+            )
             if service.kind == "http" and (has_changed or name in moved or since_ms >= interval_ms):
                 self._searched_ms[name] = now_ms
                 self._search(service, context)
@@ -197,6 +204,10 @@ class TrafficCollector(Collector):
                     self._forget_upstreams(now_ms)
         for name in before.keys() - self._services.keys():
             self._search(ServiceTarget(name=name), context, is_removed=True)
+
+    def _has_log(self, service: str) -> bool:
+        logs = (it for it in self._logs.values() if it.service == service)
+        return any(isinstance(it.source, AccessLogFiles) or it.has_requests for it in logs)
 
     def _forget_upstreams(self, now_ms: int) -> None:
         self._listeners, self._resolved, self._resolved_ms = None, {}, now_ms
@@ -392,8 +403,7 @@ class TrafficCollector(Collector):
             error, permission = found.error, ""
             if broken := next((it.error for it in streams if it.error and it.has_format), ""):
                 error = f"The log of {name} cannot be followed: {broken}"
-            is_read = any(isinstance(it.source, AccessLogFiles) or it.has_requests for it in logs)
-            if not error and found.server and not is_read:
+            if not error and found.server and not self._has_log(name):
                 error, permission = _missing_log(name, found, once=context.once)
             if error:
                 yield CollectorStatus(
