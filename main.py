@@ -84,6 +84,16 @@ COMMANDS = (
         ),
     ),
     Command(
+        "inspect",
+        "check this machine's disks, databases and web traffic once, and list what is wrong or at risk",
+        "engine.cli.inspect",
+        (
+            "inspect",
+            "inspect --ignore host.clock",
+            "inspect --json    # exit code: 0 healthy, 1 warning, 2 critical, 3 not all checks ran",
+        ),
+    ),
+    Command(
         "connect",
         "discover the services on this machine, write a settings file and start monitoring",
         "engine.cli.connect",
@@ -646,7 +656,7 @@ GROUPS = {
 }
 """The summary of each first word that several commands share."""
 HEADINGS = {
-    "Get started": ("demo", "connect", "backtest"),
+    "Get started": ("demo", "inspect", "connect", "backtest"),
     "On call": (
         "console",
         "window",
@@ -660,7 +670,14 @@ HEADINGS = {
     "Configure": ("fleet", "policy", "notify", "node", "access"),
     "Advanced": ("admin", "serve", "deploy", "lab"),
 }
-FIRST_EXAMPLES = ("demo --drill demo", "connect", "console", "incident list", "incident --help")
+FIRST_EXAMPLES = (
+    "demo --drill demo",
+    "inspect",
+    "connect",
+    "console",
+    "incident list",
+    "incident --help",
+)
 
 
 class CommandModule(Protocol):

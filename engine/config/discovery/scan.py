@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from engine.config.discovery.http_endpoints import FrontPage
     from engine.config.discovery.monitoring_tools import MonitoringTool
 
-__all__ = ["TOOLS", "DiscoveryOptions", "ScanResult", "discover_services"]
+__all__ = ["TOOLS", "DiscoveryOptions", "ScanResult", "discover_services", "list_services"]
 
 SAMPLE_CONNECTIONS_S = 2.0
 """How long connections are sampled. A call lasts only milliseconds, but it recurs."""
@@ -50,17 +50,7 @@ async def discover_services(
     where: DiscoveryOptions, tell: Callable[[DiscoveryResult], None]
 ) -> ScanResult:
     """Run a discovery scan, calling ``tell`` with each tool's result as soon as it arrives."""
-    found: list[DiscoveredService] = []
-    for answer in asyncio.as_completed(_orchestrator_queries(where, tell)):
-        looked = await answer
-        tell(looked)
-        found += looked.services
-    services = _with_unique_names(found)
-    services = await asyncio.to_thread(
-        lambda: tuple(
-            with_unique_aliases([with_resource_error(with_processes(it)) for it in services])
-        )
-    )
+    services = await list_services(where, tell)
     services, seen = await _sample_connections(await with_listeners(services))
     known, metrics = infer_calls(services, seen), Metrics(where.prometheus)
     asks = "prometheus" in where.tools
@@ -76,6 +66,23 @@ async def discover_services(
     promise = await choose_probe(services, known, pages, watchers.keys())
     services = await _with_open_ports(services)
     return ScanResult(services, known, metrics, promise)
+
+
+async def list_services(
+    where: DiscoveryOptions, tell: Callable[[DiscoveryResult], None]
+) -> tuple[DiscoveredService, ...]:
+    """Return the orchestrators' services with their processes' details. No service gets a request."""
+    found: list[DiscoveredService] = []
+    for answer in asyncio.as_completed(_orchestrator_queries(where, tell)):
+        looked = await answer
+        tell(looked)
+        found += looked.services
+    services = _with_unique_names(found)
+    return await asyncio.to_thread(
+        lambda: tuple(
+            with_unique_aliases([with_resource_error(with_processes(it)) for it in services])
+        )
+    )
 
 
 def _orchestrator_queries(

@@ -1,0 +1,105 @@
+"""Formats the results of one run of all checks as text and as JSON data. No I/O."""
+
+from collections.abc import Iterator, Sequence
+from enum import IntEnum
+
+from engine.checks.model import CheckFinding, CheckReport, CollectorStatus, FindingSeverity
+from engine.checks.registry import CHECKS
+from engine.checks.wording import counted
+
+_INDENT = " " * 10
+
+
+class InspectionStatus(IntEnum):
+    """The overall result. The values are the exit codes that monitoring plugins use."""
+
+    OK = 0
+    WARNING = 1
+    CRITICAL = 2
+    UNKNOWN = 3
+    """Nothing was found, but some checks could not run."""
+
+
+def overall_status(report: CheckReport) -> InspectionStatus:
+    """Return the worst severity in ``report``. Without a finding, a check that could not run is not OK."""
+    worst = max((it.severity for it in report.findings), default=FindingSeverity.INFO)
+    if worst is not FindingSeverity.INFO:
+        return InspectionStatus[worst.name]
+    return InspectionStatus.UNKNOWN if _unavailable(report) else InspectionStatus.OK
+
+
+def report_lines(report: CheckReport, *, verbose: bool) -> Iterator[str]:
+    """Yield the findings, worst first, then the checks that could not run, then a summary line."""
+    for finding in report.findings:
+        if verbose or finding.severity is not FindingSeverity.INFO:
+            yield from _finding_lines(finding)
+    for it in _unavailable(report):
+        yield f"{'UNKNOWN':10}{it.name}: {it.error}"
+        yield from [f"{_INDENT}Needs: {it.permission}"] * bool(it.permission)
+        yield ""
+    if working := [it.name for it in report.collectors if it.ran_ms and not it.error]:
+        yield f"Checked: {', '.join(working)}."
+    yield _summary(report)
+
+
+def report_data(report: CheckReport, services: Sequence[str]) -> dict[str, object]:
+    """Return ``report`` in the form that ``inspect --json`` prints."""
+    return {
+        "status": overall_status(report).name.lower(),
+        "at_ms": report.at_ms,
+        "services": list(services),
+        "findings": [
+            {
+                "check": it.check,
+                "severity": it.severity.name.lower(),
+                "service": it.service,
+                "affected": it.affected,
+                "object": {"kind": it.object.kind, "name": it.object.name},
+                "value": it.value,
+                "limit": it.limit,
+                "unit": CHECKS[it.check].unit,
+                "summary": it.summary,
+                "why": CHECKS[it.check].why,
+                "details": it.details,
+                "next_command": it.next_command,
+            }
+            for it in report.findings
+        ],
+        "unavailable": [
+            {
+                "name": it.name,
+                "service": it.service,
+                "checks": it.checks,
+                "reason": it.error,
+                "permission": it.permission,
+            }
+            for it in _unavailable(report)
+        ],
+        "checked": [it.name for it in report.collectors if it.ran_ms and not it.error],
+    }
+
+
+def _unavailable(report: CheckReport) -> list[CollectorStatus]:
+    return [it for it in report.collectors if it.error]
+
+
+def _finding_lines(finding: CheckFinding) -> Iterator[str]:
+    yield f"{finding.severity.name:10}{finding.summary} [{finding.check}]"
+    yield from (f"{_INDENT}- {it}" for it in finding.details)
+    if finding.severity is not FindingSeverity.INFO:
+        yield f"{_INDENT}Why it matters: {CHECKS[finding.check].why}"
+    if finding.next_command:
+        yield f"{_INDENT}Next: {finding.next_command}"
+    yield ""
+
+
+def _summary(report: CheckReport) -> str:
+    severities = [it.severity for it in report.findings]
+    counts = (
+        (severities.count(FindingSeverity.CRITICAL), "critical problem"),
+        (severities.count(FindingSeverity.WARNING), "warning"),
+    )
+    found = " and ".join(counted(*it) for it in counts if it[0]) or "no problems"
+    skipped = len(_unavailable(report))
+    rest = f" {counted(skipped, 'subject')} could not be checked." if skipped else ""
+    return f"Found {found}.{rest}"

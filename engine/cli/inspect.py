@@ -1,0 +1,75 @@
+"""The ``inspect`` command: runs all direct checks once and prints what is wrong or at risk."""
+
+import argparse
+import json
+import sys
+from pathlib import Path
+
+from engine.cli import CommandError
+
+__all__ = ["add_arguments", "run"]
+
+COULD_NOT_RUN = 3
+"""The exit code for an unknown result. Codes 1 and 2 would claim a warning or a critical problem."""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--json", action="store_true", help="print the findings as one JSON object")
+    parser.add_argument(
+        "--verbose",
+        action="store_true",
+        help="also print findings that are only information, such as the busiest processes",
+    )
+    parser.add_argument(
+        "--ignore",
+        action="append",
+        default=[],
+        metavar="CHECK[:OBJECT]",
+        help="leave out the findings of this check, such as host.clock; you can repeat this option",
+    )
+    parser.add_argument(
+        "--config",
+        type=Path,
+        metavar="FILE",
+        help="apply the [checks] section of this settings file (default: use no settings)",
+    )
+    parser.add_argument(
+        "--supervisord",
+        action="append",
+        default=[],
+        type=Path,
+        metavar="FILE",
+        help="also inspect the programs of the supervisord that has this configuration file",
+    )
+
+
+def run(args: argparse.Namespace) -> int:
+    """Print the findings. Return 0 if all is well, 1 for a warning, 2 if critical and 3 if unknown."""
+    import asyncio
+
+    from msgspec.structs import replace
+
+    from engine.checks.printing import overall_status, report_data, report_lines
+    from engine.checks.settings import ChecksConfig
+    from engine.config.loader import read_settings
+    from engine.core.codec import Malformed
+    from engine.server.inspection import inspect_machine
+    from engine.telemetry.log_redaction import printable
+
+    try:
+        config = read_settings(args.config)[0].checks if args.config else ChecksConfig()
+        ignore = ChecksConfig(ignore=(*config.ignore, *args.ignore)).ignore
+    except (Malformed, ValueError) as error:
+        raise CommandError(str(error), exit_code=COULD_NOT_RUN) from None
+    if sys.stderr.isatty():
+        print("Inspecting this machine. Nothing is changed.\n", file=sys.stderr, flush=True)
+    supervisord = [str(it.absolute()) for it in args.supervisord]
+    found = asyncio.run(inspect_machine(replace(config, ignore=ignore), supervisord))
+    names = [it.name for it in found.services]
+    if args.json:
+        print(json.dumps(report_data(found.report, names), indent=2))
+    else:
+        *findings, summary = report_lines(found.report, verbose=args.verbose)
+        services = f"Services: {', '.join(names) or 'none found'}."
+        print(printable("\n".join((*findings, services, summary))))
+    return int(overall_status(found.report))

@@ -1,0 +1,185 @@
+"""Runs all direct checks once on this machine, with discovered services and without settings."""
+
+import shlex
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+import msgspec
+
+from engine.checks.collector import ServiceTarget
+from engine.checks.collectors import machine_collectors
+from engine.checks.host.read import proc
+from engine.checks.host.services import SERVICE_DOWN
+from engine.checks.model import (
+    CheckedObject,
+    CheckFinding,
+    CheckReport,
+    CollectorStatus,
+    FindingSeverity,
+)
+from engine.checks.runner import CheckScheduler
+from engine.checks.settings import ChecksConfig
+from engine.checks.traffic.collectors import HOW_TO_ENABLE
+from engine.config.discovery.calls import infer_calls
+from engine.config.discovery.scan import DiscoveryOptions, list_services
+from engine.core.clock import SystemClock
+from engine.core.codec import Malformed
+from engine.remediation.orchestrators.discovered import DiscoveredService, DiscoveryResult, kind_of
+from engine.remediation.orchestrators.docker.find import docker_host
+from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
+from engine.remediation.resources.bindings import Binding, on_this_machine
+from engine.remediation.resources.sources import polling_groups, read_service_state
+from engine.remediation.resources.validation import read_resources
+from engine.telemetry.log_redaction import redact_example
+
+SERVER_PROGRAMS = frozenset(
+    {
+        "postgres",
+        "postmaster",
+        "mysqld",
+        "mariadbd",
+        "redis-server",
+        "valkey-server",
+        *HOW_TO_ENABLE,
+    }
+)
+"""Programs that are inspected even if no orchestrator manages them."""
+
+
+class Inspection(msgspec.Struct, frozen=True):
+    """The services that were found on this machine, and the results of all checks."""
+
+    services: tuple[ServiceTarget, ...]
+    report: CheckReport
+
+
+async def inspect_machine(config: ChecksConfig, supervisord: Sequence[str] = ()) -> Inspection:
+    """Find this machine's services and check them and the host. A remote Docker host is left out."""
+    tools = ("systemd", "supervisord", *(() if await docker_host() else ("docker",)))
+    results: list[DiscoveryResult] = []
+    found = await list_services(DiscoveryOptions(tools, tuple(supervisord)), results.append)
+    states = await _states(found)
+    calls = infer_calls(found, {})
+    targets = [
+        _target(it, states.get(it.name), [to.callee for to in calls if to.caller == it.name])
+        for it in found
+    ]
+    services = (*targets, *_unmanaged_servers(targets))
+    report = await CheckScheduler(
+        partial(machine_collectors, config=config, credentials_dir=None),
+        lambda: services,
+        SystemClock(),
+        redact_example,
+        config.ignores,
+    ).run_once()
+    down = (it for it in _failed_services(found, states) if not config.ignores(it))
+    # A cause, such as a full disk, stays ahead of the services that it has stopped.
+    findings = sorted((*report.findings, *down), key=lambda it: -it.severity)
+    collectors = (*report.collectors, *_discovery_statuses(results))
+    return Inspection(
+        services, msgspec.structs.replace(report, findings=tuple(findings), collectors=collectors)
+    )
+
+
+async def _states(services: Sequence[DiscoveredService]) -> dict[str, ObservedState]:
+    """Ask the orchestrators for the state of ``services``. A state that cannot be read is left out."""
+    bindings: dict[str, Binding] = {}
+    for it in services:
+        try:
+            bindings |= msgspec.convert(read_resources({it.name: it.resource}), dict[str, Binding])
+        except (Malformed, msgspec.ValidationError):
+            continue  # Discovery found no way to manage this service.
+    local = on_this_machine(bindings)
+    states: dict[str, object] = {}
+    for group in polling_groups(local):
+        states |= await group.look(*group.bindings)
+    for name in local.keys() - states.keys():
+        try:
+            states[name] = await read_service_state(local[name])
+        except StateUnavailableError:
+            continue
+    return {name: it for name, it in states.items() if isinstance(it, ObservedState)}
+
+
+def _target(
+    service: DiscoveredService, state: ObservedState | None, calls: Sequence[str]
+) -> ServiceTarget:
+    containers = state.containers if state is not None else ()
+    return ServiceTarget(
+        name=service.name,
+        kind=kind_of(service.program)[0],
+        pids=tuple(pid for _, pid in containers) or ((service.pid,) if service.pid > 1 else ()),
+        containers=tuple(container for container, _ in containers),
+        calls=tuple(calls),
+        is_job=service.job,
+    )
+
+
+def _unmanaged_servers(known: Sequence[ServiceTarget]) -> Iterator[ServiceTarget]:
+    """Yield the running web servers and data stores that belong to none of the ``known`` services."""
+    owned = {str(pid) for it in known for pid in proc.processes_of(it)}
+    names = {it.name for it in known}
+    programs = {
+        pid: proc.read(f"/proc/{pid}/comm").strip()
+        for pid in proc.entries("/proc", proc.MAX_PROCESSES)
+    }
+    for pid, program in programs.items():
+        if program in SERVER_PROGRAMS and pid not in owned:
+            parent = str(proc.counters(f"/proc/{pid}/status").get("PPid", 0))
+            if programs.get(parent) != program and proc.read(f"/proc/{pid}/cmdline"):
+                name = f"{program}-{pid}" if program in names else program
+                names.add(name)
+                yield ServiceTarget(name=name, kind=kind_of(program)[0], pids=(int(pid),))
+
+
+def _failed_services(
+    services: Sequence[DiscoveredService], states: dict[str, ObservedState]
+) -> Iterator[CheckFinding]:
+    """Yield a finding for each service that has failed, or that its orchestrator reports as unhealthy."""
+    for service in services:
+        state = states.get(service.name)
+        if state is None or state.on_purpose:
+            continue
+        if not state.alive and state.exit not in ("", "code 0"):
+            what = "failed in its last run" if service.job else "is not running"
+            summary = f"{service.name} {what} ({state.exit})."
+            is_critical = not service.job
+        elif state.complaints:
+            summary = f"{service.name}: {state.complaints[0].in_words}."
+            is_critical = not state.complaints[0].serves
+        else:
+            continue
+        yield CheckFinding(
+            check=SERVICE_DOWN.id,
+            severity=FindingSeverity.CRITICAL if is_critical else FindingSeverity.WARNING,
+            object=CheckedObject("service", service.name),
+            service=service.name,
+            summary=redact_example(summary),
+            next_command=_log_command(service),
+        )
+
+
+def _log_command(service: DiscoveredService) -> str:
+    table = {key: str(value) for key, value in service.resource.items()}
+    match table:
+        case {"type": "systemd", "unit": unit}:
+            option = "--user-unit" if service.resource.get("user") else "--unit"
+            return shlex.join(("journalctl", f"{option}={unit}", "--lines=50"))
+        case {"type": "compose", "project": project, "service": name}:
+            return shlex.join(("docker", "compose", "-p", project, "logs", "--tail=50", name))
+        case {"type": "docker", "container": container}:
+            return shlex.join(("docker", "logs", "--tail=50", container))
+        case _:
+            return shlex.join(("tail", "-n", "50", service.log)) if service.log else ""
+
+
+def _discovery_statuses(results: Sequence[DiscoveryResult]) -> Iterator[CollectorStatus]:
+    """Yield a status for each orchestrator that exists but that this user may not query."""
+    for it in results:
+        if not it.answered and "denied" in it.said.lower():
+            yield CollectorStatus(
+                name=f"services of {it.tool}",
+                checks=(SERVICE_DOWN.id,),
+                error=it.said,
+                permission="root",
+            )
