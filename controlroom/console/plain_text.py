@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from controlroom.shared.drills import finished_drill
 from controlroom.shared.recording_player import StreamSource
+from controlroom.shared.row_accessors import cause_text
 from controlroom.shared.user_health import user_facing_health
 from engine.stream.connection import (
     Connected,
@@ -42,6 +43,7 @@ def describe_changes(old: ScreenState, new: ScreenState, zone: tzinfo | None = N
         *_about_slo(old, new),
         *_about_users(old, new, zone),
         *(("notice", notice) for notice in new.notices if notice not in old.notices),
+        *(("warning", it.statement) for key, it in new.warnings.items() if key not in old.warnings),
         *(
             ("question", f"{row.text}  {row.order}")
             for name, row in new.questions.items()
@@ -154,6 +156,18 @@ def _about_incident(old: ScreenState, new: ScreenState) -> list[tuple[int, str, 
     same = old.incident is not None and old.incident.key == now.key
     before = old.incident if same else None
     facts = []
+    finding = now.finding
+    if finding is not None and not now.closed_ms:
+        known = (before.finding.id, before.cause_status) if before and before.finding else None
+        if known != (finding.id, now.cause_status):
+            is_cause = finding.statement == now.cause
+            facts.append(
+                (
+                    new.at_ms,
+                    *(("cause", cause_text(now)) if is_cause else ("finding", finding.statement)),
+                )
+            )
+            facts += [(new.at_ms, "run", finding.next_command)] if finding.next_command else []
     if now.log_line and not now.closed_ms and (before is None or before.log_line != now.log_line):
         at_ms = now.log_ms or new.at_ms
         facts.append((at_ms, "log", now.log_line))

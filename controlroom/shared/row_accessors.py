@@ -52,6 +52,13 @@ def quarantined_agents(state: ScreenState) -> tuple[str, ...]:
     return tuple(it.removesuffix(said) for it in state.notices if it.endswith(said))
 
 
+def cause_text(row: IncidentRow) -> str:
+    """Return the incident's cause with its status, such as ``confirmed: payments crashed``."""
+    if row.cause_status is None:  # Older engines lack the column.
+        return ", ".join(row.hypotheses)
+    return f"{row.cause_status}: {row.cause}" if row.cause else row.cause_status
+
+
 def suspect_of(row: IncidentRow) -> str:
     """Return the most likely root-cause service, or an empty string if there is none."""
     if row.suspect is not None:

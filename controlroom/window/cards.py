@@ -5,6 +5,7 @@ The painter decides the pixel layout. Every status has a symbol and a word as we
 
 from typing import NamedTuple
 
+from controlroom.shared.row_accessors import cause_text
 from controlroom.shared.user_health import user_facing_health
 from controlroom.window.scene.model import SceneFrame
 from controlroom.window.scene.palette import BAD, DIM, GOLD, HEALTH, INK, KINDS, OK, WARN, Colour
@@ -106,15 +107,8 @@ def incident_card(state: ScreenState) -> Card:
         CardText((CardSpan(word, colour),), (CardSpan(since, DIM, mono=True),)),
         *_slo(state),
     ]
-    rows += [
-        CardText(
-            (
-                CardSpan("suspects  " if not i else "          ", DIM, mono=True),
-                CardSpan(cut(it, 40)),
-            )
-        )
-        for i, it in enumerate(row.hypotheses[:2])
-    ]
+    if cause := cause_text(row):
+        rows += wrapped(f"cause {cause}", most=3)
     if row.held and not row.closed_ms:
         rows.append(
             CardText((CardSpan("blocked   ", DIM, mono=True), CardSpan(cut(row.held, 40), WARN)))
@@ -294,6 +288,8 @@ def notice_rows(state: ScreenState) -> tuple[Row, ...]:
         rows.append(text(f"⚡ drill running  {state.drill.text}".rstrip(), KINDS["prepare"].colour))
     for notice in state.notices[:4]:
         rows += wrapped(f"! {notice}", WARN, most=2, wide=64)
+    for warning in list(state.warnings.values())[:2]:
+        rows += wrapped(f"! warning: {warning.statement}", WARN, most=2, wide=64)
     return tuple(rows)
 
 

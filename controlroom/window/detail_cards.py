@@ -1,6 +1,6 @@
 """Content of the side panel about the object selected in the 3D scene. No I/O."""
 
-from controlroom.shared.row_accessors import concerns
+from controlroom.shared.row_accessors import cause_text, concerns
 from controlroom.window.cards import (
     Bar,
     Card,
@@ -292,10 +292,11 @@ def _incident(state: ScreenState) -> Card | None:
         fact("digest", row.plan_digest[:24] or "–"),
         fact("risk", row.risk or "–"),
         fact("certificate", row.certificate[:24] or "not yet", GOLD if row.certificate else DIM),
-        heading("hypotheses"),
+        heading("cause"),
+        *wrapped(cause_text(row) or "unknown", most=6),
     ]
-    for hypothesis in row.hypotheses[:3]:
-        rows += wrapped(hypothesis, most=3)
+    if row.finding is not None and row.finding.next_command:
+        rows += [heading("next command"), *wrapped(row.finding.next_command, most=6)]
     if state.slo is not None:
         rows.append(Sparkline(state.slo.history, 120))
     return Card("INCIDENT", tuple(rows), BAD if not row.closed_ms else OK)

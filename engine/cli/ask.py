@@ -159,14 +159,15 @@ def _answer(
         template = None if written is None else template_with_llm_story(written)
         zone = zone_at(known.told.began_ms)
         # The model has written its part, so the real log lines can be added.
-        told = with_log_examples(known.told, library.ledger)
+        told = with_log_examples(library.for_people(known).told or known.told, library.ledger)
         print(render_postmortem(told, DocumentFormat.MARKDOWN, zone, template), end="")
         return
     if args.change is not None:
         ours, task = explain_diff(given, known.told), LlmTask.CHANGE
     else:
-        ours, task = build_answer(known), LlmTask.ANSWER if known.question.text else LlmTask.EXPLAIN
-    first = first_line(ours) if task is not LlmTask.CHANGE else ""
+        ours = build_answer(library.for_people(known))
+        task = LlmTask.ANSWER if known.question.text else LlmTask.EXPLAIN
+    first = first_line(build_answer(known)) if task is not LlmTask.CHANGE else ""
     order = build_llm_request(known, task, services, given=given, ours=first, strong=args.strong)
     # Without evidence, the LLM could only invent an answer.
     scribe = llm_worker_socket(folder) if order.pieces else None

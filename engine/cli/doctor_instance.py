@@ -15,12 +15,13 @@ from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import is_locked
 from engine.core.process.supervisor import read_states
 from engine.core.types import AgentId, AuthorId
+from engine.incidents.postmortem.escaping import plain
 from engine.server.nodes.agent_placement import ENGINE_HOST, single_points_of_failure
 from engine.server.nodes.enrolment import server_at
 from engine.server.notifier_client import notify_settings_of
-from engine.stream.labels import status_label
+from engine.stream.labels import source_label, status_label
 from engine.stream.local_instances import EngineLocator, live_instances
-from engine.stream.state import Health, ScreenState, ServiceRow, SourceRow
+from engine.stream.state import CHECK_SOURCE_PREFIX, Health, ScreenState, ServiceRow, SourceRow
 from engine.telemetry.samples import USERS
 from engine.telemetry.source_register import UNKNOWN_SERVICE_MESSAGE
 
@@ -70,7 +71,7 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
 
 
 def outage_findings(state: ScreenState, now_ms: int) -> Iterator[DoctorFinding]:
-    """Yield a warning for a failing synthetic probe and for each open incident.
+    """Yield a warning for a failing synthetic probe, each check's warning and each open incident.
 
     These warnings do not change the exit code of ``doctor``.
     """
@@ -79,6 +80,8 @@ def outage_findings(state: ScreenState, now_ms: int) -> Iterator[DoctorFinding]:
             since = f", first seen {_ago(now_ms - link.since_ms)}" if link.since_ms else ""
             detail = f"requests to {link.callee} are {link.note}{since}"
             yield DoctorFinding("probe", DoctorStatus.WARN, detail, f"{COMMAND} console")
+    for row in state.warnings.values():
+        yield DoctorFinding("warning", DoctorStatus.WARN, row.statement, row.next_command)
     shown = [state.incident] if state.incident is not None else []
     for incident in {it.key: it for it in (*shown, *state.beside.values())}.values():
         if not incident.closed_ms:
@@ -102,6 +105,9 @@ def _paging(state: ScreenState, paths: DataPaths) -> Iterator[DoctorFinding]:
 
 
 def _source(row: SourceRow, now_ms: int) -> DoctorFinding:
+    if row.name.startswith(CHECK_SOURCE_PREFIX):
+        detail = f"{row.name.removeprefix(CHECK_SOURCE_PREFIX)} {row.why}"
+        return DoctorFinding("check", DoctorStatus.WARN, plain(detail))
     spoke = f"{_ago(now_ms - row.spoke_ms)}, {row.taken:,} received" if row.spoke_ms else "never"
     left_out = f", {row.left_out:,} dropped" if row.left_out else ""
     why = f": {row.why}" if row.why else ""
@@ -112,14 +118,14 @@ def _source(row: SourceRow, now_ms: int) -> DoctorFinding:
         else ""
     )
     return DoctorFinding(
-        "source", STATUSES[row.health], f"{row.name:<28} {spoke}{left_out}{why}", mend
+        "source", STATUSES[row.health], f"{source_label(row.name):<28} {spoke}{left_out}{why}", mend
     )
 
 
 def _unparsed_lines(row: SourceRow) -> DoctorFinding:
     """Report log lines that could not be parsed, and the setting that would parse them."""
     return DoctorFinding(
-        "lines", DoctorStatus.OPTIONAL, f"{row.name:<28} {row.unread}", row.setting
+        "lines", DoctorStatus.OPTIONAL, f"{source_label(row.name):<28} {row.unread}", row.setting
     )
 
 

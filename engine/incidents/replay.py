@@ -30,6 +30,7 @@ from engine.incidents.message_trace import read_trace
 from engine.incidents.state_history import read_state_history
 from engine.incidents.views import Projection
 from engine.incidents.views.replay_overlay import ReplayOverlay
+from engine.stream.findings import FindingsByIncident
 from engine.stream.recording import Progress, RecordedState, StreamRecording
 from engine.stream.state import ScreenState
 from engine.telemetry.sliding_window import SlidingWindow
@@ -89,6 +90,7 @@ def frames_of(
     entries: Sequence[Stamped],
     seen: Sequence[tuple[int, ScreenState]],
     events: Sequence[TraceEvent] = (),
+    findings: FindingsByIncident | None = None,
 ) -> Iterator[RecordedState]:
     """Yield the frames of a replay: the UI state after each ledger entry and each state snapshot.
 
@@ -97,6 +99,7 @@ def frames_of(
     """
     council = replay.council
     projection = Projection(council, SlidingWindow(council.manifest), after=replay.epochs)
+    projection.findings = findings or {}
     remembered = ReplayOverlay(council.genesis)
     moments: list[tuple[int, Stamped | ScreenState | TraceEvent]] = [
         *((stamped[1], stamped) for stamped in entries),

@@ -40,7 +40,8 @@ class Notification(msgspec.Struct, frozen=True):
     @property
     def event(self) -> str:
         """The event type for webhooks and commands, such as ``incident.opened``."""
-        return _EVENTS[self.act]
+        event = _EVENTS[self.act]
+        return event.replace("incident.", "warning.") if self.message.warnings else event
 
 
 _EVENTS = {

@@ -18,6 +18,7 @@ from engine.notify.ongoing import with_ongoing
 from engine.notify.responses import NotificationResponse, NotifierOutbox
 from engine.notify.self_monitoring import SelfMonitor
 from engine.notify.settings import NotifyConfig
+from engine.notify.warnings import WarningGrouper
 
 MAX_REMEMBERED_NOTIFICATIONS = 500
 """Maximum number of notifications whose incident key is remembered."""
@@ -49,6 +50,7 @@ class DispatcherState(msgspec.Struct, omit_defaults=True):
     about: dict[str, str] = {}
     """The newest incident key of each notification, kept because people also ask about resolved incidents."""
     alarm_causes: AlarmCauses = msgspec.field(default_factory=AlarmCauses)
+    warnings: WarningGrouper = msgspec.field(default_factory=WarningGrouper)
 
 
 class Dispatcher:
@@ -132,12 +134,25 @@ class Dispatcher:
             )
             for it in (*of_incidents, *own)
         ]
-        return {
+        wanted = {
             member.name: alarms
             if member.habit is DeliveryMode.ONCE
             else [(it, self._listener(member, it, quiet=quiet)) for it in messages]
             for member in self._members
         }
+        warnings = self._memory.warnings.step(situation, now_ms, standing)
+        for member in filter(self._receives_warnings, self._members):
+            options = DeliveryOptions(member.habit, hears_all=True, is_called=False, is_quiet=quiet)
+            wanted[member.name] += [(it, options) for it in warnings]
+        return wanted
+
+    def _receives_warnings(self, member: ChannelProfile) -> bool:
+        """Check whether a message on the channel ``member`` wakes nobody.
+
+        Email and Teams qualify unless the setting ``page`` names them.
+        """
+        is_named_in_page = bool(self._tell.page and member.steps)
+        return member.hears_all or (member.name in ("mail", "teams") and not is_named_in_page)
 
     def _remember(
         self, messages: Sequence[NotificationMessage], own: Collection[EscalationAlarm]

@@ -17,6 +17,8 @@ class NotificationStage(StrEnum):
     """How urgently an incident needs a person, from least to most."""
 
     OVER = "over"
+    WARNING = "warning"
+    """Something is at risk, but there is no incident. Nobody is paged."""
     MENDING = "mending"
     """The swarm is fixing the incident."""
     ASKS = "asks"
@@ -144,6 +146,11 @@ class NotificationField(msgspec.Struct, frozen=True, array_like=True):
         return self.key in (_WEBHOOK_KEYS[LOG_LINE], _WEBHOOK_KEYS[OLD_LOG_LINE], TRACE)
 
     @property
+    def is_command(self) -> bool:
+        """Whether ``words`` is a shell command, which a channel must show without reformatting."""
+        return self.label.startswith(FieldLabel.NEXT_COMMAND)
+
+    @property
     def key(self) -> str:
         """The field's key in the JSON payload of webhooks and custom commands."""
         return _WEBHOOK_KEYS.get(self.label, self.label)
@@ -216,6 +223,18 @@ class OpenProblem(msgspec.Struct, frozen=True, omit_defaults=True):
     """The finding that confirms the cause, or else the incident's first other finding."""
 
 
+class ActiveWarning(msgspec.Struct, frozen=True):
+    """A finding of a direct check that people are notified of, but never paged for."""
+
+    key: str
+    """Stays the same while the problem lasts, even if it moves to another session or process."""
+    finding: ShownFinding
+    is_muted: bool = False
+    """Whether an incident or a maintenance window holds back its first notification."""
+    is_incident: bool = False
+    """Whether the finding belongs to an incident, or is about to open one."""
+
+
 class IncidentResolution(msgspec.Struct, frozen=True, array_like=True):
     """A description of how an incident was resolved."""
 
@@ -286,6 +305,7 @@ class EngineStatusReport(msgspec.Struct, frozen=True, omit_defaults=True):
     ledger_remedy: str = ""
     entries_missing: bool = False
     """Whether the engine's ledger may lack entries. Disk and ledger alarms do not end while it does."""
+    warnings: tuple[ActiveWarning, ...] = ()
 
 
 class NotifierReply(msgspec.Struct, frozen=True, omit_defaults=True):

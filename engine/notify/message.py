@@ -6,6 +6,7 @@ from datetime import datetime, tzinfo
 import msgspec
 
 from engine.core.codec import digest_of, encode
+from engine.core.installation import COMMAND
 from engine.core.truncate import truncate_middle
 from engine.notify.engine_status import (
     TRACE,
@@ -69,6 +70,8 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     """``confirmed``, ``suspected`` or ``unknown`` for the most urgent incident, otherwise empty."""
     finding: ShownFinding | None = None
     """The finding that confirms the cause of that incident, or else its first other finding."""
+    warnings: tuple[ShownFinding, ...] = ()
+    """The findings of a notification about warnings. Empty if it is about incidents."""
 
     @property
     def is_over(self) -> bool:
@@ -95,7 +98,7 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
 
     def subject(self) -> str:
         """Return the subject line without the state, such as ``[shop #12] Payments crashed``."""
-        return to_plain_line(f"{self._prefix} {self.title}")
+        return to_plain_line(f"{self._prefix} {'Warning: ' if self.warnings else ''}{self.title}")
 
     def headline(self) -> str:
         """Return the state, the title and the next step in one line.
@@ -107,6 +110,8 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
     @property
     def state(self) -> str:
         """The incident's state: Triggered, Acknowledged, Escalated or Resolved."""
+        if self.warnings:
+            return "Warning cleared" if self.is_over else "Warning"
         if self.is_over:
             return "Resolved"
         if self.acknowledged:
@@ -136,6 +141,7 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 _DEFAULT_ADVICE = {
+    NotificationStage.WARNING: "",
     NotificationStage.MENDING: "Incident Commander is working on it",
     NotificationStage.ASKS: "Approval required",
     NotificationStage.PEOPLE: "A responder is needed",
@@ -159,6 +165,11 @@ def to_plain_line(text: str, most: int = MAX_TEXT_CHARACTERS) -> str:
     """Return ``text`` as one line without invisible characters, at most ``most`` characters long."""
     seen = "".join(" " if unicodedata.category(it)[0] in "CZ" else it for it in text)
     return truncate_middle(" ".join(seen.split()), most)
+
+
+def uncut_command(command: str) -> str:
+    """Return a finding's ``command`` or, if a channel would cut it off, a command that prints it."""
+    return command if len(command) <= MAX_TEXT_CHARACTERS else f"{COMMAND} inspect"
 
 
 def text_lines(fact: NotificationField, most: int = MAX_TEXT_CHARACTERS) -> list[str]:

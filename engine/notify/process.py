@@ -317,7 +317,9 @@ class Notifier:
             self.senders[name].want(letters)
 
     def _linked(self, message: NotificationMessage, person: str) -> NotificationMessage:
-        return message if self.pages is None else self.pages.linked(message, person)
+        if self.pages is None or message.warnings:
+            return message
+        return self.pages.linked(message, person)
 
     def _has(self, way: str, message: NotificationMessage) -> bool:
         return self.senders[way].has(message)

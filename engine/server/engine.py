@@ -58,6 +58,7 @@ from engine.core.types import (
     AutomationUnfrozen,
     Digest,
     EquivocationProven,
+    ImpactMeasured,
     LedgerEntry,
     TraceEvent,
     Vitals,
@@ -65,7 +66,9 @@ from engine.core.types import (
 from engine.incidents.message_trace import MessageTrace
 from engine.incidents.state_history import StateHistory, read_incident_details
 from engine.incidents.views import Projection
+from engine.incidents.views.warnings import active_warnings, warning_rows
 from engine.notify.summary.impact import ImpactTracker
+from engine.notify.summary.traffic_impact import MeasuredTraffic
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.server.agent_replacement import AgentReplacementManager
 from engine.server.commit_lookup import CommitLookup
@@ -176,6 +179,8 @@ class Engine:
         )
         self._nodes = NodeMonitor(paths, self._council, manifest, verifier, clock)
         self._places.on_report = self._nodes.take_report
+        self._measured: dict[str, MeasuredTraffic] = {}
+        """The agents' counts of user requests, by closed incident."""
         self._snapshots = SnapshotKeeper(self._replay, self._store, self._projection.story)
         following = self._snapshots.start()
         self._window.follow(self._council.manifest)
@@ -210,6 +215,7 @@ class Engine:
         self._runbooks = RunbookLookup(paths, self._council)
         self._incident_logs = IncidentLogs(paths.engine_ledger, self._council, clock)
         self._findings = FindingTexts(paths.engine_ledger, self._council)
+        self._projection.check_reports = self._findings.reports
         self._commits = CommitLookup(repository_of(self._settings, paths))
         self._warnings: list[str] = []
         """Warnings about the engine itself, shown in the UI in addition to escalations."""
@@ -295,6 +301,8 @@ class Engine:
             if self._council.manifest.watched != fleet.watched:
                 self._another_fleet.set()
         for happening in happenings:
+            if isinstance(happening.operation, ImpactMeasured) and happening.kind != "ignored":
+                self._count_impact(happening.author, happening.operation)
             # Also when ignored: the node did act, even if the service has moved since.
             if isinstance(happening.operation, ActedWhilePartitioned):
                 self._places.absences.acted(happening.author, happening.operation)
@@ -312,6 +320,11 @@ class Engine:
             if not path.exists():
                 self._writes.write(path.name, partial(_write_evidence, proof, path))
         return happenings
+
+    def _count_impact(self, agent: AuthorId, measured: ImpactMeasured) -> None:
+        self._measured.setdefault(measured.incident, MeasuredTraffic()).add(agent, measured)
+        for key in self._measured.keys() - self._council.incidents.keys():
+            del self._measured[key]
 
     def _is_well(self, agent: AgentId) -> bool:
         """Check whether the UI currently shows ``agent`` as healthy."""
@@ -618,8 +631,12 @@ class Engine:
                 continue
             feelings.see(self._shown, [it.key for it in self._council.open_incidents])
             self._findings.update(self._clock.unix_ms())
-            feelings.findings = self._findings.notified
+            feelings.findings, feelings.measured = self._findings.notified, self._measured
             self._projection.findings = self._findings.worst
+            warnings = active_warnings(
+                self._council, self._window, self._findings.newest, self._clock.unix_ms()
+            )
+            self._projection.warnings = warning_rows(warnings)
             situation = situation_of(
                 self._replay,
                 self._window,
@@ -644,6 +661,7 @@ class Engine:
                     ledger_remedy=ledger_remedy,
                     entries_missing=not self._follower.is_complete,
                     away=self._places.silent(),
+                    warnings=warnings,
                 )
             )
             await asyncio.sleep(POLL_INTERVAL_S)

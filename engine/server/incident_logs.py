@@ -193,7 +193,7 @@ class IncidentLogs:
         if example is None:
             return trouble
         is_current = self._is_current(example) and not trouble.well_since_ms
-        label = LOG_LINE if is_current else OLD_LOG_LINE
+        label: str = LOG_LINE if is_current else OLD_LOG_LINE
         facts = list(trouble.facts)
         at = next(
             (n for n, it in enumerate(facts) if it.is_log_text or it.label == FieldLabel.STATUS),

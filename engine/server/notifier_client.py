@@ -97,12 +97,13 @@ class NotifierClient:
             return
         held = tuple(it for it in self._said if self._replay.holds(NOTIFIER_AUTHOR, it))
         situation, before = replace(situation, ordered=held), self._told
-        # User impact figures change constantly, so they wait for the next heartbeat or other
-        # change.
+        # User impact figures and the numbers in warnings change constantly, so they wait for the
+        # next heartbeat or other change.
         if (
             before is not None
             and 0 <= situation.at_ms - before.at_ms < HEARTBEAT_INTERVAL_MS
-            and replace(situation, at_ms=before.at_ms, users=before.users) == before
+            and replace(situation, at_ms=before.at_ms, users=before.users, warnings=before.warnings)
+            == before
         ):
             return
         try:

@@ -34,8 +34,12 @@ class ShownFinding(msgspec.Struct, frozen=True):
     @property
     def statement(self) -> str:
         """The summary without a final full stop, followed by the node if it is another machine."""
-        summary = self.summary.rstrip(".")
-        return f"{summary} (on node {self.node})" if self.node else summary
+        return statement_of(self.summary, self.node)
+
+
+def statement_of(summary: str, node: str) -> str:
+    """Return a finding's ``summary`` without a final full stop, followed by its ``node`` if any."""
+    return summary.rstrip(".") + (f" (on node {node})" if node else "")
 
 
 FindingsByIncident = Mapping[str, Sequence[ShownFinding]]

@@ -4,6 +4,8 @@ The values are stored, signed or streamed, so their spelling never changes. Tran
 they are shown to people. A value without a label is shown unchanged.
 """
 
+from engine.stream.state import PROBE_SOURCE
+
 _STATUS_LABELS = {
     "claimed": "unconfirmed",
     "open": "triggered",
@@ -45,6 +47,14 @@ def status_label(status: str) -> str:
 def event_label(kind: str) -> str:
     """Return the label of a timeline event's kind or a ledger operation's tag."""
     return _EVENT_LABELS.get(kind, kind)
+
+
+def source_label(name: str) -> str:
+    """Return the label of a telemetry source: ``ingest /v1/logs`` for ``door /v1/logs``."""
+    if name == PROBE_SOURCE:
+        return "the probe"
+    kind, _, rest = name.partition(" ")
+    return {"door": f"ingest {rest}", "place": f"node {rest}"}.get(kind, name)
 
 
 def author_label(author: str) -> str:

@@ -21,6 +21,7 @@ from engine.stream.state import (
     StreamRow,
     SwarmRow,
     TimelineEntry,
+    WarningRow,
 )
 
 __all__ = ["COLUMNS", "LISTS", "LIST_COLUMNS", "SINGLES", "TABLES", "Section"]
@@ -48,6 +49,7 @@ class Section(IntEnum):
     QUESTIONS = 14
     BESIDE = 15
     NODES = 16
+    WARNINGS = 17
 
 
 SINGLES: dict[Section, type[StreamRow]] = {
@@ -65,6 +67,7 @@ TABLES: dict[Section, type[StreamRow]] = {
     Section.QUESTIONS: QuestionRow,
     Section.BESIDE: IncidentRow,
     Section.NODES: NodeRow,
+    Section.WARNINGS: WarningRow,
 }
 LISTS: dict[Section, type[StreamRow]] = {
     Section.TIMELINE: TimelineEntry,

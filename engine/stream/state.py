@@ -12,10 +12,12 @@ from enum import StrEnum
 
 import msgspec
 
-from engine.stream.findings import ShownFinding
+from engine.stream.findings import ShownFinding, statement_of
 
 PROBE_SOURCE = "promise to users"
 """Key of the synthetic probe in ``ScreenState.sources``. It is present only if a probe is configured."""
+CHECK_SOURCE_PREFIX = "check "
+"""The start of the keys in ``ScreenState.sources`` that stand for direct checks which cannot run."""
 
 
 class Health(StrEnum):
@@ -138,7 +140,7 @@ class IncidentRow(StreamRow, frozen=True):
     closed_ms: int
     """Time at which the incident was closed, or 0 while it is open."""
     hypotheses: tuple[str, ...]
-    """The root-cause hypotheses with their probabilities, best first: ``payments crash 0.97``."""
+    """The root-cause hypotheses, best first: ``payments crash``."""
     plan: str
     """Description of the currently proposed plan. Empty if there is none."""
     plan_digest: str
@@ -342,6 +344,27 @@ class NodeRow(StreamRow, frozen=True):
     """Services that were moved to another node and still run here."""
 
 
+class WarningRow(StreamRow, frozen=True):
+    """A finding of a direct check that puts something at risk, but is not an incident."""
+
+    id: str
+    check: str
+    object_kind: str
+    object_name: str
+    summary: str
+    """One sentence with the object and the measured value. This is untrusted text."""
+    next_command: str
+    service: str
+    """The service that has the problem. Empty if a machine has it."""
+    node: str
+    since_ms: int
+
+    @property
+    def statement(self) -> str:
+        """The summary without a final full stop, followed by the node if it is another machine."""
+        return statement_of(self.summary, self.node)
+
+
 class ScreenState(msgspec.Struct, frozen=True):
     """The complete state that a UI client displays. ``engine.stream.state_delta`` applies deltas to it."""
 
@@ -370,3 +393,5 @@ class ScreenState(msgspec.Struct, frozen=True):
     """Up to 8 other open incidents, by key. Each may have its own plan that awaits approval."""
     nodes: dict[str, NodeRow] = {}
     """The hosts of the swarm by name. The engine's own host is named ``engine``."""
+    warnings: dict[str, WarningRow] = {}
+    """Up to 64 warnings, by the id of their finding."""

@@ -29,6 +29,7 @@ def diff(old: ScreenState, new: ScreenState) -> StateChanges:
     questions, gone_questions = _changed_rows(old.questions, new.questions)
     beside, gone_beside = _changed_rows(old.beside, new.beside)
     nodes, gone_nodes = _changed_rows(old.nodes, new.nodes)
+    warnings, gone_warnings = _changed_rows(old.warnings, new.warnings)
     dropped_entries, entries = list_delta(old.timeline, new.timeline)
     dropped_batches, batches = list_delta(old.ledger, new.ledger)
     return StateChanges(
@@ -56,6 +57,8 @@ def diff(old: ScreenState, new: ScreenState) -> StateChanges:
         gone_beside=gone_beside,
         nodes=nodes,
         gone_nodes=gone_nodes,
+        warnings=warnings,
+        gone_warnings=gone_warnings,
     )
 
 
@@ -78,6 +81,7 @@ def apply(state: ScreenState, changes: StateChanges) -> ScreenState:
         questions=_merged(state.questions, changes.questions, changes.gone_questions),
         beside=_merged(state.beside, changes.beside, changes.gone_beside),
         nodes=_merged(state.nodes, changes.nodes, changes.gone_nodes),
+        warnings=_merged(state.warnings, changes.warnings, changes.gone_warnings),
     )
 
 

@@ -34,6 +34,7 @@ from engine.stream.state import (
     SourceRow,
     SwarmRow,
     TimelineEntry,
+    WarningRow,
 )
 
 BINARY = "controlroom.v1.bin"
@@ -137,6 +138,8 @@ class StateChanges(msgspec.Struct, frozen=True, omit_defaults=True):
     gone_beside: tuple[str, ...] = ()
     nodes: dict[str, NodeRow] = {}
     gone_nodes: tuple[str, ...] = ()
+    warnings: dict[str, WarningRow] = {}
+    gone_warnings: tuple[str, ...] = ()
 
     @property
     def only_time(self) -> bool:

@@ -18,6 +18,7 @@ from controlroom.console.draw.text import (
     wrap_and_elide,
     wrapped,
 )
+from controlroom.shared.row_accessors import cause_text
 from controlroom.shared.store import LinkStatus, ScreenStore
 from controlroom.shared.user_health import user_facing_health
 from engine.core.installation import COMMAND
@@ -28,6 +29,7 @@ _ENDED = {"recovered", "subsided", "unfounded", "ended by people", "ended by its
 _ONLY_OBSERVED = "only observed"
 MAX_BANNERS = 6
 """Maximum number of banner lines at the top of the screen."""
+MAX_WARNINGS = 8
 _ESCALATED = {"handed over", "taken over", _ONLY_OBSERVED}
 
 
@@ -197,6 +199,9 @@ def banner_lines(
     if state.swarm is not None and state.swarm.frozen:
         said.append(("❄ FROZEN  all automation is stopped; press space to unfreeze", TextRole.WARN))
     said += [(f"▲ {clean(notice)}", TextRole.WARN) for notice in state.notices]
+    if warnings := sorted(state.warnings.values(), key=lambda it: -it.since_ms):
+        more = f" (and {len(warnings) - 1} more)" if len(warnings) > 1 else ""
+        said.append((f"▲ warning: {clean(warnings[0].statement)}{more}", TextRole.WARN))
     if state.drill is not None and state.drill.running:
         said.append((f"◇ drill {clean(state.drill.text)}".rstrip(), TextRole.ACCENT))
     lines = []
@@ -254,7 +259,7 @@ def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> li
     if incident is None:
         return _idle_lines(state, width)
     if not incident.plan:
-        causes = _fact("causes", ", ".join(map(clean, incident.hypotheses)), width)
+        causes = [*_fact("cause", clean(cause_text(incident)), width), *_finding(incident, width)]
         with_people = clean(incident.status) in _ESCALATED
         said = "no fix is pending; an operator must act" if with_people else "no plan yet"
         waits = _blocker_lines(incident, width)
@@ -270,7 +275,7 @@ def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> li
         *_blocker_lines(incident, width),
         *_fact("plan", clean(incident.plan), width, TextRole.STRONG),
         *_votes(incident, width),
-        *_fact("cause", ", ".join(map(clean, incident.hypotheses)), width)[:2],
+        *_fact("cause", clean(cause_text(incident)), width)[:2],
         *_runbook(incident, width),
         *_fact(
             "affects", ", ".join(map(clean, incident.blast_radius)) or "no other service", width
@@ -286,7 +291,20 @@ def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> li
     else:
         until = f"{clock(incident.not_after_ms, zone)}, digest {clean(incident.plan_digest)[:8]}…"
         lines += _fact("expires", until, width, TextRole.DIM)
-    return [*lines, *_log(incident, width, zone)]
+    return [*lines, *_finding(incident, width), *_log(incident, width, zone)]
+
+
+def _finding(incident: IncidentRow, width: int) -> list[StyledLine]:
+    """Render the incident's main finding, unless it is the cause, and the command to run next."""
+    finding = incident.finding
+    if finding is None:
+        return []
+    seen = "" if finding.statement == incident.cause else finding.statement
+    command = "" if incident.closed_ms else finding.next_command
+    return [
+        *_fact("finding", clean(seen), width),
+        *_fact("run", clean(command), width, TextRole.STRONG),
+    ]
 
 
 def _log(incident: IncidentRow, width: int, zone: tzinfo | None) -> list[StyledLine]:
@@ -313,6 +331,9 @@ def _runbook(incident: IncidentRow, width: int) -> list[StyledLine]:
 
 def _idle_lines(state: ScreenState, width: int) -> list[StyledLine]:
     lines = [StyledLine("plan", (TextSpan("no open incident", TextRole.DIM),))]
+    for it in list(state.warnings.values())[:MAX_WARNINGS]:
+        lines += _fact("warning", clean(it.statement), width, TextRole.WARN)
+        lines += _fact("run", clean(it.next_command), width)
     swarm = state.swarm
     if swarm is not None:
         lines += _fact("policy", clean(swarm.policy), width)

@@ -3,7 +3,8 @@
 from datetime import tzinfo
 
 from controlroom.console.draw.text import GLYPHS, clean, clock
-from engine.stream.state import ScreenState, ServiceRow, SourceRow
+from engine.stream.labels import source_label
+from engine.stream.state import CHECK_SOURCE_PREFIX, ScreenState, ServiceRow, SourceRow, WarningRow
 
 __all__ = ["sources_text"]
 
@@ -20,16 +21,24 @@ def sources_text(state: ScreenState, zone: tzinfo | None) -> str:
         return NO_SOURCES_TEXT
     sources = [_source(row, zone) for row in state.sources.values()]
     services = [_service(row) for row in state.services.values() if row.seen_by is not None]
-    return "\n".join([*sources, "", *services])
+    warnings = [_warning(row) for row in state.warnings.values()]
+    return "\n".join([*warnings, *([""] if warnings else []), *sources, "", *services])
+
+
+def _warning(row: WarningRow) -> str:
+    command = f"\n    {clean(row.next_command)}" if row.next_command else ""
+    return f"▲ warning: {clean(row.statement)}{command}"
 
 
 def _source(row: SourceRow, zone: tzinfo | None) -> str:
+    if row.name.startswith(CHECK_SOURCE_PREFIX):
+        return f"{GLYPHS[row.health]} {clean(row.name)}\n    {clean(row.why)}"
     spoke = f"last data {clock(row.spoke_ms, zone)}" if row.spoke_ms else "no data yet"
     left_out = f", {row.left_out:,} dropped" if row.left_out else ""
     why = f"\n    {clean(row.why)}" if row.why else ""
     unread = f"\n    {clean(row.unread)}" if row.unread else ""
     taken = f"{row.taken:,} received{left_out}"
-    return f"{GLYPHS[row.health]} {clean(row.name)}  {spoke}, {taken}{why}{unread}"
+    return f"{GLYPHS[row.health]} {clean(source_label(row.name))}  {spoke}, {taken}{why}{unread}"
 
 
 def _service(row: ServiceRow) -> str:

@@ -9,6 +9,7 @@ looks like one.
 import re
 from collections.abc import Collection, Iterator
 
+from engine.checks.registry import CHECKS
 from engine.core.types import (
     EndSession,
     FaultKind,
@@ -144,6 +145,9 @@ def _incident_evidence(
             at("diagnosed"),
             f"{_describe_certainty(told)}: {_describe_suspect(told.cause.suspect, services)}",
         )
+    for finding in told.account.findings if told.account is not None else ():
+        if check := CHECKS.get(finding.check):
+            yield PromptEvidence(number, f"the check {check.id} found: {check.title}. {check.why}")
     for sign in told.impact.signs:
         yield PromptEvidence(at("opened"), f"the agents observed: {sign}")
     for proof in told.certificates:
@@ -171,8 +175,10 @@ def _incident_evidence(
 
 
 def _describe_certainty(told: Postmortem) -> str:
+    if told.cause.is_confirmed:
+        return "the confirmed cause"
     if told.cause.is_sure:
-        return "the agents agree on the cause"
+        return "the suspected cause, which no check confirms"
     return "the cause is not confirmed; the agents' top suspect"
 
 
@@ -189,7 +195,7 @@ def _describe_suspect(it: PostmortemSuspect, services: Collection[str]) -> str:
     reasons = [_mask_reason(reason.text, services) for reason in it.reasons if reason.weight >= 0]
     because = f", because {'; '.join(reasons[:MAX_REASONS])}" if reasons else ""
     broke = describe_failure(it.service, FaultKind(it.kind), it.told)
-    return f"{broke}, {100 * it.probability:.0f}% confidence{because}"
+    return f"{broke}{because}"
 
 
 def _mask_reason(text: str, services: Collection[str]) -> str:

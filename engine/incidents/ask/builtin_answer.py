@@ -40,6 +40,7 @@ from engine.incidents.postmortem.first_page import times_note
 from engine.incidents.postmortem.model import Postmortem, PostmortemSuspect
 from engine.incidents.postmortem.wording import describe_status, join_with_and, why
 from engine.incidents.runbooks.entry import SearchMatch
+from engine.notify.summary.findings import describe_without_text
 from engine.notify.summary.formatting import (
     capitalize_first,
     describe_change,
@@ -48,6 +49,7 @@ from engine.notify.summary.formatting import (
     format_time_span,
 )
 from engine.stream.past_incidents import PastIncident
+from engine.stream.state import WarningRow
 
 MAX_REASONS = 4
 MAX_OUTLIERS = 5
@@ -113,6 +115,10 @@ class AnswerFacts(msgspec.Struct, frozen=True):
     """Whether the ledger is a recording of a single incident, so the question cannot be ambiguous."""
     has_halted: bool = False
     """Whether the swarm lacked a quorum in the engine's last state snapshot."""
+    warnings: tuple[WarningRow, ...] = ()
+    """The warnings in the engine's last state snapshot."""
+    is_for_people: bool = False
+    """Whether findings have their own texts, in which case an LLM must not receive these facts."""
 
 
 def number_of(key: str) -> str:
@@ -154,6 +160,7 @@ class _AnswerBuilder:
             Part(_HEADINGS[QuestionIntent.DONE], tuple(self._done())),
             Part(_HEADINGS[QuestionIntent.CALLED], tuple(self._called())),
             Part(self._odd_heading(), tuple(self._odd())),
+            Part("Warnings", tuple(self._warnings())),
             Part(_HEADINGS[QuestionIntent.BEFORE], tuple(self._before())),
             Part("Your runbooks", tuple(self._runbooks())),
             Part(_HEADINGS[QuestionIntent.TO_DO], tuple(self._tasks())),
@@ -166,6 +173,20 @@ class _AnswerBuilder:
         for it in more:
             lead += filter(None, [_without_repeats(it, " ".join(said.text for said in lead))])
         return CitedAnswer(tuple(lead), tuple(part for part in order if part.statements))
+
+    def _warnings(self) -> Iterator[Statement]:
+        """Yield the current warnings, unless the question is about the past or other services."""
+        question = self._known.question
+        if not self._is_fresh or question.since_ms or question.incident:
+            return
+        for it in self._known.warnings:
+            if question.services and it.service and it.service not in question.services:
+                continue
+            if not self._known.is_for_people:
+                yield Statement(describe_without_text(it))
+            else:
+                command = f". Run: {it.next_command}" if it.next_command else ""
+                yield Statement(f"{it.statement}{command}")
 
     def _in_that_time(self) -> Iterator[Statement]:
         """Yield a one-line summary of each incident that matches the question, oldest first."""
@@ -381,7 +402,7 @@ class _AnswerBuilder:
             yield Statement(f"{reason[:1].upper()}{reason[1:]}", (entry,))
         if told.cause.less_likely:
             other = told.cause.less_likely[0]
-            yield Statement(f"Less likely: {other.text} ({100 * other.probability:.0f}%)", (entry,))
+            yield Statement(f"Less likely: {other.text}", (entry,))
 
     def _entry(self, kind: str, attempt: int = 0) -> str:
         """Return the evidence id that cites the incident's newest ledger entry of type ``kind``.

@@ -19,13 +19,13 @@ from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.wording import join_with_and, why
 from engine.notify.summary.actions import CHANGE_LOOKBACK_MS
 from engine.notify.summary.formatting import (
-    broke,
     capitalize_first,
     describe_change,
     describe_losses,
     describe_page,
     describe_problem,
     describe_response,
+    describe_suspect,
     format_time_span,
     headline,
 )
@@ -376,8 +376,7 @@ class IncidentAnswerer:
         if best is None:
             return f"{why(cause)}."
         line = f"; its log shows “{best.line}”" if best.line else ""
-        broken = capitalize_first(broke(best, over=self._account.is_over))
-        return f"{broken} ({best.permille / 10:.0f}% confidence){line}."
+        return f"{capitalize_first(describe_suspect(best, over=self._account.is_over))}{line}."
 
     def _times(self) -> str:
         told = self._told
@@ -495,6 +494,9 @@ class IncidentAnswerer:
     def _to_do(self) -> str:
         if self._told.status == "awaiting approval":
             return f"Approve or reject the plan: run {COMMAND} console, then press a or r."
+        finding = self._told.finding
+        if finding is not None and finding.next_command and not self._told.ended_ms:
+            return f"Run: {finding.next_command}"
         return next((it.text for it in self._told.tasks), "You do not need to do anything.")
 
     def _noted(self) -> str:

@@ -65,8 +65,9 @@ def generate_answers(
         asked = f"incident {named.incident}" if named is not None else text
         known = library.look_up(asked, datetime.now().astimezone(), lambda _: None)
         services = tuple(it.name for it in library.fleet.service)
-    ours, task = build_answer(known), LlmTask.ANSWER if text else LlmTask.EXPLAIN
-    order = build_llm_request(known, task, services, ours=first_line(ours))
+        ours = build_answer(library.for_people(known))
+    task = LlmTask.ANSWER if text else LlmTask.EXPLAIN
+    order = build_llm_request(known, task, services, ours=first_line(build_answer(known)))
     scribe = llm_worker_socket(place if place.is_dir() else None)
     words = format_answer(ours, width)
     if scribe is None or not order.pieces:

@@ -132,6 +132,23 @@ class EvidenceLookup:
             has_halted=bool(states and states[-1].swarm is not None and not states[-1].swarm.ready),
             is_frozen=bool(states and states[-1].swarm is not None and states[-1].swarm.frozen),
             is_of_one=self._past.is_copy and len(rows) == 1,
+            warnings=tuple(states[-1].warnings.values()) if states else (),
+        )
+
+    def for_people(self, known: AnswerFacts) -> AnswerFacts:
+        """Return ``known`` with the findings' own texts. An LLM must not receive the result.
+
+        Raises:
+            Malformed: The ledger is damaged.
+        """
+        told = known.told
+        if told is not None and told.finding is not None:
+            told = self._past.postmortem(told.incident, for_people=True)
+        return replace(
+            known,
+            incidents=tuple(self._past.with_finding_texts(known.incidents)),
+            told=told,
+            is_for_people=True,
         )
 
     def _served(self, rows: Sequence[PastIncident], now_ms: int) -> UserAvailability:

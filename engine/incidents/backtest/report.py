@@ -301,7 +301,7 @@ class _ReportSections:
             (
                 self._at(it.noticed.at_s),
                 _format_duration(it.noticed.until_s - it.noticed.since_s),
-                f"{suspect.service} ({suspect.percent}%)",
+                suspect.service,
                 "; ".join(suspect.evidence)
                 + (f"; since {it.noticed.change}" if it.noticed.change else ""),
             )
@@ -364,9 +364,7 @@ def _format_offset(after_s: float) -> str:
 
 def _suspected(it: ComparedIncident) -> str:
     best = next(iter(it.noticed.suspects), None)
-    return (
-        f"{best.service} ({best.percent}%)" if best else f"none; detected at {it.noticed.service}"
-    )
+    return best.service if best else f"none; detected at {it.noticed.service}"
 
 
 def render_markdown(report: BacktestReport, zone: tzinfo | None) -> str:

@@ -6,6 +6,7 @@ from engine.consensus.state_machine import IncidentStatus
 from engine.core.installation import COMMAND
 from engine.incidents.postmortem.model import Postmortem, PostmortemSuspect
 from engine.incidents.postmortem.wording import describe_status
+from engine.notify.summary.findings import describe_without_text
 from engine.stream.past_incidents import NOTHING_DONE
 from engine.stream.state import Health, ScreenState
 
@@ -28,7 +29,7 @@ def format_evidence(told: Postmortem) -> list[str]:
     if cause.suspect is None:
         lines.append("The agents did not find the cause.")
     else:
-        lines += _suspect(cause.suspect, "suspected")
+        lines += _suspect(cause.suspect, told.cause_status)
     for it in cause.less_likely:
         lines += _suspect(it, "less likely")
     for it in cause.ruled_out:
@@ -46,7 +47,7 @@ def format_evidence(told: Postmortem) -> list[str]:
 
 
 def _suspect(it: PostmortemSuspect, how: str) -> Iterator[str]:
-    yield f"{how}: {it.text} ({100 * it.probability:.0f}%)"
+    yield f"{how}: {it.text}"
     for reason in it.reasons:
         yield f"  {reason.weight:+.1f}  {reason.text}"
 
@@ -87,6 +88,8 @@ def suggested_commands(told: Postmortem) -> list[str]:
 def format_fleet_state(state: ScreenState) -> list[str]:
     """Return one line for the state of each service, failed services first."""
     lines = [f"notice: {it}" for it in state.notices]
+    # A warning's summary has text from the monitored system, which an LLM must not receive.
+    lines += [f"warning: {describe_without_text(it)}" for it in state.warnings.values()]
     order = list(Health)
     rows = sorted(state.services.values(), key=lambda row: (-order.index(row.health), row.name))
     for row in rows:

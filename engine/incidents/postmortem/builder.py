@@ -209,7 +209,8 @@ def _evidence_of_no_impact(
     """
     assert gathered.incident is not None, "only an incident in the ledger has an impact"
     counted, manifest = gathered.beside.felt, gathered.council.manifest
-    if counted is not None and counted.subject:
+    failed, _ = gathered.traffic.totals(gathered.council.genesis.f) or (0, 0)
+    if failed or (counted is not None and counted.subject):
         return ""
     if any(
         is_external_caller(it.signal.caller, manifest) and it.signal.kind is SignalKind.ERRORS

@@ -14,6 +14,7 @@ from engine.core.types import (
     AuthorId,
     Digest,
     FactsRecorded,
+    ImpactMeasured,
     IncidentAcknowledged,
     IncidentKey,
     LedgerEntry,
@@ -25,6 +26,7 @@ from engine.incidents.views.timelines import IncidentTimelines
 from engine.notify.summary.builder import is_held_by_freeze, recorded_classifier
 from engine.notify.summary.findings import findings_of
 from engine.notify.summary.model import CALLED, OffLedgerDetails, PagingEvent
+from engine.notify.summary.traffic_impact import MeasuredTraffic
 from engine.stream.findings import ShownFinding
 from engine.stream.state import TimelineEntry
 
@@ -63,6 +65,7 @@ class IncidentCollector:
         self.texts: Sequence[ShownFinding] = ()
         """The incident's findings with their own texts. Empty if an LLM may receive the result."""
         self._findings: tuple[ShownFinding, ...] = ()
+        self.traffic = MeasuredTraffic()
         self.key = IncidentKey(key)
         self.council = council
         self.incident: IncidentLifecycleState | None = None
@@ -115,6 +118,9 @@ class IncidentCollector:
         for it in happenings:
             if it.kind == "open" and it.incident != self.key and self._is_open:
                 self.meanwhile[str(it.incident)] = None
+            elif isinstance(it.operation, ImpactMeasured):
+                if it.operation.incident == self.key and it.kind != "ignored":
+                    self.traffic.add(it.author, it.operation)
             elif it.incident == self.key and it.kind not in ("ignored", "probe-summary"):
                 self._note(it, entry.sequence_number, received_ms)
             if self.incident is not None and (phrase := phrase_of(it, self.incident, self.reads)):

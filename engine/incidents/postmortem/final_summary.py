@@ -29,7 +29,11 @@ def build_final_summary(
         since_ms=began_ms,
         noticed_ms=gathered.opened_ms if felt.by_page else 0,
         ended_ms=gathered.closed_ms,
-        felt=_user_impact(gathered, felt, seen, began_ms),
+        felt=gathered.traffic.applied_to(
+            _user_impact(gathered, felt, seen, began_ms),
+            gathered.council.manifest.objective.subject,
+            gathered.council.genesis.f,
+        ),
         alerts=gathered.beside.alerts,
         commits=gathered.beside.commits,
         said=notes_in(gathered.record),

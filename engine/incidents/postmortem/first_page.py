@@ -9,6 +9,7 @@ from engine.consensus.state_machine.entry_times import RECEIPT_NOTE
 from engine.incidents.postmortem.blocks import Block, Paragraph, TableBlock
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.wording import why
+from engine.notify.summary.findings import is_symptom
 from engine.notify.summary.formatting import (
     capitalize_first,
     describe_change,
@@ -72,6 +73,8 @@ def _unknown_cause(meanwhile: tuple[str, ...]) -> str:
 
 def _symptom(account: IncidentSummary) -> str:
     """Describe the symptom that people saw, without its cause."""
+    if symptom := next(filter(is_symptom, account.findings), None):
+        return symptom.statement
     if account.felt.subject and not account.felt.is_kept:
         return capitalize_first(describe_failure(account.felt.subject, over=account.is_over))
     seen = (
@@ -85,7 +88,7 @@ def _affected_users(account: IncidentSummary, failed_probes: int) -> str:
     if felt.is_kept:
         return f"{capitalize_first(describe_no_impact(felt))}."
     share = capitalize_first(format_user_share(felt.permille))
-    is_measured = felt.permille >= MIN_IMPACT_PERMILLE
+    is_measured = felt.is_counted or felt.permille >= MIN_IMPACT_PERMILLE
     if EXTERNAL_CALLER in (felt.subject, account.subject):
         return (
             f"{share} of all user requests."

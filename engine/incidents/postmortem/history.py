@@ -120,8 +120,7 @@ class IncidentHistory:
             began = with_impact_start(rows, failure_periods(self._index.colours()), hold_ms)
             by_key = {it.key: it for it in began}
             rows = [by_key[row.key] for row in rows]
-        texts = self._finding_texts()
-        rows = [with_finding_text(row, texts.get(row.key, ())) for row in rows]
+        rows = self.with_finding_texts(rows) if self._for_people else rows
         return [
             _with_observed_details(self._from_first_failure(row, beside), beside.get(row.key))
             for row in rows
@@ -150,8 +149,8 @@ class IncidentHistory:
         colours = self._index.colours()
         return failure_periods(colours) if colours else None
 
-    def postmortem(self, key: str) -> Postmortem:
-        """Build the postmortem of the incident ``key``.
+    def postmortem(self, key: str, *, for_people: bool = False) -> Postmortem:
+        """Build the postmortem of the incident ``key``. ``for_people`` adds the findings' own texts.
 
         Raises:
             Malformed: There is no such incident, or the ledger is damaged.
@@ -162,7 +161,8 @@ class IncidentHistory:
         is_open = not found.row.closed_ms
         beside = self._beside().get(key, NO_EXTRA_DETAILS)
         gathered = IncidentCollector(key, replay.council, replay.epochs, beside)
-        gathered.texts = self._finding_texts().get(key, ())
+        if for_people or self._for_people:
+            gathered.texts = self._finding_texts().get(key, ())
         for entry, happenings, at_ms in self._fold.follow(replay, None if is_open else last):
             gathered.ordered(entry, happenings, found.aligned_ms(entry.sequence_number, at_ms))
         doubts = list(self._fold.doubts)
@@ -227,9 +227,12 @@ class IncidentHistory:
         times = reversed(list(accumulate(backwards, min)))
         entries = [(it[0], at_ms * MS, at_ms) for it, at_ms in zip(stored, times, strict=True)]
         seen = self._seen(from_ms, min(to_ms, entries[-1][2] + AFTER_MS))
+        texts = self._finding_texts() if self._for_people else {}
         frames = [
             frame
-            for frame in frames_of(replay, entries, [(it.at_ms * MS, it) for it in seen])
+            for frame in frames_of(
+                replay, entries, [(it.at_ms * MS, it) for it in seen], findings=texts
+            )
             if frame.at_ns >= from_ms * MS
         ]
         missing = (
@@ -241,9 +244,14 @@ class IncidentHistory:
         )
         return StreamRecording(str(self._fold.path), tuple(frames[:MAX_FRAMES]), missing=missing)
 
+    def with_finding_texts(self, rows: Sequence[PastIncident]) -> list[PastIncident]:
+        """Return ``rows`` with their findings' own texts. An LLM must not receive the result."""
+        texts = self._finding_texts()
+        return [with_finding_text(row, texts.get(row.key, ())) for row in rows]
+
     def _finding_texts(self) -> Mapping[str, Sequence[ShownFinding]]:
-        """Return each incident's findings at their worst. The result is empty for an LLM."""
-        stored = read_findings(self._fold.path) if self._for_people else {}
+        """Return each incident's findings at their worst."""
+        stored = read_findings(self._fold.path)
         return {key: [it.worst for it in findings] for key, findings in stored.items()}
 
     def _beside(self) -> Mapping[str, OffLedgerDetails]:

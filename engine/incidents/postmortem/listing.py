@@ -43,7 +43,7 @@ def row_of(
     )
     diagnosis = incident.last_conclusive_diagnosis
     suspects = diagnosis.hypotheses if diagnosis is not None else ()
-    best = next(iter(account.suspects or suspects), None)
+    best = account.suspects[0] if account.suspects else next(iter(suspects), None)
     seen = (*incident.anomalies, *(it for found in incident.witnesses.values() for it in found))
     signals = [it.signal for it in seen]
     services = (
@@ -128,7 +128,7 @@ class IncidentListBuilder:
         """Update the incident list with the state machine events of the next ledger entry."""
         for it in happenings:
             incident = self._council.incidents.get(it.incident) if it.incident else None
-            if incident is None or it.kind in ("ignored", "probe-summary"):
+            if incident is None or it.kind in ("ignored", "probe-summary", "impact-measured"):
                 continue
             old = self.rows.get(incident.key)
             opened_ms, closed_ms = (old.opened_ms, old.closed_ms) if old else (received_ms, 0)

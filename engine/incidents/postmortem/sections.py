@@ -30,6 +30,7 @@ from engine.incidents.postmortem.wording import describe_status, format_elapsed,
 from engine.notify.summary.formatting import (
     capitalize_first,
     describe_change,
+    describe_losses,
     headline,
     request_name,
 )
@@ -142,9 +143,14 @@ class PostmortemSections:
         return Paragraph(f"The agents detected the incident {when}.{by}")
 
     def _impact(self) -> Iterator[Block]:
-        felt = self._told.impact
+        felt, account = self._told.impact, self._told.account
+        is_counted = account is not None and account.felt.is_counted
+        if account is not None and is_counted:
+            yield Paragraph(f"According to the access logs, {describe_losses(account)}.")
         if not felt.subject:
             known = "No data: no probe results cover this incident."
+            if is_counted:
+                known = "The probes showed no outage."
             if felt.failed_probes:
                 known = f"{felt.failed_probes} of the agents' probes failed."
             yield Paragraph(f"{known} The agents observed:")
@@ -222,9 +228,11 @@ class PostmortemSections:
         cause = self._told.cause
         if cause.suspect is None:
             yield Paragraph("The agents did not identify the root cause.")
+            yield from self._findings()
             return
         found_by = f", diagnosed by {join_with_and(list(cause.found_by))}" if cause.found_by else ""
         yield Paragraph(f"{why(cause)}{found_by}.")
+        yield from self._findings()
         if cause.suspect.reasons:
             rows = tuple((it.text, _strength(it)) for it in cause.suspect.reasons)
             yield TableBlock(("evidence", "weight"), rows)
@@ -233,7 +241,7 @@ class PostmortemSections:
                 yield Paragraph(f"Stack trace in the log of {example.service}:")
                 yield Code(example.trace)
         others = [
-            *((it, f"less likely, {100 * it.probability:.0f}%") for it in cause.less_likely),
+            *((it, "less likely") for it in cause.less_likely),
             *((it, "ruled out") for it in cause.ruled_out),
         ]
         if others:
@@ -248,6 +256,15 @@ class PostmortemSections:
                     for it in alike
                 )
             )
+
+    def _findings(self) -> Iterator[Block]:
+        """Yield each finding of the direct checks, with its details and its next command."""
+        account = self._told.account
+        for it in account.findings if account is not None else ():
+            yield Paragraph(f"The check {it.check} found: {it.statement}.")
+            command = (f"$ {it.next_command}",) if it.next_command else ()
+            if lines := (*it.details, *command):
+                yield Code(lines)
 
     # --- Timeline and attempts --------------------------------------------------------------------
 

@@ -121,11 +121,7 @@ def phrase_of(
             )
             return f"detected it first: {', '.join(seen[:MAX_ANOMALIES])}{more}"
         case IncidentDiagnosed(key, _, (first, *_)) if key == incident.key:
-            sure = f"{first.probability_permille / 10:.0f}%"
-            return (
-                f"suspected that {broke(describe_hypothesis(first, None, reads), over=True)} "
-                f"({sure} confidence)"
-            )
+            return f"suspected that {broke(describe_hypothesis(first, None, reads), over=True)}"
         case PlanProposed(key, _, plan) if key == incident.key:
             return f"proposed to {actions_in_words(plan)}"
         case ExternalNoteAdded() if operation.incident == incident.key and operation.person:

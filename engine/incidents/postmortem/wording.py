@@ -73,15 +73,15 @@ _REASONS = {
 
 
 def why(cause: RootCauseAnalysis) -> str:
-    """Describe the cause, as in ``Payments crashed (98% confidence)``, or say that it is uncertain.
+    """Describe the cause, with its status, as in ``Payments crashed (confirmed)``.
 
     ``cause`` must have a suspect.
     """
     assert cause.suspect is not None, "the analysis must have a suspect"
-    text, percent = cause.suspect.text, f"{100 * cause.suspect.probability:.0f}%"
-    if cause.is_sure:
-        return f"{capitalize_first(text)} ({percent} confidence)"
-    return f"Unknown; the most likely cause is that {text} ({percent})"
+    if cause.is_confirmed:
+        return f"{capitalize_first(cause.suspect.text)} (confirmed)"
+    doubt = "" if cause.is_sure else "; the evidence is weak"
+    return f"{capitalize_first(cause.suspect.text)} (suspected{doubt})"
 
 
 def describe_reason(evidence: HypothesisEvidence) -> str:

@@ -4,14 +4,16 @@ A source that was never configured is not an error. But the user must be able to
 service's row is empty for lack of data or because the service is healthy.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from msgspec.structs import replace
 
+from engine.checks.model import CheckReport
 from engine.consensus.cluster.fleet_manifest import ServiceSpec
 from engine.core.types import InstanceId, RestartService, ServiceName
 from engine.remediation.resources.bindings import Binding, describe_action
-from engine.stream.state import PROBE_SOURCE, Health, ServiceRow, SourceRow
+from engine.stream.labels import source_label
+from engine.stream.state import CHECK_SOURCE_PREFIX, Health, ServiceRow, SourceRow
 from engine.telemetry.shedding import OVERLOAD_MESSAGE
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister, SourceState
@@ -22,6 +24,7 @@ ROUND_TO_MS = 5_000
 """A source's last-seen time is rounded down to this, so that rows do not change on every refresh."""
 MAX_SILENT_SOURCES = 2
 """Maximum number of silent sources named in notices. The rest are only counted."""
+MAX_UNAVAILABLE_CHECKS = 64
 MAX_NAMED_SERVICES = 3
 """Maximum number of services named in a notice. The rest are only counted."""
 
@@ -82,7 +85,14 @@ def _node_executor(row: ServiceRow) -> str:
 
 def _in_calls(window: SlidingWindow, now_ms: int) -> frozenset[str]:
     """Return the services that are the caller or callee of a call with recent telemetry."""
-    return frozenset(it for link in window.links if window.hears_link(link, now_ms) for it in link)
+    linked = (it for link in window.links if window.hears_link(link, now_ms) for it in link)
+    return frozenset(linked) | _in_access_logs(window, now_ms)
+
+
+def _in_access_logs(window: SlidingWindow, now_ms: int) -> set[str]:
+    """Return the proxies and upstreams for which an access log has recently counted requests."""
+    steps = window.checks.requests.since(now_ms - RECENT_DATA_MS)
+    return {name for it in steps for name in (it.service, it.upstream) if name}
 
 
 def active_signals(
@@ -124,6 +134,20 @@ def source_rows(register: SourceRegister, now_ms: int) -> dict[str, SourceRow]:
     }
 
 
+def unavailable_check_rows(reports: Iterable[CheckReport]) -> dict[str, SourceRow]:
+    """Return a UI row for each collector that cannot run, with the reason and the missing permission."""
+    rows = {}
+    for report in reports:
+        for it in (it for it in report.collectors if it.error):
+            name = f"{CHECK_SOURCE_PREFIX}{it.name}"
+            name += f" of {it.service}" if it.service and it.service not in name.split() else ""
+            name += f" on {report.node}" if report.node else ""
+            needs = f"; needs {it.permission}" if it.permission else ""
+            why = f"cannot run: {it.error.rstrip('.')}{needs}"
+            rows[name] = SourceRow(name, Health.WARN, 0, 0, 0, why)
+    return dict(list(rows.items())[:MAX_UNAVAILABLE_CHECKS])
+
+
 def silent_sources(rows: Mapping[str, SourceRow]) -> list[str]:
     """Return UI notices about telemetry sources that have gone silent or drop data due to overload."""
     if any(row.health is Health.WARN and OVERLOAD_MESSAGE in row.why for row in rows.values()):
@@ -134,18 +158,10 @@ def silent_sources(rows: Mapping[str, SourceRow]) -> list[str]:
     return _silent(rows)
 
 
-def _source_title(name: str) -> str:
-    """Return the display name of a telemetry source, whose key in the stream never changes."""
-    if name == PROBE_SOURCE:
-        return "the probe"
-    kind, _, rest = name.partition(" ")
-    return {"door": f"ingest {rest}", "place": f"node {rest}"}.get(kind, name)
-
-
 def _silent(rows: Mapping[str, SourceRow]) -> list[str]:
     silent = [row for row in rows.values() if row.health is Health.BROKEN]
     found = [
-        f"no data from {_source_title(row.name)}: {row.why}" for row in silent[:MAX_SILENT_SOURCES]
+        f"no data from {source_label(row.name)}: {row.why}" for row in silent[:MAX_SILENT_SOURCES]
     ]
     more = len(silent) - MAX_SILENT_SOURCES
     return [*found, f"no data from {more} more sources"] if more > 0 else found

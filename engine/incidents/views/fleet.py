@@ -22,12 +22,15 @@ from engine.core.types import ServiceName
 from engine.incidents.views.check_facts import with_failed_check
 from engine.incidents.views.later_text import format_utc_time
 from engine.stream.state import Health, LinkRow, ServiceRow
+from engine.telemetry.request_counts import RequestStep  # noqa: TC001
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import Counts, LinkSeries
 from engine.telemetry.sliding_window import UNKNOWN_CALLER, SlidingWindow
 
 SPAN_MS = 6_000
 """The period over which rates and error shares are computed: slightly more than five samples."""
+ACCESS_LOG_SPAN_MS = 10_000
+"""The same period for access logs, whose totals arrive less regularly."""
 NODE_SILENT_MS = 15_000
 """Silence after which a remote service's health is unknown. A node checks its services every six seconds."""
 LAST_EXIT_SHOWN_MS = 600_000
@@ -76,11 +79,30 @@ def service_rows(window: SlidingWindow, now_ms: int) -> dict[str, ServiceRow]:
         spec.name: _service_row(spec, window, now_ms, unserved.get(spec.name, 0))
         for spec in window.manifest.service
     }
+    for name, (rate, errors) in _logged_traffic(window, now_ms).items():
+        if name in rows and not rows[name].rate:
+            rows[name] = replace(rows[name], rate=rate, errors=errors)
     for name in excused:
         why = _starting_dependency_note(name, window, now_ms)
         if why and rows[name].health is Health.OK:
             rows[name] = replace(rows[name], health=Health.WARN, note=why)
     return rows
+
+
+def _logged_traffic(window: SlidingWindow, now_ms: int) -> dict[str, tuple[float, float]]:
+    """Return the requests per second and the error rate of each service that an access log covers."""
+    own: dict[str, list[RequestStep]] = {}
+    passed: dict[str, list[RequestStep]] = {}
+    for step in window.checks.requests.since(now_ms - ACCESS_LOG_SPAN_MS):
+        own.setdefault(step.service, []).append(step)
+        if step.upstream:
+            passed.setdefault(step.upstream, []).append(step)
+    found = {}
+    # A service's own log has the requests that its proxy's log has, so only one of them counts.
+    for name, steps in (passed | own).items():
+        requests, failed = sum(it.requests for it in steps), sum(it.failed for it in steps)
+        found[name] = (round(1_000 * requests / ACCESS_LOG_SPAN_MS, 1), round(failed / requests, 3))
+    return found
 
 
 def with_incident_health(

@@ -181,9 +181,8 @@ def plan_in_words(plan: RemediationPlan) -> str:
 
 
 def hypothesis_in_words(hypothesis: Hypothesis) -> str:
-    """Describe a hypothesis, as in ``payments crash 0.97``."""
-    probability = hypothesis.probability_permille / 1000
-    return f"{hypothesis.service} {hypothesis.kind} {probability:.2f}"
+    """Describe a hypothesis, as in ``payments crash``."""
+    return f"{hypothesis.service} {hypothesis.kind}"
 
 
 def signal_in_words(signal: SignalId) -> str:

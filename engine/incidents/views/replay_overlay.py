@@ -55,6 +55,7 @@ class ReplayOverlay:
             links=seen.links or folded.links,
             agents=agents or folded.agents,
             notices=seen.notices,
+            warnings=seen.warnings,
         )
 
     def vitals(self, status: TraceEvent) -> Vitals:

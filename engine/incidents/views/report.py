@@ -89,7 +89,7 @@ class IncidentReportBuilder:
                 for held in self._council.open_incidents:
                     self._hear(self.found.get(held.key), it)
             incident = self._council.incidents.get(it.incident) if it.incident else None
-            if incident is None or it.kind in ("ignored", "probe-summary"):
+            if incident is None or it.kind in ("ignored", "probe-summary", "impact-measured"):
                 continue
             account = self.found.get(incident.key)
             if account is None:

@@ -97,7 +97,8 @@ def troubles(
     alarms = [*escalation_alarms(council, window, now_ms, resources), *fault_limit_alarms(council)]
     waiting = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
     accounts: dict[str, IncidentSummary] = {
-        it.key: open_incident_summary(it, council, window, opened_ms, feelings) for it in waiting
+        it.key: open_incident_summary(it, council, window, opened_ms, feelings, now_ms)
+        for it in waiting
     }
     alarms += freeze_alarms(council, {key for key, it in accounts.items() if it.felt.well_since_ms})
     by_incident = {alarm.incident: alarm for alarm in alarms if alarm.incident}

@@ -5,12 +5,19 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
+from engine.checks.model import CheckReport  # noqa: TC001
 from engine.consensus.epochs import Epochs
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.core.types import AgentId, AgentProbeReport, LedgerEntry, Vitals
 from engine.incidents.views.alarms import escalation_alarms, fault_limit_alarms
 from engine.incidents.views.commands import NO_BINDINGS, proposal_to_show
-from engine.incidents.views.coverage import blind_spots, silent_sources, source_rows, with_coverage
+from engine.incidents.views.coverage import (
+    blind_spots,
+    silent_sources,
+    source_rows,
+    unavailable_check_rows,
+    with_coverage,
+)
 from engine.incidents.views.fleet import link_rows, service_rows, with_incident_health
 from engine.incidents.views.incident import incident_row, incident_to_show, other_open_incidents
 from engine.incidents.views.operation_text import describe, signal_in_words
@@ -21,7 +28,15 @@ from engine.incidents.views.swarm import AgentProcessInfo, ReceivedVitals, agent
 from engine.incidents.views.timelines import IncidentTimelines
 from engine.remediation.resources.bindings import Binding
 from engine.stream.findings import FindingsByIncident  # noqa: TC001
-from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, SourceRow, SwarmRow
+from engine.stream.state import (
+    Health,
+    LinkRow,
+    ScreenState,
+    ServiceRow,
+    SourceRow,
+    SwarmRow,
+    WarningRow,
+)
 from engine.stream.wire import LaneEvent
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister
@@ -98,6 +113,9 @@ class Projection:
         self._fleet: tuple[int, dict[str, ServiceRow], dict[str, LinkRow]] | None = None
         self.findings: FindingsByIncident = {}
         """The findings of each incident with their texts, by incident key."""
+        self.warnings: dict[str, WarningRow] = {}
+        self.check_reports: Mapping[str, CheckReport] = {}
+        """The newest check report of each machine, by node."""
         self._served = UserProbeTracker()
         self._ready_ms: int | None = None
         """When a quorum of agents was last healthy. None before the first time."""
@@ -197,12 +215,17 @@ class Projection:
             ledger=story.ledger(),
             notices=(*notices, *self._notices(swarm, now_ms))[:MAX_NOTICES],
             sources=self._source_rows(now_ms),
+            warnings=self.warnings,
             questions=self.questions.rows(council.manifest, now_ms),
         )
 
     def _source_rows(self, now_ms: int) -> dict[str, SourceRow]:
         if not 0 <= now_ms - self._sources[0] < SOURCES_EVERY_MS:
-            self._sources = (now_ms, source_rows(self._register, now_ms))
+            self._sources = (
+                now_ms,
+                source_rows(self._register, now_ms)
+                | unavailable_check_rows(self.check_reports.values()),
+            )
         return self._sources[1]
 
     def _fleet_rows(self, now_ms: int) -> tuple[dict[str, ServiceRow], dict[str, LinkRow]]:

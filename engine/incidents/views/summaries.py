@@ -8,9 +8,13 @@ only if the engine received them itself.
 from collections import Counter
 from collections.abc import Mapping, Sequence
 
+from msgspec.structs import replace
+
+from engine.agents.scope import is_user_facing, scope_of
 from engine.agents.sources import alert_digest
 from engine.consensus.cluster.findings import in_current_wording
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.consensus.state_machine.cause_status import incident_cause
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.types import (
     Anomaly,
@@ -36,6 +40,7 @@ from engine.notify.summary.formatting import describe_response, follow_up_task, 
 from engine.notify.summary.impact import MIN_IMPACT_PERMILLE, ImpactTracker
 from engine.notify.summary.model import ExternalAlert, IncidentSummary, UserImpact
 from engine.notify.summary.phrases import VISITORS
+from engine.notify.summary.traffic_impact import WINDOW_MS, current_traffic_impact
 from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_ANOMALIES = 2
@@ -98,12 +103,15 @@ def open_incident_summary(
     window: SlidingWindow | None,
     opened_ms: Mapping[IncidentKey, int],
     feelings: ImpactTracker | None,
+    now_ms: int = 0,
 ) -> IncidentSummary:
     """Return the summary of an open incident, for notifications.
 
     It uses only facts that several agents or the engine confirm, so one Byzantine agent cannot inject text.
     """
     felt = _current_impact(incident, council, feelings)
+    if window is not None and feelings is not None:
+        felt = _with_real_traffic(felt, incident, council, window, feelings, now_ms)
     before = feelings.told.get(incident.key) if feelings is not None else None
     noticed_ms = opened_ms.get(incident.key, 0)
     seen = SummaryContext(
@@ -151,7 +159,50 @@ def _total_impact(
     if feelings is None:
         return UserImpact()
     is_shared = _is_shared(incident, council)
-    return feelings.end(incident.key, council.manifest.objective.subject, is_shared=is_shared)
+    subject = council.manifest.objective.subject
+    felt = feelings.end(incident.key, subject, is_shared=is_shared)
+    measured = feelings.measured.get(incident.key)
+    return felt if measured is None else measured.applied_to(felt, subject, council.genesis.f)
+
+
+def _with_real_traffic(
+    probed: UserImpact,
+    incident: IncidentLifecycleState,
+    council: IncidentStateMachine,
+    window: SlidingWindow,
+    feelings: ImpactTracker,
+    now_ms: int,
+) -> UserImpact:
+    """Return the impact that access logs show for an open incident, or else the ``probed`` impact."""
+    steps = window.checks.requests.since(now_ms - WINDOW_MS)
+    services = _own_services(incident, council)
+    real = current_traffic_impact(steps, services, feelings.traffic.get(incident.key))
+    if real is None:
+        return probed
+    feelings.traffic[incident.key] = real
+    is_probe_failing = probed.subject and not probed.well_since_ms
+    if real.permille < MIN_IMPACT_PERMILLE or (real.well_since_ms and is_probe_failing):
+        return probed  # A proxy that is down logs nothing.
+    return replace(real, subject=council.manifest.objective.subject, since_ms=probed.since_ms)
+
+
+def _own_services(incident: IncidentLifecycleState, council: IncidentStateMachine) -> set[str]:
+    """Return the services whose failed requests belong to ``incident`` and to no other one.
+
+    An incident that users noticed takes precedence, and then the newer one.
+    """
+    manifest = council.manifest
+    others = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
+    taken: set[str] = set()
+    for it in sorted(others[::-1], key=lambda it: not is_user_facing(it, manifest)):
+        scope = scope_of(it, manifest)
+        services: set[str] = {*scope.shows_at, *(() if scope.causes else scope.suspects)}
+        if not services and incident_cause(council, it).finding is not None:
+            services = {spec.name for spec in manifest.service}  # A machine has the fault.
+        if it.key == incident.key:
+            return services - taken
+        taken |= services
+    return set()
 
 
 def _current_impact(

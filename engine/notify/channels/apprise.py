@@ -11,7 +11,6 @@ from typing import Any
 from engine.core.codec import Malformed
 from engine.notify.channel import DeliveryError, Notification
 from engine.notify.delivery import DeliveryAction
-from engine.notify.engine_status import NotificationField
 from engine.notify.message import as_text, lines_of
 from engine.notify.secrets import Secrets
 
@@ -19,13 +18,12 @@ _MARKUP = re.compile(r"@|<(?=[!#@/]|\w+[:\s])|:(?=//)|\](?=\()|\bwww(?=\.)")
 """Matches the start of a mention, a link or a tag in the chats that Apprise posts to."""
 
 
-def _inert(fact: NotificationField) -> str:
-    """Format a notification field as text in which quoted log lines cannot create mentions or links.
+def _inert(text: str, *, is_untrusted: bool) -> str:
+    """Return ``text`` in a form in which a log line or a finding cannot create mentions or links.
 
     A zero-width space is inserted to break them.
     """
-    text = as_text(fact)
-    return _MARKUP.sub("\\g<0>\N{ZERO WIDTH SPACE}", text) if fact.is_log_text else text
+    return _MARKUP.sub("\\g<0>\N{ZERO WIDTH SPACE}", text) if is_untrusted else text
 
 
 def import_apprise() -> Any:  # noqa: ANN401 -- a package that need not be there
@@ -63,11 +61,19 @@ class AppriseChannel:
         message = letter.message
         kinds = package.NotifyType
         kind = kinds.SUCCESS if letter.act is DeliveryAction.CLOSE else kinds.FAILURE
-        text = "\n".join(map(_inert, lines_of(message, self._zone)))
+        has_finding = message.finding is not None or message.is_storm
+        text = "\n".join(
+            _inert(
+                as_text(it),
+                is_untrusted=it.is_log_text or (has_finding and it.words != message.url),
+            )
+            for it in lines_of(message, self._zone)
+        )
+        headline = _inert(message.headline(), is_untrusted=has_finding)
         taken = await asyncio.to_thread(
             teller.notify,
-            body=text or message.headline(),
-            title=message.headline(),
+            body=text or headline,
+            title=headline,
             notify_type=kind,
             # Without a format, Apprise passes the text unescaped to services that read HTML.
             body_format=package.NotifyFormat.TEXT,

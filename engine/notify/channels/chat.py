@@ -7,6 +7,7 @@ ACKNOWLEDGE, NOTE = "acknowledge", "note"
 """The action ids of the buttons."""
 STAGE_EMOJIS = {
     NotificationStage.OVER: "✅",
+    NotificationStage.WARNING: "⚠️",
     NotificationStage.MENDING: "🔧",
     NotificationStage.ASKS: "✋",
     NotificationStage.PEOPLE: "🚨",
@@ -16,4 +17,4 @@ STAGE_EMOJIS = {
 def buttons_of(message: NotificationMessage) -> list[tuple[str, str]]:
     """Return the action id and label of each button to show below ``message``."""
     found = [(ACKNOWLEDGE, "Acknowledge")] if message.is_open_page else []
-    return found if message.is_over else [*found, (NOTE, "Add note")]
+    return found if message.is_over or message.warnings else [*found, (NOTE, "Add note")]

@@ -89,6 +89,8 @@ def _format_field_value(it: NotificationField, message: NotificationMessage) -> 
         # block.
         text = "\n".join(text_lines(it, MAX_LOG_LINE)).replace("`", "'")
         return f"```{escape(text)}```"
+    if it.is_command and "`" not in it.words:
+        return f"`{escape(it.words)}`"
     return f"<{message.url}>" if message.url and it.words == message.url else escape(it.words)
 
 

@@ -16,6 +16,7 @@ from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.installation import COMMAND
 from engine.core.types import Digest, Finding, SourceKind
 from engine.stream.findings import FindingObject, ShownFinding
+from engine.stream.state import WarningRow
 
 MAX_DETAILS = 12
 MAX_FINDINGS_PER_INCIDENT = 8
@@ -54,6 +55,13 @@ def _measurement(value: int, unit: str) -> str:
     if unit.startswith("per mille"):
         return f"{value / 10:.0f}%{unit.removeprefix('per mille')}"
     return f"{value:,} {unit}" if unit else ""
+
+
+def describe_without_text(warning: WarningRow) -> str:
+    """Describe a warning by its check and its service alone, so that an LLM may receive the result."""
+    check = CHECKS.get(warning.check)
+    title = check.title if check is not None else "A check has found a problem"
+    return f"{title} ({f'service {warning.service}' if warning.service else 'host'})"
 
 
 def reported_finding(finding: CheckFinding, node: str) -> ShownFinding:

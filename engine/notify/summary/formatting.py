@@ -195,9 +195,13 @@ def headline(account: IncidentSummary) -> str:
         if cause is None:
             return capitalize_first(f"{impact}; the cause of the failure is unknown")
         why = _describe_cause(account, cause, over=True)
-        return capitalize_first(f"{impact}; they failed because {why}")
+        status = "" if cause.is_confirmed else " (suspected)"
+        return capitalize_first(f"{impact}; they failed because {why}{status}")
     if cause is not None:
-        return capitalize_first(": ".join(filter(None, (impact, describe_problem(account)))))
+        status = "" if cause.is_confirmed else " (suspected)"
+        return (
+            capitalize_first(": ".join(filter(None, (impact, describe_problem(account))))) + status
+        )
     if account.finding is not None and account.finding.check.startswith(TRAFFIC_PREFIX):
         impact = ""  # The finding has its own share of failed requests.
     symptom = _observed_symptom(account)
@@ -205,7 +209,9 @@ def headline(account: IncidentSummary) -> str:
     seen = ": ".join(
         filter(None, (impact, _PERCENT_PREFIX.sub("", symptom) if impact else symptom))
     )
-    return capitalize_first(f"{seen or _assumed_symptom(account)}; {_CAUSE_UNKNOWN}")
+    # A weak suspect is listed in the notification's body, but is not worth a headline.
+    verdict = "cause not confirmed" if account.suspects else _CAUSE_UNKNOWN
+    return capitalize_first(f"{seen or _assumed_symptom(account)}; {verdict}")
 
 
 def summary_text(account: IncidentSummary, noticed: str = "") -> str:
@@ -225,6 +231,9 @@ def describe_losses(account: IncidentSummary) -> str:
     felt = account.felt
     if felt.is_kept:
         return describe_no_impact(felt)
+    if felt.is_counted:
+        share = f"{felt.permille / 10:.3g}%" if felt.permille else "less than 0.1%"
+        return f"{felt.failed:,} of {felt.asked:,} user requests failed ({share})"
     if felt.failed:
         of_all = f" of {format_approximate(felt.asked)}" if felt.asked else ""
         return f"about {format_approximate(felt.failed)}{of_all} user requests failed"

@@ -12,6 +12,7 @@ from math import exp
 from msgspec.structs import replace
 
 from engine.notify.summary.model import CommitRange, IncidentSummary, OffLedgerDetails, UserImpact
+from engine.notify.summary.traffic_impact import MeasuredTraffic  # noqa: TC001
 from engine.stream.findings import FindingsByIncident  # noqa: TC001
 from engine.stream.state import Health, LinkRow, ScreenState
 
@@ -188,6 +189,10 @@ class ImpactTracker:
         """The commits between the releases that the summaries in ``told`` mention."""
         self.findings: FindingsByIncident = {}
         """The findings of each incident with their texts, by incident key."""
+        self.traffic: dict[str, UserImpact] = {}
+        """The error rate in access logs that was last reported for each open incident."""
+        self.measured: Mapping[str, MeasuredTraffic] = {}
+        """The agents' counts of user requests, by closed incident."""
         self.failing: int | None = None
         """The current share of failed user requests in per mille, or None if not measured."""
 
@@ -208,6 +213,7 @@ class ImpactTracker:
         for key in list(self._by_incident)[:-MAX_TRACKED_INCIDENTS]:
             del self._by_incident[key]
             self.told.pop(key, None)
+            self.traffic.pop(key, None)
         for key in list(self.over)[:-MAX_TRACKED_INCIDENTS]:
             del self.over[key]
 

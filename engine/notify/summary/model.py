@@ -31,6 +31,8 @@ class UserImpact(SummaryStruct, frozen=True):
     """Time of the first failed probe, if a probe is configured."""
     evidence: str = ""
     """If ``is_kept`` is set, the measurements that show no impact, such as ``3 probes succeeded``."""
+    is_counted: bool = False
+    """Whether ``failed`` and ``asked`` were counted in access logs."""
 
 
 class SuspectedCause(SummaryStruct, frozen=True):

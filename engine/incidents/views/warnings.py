@@ -1,0 +1,75 @@
+"""Selects the findings that are warnings: something is at risk, but no incident is open. No I/O."""
+
+from collections.abc import Iterable, Mapping
+
+from engine.agents.scope import scope_of
+from engine.checks.registry import CHECKS
+from engine.consensus.cluster.finding_refs import finding_digest, machine_subject
+from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
+from engine.consensus.state_machine.check_findings import active_findings
+from engine.core.types import FindingsRaised
+from engine.notify.engine_status import ActiveWarning
+from engine.notify.summary.findings import ledger_findings, registry_finding
+from engine.stream.findings import ShownFinding
+from engine.stream.state import WarningRow
+from engine.telemetry.sliding_window import SlidingWindow
+
+MAX_WARNINGS = 64
+_SHORT_LIVED_KINDS = frozenset({"session", "query", "client", "process", "route"})
+"""Kinds of object that come and go. Another object of such a kind continues the same warning."""
+
+
+def active_warnings(
+    council: IncidentStateMachine,
+    window: SlidingWindow,
+    texts: Mapping[str, ShownFinding],
+    now_ms: int,
+) -> tuple[ActiveWarning, ...]:
+    """Return the findings that f + 1 agents report, oldest first. ``texts`` has their texts by id.
+
+    If the ledger is too old to record findings, return those that the engine has received itself.
+    """
+    recorded = active_findings(council)
+    if not council.law.catalogue.allows(FindingsRaised):
+        recorded = {it.digest: it.recorded for it in window.checks.uncleared(now_ms)}
+    if not recorded:
+        return ()
+    incidents = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
+    cited = {finding_digest(it) for one in incidents for it in ledger_findings(one, council)}
+    troubled = {name for it in incidents for name in scope_of(it, council.manifest).shows_at}
+    subjects = {it.subject for it in incidents}
+    found: dict[str, ActiveWarning] = {}
+    for digest, finding in sorted(recorded.items(), key=lambda it: (it[1].since_ms, it[0])):
+        shown = texts.get(digest.hex()) or registry_finding(finding)
+        check, kind, node = CHECKS.get(finding.check), finding.object.kind, finding.object.node
+        name = "" if kind in _SHORT_LIVED_KINDS else finding.object.name
+        key = " ".join((finding.check, finding.service, node, kind, name))
+        is_incident = digest in cited or (
+            shown.is_critical and (check is None or check.opens_incident)
+        )
+        is_muted = (
+            is_incident
+            or finding.service in troubled
+            or (not finding.service and machine_subject(node) in subjects)
+            or _is_in_maintenance(shown, council)
+        )
+        found.setdefault(key, ActiveWarning(key, shown, is_muted, is_incident))
+    return tuple(found.values())[:MAX_WARNINGS]
+
+
+def _is_in_maintenance(finding: ShownFinding, council: IncidentStateMachine) -> bool:
+    """Check whether a window covers the finding's service or, for a machine, all of its services."""
+    services = [it.name for it in council.manifest.service if it.place == finding.node]
+    concerned = [finding.service] if finding.service else services
+    return bool(concerned) and all(it in council.planned for it in concerned)
+
+
+def warning_rows(warnings: Iterable[ActiveWarning]) -> dict[str, WarningRow]:
+    """Return a UI row for each warning that has not become an incident."""
+    return {
+        it.id: WarningRow(
+            *(it.id, it.check, it.object.kind, it.object.name, it.summary, it.next_command),
+            *(it.service, it.node, it.since_ms),
+        )
+        for it in (warning.finding for warning in warnings if not warning.is_incident)
+    }

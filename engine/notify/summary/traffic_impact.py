@@ -1,0 +1,80 @@
+"""An incident's user impact according to access logs, which takes precedence over probes. No I/O."""
+
+from collections.abc import Collection, Iterable
+
+from msgspec.structs import replace
+
+from engine.core.types import ImpactMeasured
+from engine.notify.summary.model import UserImpact
+from engine.telemetry.request_counts import RequestStep
+
+WINDOW_MS = 30_000
+"""The period over which the current error rate is computed."""
+RECOVERY_MS = 10_000
+"""Users count as recovered when requests have succeeded for this long."""
+MIN_FAILED = 3
+"""Fewer failed requests do not give a meaningful rate."""
+STEADY_PERMILLE = 200
+"""A reported error rate is kept until the measured one differs by this much, or by a factor of 3."""
+MAX_SERVICES_PER_AGENT = 8
+
+
+def current_traffic_impact(
+    steps: Iterable[RequestStep], services: Collection[str], before: UserImpact | None
+) -> UserImpact | None:
+    """Return the error rate of the users' requests to ``services``, as a share of all their requests.
+
+    ``steps`` holds the recent requests, and ``before`` the previous result. Return None if too few
+    requests have failed so far.
+    """
+    entering = [it for it in steps if it.is_entry]
+    failing = [it for it in entering if it.failed and it.target in services]
+    last_ms = max((it.at_ms for it in failing), default=0)
+    newest_ms = max((it.at_ms for it in entering if it.target in services), default=0)
+    if before is not None and newest_ms and newest_ms - last_ms >= RECOVERY_MS:
+        return replace(before, well_since_ms=before.well_since_ms or last_ms or newest_ms)
+    failed = sum(it.failed for it in failing)
+    if failed < MIN_FAILED:
+        return before
+    first_ms = min(it.at_ms for it in failing)
+    requests = sum(it.requests for it in entering if first_ms <= it.at_ms <= last_ms)
+    permille = round(1_000 * failed / requests)
+    if before is not None:
+        low, high = sorted((permille, before.permille))
+        permille = before.permille if high - low < STEADY_PERMILLE and high < 3 * low else permille
+    return UserImpact(permille=permille)
+
+
+class MeasuredTraffic:
+    """The agents' counts of the users' requests during one incident, from the ledger."""
+
+    def __init__(self) -> None:
+        self._by_agent: dict[str, dict[str, ImpactMeasured]] = {}
+
+    def add(self, agent: str, measured: ImpactMeasured) -> None:
+        """Record an agent's count for one service. Only its first count is used."""
+        counts = self._by_agent.setdefault(agent, {})
+        if len(counts) < MAX_SERVICES_PER_AGENT:
+            counts.setdefault(measured.service, measured)
+
+    def totals(self, f: int) -> tuple[int, int] | None:
+        """Return the median agent's failed and total requests, or None unless 2f + 1 have reported."""
+        totals = sorted(
+            (sum(it.failed for it in counts.values()), sum(it.requests for it in counts.values()))
+            for counts in self._by_agent.values()
+        )
+        return totals[len(totals) // 2] if len(totals) > 2 * f else None
+
+    def applied_to(self, felt: UserImpact, subject: str, f: int) -> UserImpact:
+        """Return ``felt`` with the counted requests in place of estimates, if any request failed."""
+        failed, requests = self.totals(f) or (0, 0)
+        if not failed:
+            return felt
+        return replace(
+            felt if not felt.is_kept else UserImpact(),
+            subject=subject,
+            permille=round(1_000 * failed / max(requests, failed)),
+            failed=failed,
+            asked=max(requests, failed),
+            is_counted=True,
+        )
