@@ -93,6 +93,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
     show = actions.add_parser("show", help="show the summary and timeline of one incident")
     _add_incident(show)
+    show.add_argument("--json", action="store_true", help="print the incident's data as JSON")
 
     export = actions.add_parser("export", help="write the postmortem of one incident")
     _add_incident(export)
@@ -334,10 +335,9 @@ def _show_or_export(past: "IncidentHistory", key: str, args: argparse.Namespace)
     zone = UTC if args.utc else zone_at(told.began_ms)
     if args.action == "show":
         width = terminal_width(WIDTH)
+        form = DocumentFormat.JSON if args.json else DocumentFormat.TEXT
         print(
-            render_postmortem(
-                told, DocumentFormat.TEXT, zone, width=min(max(width, LEAST_WIDTH), WIDEST)
-            ),
+            render_postmortem(told, form, zone, width=min(max(width, LEAST_WIDTH), WIDEST)),
             end="",
         )
         return

@@ -16,6 +16,7 @@ from engine.core.types import AgentId, AuthorId, TraceEvent
 from engine.stream.binary import BinaryFrameKind, decode_changes, encode_changes, pack_header
 from engine.stream.connection import FIRST_DELAY_S, MAX_DELAY_S, delay_s
 from engine.stream.extension_columns import EXTENSION_SECTION
+from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.frames import (
     BINARY_OPCODE,
     delta_frame,
@@ -43,6 +44,7 @@ from engine.stream.state import (
     SourceRow,
     SwarmRow,
     TimelineEntry,
+    WarningRow,
 )
 from engine.stream.state_delta import OutOfOrder, apply, apply_delta, diff, list_delta
 from engine.stream.wire import (
@@ -145,7 +147,15 @@ states = st.builds(
     nodes=_tables(
         st.builds(NodeRow, last_contact_ms=st.integers(0, 1 << 50), name=names, version=names)
     ),
-    beside=_tables(st.sampled_from([it.incident for it in story() if it.incident is not None])),
+    warnings=_tables(st.builds(WarningRow, *[names] * 8, small)),
+    beside=_tables(
+        st.builds(
+            msgspec.structs.replace,
+            st.sampled_from([it.incident for it in story() if it.incident is not None]),
+            finding=st.none()
+            | st.builds(ShownFinding, names, names, st.builds(FindingObject, names, names), names),
+        )
+    ),
     timeline=st.lists(
         st.builds(
             TimelineEntry,

@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 
 from msgspec.structs import replace
 
+from engine.agents.direct_causes import with_dependencies
 from engine.agents.scope import is_user_facing, scope_of
 from engine.agents.sources import alert_digest
 from engine.consensus.cluster.findings import in_current_wording
@@ -194,9 +195,16 @@ def _own_services(incident: IncidentLifecycleState, council: IncidentStateMachin
     manifest = council.manifest
     others = [it for it in council.open_incidents if it.status is not IncidentStatus.CLAIMED]
     taken: set[str] = set()
-    for it in sorted(others[::-1], key=lambda it: not is_user_facing(it, manifest)):
+    for it in sorted(others, key=lambda it: is_user_facing(it, manifest))[::-1]:
         scope = scope_of(it, manifest)
         services: set[str] = {*scope.shows_at, *(() if scope.causes else scope.suspects)}
+        if scope.causes and not is_user_facing(it, manifest):
+            # A guessed dependency is no reason to blame this incident.
+            services = {
+                name
+                for name in scope.shows_at
+                if not scope.causes.isdisjoint(with_dependencies((name,), manifest))
+            }
         if not services and incident_cause(council, it).finding is not None:
             services = {spec.name for spec in manifest.service}  # A machine has the fault.
         if it.key == incident.key:

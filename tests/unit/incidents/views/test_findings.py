@@ -4,17 +4,32 @@ from pathlib import Path
 
 import msgspec
 
-from engine.checks.model import CheckedObject
+from engine.checks.model import CheckedObject, CheckReport, CollectorStatus, FindingSeverity
+from engine.core.types import ImpactMeasured, IncidentKey, MaintenanceStarted
 from engine.incidents.finding_store import FILE_NAME, read_findings
+from engine.incidents.mcp_tools.formatting import format_fleet_state
 from engine.incidents.postmortem.listing import row_of, with_finding_text
 from engine.incidents.views import Projection
+from engine.incidents.views.coverage import unavailable_check_rows
+from engine.incidents.views.warnings import active_warnings, warning_rows
 from engine.notify.channel import Notification
 from engine.notify.delivery import DeliveryAction
 from engine.notify.engine_status import EngineStatusReport, FieldLabel
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.json_payload import body_of
-from tests.unit.agents.checked_site import DB, WEB
-from tests.unit.incidents.views.findings_site import COMMAND, LOCK, ROUTE, ShownSite, lock_summary
+from engine.notify.summary.model import UserImpact
+from engine.notify.summary.traffic_impact import MeasuredTraffic
+from engine.stream.state import Health, ScreenState
+from tests.court import OPERATOR
+from tests.unit.agents.checked_site import DB, WEB, WIKI
+from tests.unit.incidents.views.findings_site import (
+    COMMAND,
+    FILLING,
+    LOCK,
+    ROUTE,
+    ShownSite,
+    lock_summary,
+)
 
 
 def locked(folder: Path) -> ShownSite:
@@ -102,3 +117,63 @@ def test_notices_have_no_text_of_the_monitored_system(tmp_path: Path) -> None:
     assert state.incident is not None
     assert (state.incident.cause_status, state.incident.cause) == ("confirmed", lock_summary(12))
     assert "ALTER" not in str(state.notices)
+
+
+def test_the_error_rate_comes_from_the_access_log_and_is_steady(tmp_path: Path) -> None:
+    site = ShownSite(tmp_path)
+    site.failing_per_s = 6
+    site.lock(12)
+    site.run(10)
+    first = site.problem
+    site.failing_per_s = 5
+    site.run(40)
+
+    assert first.title.startswith("60% of ")
+    assert site.problem.title == first.title
+    services = Projection(site.council, site.windows[0]).state(site.now_ms).services
+    assert (services[WEB].rate, services[WEB].errors) == (10, 0.5)
+
+
+def test_failed_requests_do_not_count_for_an_unrelated_incident(tmp_path: Path) -> None:
+    site = ShownSite(tmp_path)
+    site.kill(WIKI)
+    site.run(10)
+    site.failing_per_s = 1
+    site.run(5)
+
+    assert "requests fail" not in site.problem.title
+
+
+def test_one_agent_cannot_change_the_counted_impact() -> None:
+    traffic = MeasuredTraffic()
+    for agent, failed in (("a", 10**9), ("b", 40), ("c", 41)):
+        assert traffic.totals(f=1) is None
+        traffic.add(agent, ImpactMeasured(IncidentKey("site/web#1"), WEB, 100, failed))
+
+    felt = traffic.applied_to(UserImpact(is_kept=True), "users", f=1)
+    assert (felt.failed, felt.asked, felt.is_kept) == (41, 100, False)
+
+
+def test_a_warning_is_muted_during_maintenance(tmp_path: Path) -> None:
+    site = ShownSite(tmp_path)
+    site.find(FILLING, DB, severity=FindingSeverity.WARNING, summary="/var is 91% full")
+    site.run(20)
+    assert site.texts is not None
+    (warning,) = active_warnings(site.council, site.windows[0], site.texts.newest, site.now_ms)
+    assert (warning.finding.summary, warning.is_muted) == ("/var is 91% full", False)
+    state = ScreenState(warnings=warning_rows([warning]))
+    assert format_fleet_state(state) == [f"warning: {FILLING.title} (service db)"]
+
+    site.court.say(OPERATOR, MaintenanceStarted(site.court.command(), (DB,), site.now_ms * 2))
+    (warning,) = active_warnings(site.council, site.windows[0], {}, site.now_ms)
+    assert warning.is_muted
+
+
+def test_a_check_that_cannot_run_is_listed_with_its_permission() -> None:
+    status = CollectorStatus(
+        name="postgres", checks=(), service=DB, error="login refused", permission="pg_monitor"
+    )
+    (row,) = unavailable_check_rows([CheckReport(at_ms=1, collectors=(status,))]).values()
+
+    assert (row.name, row.health) == ("check postgres of db", Health.WARN)
+    assert row.why == "cannot run: login refused; needs pg_monitor"
