@@ -333,11 +333,13 @@ def _show_or_export(past: "IncidentHistory", key: str, args: argparse.Namespace)
 
     told = with_log_examples(past.postmortem(key), past.ledger)
     zone = UTC if args.utc else zone_at(told.began_ms)
+    if args.action == "show" and args.json:
+        print(msgspec.json.format(msgspec.json.encode(told)).decode())
+        return
     if args.action == "show":
         width = terminal_width(WIDTH)
-        form = DocumentFormat.JSON if args.json else DocumentFormat.TEXT
         print(
-            render_postmortem(told, form, zone, width=min(max(width, LEAST_WIDTH), WIDEST)),
+            render_postmortem(told, DocumentFormat.TEXT, zone, width=min(max(width, LEAST_WIDTH), WIDEST)),
             end="",
         )
         return
