@@ -18,6 +18,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
+from engine.telemetry.known_causes import cause_in
 from engine.telemetry.sliding_window import SlidingWindow
 
 CONFIRMED_PERMILLE = 990
@@ -43,7 +44,9 @@ def with_direct_cause(
     shown = HypothesisEvidence(
         SignalId(cause.service, SignalKind.EVENTS), FINDING_WEIGHT, check.title[:MAX_TEXT]
     )
-    supporting = next((it.evidence for it in inferred if it.service == cause.service), ())
+    evidence = next((it.evidence for it in inferred if it.service == cause.service), ())
+    # A log line about another cause may be left over from an earlier incident.
+    supporting = [it for it in evidence if cause_in(it.template) in ("", check.cause)]
     first = Hypothesis(cause.service, check.fault, permille, (shown, *supporting)[:MAX_EVIDENCE])
     others = [
         replace(it, probability_permille=it.probability_permille * (1_000 - permille) // 1_000)

@@ -1,13 +1,15 @@
 """Counts the users' requests during each incident, from access logs. No I/O.
 
-A failed request counts for at most one incident: the newest one with user impact in its scope.
+A failed request counts for at most one incident: the newest one that is known to affect users and
+has the service in its scope, or else the newest one that began recently in one of its dependencies.
 """
 
 from collections.abc import Iterator, Mapping
 
 import msgspec
 
-from engine.agents.scope import IncidentScope
+from engine.agents.direct_causes import LEAD_MS
+from engine.agents.scope import IncidentScope, causes_of
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.types import ImpactMeasured, IncidentKey, ServiceName
 from engine.telemetry.request_counts import RequestStep
@@ -32,6 +34,8 @@ class _IncidentImpact(msgspec.Struct):
     """The start of the period that is counted."""
     services: frozenset[str] = frozenset()
     """The services whose failed requests belong to the incident."""
+    dependents: frozenset[str] = frozenset()
+    """The incident's causes and their callers. A few of their requests may fail unnoticed by detection."""
     tallies: dict[str, _Tally] = {}
 
 
@@ -59,6 +63,10 @@ class ImpactMeter:
             impact = self._impacts.setdefault(key, _IncidentImpact(onset_ms))
             if key in felt:
                 impact.services |= felt[key].shows_at | felt[key].suspects
+            causes = causes_of(self._council.incidents[key])
+            impact.dependents = impact.dependents.union(
+                causes, *map(self._window.manifest.callers_of, causes)
+            )
         closed = [key for key in self._impacts if key not in onsets_ms]
         if self._impacts:
             self._count(now_ms if closed else now_ms - DELAY_MS)
@@ -84,10 +92,9 @@ class ImpactMeter:
                 self._add(step)
 
     def _add(self, step: RequestStep) -> None:
-        owners = [
-            it
-            for it in self._impacts.values()
-            if step.target in it.services and step.at_ms > it.from_ms - DETECTION_MS
+        begun = [it for it in self._impacts.values() if step.at_ms > it.from_ms - DETECTION_MS]
+        owners = [it for it in begun if step.target in it.services] or [
+            it for it in begun if step.target in it.dependents and step.at_ms < it.from_ms + LEAD_MS
         ]
         owner = owners[-1] if owners and step.failed else None
         for impact in self._impacts.values():

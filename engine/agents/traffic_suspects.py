@@ -20,8 +20,8 @@ def traffic_suspects(window: SlidingWindow, now_ms: int) -> dict[ServiceName, Tr
             continue
         behind = with_dependencies((it.service,), manifest) - {it.service}
         released = [name for name in sorted(behind) if released_ms(window, name, now_ms)]
-        is_proxy = window.checks.requests.writes_log(it.service) and any(
-            call.caller == it.service and call.protocol == "http" for call in manifest.call
+        is_proxy = window.checks.requests.is_entry(it.service) and any(
+            spec.name in behind and spec.kind == "http" for spec in manifest.service
         )
         for suspect in released if is_proxy else [it.service]:
             needed = with_dependencies((suspect,), manifest) - {suspect}

@@ -61,9 +61,10 @@ class RequestCounts:
                 return
             yield step
 
-    def writes_log(self, service: str) -> bool:
-        """Check whether ``service`` is a proxy or web server whose access log is read."""
-        return any(key[0] == service for _, totals in self._totals.values() for key in totals)
+    def is_entry(self, service: str) -> bool:
+        """Check whether users call ``service`` directly and its access log is read."""
+        totals = (it for _, of_node in self._totals.values() for it in of_node.values())
+        return any(it.service == service and it.is_entry for it in totals)
 
 
 def _step(

@@ -55,7 +55,7 @@ FLEET = Manifest(
     ),
     (
         CallSpec(PROXY, WEB),
-        *(CallSpec(caller, store, "tcp") for caller in (WEB, WORKER) for store in (DB, REDIS)),
+        *(CallSpec(caller, store) for caller in (WEB, WORKER) for store in (DB, REDIS)),
         CallSpec(WEB, WIKI, known_by="guess"),
     ),
 )
@@ -194,7 +194,10 @@ class Site:
                 at_ms=self.now_ms,
                 findings=() if self.check_error else tuple(self.findings.values()),
                 collectors=(status,),
-                traffic=(self._totals,),
+                traffic=(
+                    self._totals,
+                    replace(self._totals, service=WEB, upstream="", is_entry=False),
+                ),
             )
             seen.append(ChecksObservation(self.now_ms, report))
         return seen

@@ -20,6 +20,7 @@ from engine.core.types import (
 )
 from engine.telemetry.check_results import UNVERIFIED_MS
 from engine.telemetry.probe_failures import status_reason
+from engine.telemetry.samples import LogObservation
 from tests.court import AGENTS, OPERATOR
 from tests.unit.agents.checked_site import (
     CONNECTIONS,
@@ -39,6 +40,7 @@ from tests.unit.agents.checked_site import (
     Site,
 )
 
+TOO_MANY = "sorry, too many clients already"
 WARNING = FindingSeverity.WARNING
 ESCALATED = IncidentStatus.HANDED_OVER
 
@@ -406,3 +408,35 @@ def test_the_name_of_a_dead_dependency_that_no_longer_resolves_is_not_the_cause(
 
     assert reported_causes(site) == {(REDIS, FaultKind.CRASH)}
     assert [it.service for it in site.actions] == [REDIS]
+
+
+def test_an_upstream_that_fails_without_a_release_is_the_suspect() -> None:
+    site = Site()
+    site.failing_per_s = 3
+    site.find(ERRORS, WEB, limit=1)
+    site.run(20)
+
+    assert site.cause[:3] == (CauseStatus.SUSPECTED, WEB, FaultKind.ERRORS)
+
+
+def test_failures_that_detection_missed_count_for_the_incident_of_their_dependency() -> None:
+    site = Site()
+    site.failing_per_s = 1
+    site.run(8)
+    site.find(LOCK, DB)
+    site.run(12)
+    site.heal()
+    site.run(15)
+
+    assert {it.failed for it in site.submitted if isinstance(it, ImpactMeasured)} == {20}
+
+
+def test_a_log_line_about_an_earlier_cause_is_no_evidence_for_a_finding() -> None:
+    site = Site()
+    for window in site.windows:
+        window.add(LogObservation(site.now_ms, DB, "error", TOO_MANY, 5, "connections-used-up"))
+    site.find(LOCK, DB)
+    site.run(8)
+
+    assert site.cause.hypothesis is not None
+    assert TOO_MANY not in [it.template for it in site.cause.hypothesis.evidence]
