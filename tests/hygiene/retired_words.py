@@ -31,6 +31,8 @@ FROZEN = {
     "engine/incidents/backtest/settings_text.py": ('name = "hindsight"',),
     "engine/incidents/views/timelines.py": ("council: {} more",),
     "engine/notify/web/stylesheet.py": ("--mending",),
+    "engine/server/live_telemetry.py": ("door {}",),
+    "engine/telemetry/adapters/listener.py": ("door {}",),
     "infra/deploy/stack_status.py": ("create it anew",),
     "infra/stacks/tunnel.py": ("main.py deploy screens",),  # A new description replaces the policy.
     "lab/bench/repairable_shop.py": ("nothing within reach mends it",),
