@@ -59,7 +59,7 @@ def with_direct_cause(
 
 
 def is_futile(plan: RemediationPlan, cause: DirectCause | None) -> bool:
-    """Check whether ``cause`` shows that ``plan`` cannot help: it restarts in vain or acts elsewhere."""
+    """Check whether ``cause`` shows that ``plan`` cannot help: it restarts to no effect or acts elsewhere."""
     if cause is None:
         return False
     restarts = [it for it in plan.actions if isinstance(it, RestartService)]

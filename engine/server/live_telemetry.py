@@ -358,7 +358,7 @@ class LiveTelemetrySources:
         for limit in self._limits.keys() & self._hearing.limits_met:
             self._limits.pop(limit).spoke(now_ms)
         copies = self._relay.dropped if self._relay is not None else {}
-        lost = {f"ingest {path}": (count, "an agent is too slow") for path, count in copies.items()}
+        lost = {f"door {path}": (count, "an agent is too slow") for path, count in copies.items()}
         lost |= self._hearing.lost
         for name, (count, why) in lost.items():
             more, self._lost[name] = count - self._lost.get(name, 0), count
