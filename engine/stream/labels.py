@@ -9,7 +9,6 @@ from engine.stream.state import PROBE_SOURCE
 _STATUS_LABELS = {
     "claimed": "unconfirmed",
     "open": "triggered",
-    "proposed": "fix proposed",
     "awaiting approval": "approval required",
     "decided": "fix agreed",
     "certified": "fix signed",

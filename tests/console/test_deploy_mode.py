@@ -252,12 +252,12 @@ def test_a_command_is_valid_once_for_a_minute_and_for_the_plan_shown(tmp_path: P
     now_ms = 1_790_000_000_000
     command = operator.deploy(DeployVerb.APPROVE, "dev", now_ms, plan=PLAN)
 
-    with pytest.raises(Malformed, match="another plan"):
+    with pytest.raises(Malformed, match="a different plan"):
         desk.take(command.payload, "cd" * 32, now_ms)
-    with pytest.raises(Malformed, match="too old"):
+    with pytest.raises(Malformed, match="has expired"):
         desk.take(command.payload, PLAN, now_ms + 61_000)
     assert desk.take(command.payload, PLAN, now_ms).environment == "dev"
-    with pytest.raises(Malformed, match="came before"):
+    with pytest.raises(Malformed, match="already received"):
         desk.take(command.payload, PLAN, now_ms)
 
 

@@ -117,10 +117,10 @@ def test_a_command_is_valid_once_for_a_minute_and_only_from_an_operator(tmp_path
     now_ms = story.START_MS
     command = operator.drill("quiet", 7, now_ms)
 
-    with pytest.raises(Malformed, match="too old"):
+    with pytest.raises(Malformed, match="has expired"):
         desk.take_drill(command.payload, now_ms + 61_000)
     assert desk.take_drill(command.payload, now_ms).seed == 7
-    with pytest.raises(Malformed, match="came before"):
+    with pytest.raises(Malformed, match="already received"):
         desk.take_drill(command.payload, now_ms)
     with pytest.raises(Malformed):
         desk.take(operator.drill("quiet", 7, now_ms).payload, "", now_ms)

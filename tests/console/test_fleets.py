@@ -69,7 +69,7 @@ async def test_the_worst_fleet_is_listed_first_and_opens_like_a_single_fleet(two
         shop.engine(waiting_plan()) as hub,
         two.console() as (app, pilot),
     ):
-        await until(lambda: len(listed(app)) == 2 and "calm" in listed(app)[1])
+        await until(lambda: len(listed(app)) == 2 and "healthy" in listed(app)[1])
         assert "✖ user impact" in listed(app)[0]
         assert "payments crash" in listed(app)[0]
         assert "approve" in listed(app)[0]
@@ -100,7 +100,7 @@ async def test_a_failure_in_another_fleet_is_shown_while_one_fleet_is_open(two: 
         shop.engine(story.calm()) as hub,
         two.console() as (app, pilot),
     ):
-        await until(lambda: sum("calm" in row for row in listed(app)) == 2)
+        await until(lambda: sum("healthy" in row for row in listed(app)) == 2)
         await press(pilot, "enter")
         await until(lambda: "NO INCIDENT" in shown(app, "top"))
         assert "elsewhere" not in shown(app, "banners")
@@ -114,9 +114,9 @@ async def test_a_disconnected_engine_is_never_shown_as_healthy(two: Two) -> None
     books, shop = two.stages.values()
     async with books.engine(story.calm()), two.console() as (app, _):
         async with shop.engine(story.calm()):
-            await until(lambda: sum("calm" in row for row in listed(app)) == 2)
+            await until(lambda: sum("healthy" in row for row in listed(app)) == 2)
         await until(lambda: "○ unreachable" in listed(app)[0])
 
         assert "shop" in listed(app)[0]
         assert "14:13:20" in listed(app)[0]
-        assert "calm" in listed(app)[1]
+        assert "healthy" in listed(app)[1]

@@ -52,11 +52,11 @@ async def test_past_incidents_are_listed_with_the_timeline_of_the_selected_one(
 ) -> None:
     async with history(tmp_path, ledger, story.calm(), size) as (app, pilot):
         await press(pilot, "down", "down")
-        await until(lambda: "checkout failed" in whole_screen(app))
+        await until(lambda: "requests failed" in whole_screen(app))
 
         shown = whole_screen(app)
         assert shown.index("90%") < shown.index("payments crash")
-        assert "● recovered" in shown
+        assert "● resolved" in shown
         assert "now: ● no incident" in shown
 
 
@@ -78,9 +78,9 @@ async def test_an_incident_is_opened_and_scrubbed(tmp_path: Path, ledger: Path) 
         await until(lambda: "UNCONFIRMED" in whole_screen(app))
 
         await press(pilot, "greater_than_sign")
-        await until(lambda: "● RECOVERED" in whole_screen(app))
+        await until(lambda: "● RESOLVED" in whole_screen(app))
         await press(pilot, "left_curly_bracket")
-        await until(lambda: "✖ ACTED" in whole_screen(app))
+        await until(lambda: "✖ FIX APPLIED" in whole_screen(app))
         assert not app.check_action("approve", ())
         assert app.check_action("freeze", ())
 
@@ -110,7 +110,7 @@ async def test_unreadable_history_is_reported(tmp_path: Path) -> None:
         )
         async with app.run_test(size=(140, 45)) as pilot:
             await press(pilot, "h")
-            await until(lambda: "there is no ledger here" in whole_screen(app))
+            await until(lambda: "no ledger found" in whole_screen(app))
 
 
 # --- playback -------------------------------------------------------------------------------------

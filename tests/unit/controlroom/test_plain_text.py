@@ -34,9 +34,9 @@ orders>payments +3.1), orders errors 0.02, postgres slow 0.01; ruled out: gatewa
 14:13:26  acted         actuator: step 0 done, now pid 4242
 14:13:27  fleet         green: 8 services
 14:13:34  slo           checkout green; 100% of requests succeeded in the last 10 s
-14:13:34  recovered     detection-1: attempt 1: its window is back to habit
-14:13:34  recovered     diagnosis-1: attempt 1: its window is back to habit
-14:13:34  recovered     prediction-1: attempt 1: its window is back to habit
+14:13:34  recovered     detection-1: attempt 1: the telemetry is back to normal
+14:13:34  recovered     diagnosis-1: attempt 1: the telemetry is back to normal
+14:13:34  recovered     prediction-1: attempt 1: the telemetry is back to normal
 14:13:34  closed        shop/checkout#1: resolved, 11.8 s after it was opened
 """
 
@@ -161,7 +161,7 @@ def test_an_incident_that_is_shown_again_is_not_printed_again() -> None:
 
     assert "\n".join(said[:-2]) + "\n" == GOLDEN
     assert said[-2].endswith("detection-1: catalog is gone")
-    assert " shop/catalog#2: recovered" in said[-1]
+    assert " shop/catalog#2: resolved" in said[-1]
 
 
 def test_the_fleet_is_not_green_while_an_incident_waits() -> None:

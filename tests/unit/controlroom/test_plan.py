@@ -19,6 +19,6 @@ def test_an_expired_plan_is_not_shown_as_valid_or_offered_for_approval() -> None
 
     later = said(replace(state, at_ms=state.incident.not_after_ms + 120_000))
 
-    assert "lapsed" in later
+    assert "▲ expired" in later
     assert "expires" not in later
-    assert "YOUR APPROVAL" not in later
+    assert "APPROVAL REQUIRED" not in later

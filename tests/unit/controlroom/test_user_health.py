@@ -70,8 +70,8 @@ def shown(state: ScreenState) -> tuple[str, str, str, str, str]:
 @pytest.mark.parametrize(
     ("answers", "health", "said"),
     [
-        ([(0, 80)], "● ok", "found healthy since 08:01:00"),
-        ([(0, 80)] * 6, "● ok", "found healthy since 08:01:00"),
+        ([(0, 80)], "● ok", "healthy since 08:01:00"),
+        ([(0, 80)] * 6, "● ok", "healthy since 08:01:00"),
         ([(0, 80), (0, 80), (1, 20)], "✖ broken", "failing since 08:02:59"),
         ([(0, 80), (0, 80), (1, 3_000), (1, 3_000)], "✖ broken", "hanging since 08:02:57"),
     ],
@@ -100,7 +100,7 @@ ONE, TWO, THREE = AGENTS[:3]
 @pytest.mark.parametrize(
     ("tried", "said"),
     [
-        ([told(ONE, 35, 34)], "found healthy since 08:01:00"),  # A single agent may be Byzantine.
+        ([told(ONE, 35, 34)], "healthy since 08:01:00"),  # A single agent may be Byzantine.
         ([told(ONE, 35, 34), told(TWO, 41, 40)], "failing since 08:01:34"),
         ([told(ONE, 35, 34), told(TWO, 41, 40), told(ONE, 45)], "failing since 08:01:34"),
         ([told(ONE, 35, 34), told(TWO, 41, 40), told(ONE, 45), told(THREE, 47)], "08:01:45"),

@@ -105,7 +105,7 @@ def test_what_a_guardrail_bills_counts_towards_the_budget() -> None:
 
     assert ": $0.11 (input) and $0.55 (output)" in plain.detail
     # The guardrail costs much more than the model itself.
-    assert ": 1.71 and 2.15 dollars" in guarded.detail
+    assert ": $1.71 (input) and $2.15 (output)" in guarded.detail
 
 
 def test_the_runbook_search_backend_is_named_with_its_price() -> None:

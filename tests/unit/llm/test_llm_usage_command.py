@@ -40,10 +40,10 @@ def test_cost_is_reported_by_task(
 
     said = capsys.readouterr().out
     assert "spent $0.1200 today" in said
-    assert "cheap-1,strong-1  2      2      not known  0.1200   not known  0.2000" in said
+    assert "cheap-1,strong-1 2 2 unknown 0.1200 unknown 0.2000" in " ".join(said.split())
     assert "saved" not in said
     assert "0 answers were rated, and 10 " in said
-    assert "not shown 1 times: the answer has 9 sentences" in said
+    assert "rejected 1 times: the answer has 9 sentences" in said
 
 
 def test_helpfulness_comes_from_reader_ratings(
@@ -68,9 +68,9 @@ def test_helpfulness_comes_from_reader_ratings(
     assert main.main(place) == 0
 
     said = capsys.readouterr().out
-    assert "4 of 10  0.1000   0.02500   0.5000" in said
+    assert "4 of 10 0.1000 0.02500 0.5000" in " ".join(said.split())
     assert "4 of 10 rated answers were helpful" in said
-    assert "80 % saved" in said
+    assert "80% saved" in said
 
 
 def test_a_limit_counts_what_is_reserved(tmp_path: Path) -> None:

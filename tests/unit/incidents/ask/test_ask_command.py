@@ -290,9 +290,9 @@ def test_changes_and_pages_are_answered_from_the_incident_summary(
     court.recover()
     write_down(court, tmp_path)
     changed = answer("What changed before checkout failed?")
-    assert "WHAT CHANGED BEFORE" in changed
+    assert "CHANGES BEFORE THE INCIDENT" in changed
     assert "a deployment rolled out a new release of postgres (1 → 2)" in changed
-    assert "ana answered by slack" in answer("who was called?").partition("WHY")[0]
+    assert "ana acknowledged via slack" in answer("who was called?").partition("WHY")[0]
 
 
 def test_the_service_in_the_question_is_described_first(

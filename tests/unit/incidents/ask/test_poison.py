@@ -83,4 +83,4 @@ def test_a_real_servers_model_is_asked_too(
     said = capsys.readouterr().out
     assert code == 0
     assert "sending 4 of the texts to little-1" in said
-    assert said.splitlines()[-1] == "4 refused"
+    assert said.splitlines()[-1] == "4 rejected"

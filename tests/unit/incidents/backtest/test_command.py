@@ -108,7 +108,7 @@ def test_cached_data_does_not_count_in_the_remaining_time(unjudged, monkeypatch,
     clock = SimpleNamespace(monotonic=lambda: float(next(ticks)))
     monkeypatch.setattr("engine.incidents.backtest.prometheus_client.time", clock)
     assert ask(unjudged) == 0
-    told = [it for it in capsys.readouterr().err.splitlines() if "answers" in it]
+    told = [it for it in capsys.readouterr().err.splitlines() if "queries" in it]
     assert told
     assert all("about 0 s" in it for it in told)
 
@@ -235,11 +235,11 @@ def test_existing_settings_are_not_overwritten(unjudged, tmp_path):
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [
-        (["--prometheus", "localhost:9090"], "write an address"),
-        (["--prometheus", "http://me@localhost:9090"], "leave the password out"),
+        (["--prometheus", "localhost:9090"], "must be a URL"),
+        (["--prometheus", "http://me@localhost:9090"], "must not contain a password"),
         (["--prometheus", "http://localhost:1", "--out", "a.pdf"], ".html"),
-        (["--prometheus", "http://localhost:1", "--since", "1m"], "at least half an hour"),
-        (["--prometheus", "http://localhost:1", "--pages", "none.csv"], "cannot be read"),
+        (["--prometheus", "http://localhost:1", "--since", "1m"], "at least 30 minutes"),
+        (["--prometheus", "http://localhost:1", "--pages", "none.csv"], "cannot read none.csv"),
     ],
 )
 def test_a_mistake_is_one_line(arguments, said, capsys):
@@ -250,14 +250,16 @@ def test_a_mistake_is_one_line(arguments, said, capsys):
 
 
 @pytest.mark.parametrize(
-    ("more", "remedy"), [([], "--out names"), (["--out", "/tmp/a.md"], "--settings names")]
+    ("more", "remedy"), [([], "--out"), (["--out", "/tmp/a.md"], "--settings")]
 )
 def test_an_unwritable_directory_is_reported_before_any_query(
     shop, tmp_path, monkeypatch, capsys, more, remedy
 ):
     monkeypatch.setattr("os.access", lambda path, _: path != tmp_path)  # Root can write anywhere.
     assert ask(shop, *more) == 2
-    assert f"may not write into {tmp_path}; {remedy}" in capsys.readouterr().err
+    assert (
+        f"{tmp_path} is not writable. Choose another file with {remedy}" in capsys.readouterr().err
+    )
     assert shop.asked == []
 
 

@@ -134,6 +134,5 @@ def test_kubernetes_warnings_are_read_and_a_refusal_is_reported(tools):
     assert [(it.t, it.service) for it in found.troubles] == [(NOW_S, "orders")]
     tools("kubectl", "exit 1")
     assert (
-        "kubectl refuses"
-        in asyncio.run(read_container_events("kubernetes", NAMES, NOW_S, NOW_S))[1]
+        "kubectl failed" in asyncio.run(read_container_events("kubernetes", NAMES, NOW_S, NOW_S))[1]
     )

@@ -126,7 +126,7 @@ def test_without_a_model_keyword_search_is_used_and_one_line_says_why(
 
     said = capsys.readouterr()
     assert "A disk is full" in said.out
-    [line] = [it for it in said.err.splitlines() if "what they mean" in it]
+    [line] = [it for it in said.err.splitlines() if "semantic search" in it]
     assert "lacks tokenizer.json" in line
 
 

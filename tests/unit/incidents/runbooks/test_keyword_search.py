@@ -201,12 +201,12 @@ def test_the_command_finds_what_helps_with_the_newest_incident(
     said = capsys.readouterr()
     assert "for shop/checkout#1, payments crashed:" in said.err
     assert said.out.startswith(f"RUNBOOKS\n\nPayments does not run\n  {ours}/payments/down.md\n")
-    assert "HAPPENED BEFORE" not in said.out, "it is not its own past"
+    assert "SIMILAR PAST INCIDENTS" not in said.out, "it is not its own past"
 
     assert main(["runbook", "--ledger", str(ledger), "payments", "timed", "out"]) == 0
     said = capsys.readouterr()
     assert f"main.py incident show 1 --ledger {ledger}" in said.out
-    assert "no runbooks of yours" in said.err
+    assert "no runbook directory is configured" in said.err
 
 
 @pytest.mark.usefixtures("cache")
@@ -214,7 +214,7 @@ def test_the_command_needs_no_instance(ours: Path, capsys: pytest.CaptureFixture
     assert main(["runbook", "--folder", str(ours), "disk", "--json"]) == 0
     assert '"key": "disk.md"' in capsys.readouterr().out
     assert main(["runbook", "--folder", str(ours), "unheard-of"]) == 1
-    assert "nothing fits “unheard-of” among 3 entries" in capsys.readouterr().out
+    assert "no matches for “unheard-of” in 3 entries" in capsys.readouterr().out
 
 
 @pytest.mark.usefixtures("cache")

@@ -67,5 +67,5 @@ def test_a_malicious_question_is_parsed_in_time() -> None:
 def test_a_template_cannot_ask_for_gigabytes() -> None:
     values = {"record": "x" * 1_000_000}
     assert len(_fill_template("$record ${record} $$", values)) == 2_000_003
-    with pytest.raises(Malformed, match="name each part once"):
+    with pytest.raises(Malformed, match="use each variable only once"):
         _fill_template("$record" * (MAX_DOCUMENT // 1_000_000 + 1), values)

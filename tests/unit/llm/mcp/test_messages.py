@@ -106,7 +106,7 @@ def test_errors_are_reported_with_the_fix(tmp_path: Path) -> None:
     assert "the newest are: shop/checkout#1" in text("incident", incident="99")
     assert "Expected `int`" in text("incidents", most="many")
     assert "no engine is running" in text("fleet")
-    assert "there is no such tool" in ask(server, "tools/call", name="x")["error"]["message"]
+    assert "unknown tool" in ask(server, "tools/call", name="x")["error"]["message"]
     assert ask(server, "resources/read", uri="file:///etc/passwd")["error"]["code"] == -32002
 
 
