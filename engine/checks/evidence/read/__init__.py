@@ -1,0 +1,1 @@
+"""The shells that read processes and stacks for a snapshot of evidence."""

@@ -1,0 +1,168 @@
+"""Reads the stacks of a Python, Java or PHP-FPM process with the tool that is safe for it."""
+
+import os
+import re
+import selectors
+import shutil
+import signal
+import stat
+import subprocess
+import sysconfig
+import time
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from functools import partial
+from itertools import islice
+from pathlib import Path
+
+from engine.checks.collector import CheckUnavailableError
+from engine.checks.datastores.read.processes import path_in_root, proc_text, status_numbers
+from engine.checks.evidence.stacks import (
+    SLOW_LOG_WINDOW_S,
+    ThreadStack,
+    parse_py_spy,
+    parse_slow_log,
+    parse_thread_print,
+)
+from engine.checks.host.read import proc
+
+MAX_OUTPUT_BYTES = 4 << 20
+MAX_FILE_BYTES = 128 << 10
+MAX_POOL_FILES = 32
+_FPM_MASTER = re.compile(r"php-fpm[\d.]*: master process \((/[^)]+)\)")
+_FPM_SETTING = re.compile(r"""^\s*(?:\[(.+)\]|(include|slowlog)\s*=\s*["']?([^\s;"']+))""", re.M)
+
+StackDump = Callable[[float], list[ThreadStack]]
+"""Returns stacks before a deadline on the monotonic clock, or raises ``CheckUnavailableError``."""
+
+
+def dump_for(pid: int, container: str) -> StackDump | None:
+    """Return the function that reads the stacks of a process, or None if no safe tool exists."""
+    program = Path(proc.link(f"/proc/{pid}/exe").removesuffix(" (deleted)")).name
+    if program.startswith("php-fpm"):
+        master = _FPM_MASTER.match(proc_text(pid, "cmdline"))
+        return partial(_php, pid, master[1]) if master else None
+    libraries = proc_text(pid, "maps")
+    if program == "java" and "/libjvm.so" in libraries:
+        return partial(_java, pid, container)
+    if program.startswith("python") or "/libpython3" in libraries:
+        return partial(_python, pid)
+    return None
+
+
+def _python(pid: int, deadline_s: float) -> list[ThreadStack]:
+    tool = shutil.which("py-spy", path=sysconfig.get_path("scripts")) or shutil.which("py-spy")
+    if tool is None:
+        raise CheckUnavailableError("py-spy is not installed")
+    command = [tool, "dump", "--nonblocking", "--json", "--pid", str(pid)]
+    try:
+        return parse_py_spy(_output(command, deadline_s), pid)
+    except ValueError:
+        raise CheckUnavailableError("py-spy printed no stacks") from None
+
+
+def _java(pid: int, container: str, deadline_s: float) -> list[ThreadStack]:
+    """Run the JVM's own jcmd, with no more privileges than the JVM has."""
+    status, java = proc_text(pid, "status"), Path(proc.link(f"/proc/{pid}/exe"))
+    caught = re.search(r"^SigCgt:\s*([0-9a-f]+)$", status, re.M)
+    # jcmd sends SIGQUIT, which ends a JVM that is still starting or that runs with -Xrs.
+    if not caught or not int(caught[1], 16) >> (signal.SIGQUIT - 1) & 1:
+        raise CheckUnavailableError("jcmd is unsafe, because the JVM does not handle SIGQUIT")
+    if re.search(r"^State:\s*[TtZ]", status, re.M):
+        raise CheckUnavailableError("jcmd cannot attach to a stopped JVM")
+    uids, gids, inner = (status_numbers(pid, it) for it in ("Uid", "Gid", "NSpid"))
+    # Java 8 runs from jre/bin, and keeps its tools in bin.
+    tools = (java.with_name("jcmd"), java.parent.parent.parent / "bin" / "jcmd")
+    tool = next((str(it) for it in tools if Path(path_in_root(pid, str(it))).is_file()), None)
+    if tool is None or not uids or not gids:
+        raise CheckUnavailableError("the Java installation has no jcmd")
+    if container:
+        # The ids on this machine differ from those in a container that has a user namespace.
+        owner = f"{_inner_id(pid, 'uid', uids[1])}:{_inner_id(pid, 'gid', gids[1])}"
+        command = ["docker", "exec", "--user", owner, container, tool, str([pid, *inner][-1])]
+        output = _output([*command, "Thread.print"], deadline_s)
+    elif java.samefile(f"/proc/{pid}/exe"):
+        output = _output([tool, str(pid), "Thread.print"], deadline_s, (uids[1], gids[1]))
+    else:
+        raise CheckUnavailableError("the JVM runs in an unknown container, or was upgraded")
+    return parse_thread_print(output.decode(errors="replace"), pid)
+
+
+def _inner_id(pid: int, kind: str, outer: int) -> int:
+    for line in proc_text(pid, f"{kind}_map").splitlines():
+        inside, outside, count = map(int, line.split())
+        if outside <= outer < outside + count:
+            return inside + outer - outside
+    return outer
+
+
+def _output(command: list[str], deadline_s: float, owner: tuple[int, int] | None = None) -> bytes:
+    """Run a tool until the deadline. With ``owner``, it runs as that user and without an environment."""
+    name, left_s = Path(command[0]).name, deadline_s - time.monotonic()
+    if left_s <= 0:
+        raise CheckUnavailableError(f"no time was left for {name}")
+    user, group = owner if owner and owner[0] != os.geteuid() else (None, None)
+    with subprocess.Popen(
+        command,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        cwd="/",
+        env={} if owner else None,
+        user=user,
+        group=group,
+        extra_groups=None if user is None else [],
+        start_new_session=True,
+    ) as tool:
+        assert tool.stdout is not None
+        output = bytearray()
+        try:
+            with selectors.DefaultSelector() as ready:
+                ready.register(tool.stdout, selectors.EVENT_READ)
+                while len(output) < MAX_OUTPUT_BYTES:
+                    if not ready.select(deadline_s - time.monotonic()):
+                        raise CheckUnavailableError(f"{name} did not finish in time")
+                    if not (chunk := os.read(tool.stdout.fileno(), 1 << 16)):
+                        break
+                    output += chunk
+            with suppress(subprocess.TimeoutExpired):
+                if tool.wait(0.1):
+                    reason = output.decode(errors="replace").strip().partition("\n")[0]
+                    raise CheckUnavailableError(f"{name} failed: {reason[:200]}")
+        finally:
+            tool.kill()
+    return bytes(output)
+
+
+def _php(pid: int, config: str, _deadline_s: float) -> list[ThreadStack]:
+    logs = set(_slow_logs(pid, config))
+    if not logs:
+        raise CheckUnavailableError("set slowlog and request_slowlog_timeout in the PHP-FPM pool")
+    since_s = time.time() - SLOW_LOG_WINDOW_S
+    return [stack for it in logs for stack in parse_slow_log(_tail(pid, it, since_s))]
+
+
+def _slow_logs(pid: int, config: str, *, is_included: bool = False) -> Iterator[str]:
+    pool = ""
+    for section, key, value in _FPM_SETTING.findall(_tail(pid, config)):
+        pool = section or pool
+        if key == "slowlog":
+            yield value.replace("$pool", pool)
+        elif key == "include" and not is_included:
+            # A relative pattern starts at PHP's prefix, which contains etc/php-fpm.conf.
+            pattern = Path(config).parent.parent / value
+            files = Path(path_in_root(pid, str(pattern.parent))).glob(pattern.name)
+            for file in islice(files, MAX_POOL_FILES):
+                yield from _slow_logs(pid, str(pattern.with_name(file.name)), is_included=True)
+
+
+def _tail(pid: int, path: str, since_s: float = 0.0) -> str:
+    """Return the end of a process's regular file, or "" if it was last changed before ``since_s``."""
+    file = Path(path_in_root(pid, path))
+    with suppress(OSError):
+        status = file.stat()
+        if stat.S_ISREG(status.st_mode) and status.st_size and status.st_mtime >= since_s:
+            with file.open("rb") as opened:
+                opened.seek(max(0, status.st_size - MAX_FILE_BYTES))
+                return opened.read(MAX_FILE_BYTES).decode(errors="replace")
+    return ""

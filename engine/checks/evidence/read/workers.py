@@ -1,0 +1,161 @@
+"""Reads from ``/proc`` the state of a service's processes and the servers that they wait for."""
+
+import ipaddress
+import os
+import sys
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+from engine.checks.collector import ServiceTarget
+from engine.checks.datastores.read.processes import (
+    decode_address,
+    local_addresses,
+    network_of,
+    proc_text,
+    process_tree,
+    socket_inodes,
+)
+from engine.checks.datastores.read.socket_tables import plain_address, unix_peers
+from engine.checks.evidence.model import Peer, ProcessState
+from engine.checks.host.read import proc
+
+MAX_PROCESSES = 64
+MAX_THREADS = 128
+MAX_PEERS = 16
+_STATES = {"R": "running", "S": "sleeping", "D": "blocked", "Z": "zombie", "T": "stopped"}
+_ESTABLISHED, _CONNECTING, _LISTENING = "01", "02", "0A"
+_ON_DESCRIPTOR, _POLL = {
+    # read, write, connect, sendto, recvfrom and recvmsg; poll and ppoll.
+    "x86_64": ({"0", "1", "42", "44", "45", "47"}, {"7", "271"}),
+    "aarch64": ({"63", "64", "203", "206", "207", "212"}, {"73"}),
+}.get(os.uname().machine, (set[str](), set[str]()))
+
+
+class _TcpSocket(NamedTuple):
+    state: str
+    local: str
+    """The address and the port, in the hexadecimal form of ``/proc/net/tcp``."""
+    remote: str
+
+
+def _endpoint(digits: str) -> tuple[str, int]:
+    address, _, port = digits.partition(":")
+    return plain_address(decode_address(address)), int(port, 16)
+
+
+class _Network:
+    """The sockets of one network namespace."""
+
+    def __init__(self, pid: int) -> None:
+        lines = (it for name in ("tcp", "tcp6") for it in proc_text(pid, f"net/{name}").splitlines())
+        rows = (it for it in map(str.split, lines) if len(it) > 9 and it[9].isdigit())
+        self.tcp = {int(it[9]): _TcpSocket(it[3], it[1], it[2]) for it in rows}
+        self.listeners = {
+            inode: _endpoint(it.local) for inode, it in self.tcp.items() if it.state == _LISTENING
+        }
+        self.ports = {port for _, port in self.listeners.values()}
+        self.addresses = local_addresses(pid)
+        named = (it.split() for it in proc_text(pid, "net/unix").splitlines()[1:])
+        self.unix_servers = {int(it[6]) for it in named if len(it) > 7 and it[6].isdigit()}
+        self.unix_peers: dict[int, int] = {}
+        with suppress(OSError):
+            self.unix_peers = unix_peers(pid)
+
+
+class WorkerReader:
+    """Describes the processes of this machine's services. An instance reads each socket table once."""
+
+    def __init__(self, services: Sequence[ServiceTarget], redact: Callable[[str], str]) -> None:
+        """Find the processes and sockets of all ``services``, so that peers can be named."""
+        self._redact = redact
+        self._networks: dict[int, _Network] = {}
+        self._owners: dict[int, str] = {}
+        self.pids: dict[str, dict[int, str]] = {}
+        """By service: each process, parents first, with its container or an empty string."""
+        mains = {pid for it in services for pid in it.pids}
+        for service in services:
+            found = [
+                (pid, "".join(service.containers[index : index + 1]))
+                for index, main in enumerate(service.pids)
+                for pid in process_tree(main, skip=mains)
+            ]
+            self.pids[service.name] = dict(found[:MAX_PROCESSES])
+            for pid in self.pids[service.name]:
+                self._owners |= dict.fromkeys(socket_inodes(pid), service.name)
+                self._network(pid)
+
+    def processes(self, service: str) -> tuple[ProcessState, ...]:
+        """Return the state of each process of ``service`` that still exists."""
+        stats = {pid: proc_text(pid, "stat").rpartition(")") for pid in self.pids[service]}
+        rows = {pid: (it[0].partition("(")[2], it[2].split()) for pid, it in stats.items() if it[0]}
+        parents = {int(fields[1]) for _, fields in rows.values()}
+        return tuple(
+            self._process(pid, name, fields, is_worker=pid not in parents)
+            for pid, (name, fields) in rows.items()
+        )
+
+    def _network(self, pid: int) -> _Network:
+        if (key := network_of(pid)) not in self._networks:
+            self._networks[key] = _Network(pid)
+        return self._networks[key]
+
+    def _process(self, pid: int, name: str, fields: list[str], *, is_worker: bool) -> ProcessState:
+        network, inodes = self._network(pid), sorted(socket_inodes(pid))
+        peers = {it: peer for it in inodes if (peer := self._peer(network, it))}
+        awaited = (_awaited_socket(pid, it) for it in proc.entries(f"/proc/{pid}/task", MAX_THREADS))
+        accepted = (network.tcp[it] for it in inodes if it in network.tcp and it not in peers)
+        return ProcessState(
+            pid=pid,
+            name=self._redact(name),
+            state=_STATES.get(fields[0].upper(), fields[0]),
+            is_worker=is_worker,
+            threads=int(fields[17]),
+            waits_in=proc_text(pid, "wchan").strip().removeprefix("0"),
+            waits_for=tuple(peers[it] for it in awaited if it in peers)[:MAX_PEERS],
+            connected_to=tuple(dict.fromkeys(peers.values()))[:MAX_PEERS],
+            clients=sum(it.state == _ESTABLISHED for it in accepted),
+        )
+
+    def _peer(self, network: _Network, inode: int) -> Peer | None:
+        """Return the server at the other end of a socket, or None if the socket is not a client's."""
+        if (other := network.unix_peers.get(inode)) in network.unix_servers:
+            owner = self._owners.get(other or 0)
+            return Peer("a Unix socket", owner) if owner else None
+        tcp = network.tcp.get(inode)
+        if tcp is None or tcp.state not in (_ESTABLISHED, _CONNECTING):
+            return None
+        if _endpoint(tcp.local)[1] in network.ports:
+            return None
+        host, port = _endpoint(tcp.remote)
+        if ipaddress.ip_address(host).is_loopback or host in network.addresses:
+            candidates = [network]
+        else:
+            candidates = [it for it in self._networks.values() if host in it.addresses]
+        owners = {
+            self._owners.get(listener, "")
+            for it in candidates
+            for listener, (bound, bound_port) in it.listeners.items()
+            if bound_port == port and (bound == host or ipaddress.ip_address(bound).is_unspecified)
+        }
+        address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+        return Peer(address, owners.pop() if len(owners) == 1 else "")
+
+
+def _awaited_socket(pid: int, thread: str) -> int:
+    """Return the inode of the only socket on which a thread is blocked, or 0."""
+    call = proc_text(pid, f"task/{thread}/syscall").split()
+    if len(call) < 3:
+        return 0
+    descriptor = int(call[1], 16)
+    if call[0] in _POLL and int(call[2], 16) == 1:
+        # A read with a timeout polls one descriptor, whose number is the first field of the argument.
+        try:
+            with open(f"/proc/{pid}/mem", "rb", buffering=0) as memory:  # noqa: PTH123
+                descriptor = int.from_bytes(os.pread(memory.fileno(), 4, descriptor), sys.byteorder)
+        except (OSError, OverflowError):
+            return 0
+    elif call[0] not in _ON_DESCRIPTOR:
+        return 0
+    target = proc.link(f"/proc/{pid}/fd/{descriptor}")
+    return int(target[8:-1]) if target.startswith("socket:[") else 0
