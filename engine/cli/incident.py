@@ -93,6 +93,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
     show = actions.add_parser("show", help="show the summary and timeline of one incident")
     _add_incident(show)
+    show.add_argument(
+        "--evidence",
+        action="store_true",
+        help="print the saved findings, processes and stacks in full, instead of the summary and timeline",
+    )
     show.add_argument("--json", action="store_true", help="print the incident's data as JSON")
 
     export = actions.add_parser("export", help="write the postmortem of one incident")
@@ -329,17 +334,24 @@ def _show_or_export(past: "IncidentHistory", key: str, args: argparse.Namespace)
     from engine.incidents.postmortem.as_text import WIDTH
     from engine.incidents.postmortem.history import zone_at
     from engine.incidents.postmortem.log_examples import with_log_examples
+    from engine.incidents.postmortem.snapshot_blocks import snapshots_as_text
+    from engine.incidents.postmortem.snapshots import with_snapshots
     from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
 
-    told = with_log_examples(past.postmortem(key), past.ledger)
+    told = with_snapshots(with_log_examples(past.postmortem(key), past.ledger), past.ledger)
     zone = UTC if args.utc else zone_at(told.began_ms)
+    if args.action == "show" and args.evidence and not args.json:
+        print(snapshots_as_text(told.snapshots, zone))
+        return
     if args.action == "show" and args.json:
         print(msgspec.json.format(msgspec.json.encode(told)).decode())
         return
     if args.action == "show":
         width = terminal_width(WIDTH)
         print(
-            render_postmortem(told, DocumentFormat.TEXT, zone, width=min(max(width, LEAST_WIDTH), WIDEST)),
+            render_postmortem(
+                told, DocumentFormat.TEXT, zone, width=min(max(width, LEAST_WIDTH), WIDEST)
+            ),
             end="",
         )
         return

@@ -30,6 +30,7 @@ from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.remediation.actuator.freeze_sync import FreezeSync
 from engine.remediation.actuator.freeze_tcp import serve_freeze_port
 from engine.remediation.actuator.journal import ActionJournal
+from engine.server.evidence_recorder import EvidenceRecorder
 from engine.server.executors import open_executor
 
 MAX_QUEUED_REQUESTS = 64
@@ -81,13 +82,15 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
     clock, verifier = SystemClock(), Ed25519Verifier()
     # Load the epochs that were verified before this restart. Later ones come from the ledger.
     _, *known = read_epoch_configs(paths.charters, genesis, verifier)
+    evidence = EvidenceRecorder(paths.actuator, clock)
     while True:
-        async with open_executor(paths, clock) as executor:
+        async with open_executor(paths, clock, evidence) as executor:
             with closing(ActionJournal(paths.actuator / "journal.sqlite")) as journal:
                 ordered = DeferredReporter()
                 actuator = Actuator(
                     genesis, rules, manifest, verifier, journal, executor, ordered, clock
                 )
+                actuator.before_action = evidence.before_action
                 actuator.bound = binding_digests(settings_of(paths))
                 for charter in known:
                     actuator.begin(charter)
@@ -95,7 +98,7 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
                 # Listen before connecting to the bus, so that freezing works even if the bus is
                 # down.
                 async with _freeze_listener(paths, abroad, actuator, signer):
-                    await _serve_bus(paths, abroad, actuator, signer, ordered, genesis)
+                    await _serve_bus(paths, abroad, actuator, signer, ordered, genesis, evidence)
         # The fleet has changed, so its executors must be reopened.
         _, *known = actuator.constitutions
 
@@ -107,6 +110,7 @@ async def _serve_bus(
     signer: Ed25519Signer,
     ordered: DeferredReporter,
     genesis: Genesis,
+    evidence: EvidenceRecorder,
 ) -> None:
     """Execute the fixes that agents request over the message bus, until the service list changes."""
     bus = await connect_to_bus(paths, ACTUATOR, abroad.servers if abroad is not None else ())
@@ -118,7 +122,14 @@ async def _serve_bus(
         submitter.on_charter = lambda began: actuator.begin(began.charter)
         ordered.reached_by(submitter)
         sync = FreezeSync(actuator, ACTUATOR, signer, Ed25519Verifier(), bus)
-        await run_until_event(actuator.retired, execute_requests(actuator, bus, submitter, sync))
+        async with asyncio.TaskGroup() as tasks:
+            recording = tasks.create_task(
+                evidence.run(bus, ACTUATOR, submitter, lambda: actuator.records_evidence)
+            )
+            await run_until_event(
+                actuator.retired, execute_requests(actuator, bus, submitter, sync)
+            )
+            recording.cancel()
     finally:
         await bus.close()
 

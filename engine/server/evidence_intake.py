@@ -12,6 +12,7 @@ from engine.checks.evidence.model import EvidenceSnapshot, decode_snapshot, snap
 from engine.checks.evidence.read.store import SnapshotStore
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.state_machine import IncidentStateMachine
+from engine.consensus.state_machine.state import IncidentStatus
 from engine.core.codec import encode
 from engine.core.interfaces import Bus
 from engine.core.types import AuthorId
@@ -75,7 +76,9 @@ class EvidenceIntake:
         )
 
     def _due_requests(self) -> list[SnapshotRequest]:
-        confirmed = [it for it in self._council.open_incidents if it.attempts]
+        confirmed = [
+            it for it in self._council.open_incidents if it.status is not IncidentStatus.CLAIMED
+        ]
         self._polls = {it.key: self._polls.get(it.key, -1) + 1 for it in confirmed}
         requests: list[SnapshotRequest] = []
         for incident in confirmed:

@@ -67,7 +67,9 @@ class MachineView(NamedTuple):
 class EvidenceRecorder:
     """Takes the snapshots of one machine, and keeps each until the engine has stored it."""
 
-    def __init__(self, directory: Path, clock: Clock, timeout_s: float = EVIDENCE_TIMEOUT_S) -> None:
+    def __init__(
+        self, directory: Path, clock: Clock, timeout_s: float = EVIDENCE_TIMEOUT_S
+    ) -> None:
         """Load the snapshots that are still undelivered from the actuator's ``directory``."""
         self._store = SnapshotStore(directory)
         self._clock = clock

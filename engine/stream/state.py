@@ -176,6 +176,8 @@ class IncidentRow(StreamRow, frozen=True):
     """The confirmed or suspected cause in words. Empty if it is unknown; null if not reported."""
     finding: ShownFinding | None = None
     """The finding that confirms the cause, or else the incident's first other finding."""
+    snapshot: tuple[str, ...] | None = None
+    """A title and a summary of the newest snapshot of evidence; null if the engine has none."""
 
 
 class LedgerRow(StreamRow, frozen=True):

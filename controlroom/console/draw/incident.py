@@ -291,7 +291,12 @@ def plan_lines(state: ScreenState, width: int, zone: tzinfo | None = None) -> li
     else:
         until = f"{clock(incident.not_after_ms, zone)}, digest {clean(incident.plan_digest)[:8]}…"
         lines += _fact("expires", until, width, TextRole.DIM)
-    return [*lines, *_finding(incident, width), *_log(incident, width, zone)]
+    return [
+        *lines,
+        *_finding(incident, width),
+        *_snapshot(incident, width),
+        *_log(incident, width, zone),
+    ]
 
 
 def _finding(incident: IncidentRow, width: int) -> list[StyledLine]:
@@ -304,6 +309,15 @@ def _finding(incident: IncidentRow, width: int) -> list[StyledLine]:
     return [
         *_fact("finding", clean(seen), width),
         *_fact("run", clean(command), width, TextRole.STRONG),
+    ]
+
+
+def _snapshot(incident: IncidentRow, width: int) -> list[StyledLine]:
+    """Render the summary of the incident's newest snapshot of evidence."""
+    return [
+        line
+        for number, text in enumerate(incident.snapshot or ())
+        for line in _fact("" if number else "evidence", clean(text), width)
     ]
 
 

@@ -32,7 +32,9 @@ def summary_lines(snapshot: EvidenceSnapshot) -> tuple[str, ...]:
     """Return the few sentences that a responder needs first: what the workers do, and the top CPU user."""
     lines = [line for it in snapshot.services for line in _service_summary(it)]
     return tuple(
-        map(_line, filter(None, (*lines[:MAX_SUMMARY_LINES], top_cpu(snapshot.top), *snapshot.gaps)))
+        map(
+            _line, filter(None, (*lines[:MAX_SUMMARY_LINES], top_cpu(snapshot.top), *snapshot.gaps))
+        )
     )
 
 

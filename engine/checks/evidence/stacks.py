@@ -111,7 +111,7 @@ def group_stacks(
             StackGroup(tool=tool, frames=frames, threads=len(pids), pids=tuple(sorted(set(pids))))
             for (tool, frames), pids in members.items()
         ),
-        key=lambda it: (application_frame(it) is None, -it.threads),
+        key=_rank,
     )
 
     @cache
@@ -120,6 +120,13 @@ def group_stacks(
         return replace(frame, function=function, file=file)
 
     return tuple(replace(it, frames=tuple(map(cleaned, it.frames))) for it in groups[:MAX_GROUPS])
+
+
+def _rank(group: StackGroup) -> tuple[bool, bool, int]:
+    at = application_frame(group)
+    # A thread whose only own code is the program's entry point is usually a server's idle loop.
+    is_entry = at is None or group.frames[at].function.rpartition(".")[2] in ("<module>", "main")
+    return at is None, is_entry, -group.threads
 
 
 def application_frame(group: StackGroup) -> int | None:

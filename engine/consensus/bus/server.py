@@ -225,14 +225,27 @@ def bus_permissions(
             ),
         )
     rights["actuator"] = BusPermissions(
-        ("submit.actuator", "frozen.actuator"), ("ordered.*", "certificate.*", "frozen.*")
+        ("submit.actuator", "frozen.actuator", "snapshot.actuator"),
+        ("ordered.*", "certificate.*", "frozen.*", "snapshots.*"),
     )
     rights["probe"] = BusPermissions(("submit.probe",), ("ordered.*",))
     followed = ("ledger.*", "head.*", "ordered.*")
     relayed = tuple(f"submit.{name_in_subject(operator)}" for operator in operators)
     rights["engine"] = BusPermissions(
-        (*relayed, *(f"{it}.engine" for it in ("fetch", "freeze", "news", "seen", "trouble"))),
-        (*followed, "status.*", "trace.*", "certificate.*", "seen.*", "frozen.*", "node.*"),
+        (
+            *relayed,
+            *(f"{it}.engine" for it in ("fetch", "freeze", "news", "seen", "snapshots", "trouble")),
+        ),
+        (
+            *followed,
+            "status.*",
+            "trace.*",
+            "certificate.*",
+            "seen.*",
+            "frozen.*",
+            "node.*",
+            "snapshot.*",
+        ),
     )
     for operator in operators:
         rights[operator] = BusPermissions(
@@ -244,8 +257,23 @@ def bus_permissions(
 def node_permissions(name: str) -> BusPermissions:
     """Return the publish and subscribe permissions of the node ``name``."""
     return BusPermissions(
-        (f"submit.{name_in_subject(name)}", f"seen.{name}", f"frozen.{name}", f"node.{name}"),
-        ("ordered.*", "certificate.*", "freeze.*", "head.*", "news.*", "trouble.*", "frozen.*"),
+        (
+            f"submit.{name_in_subject(name)}",
+            f"seen.{name}",
+            f"frozen.{name}",
+            f"node.{name}",
+            f"snapshot.{name}",
+        ),
+        (
+            "ordered.*",
+            "certificate.*",
+            "freeze.*",
+            "head.*",
+            "news.*",
+            "trouble.*",
+            "frozen.*",
+            "snapshots.*",
+        ),
     )
 
 

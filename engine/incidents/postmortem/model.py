@@ -6,6 +6,7 @@ for human readers.
 
 import msgspec
 
+from engine.checks.evidence.model import SavedSnapshot
 from engine.core.types import Certificate
 from engine.notify.summary.model import IncidentSummary
 from engine.stream.findings import ShownFinding
@@ -211,3 +212,5 @@ class Postmortem(PostmortemPart, frozen=True, kw_only=True):
     """``confirmed`` if a check shows the cause, ``suspected`` if it is inferred, else ``unknown``."""
     finding: ShownFinding | None = None
     """The finding that confirms the cause, or else the first other one. ``account`` has them all."""
+    snapshots: tuple[SavedSnapshot, ...] = ()
+    """The processes and stacks when the incident opened and before each action, oldest first."""

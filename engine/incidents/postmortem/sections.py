@@ -25,6 +25,7 @@ from engine.incidents.postmortem.model import (
     Postmortem,
     PostmortemSuspect,
 )
+from engine.incidents.postmortem.snapshot_blocks import snapshot_blocks
 from engine.incidents.postmortem.timeline import author_name, format_names
 from engine.incidents.postmortem.wording import describe_status, format_elapsed, join_with_and, why
 from engine.notify.summary.formatting import (
@@ -74,7 +75,7 @@ class PostmortemSections:
             "total": _span(times.total_ms),
         }
 
-    def blocks(self) -> dict[str, tuple[Block, ...]]:
+    def blocks(self, *, full_snapshots: bool = True) -> dict[str, tuple[Block, ...]]:
         """Return the postmortem's sections, such as its timeline, keyed by template variable."""
         return {
             "account": (summary_table(self._told, self._at),),
@@ -83,7 +84,10 @@ class PostmortemSections:
             "detection": (self._detection(),),
             "impact": tuple(self._impact()),
             "plots": tuple(self._plots()),
-            "cause": tuple(self._cause()),
+            "cause": (
+                *self._cause(),
+                *snapshot_blocks(self._told.snapshots, self._at, in_full=full_snapshots),
+            ),
             "timeline": (self._timeline(),),
             "tried": (self._tried(),),
             "tasks": (

@@ -1,6 +1,7 @@
 """Turns an incident's snapshots of evidence into document blocks. No I/O."""
 
 from collections.abc import Callable, Iterator, Sequence
+from datetime import datetime, tzinfo
 
 from engine.checks.evidence.describe import full_lines, occasion, summary_lines
 from engine.checks.evidence.model import SavedSnapshot
@@ -18,15 +19,25 @@ def snapshot_blocks(
         if lines:
             yield ListBlock(tuple((it, "") for it in lines))
         if in_full:
-            yield CollapsibleBlock("Findings, processes and stacks", (Code(full_lines(saved.snapshot)),))
+            yield CollapsibleBlock(
+                "Findings, processes and stacks", (Code(full_lines(saved.snapshot)),)
+            )
     if snapshots and not in_full:
-        yield Paragraph(f"To see all processes and stacks, add --evidence to {COMMAND} incident show.")
+        yield Paragraph(
+            f"To see all processes and stacks, add --evidence to {COMMAND} incident show."
+        )
 
 
-def snapshots_as_text(snapshots: Sequence[SavedSnapshot], clock: Callable[[int], str]) -> str:
-    """Return the whole content of each snapshot as plain text."""
+def snapshots_as_text(snapshots: Sequence[SavedSnapshot], zone: tzinfo) -> str:
+    """Return the whole content of each snapshot as plain text, with times in ``zone``."""
+
+    def clock(at_ms: int) -> str:
+        return f"{datetime.fromtimestamp(at_ms / 1_000, zone):%H:%M:%S}"
+
     parts = (
-        "\n".join((f"{_title(it, clock)}:", *summary_lines(it.snapshot), "", *full_lines(it.snapshot)))
+        "\n".join(
+            (f"{_title(it, clock)}:", *summary_lines(it.snapshot), "", *full_lines(it.snapshot))
+        )
         for it in snapshots
     )
     return "\n\n".join(parts) or "No snapshot of evidence is stored for this incident."

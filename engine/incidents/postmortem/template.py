@@ -182,7 +182,8 @@ def render_postmortem(
     values = {name: text(words) for name, words in sections.texts().items()}
     if form is DocumentFormat.TEXT:
         render = partial(as_text.render, width=width)
-    values |= {name: render(blocks) for name, blocks in sections.blocks().items()}
+    parts = sections.blocks(full_snapshots=form is not DocumentFormat.TEXT)
+    values |= {name: render(blocks) for name, blocks in parts.items()}
     if form is DocumentFormat.HTML:
         values["style"] = as_html.STYLE
     elif form is DocumentFormat.TEXT:

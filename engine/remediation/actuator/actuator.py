@@ -8,7 +8,7 @@ outcome is reported to the state machine. No step is repeated without checking f
 
 import asyncio
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Protocol
 
 import msgspec
@@ -30,6 +30,7 @@ from engine.core.types import (
     AutomationUnfrozen,
     Digest,
     EnrolledRole,
+    EvidenceSaved,
     Operation,
     OperatorRole,
     OutcomeKind,
@@ -62,6 +63,8 @@ RETRY_S = 0.5
 OBSERVATION_TRIES = 20
 HOLD_REPORT_TIMEOUT_S = 2.0
 """Timeout for submitting the reason why a step is blocked. Later requests wait meanwhile."""
+EVIDENCE_TIMEOUT_S = 3.0
+"""The longest time by which a snapshot of evidence delays an action."""
 MAX_AHEAD_MS = 600_000
 """How far an operator's clock may be ahead. Freeze and unfreeze commands are ordered by its time."""
 MAX_HELD = 64
@@ -125,6 +128,8 @@ class Actuator:
         """Set once no action is running and no further action will start."""
         self.bound: Mapping[str, str] = {}
         """The digest of each service's current resource binding in the settings."""
+        self.before_action: Callable[[str, Repair], Awaitable[None]] | None = None
+        """Saves evidence, given the incident and the action. It must end within ``EVIDENCE_TIMEOUT_S``."""
 
     @property
     def constitutions(self) -> Sequence[Genesis]:
@@ -155,6 +160,11 @@ class Actuator:
     def fleet(self) -> Manifest:
         """The manifest of the services that are currently monitored."""
         return self._law.fleet
+
+    @property
+    def records_evidence(self) -> bool:
+        """Whether the ledger's current format can record a snapshot of evidence."""
+        return self._law.catalogue.allows(EvidenceSaved)
 
     def begin(self, charter: Genesis) -> None:
         """Switch to a new epoch, whose cluster configuration is ``charter``.
@@ -234,6 +244,8 @@ class Actuator:
 
         Return None if the step may not run now, for example because automation is frozen.
         """
+        await self._save_evidence(action, order)
+        # Checked after the snapshot, because a freeze may have arrived meanwhile.
         conditions = self._conditions(order)
         objection = self._objection_now(order, conditions) or self._unbound(action)
         if objection:
@@ -242,6 +254,15 @@ class Actuator:
             return None
         self._journal.intend(key, order, conditions.now_ms, self._clock.monotonic_ns())
         return await self._finish(key, await self._perform(key, action))
+
+    async def _save_evidence(self, action: Repair, order: ActionRequest) -> None:
+        """Save evidence if the action may run now, unless its plan could expire during the snapshot."""
+        if self.before_action is None or self._unbound(action):
+            return
+        now = self._conditions(order)
+        later = msgspec.structs.replace(now, now_ms=now.now_ms + round(2_000 * EVIDENCE_TIMEOUT_S))
+        if not self._objection_now(order, now) and not self._objection_now(order, later):
+            await self.before_action(order.certificate.body.incident, action)
 
     async def _resume(self, entry: JournalEntry) -> ExecutorReport:
         """Finish and report a plan step that the journal lists as started, and return its report."""

@@ -4,7 +4,7 @@ The restarts are reported to the swarm once it is reachable again.
 """
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
 
 import msgspec
@@ -74,6 +74,8 @@ class PartitionedResponder:
         """The current state of the local services. The caller keeps it up to date."""
         self.is_dismissed = False
         """Whether the engine has reported that this node was removed from the swarm."""
+        self.before_action: Callable[[str, Repair], Awaitable[None]] | None = None
+        """Saves evidence before a restart. A partitioned node passes no incident."""
         if self._done:
             self._untold.set()
 
@@ -98,7 +100,10 @@ class PartitionedResponder:
                     for action in permitted_restarts(
                         *(now_ms, fleet(), self._place, self.status, self._gone, self._done)
                     ):
-                        await self._act(action, now_ms)
+                        if self.before_action is not None:
+                            await self.before_action("", action)
+                        if not is_frozen():
+                            await self._act(action, now_ms)
         finally:
             told.cancel()
             await asyncio.wait([told])

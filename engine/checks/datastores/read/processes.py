@@ -133,13 +133,13 @@ def is_on_attached_network(address: str) -> bool:
     routes = [it.split() for it in proc_text("self", "net/route").splitlines()[1:]]
     return any(
         ipaddress.ip_address(address)
-        in ipaddress.ip_network(f"{_address(it[1])}/{_address(it[7])}", strict=False)
+        in ipaddress.ip_network(f"{decode_address(it[1])}/{decode_address(it[7])}", strict=False)
         for it in routes
         if not int(it[2], 16) and int(it[7], 16)
     )
 
 
-def _address(digits: str) -> str:
+def decode_address(digits: str) -> str:
     """Decode an address from ``/proc/net``, which prints 32-bit words in the CPU's byte order."""
     words = (int(digits[at : at + 8], 16) for at in range(0, len(digits), 8))
     return str(ipaddress.ip_address(b"".join(it.to_bytes(4, sys.byteorder) for it in words)))
@@ -155,7 +155,7 @@ def tcp_listeners(server: ServerProcess) -> list[tuple[str, int]]:
                 # Without access to the process's files, the socket's owner is the best evidence.
                 is_own = int(fields[9]) in inodes if inodes else int(fields[7]) == server.uid
                 host, _, port = fields[1].partition(":")
-                found += [(_address(host), int(port, 16))] * is_own
+                found += [(decode_address(host), int(port, 16))] * is_own
     return found
 
 

@@ -30,7 +30,9 @@ MAX_OUTPUT_BYTES = 4 << 20
 MAX_FILE_BYTES = 128 << 10
 MAX_POOL_FILES = 32
 _FPM_MASTER = re.compile(r"php-fpm[\d.]*: master process \((/[^)]+)\)")
-_FPM_SETTING = re.compile(r"""^\s*(?:\[(.+)\]|(include|slowlog)\s*=\s*["']?([^\s;"']+))""", re.M)
+_FPM_SETTING = re.compile(
+    r"""^\s*(?:\[(.+)\]|(include|slowlog)\s*=\s*["']?([^\s;"']+))""", re.MULTILINE
+)
 
 StackDump = Callable[[float], list[ThreadStack]]
 """Returns stacks before a deadline on the monotonic clock, or raises ``CheckUnavailableError``."""
@@ -64,11 +66,11 @@ def _python(pid: int, deadline_s: float) -> list[ThreadStack]:
 def _java(pid: int, container: str, deadline_s: float) -> list[ThreadStack]:
     """Run the JVM's own jcmd, with no more privileges than the JVM has."""
     status, java = proc_text(pid, "status"), Path(proc.link(f"/proc/{pid}/exe"))
-    caught = re.search(r"^SigCgt:\s*([0-9a-f]+)$", status, re.M)
+    caught = re.search(r"^SigCgt:\s*([0-9a-f]+)$", status, re.MULTILINE)
     # jcmd sends SIGQUIT, which ends a JVM that is still starting or that runs with -Xrs.
     if not caught or not int(caught[1], 16) >> (signal.SIGQUIT - 1) & 1:
         raise CheckUnavailableError("jcmd is unsafe, because the JVM does not handle SIGQUIT")
-    if re.search(r"^State:\s*[TtZ]", status, re.M):
+    if re.search(r"^State:\s*[TtZ]", status, re.MULTILINE):
         raise CheckUnavailableError("jcmd cannot attach to a stopped JVM")
     uids, gids, inner = (status_numbers(pid, it) for it in ("Uid", "Gid", "NSpid"))
     # Java 8 runs from jre/bin, and keeps its tools in bin.

@@ -37,7 +37,9 @@ def read_machine(
     longer, so the caller needs a time limit of its own.
     """
     reader, rates = WorkerReader(services, redact), Rates()
-    found = [ServiceEvidence(service=it.name, processes=reader.processes(it.name)) for it in suspects]
+    found = [
+        ServiceEvidence(service=it.name, processes=reader.processes(it.name)) for it in suspects
+    ]
     on_progress(snapshot := replace(snapshot, services=tuple(found)))
     rates.begin()
     read_programs(services, rates)
@@ -92,7 +94,9 @@ def _with_stacks(
     return replace(service, stacks=group_stacks(stacks, redact), gaps=tuple(dict.fromkeys(gaps)))
 
 
-def _top(programs: Sequence[ProgramUsage], redact: Callable[[str], str]) -> tuple[ProgramUsage, ...]:
+def _top(
+    programs: Sequence[ProgramUsage], redact: Callable[[str], str]
+) -> tuple[ProgramUsage, ...]:
     amounts: tuple[Callable[[ProgramUsage], float], ...] = (
         lambda it: it.cpu_cores,
         lambda it: it.memory_bytes,

@@ -26,8 +26,8 @@ MAX_PEERS = 16
 _STATES = {"R": "running", "S": "sleeping", "D": "blocked", "Z": "zombie", "T": "stopped"}
 _ESTABLISHED, _CONNECTING, _LISTENING = "01", "02", "0A"
 _ON_DESCRIPTOR, _POLL = {
-    # read, write, connect, sendto, recvfrom and recvmsg; poll and ppoll.
-    "x86_64": ({"0", "1", "42", "44", "45", "47"}, {"7", "271"}),
+    # read, write, connect, sendto, recvfrom and recvmsg; poll, a poll that resumed after a stop, and ppoll.
+    "x86_64": ({"0", "1", "42", "44", "45", "47"}, {"7", "219", "271"}),
     "aarch64": ({"63", "64", "203", "206", "207", "212"}, {"73"}),
 }.get(os.uname().machine, (set[str](), set[str]()))
 
@@ -48,7 +48,9 @@ class _Network:
     """The sockets of one network namespace."""
 
     def __init__(self, pid: int) -> None:
-        lines = (it for name in ("tcp", "tcp6") for it in proc_text(pid, f"net/{name}").splitlines())
+        lines = (
+            it for name in ("tcp", "tcp6") for it in proc_text(pid, f"net/{name}").splitlines()
+        )
         rows = (it for it in map(str.split, lines) if len(it) > 9 and it[9].isdigit())
         self.tcp = {int(it[9]): _TcpSocket(it[3], it[1], it[2]) for it in rows}
         self.listeners = {
@@ -103,7 +105,9 @@ class WorkerReader:
     def _process(self, pid: int, name: str, fields: list[str], *, is_worker: bool) -> ProcessState:
         network, inodes = self._network(pid), sorted(socket_inodes(pid))
         peers = {it: peer for it in inodes if (peer := self._peer(network, it))}
-        awaited = (_awaited_socket(pid, it) for it in proc.entries(f"/proc/{pid}/task", MAX_THREADS))
+        awaited = (
+            _awaited_socket(pid, it) for it in proc.entries(f"/proc/{pid}/task", MAX_THREADS)
+        )
         accepted = (network.tcp[it] for it in inodes if it in network.tcp and it not in peers)
         return ProcessState(
             pid=pid,
