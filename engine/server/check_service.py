@@ -15,6 +15,7 @@ from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
 from engine.server.check_socket import has_checks, serve_check_socket
+from engine.server.evidence_recorder import EvidenceRecorder, MachineView
 from engine.telemetry.log_redaction import redact_example
 
 ProcessLookup = Callable[[str], Sequence[tuple[str, int]]]
@@ -28,8 +29,12 @@ async def run_checks(
     clock: Clock,
     processes_of: ProcessLookup,
     access_streams: Sequence[AccessLogStream] = (),
+    evidence: EvidenceRecorder | None = None,
 ) -> AsyncGenerator[None]:
-    """Run this machine's checks and publish their results while the context is open."""
+    """Run this machine's checks and publish their results while the context is open.
+
+    Meanwhile, ``evidence`` can take snapshots of this machine.
+    """
     if not has_checks(settings, paths):
         yield
         return
@@ -37,6 +42,7 @@ async def run_checks(
     for log in settings.log:
         if log.path:
             log_files.setdefault(log.service, []).append(log.path)
+    services = partial(service_targets, manifest, settings, processes_of)
     scheduler = CheckScheduler(
         partial(
             machine_collectors,
@@ -44,16 +50,20 @@ async def run_checks(
             credentials_dir=paths.actuator / "credentials",
             traffic=TrafficInputs(access_streams, log_files, manifest.objective.latency_ms),
         ),
-        partial(service_targets, manifest, settings, processes_of),
+        services,
         clock,
         redact_example,
         settings.checks.ignores,
     )
     async with serve_check_socket(paths.checks_socket, scheduler), asyncio.TaskGroup() as tasks:
         running = tasks.create_task(scheduler.run())
+        if evidence is not None:
+            evidence.machine = MachineView(lambda: scheduler.report, services)
         try:
             yield
         finally:
+            if evidence is not None:
+                evidence.machine = None
             running.cancel()
 
 

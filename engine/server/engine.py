@@ -72,6 +72,7 @@ from engine.notify.summary.traffic_impact import MeasuredTraffic
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.server.agent_replacement import AgentReplacementManager
 from engine.server.commit_lookup import CommitLookup
+from engine.server.evidence_intake import EvidenceIntake
 from engine.server.finding_texts import FindingTexts
 from engine.server.first_operator import FirstOperator
 from engine.server.housekeeping import Housekeeping
@@ -216,6 +217,7 @@ class Engine:
         self._incident_logs = IncidentLogs(paths.engine_ledger, self._council, clock)
         self._findings = FindingTexts(paths.engine_ledger, self._council)
         self._projection.check_reports = self._findings.reports
+        self._evidence = EvidenceIntake(paths.engine_ledger, self._council)
         self._commits = CommitLookup(repository_of(self._settings, paths))
         self._warnings: list[str] = []
         """Warnings about the engine itself, shown in the UI in addition to escalations."""
@@ -261,6 +263,7 @@ class Engine:
                 tasks.create_task(self._folder.run())
                 tasks.create_task(self._runbooks.run())
                 tasks.create_task(self._commits.run())
+                tasks.create_task(self._evidence.run(self._bus))
                 tasks.create_task(self._heed_answers())
                 if self._deployer is not None:
                     tasks.create_task(self._deployer.run())
@@ -515,7 +518,7 @@ class Engine:
                 self._shown = replace(self._shown, deploys=dict(self._deployer.rows))
             hub.tell([*self._projection.news(), *self._told])
             self._told.clear()
-            hub.publish(self._incident_logs.in_state(self._shown))
+            hub.publish(self._evidence.in_state(self._incident_logs.in_state(self._shown)))
             self._sightings.see(self._shown, self._clock.monotonic_ns())
             await asyncio.sleep(SHOW_EVERY_S)
 

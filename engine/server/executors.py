@@ -14,6 +14,7 @@ from engine.remediation.actuator.fleet_executor import FleetExecutor
 from engine.remediation.actuator.status_socket import serve_status_socket
 from engine.remediation.resources.bindings import on_aws, on_this_machine
 from engine.server.check_service import run_checks
+from engine.server.evidence_recorder import EvidenceRecorder
 from engine.server.log_socket import serve_log_socket
 from engine.server.log_sources import LogSources
 
@@ -75,7 +76,9 @@ _NO_EXECUTOR = ExecutorReport(OutcomeKind.NOT_DONE, None, "no executor supports 
 
 
 @asynccontextmanager
-async def open_executor(paths: DataPaths, clock: Clock) -> AsyncGenerator[Executor]:
+async def open_executor(
+    paths: DataPaths, clock: Clock, evidence: EvidenceRecorder | None = None
+) -> AsyncGenerator[Executor]:
     """Open the executor that carries out fixes on the services in the instance's settings.
 
     While it is open, the direct checks run, and the state of local services is served on the status socket.
@@ -96,7 +99,7 @@ async def open_executor(paths: DataPaths, clock: Clock) -> AsyncGenerator[Execut
 
         executors |= dict.fromkeys(aws, AwsExecutor(aws, client))
     if not local:
-        async with run_checks(paths, settings, clock, lambda _: ()):
+        async with run_checks(paths, settings, clock, lambda _: (), evidence=evidence):
             yield RoutingExecutor(executors)
         return
     from engine.remediation.actuator.connection_monitor import ConnectionMonitor
@@ -115,7 +118,7 @@ async def open_executor(paths: DataPaths, clock: Clock) -> AsyncGenerator[Execut
         async with (
             serve_status_socket(paths.status_socket, lambda: waiting.status),
             serve_log_socket(paths, logs.behind_rights, logs.openers, logs.taps),
-            run_checks(paths, settings, clock, reader.processes_of, logs.access_streams),
+            run_checks(paths, settings, clock, reader.processes_of, logs.access_streams, evidence),
             asyncio.TaskGroup() as tasks,
         ):
             working = [tasks.create_task(it) for it in (reader.run(), turner.run(), waiting.run())]
