@@ -9,6 +9,7 @@ from engine.cli.component import (
     add_required_data_dir,
     address,
     paths_of,
+    prioritize,
     run_component,
 )
 from engine.cli.renamed_arguments import add_renamed_flag
@@ -49,6 +50,7 @@ def run(args: argparse.Namespace) -> int:
         raise CommandError(
             "--bus and --freeze-at must be used together; give both or neither", exit_code=2
         )
+    prioritize(paths)
     registration = local_instances.register(paths, os.getpid()) if args.register else None
     try:
         return run_component(

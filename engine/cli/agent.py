@@ -9,6 +9,7 @@ from engine.cli.component import (
     add_optional_data_dir,
     find_instance,
     paths_of,
+    prioritize,
     run_component,
 )
 from engine.cli.renamed_arguments import add_renamed_flag
@@ -169,5 +170,7 @@ def run(args: argparse.Namespace) -> int:
         raise CommandError(f"--generation must be between 0 and {MAX_GENERATIONS}", exit_code=2)
     from engine.server.agent_process import run_agent  # Slow; most importers do not need it.
 
-    part = run_agent(paths_of(args), args.id, generation=args.generation, servers=args.bus)
+    paths = paths_of(args)
+    prioritize(paths)
+    part = run_agent(paths, args.id, generation=args.generation, servers=args.bus)
     return run_component(part)

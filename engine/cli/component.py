@@ -29,6 +29,7 @@ __all__ = [
     "bus_servers",
     "find_instance",
     "paths_of",
+    "prioritize",
     "private_dir_of",
     "run_component",
     "swarm_size",
@@ -187,6 +188,14 @@ def find_instance(run_dir: Path | None) -> DataPaths:
             f"{local_instances.START_HINT}"
         )
     return live[0].paths
+
+
+def prioritize(paths: DataPaths) -> None:
+    """Raise this process's priority, unless it belongs to the demo, whose drills would inherit it."""
+    from engine.core.process.priority import raise_priority
+
+    if paths.settings.exists():
+        raise_priority()
 
 
 def run_component(

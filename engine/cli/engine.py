@@ -12,6 +12,7 @@ from engine.cli.component import (
     add_distributed_arguments,
     address,
     paths_of,
+    prioritize,
     private_dir_of,
     run_component,
     swarm_size,
@@ -178,6 +179,7 @@ def run(args: argparse.Namespace) -> int:
     paths, size = _prepare_instance(args)
     if args.hand_to is not None:
         return _change_owner(args, paths)
+    prioritize(paths)
     host, port = args.listen
     certificate, key = args.tls_certificate, args.tls_key
     if not is_loopback(host) and certificate is None and key is None:

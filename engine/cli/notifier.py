@@ -2,7 +2,7 @@
 
 import argparse
 
-from engine.cli.component import add_private_dir, add_required_data_dir, run_component
+from engine.cli.component import add_private_dir, add_required_data_dir, prioritize, run_component
 from engine.core.paths import DataPaths
 from engine.notify.process import run_notifier, until_replaced
 
@@ -17,4 +17,5 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(args: argparse.Namespace) -> int:
     """Run the notifier until it is asked to stop or a new engine starts its own notifier."""
     paths = DataPaths(args.run_dir, args.private_dir)
+    prioritize(paths)
     return run_component(run_notifier(paths), outlast=lambda: until_replaced(paths))

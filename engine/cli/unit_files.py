@@ -10,12 +10,16 @@ from pathlib import Path
 
 import msgspec
 
+from engine.core.process.priority import CPU_WEIGHT, NICE, OOM_SCORE_ADJUST
+
 __all__ = ["USER", "UnitMounts", "actuator_text", "engine_text", "mounts_for", "unit_text"]
 
 USER = "incident-commander"
 """The system user that runs the engine and the agents in an installation by root."""
 GROUPS = ("systemd-journal", "adm")
 """Groups that give read access to logs and nothing else."""
+PRIORITY = (f"Nice={NICE}", f"OOMScoreAdjust={OOM_SCORE_ADJUST}")
+"""Directives for system units. A user's systemd instance is not permitted to apply them."""
 
 
 class UnitMounts(msgspec.Struct, frozen=True):
@@ -62,7 +66,7 @@ def unit_text(argv: Sequence[str], user: str, places: Mapping[str, str]) -> str:
     unit kills only the main process, because services that it restarted are in the same control
     group.
     """
-    owner = (f"User={user}",) if user else ()
+    owner = (f"User={user}", *PRIORITY) if user else ()
     return _text(
         "monitors services and runs permitted fixes",
         # A user's systemd instance has no network targets.
@@ -90,6 +94,9 @@ def engine_text(
             f"User={USER}",
             f"SupplementaryGroups={' '.join(groups)}",
             "NoNewPrivileges=yes",
+            *PRIORITY,
+            # Only for this unit: a service that a fix command starts stays in the actuator's cgroup.
+            f"CPUWeight={CPU_WEIGHT}",
             *seen.lines,
         ),
         "multi-user.target",
@@ -112,6 +119,8 @@ def actuator_text(
             f"ExecStart={_line(argv)}",
             *_environment(places),
             "KillMode=process",
+            "TimeoutStartSec=infinity",
+            *PRIORITY,
         ),
         "",
     )

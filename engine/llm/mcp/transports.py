@@ -13,6 +13,7 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.io.http_body import read_up_to
 from engine.core.process.parent_watch import die_with_parent_hook
+from engine.core.process.priority import normal_priority_hook
 from engine.core.process.supervisor import end
 from engine.llm.mcp import messages
 from engine.llm.mcp.messages import JsonRpcMessage
@@ -139,7 +140,7 @@ async def _child(
             env=seen,
             limit=messages.MAX_BYTES,
             start_new_session=True,
-            preexec_fn=die_with_parent_hook(os.getpid()),
+            preexec_fn=normal_priority_hook(die_with_parent_hook(os.getpid())),
         )
     except OSError as error:
         raise Malformed(f"{command[0]}: cannot be started: {error.strerror}") from None

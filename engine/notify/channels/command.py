@@ -7,6 +7,7 @@ from collections.abc import Sequence
 
 from engine.core.clock import Clock
 from engine.core.process.parent_watch import die_with_parent_hook
+from engine.core.process.priority import normal_priority_hook
 from engine.notify.channel import DeliveryError, Notification
 from engine.notify.json_payload import body_of
 from engine.notify.secrets import without_secrets
@@ -27,7 +28,7 @@ async def run_with_stdin(argv: Sequence[str], message: bytes, within_s: float) -
         stdout=asyncio.subprocess.DEVNULL,
         stderr=asyncio.subprocess.DEVNULL,
         env=without_secrets(),
-        preexec_fn=die_with_parent_hook(os.getpid()),
+        preexec_fn=normal_priority_hook(die_with_parent_hook(os.getpid())),
         start_new_session=True,
     )
     try:

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 
 from engine.core.process.parent_watch import die_with_parent_hook
+from engine.core.process.priority import normal_priority_hook
 from engine.remediation.orchestrators import tools
 
 RESTART_DELAY_S = 5.0
@@ -49,7 +50,7 @@ class EventStream:
             stderr=asyncio.subprocess.DEVNULL,
             cwd="/",
             env=tools.environment(),
-            preexec_fn=die_with_parent_hook(os.getpid()),
+            preexec_fn=normal_priority_hook(die_with_parent_hook(os.getpid())),
             start_new_session=True,
         )
         assert process.stdout is not None, "stdout is a pipe"

@@ -7,6 +7,7 @@ import asyncio
 from typing import NamedTuple
 
 from engine.core.io.command_output import MAX_BYTES, output_size_error
+from engine.core.process.priority import normal_priority_hook
 
 __all__ = ["TIMEOUT_S", "ToolOutput", "ToolQueryError", "query_tool"]
 
@@ -40,6 +41,7 @@ async def query_tool(*argv: str, within_s: float = TIMEOUT_S) -> ToolOutput:
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE,
             start_new_session=True,
+            preexec_fn=normal_priority_hook(),
         )
     except FileNotFoundError:
         raise

@@ -18,6 +18,7 @@ from typing import BinaryIO
 import msgspec
 
 from engine.core.io.command_output import MAX_BYTES, output_size_error
+from engine.core.process.priority import normal_priority_hook
 from engine.remediation.orchestrators.observed_state import StateUnavailableError
 from engine.remediation.orchestrators.user_commands import end_group, ended_within
 
@@ -121,6 +122,7 @@ def _start(argv: Sequence[str], output: BinaryIO, errors: BinaryIO) -> "subproce
             cwd="/",
             env=environment(),
             start_new_session=True,
+            preexec_fn=normal_priority_hook(),
         )
     except OSError as error:
         why = f"{argv[0]} cannot be run: {(error.strerror or str(error)).lower()}"

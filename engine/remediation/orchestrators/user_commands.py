@@ -18,6 +18,7 @@ from pathlib import Path
 
 import structlog
 
+from engine.core.process.priority import normal_priority_hook
 from engine.remediation.orchestrators.command.binding import CommandBinding
 from engine.remediation.orchestrators.command_safety import objection_to
 from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
@@ -158,6 +159,7 @@ def _start(argv: Sequence[str], stdout: int) -> "subprocess.Popen[bytes]":
         cwd="/",
         env={"PATH": SEARCH_PATH, "HOME": _home(), "LANG": "C.UTF-8"},
         start_new_session=True,
+        preexec_fn=normal_priority_hook(),
         umask=0o022,
     )
 

@@ -1,0 +1,69 @@
+"""CPU and OOM priority for Incident Commander's processes, which must work on an overloaded host.
+
+Threads and child processes inherit both priorities. Start any other program with
+``normal_priority_hook``, because a command may start a service.
+"""
+
+import os
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+NICE = -5
+"""Three times the CPU share of a normal process (sched(7))."""
+OOM_SCORE_ADJUST = -500
+"""The OOM killer discounts half of the host's memory, so it can still end a process that leaks."""
+CPU_WEIGHT = 300
+"""The equivalent of ``NICE`` for a cgroup, whose default weight is 100."""
+_OOM_SCORE = Path("/proc/self/oom_score_adj")
+_AUTOGROUP = Path("/proc/self/autogroup")
+
+
+def raise_priority() -> None:
+    """Raise this process's CPU and OOM priority as far as it is permitted to. Never fail.
+
+    A value that the user or the service manager has already changed is kept. Call this before
+    starting threads, because each thread has its own nice value.
+    """
+    if os.getpriority(os.PRIO_PROCESS, 0) == 0:
+        with suppress(OSError):
+            os.setpriority(os.PRIO_PROCESS, 0, NICE)
+    # With autogroups, a nice value counts only within a session. The session of a terminal is left
+    # alone, because the user's other programs are in it.
+    if (nice := os.getpriority(os.PRIO_PROCESS, 0)) < 0 and os.getsid(0) == os.getpid():
+        _write(_AUTOGROUP, nice)
+    if _oom_score_adjust() == 0:
+        _write(_OOM_SCORE, OOM_SCORE_ADJUST)
+
+
+def normal_priority_hook(then: Callable[[], None] | None = None) -> Callable[[], None] | None:
+    """Return a pre-exec function that gives up any raised priority and then calls ``then``.
+
+    If no priority is raised, return ``then`` itself: without a pre-exec function, a start is cheaper.
+    """
+    is_favoured, is_protected = os.getpriority(os.PRIO_PROCESS, 0) < 0, _oom_score_adjust() < 0
+    if not (is_favoured or is_protected):
+        return then
+
+    def lower() -> None:
+        if is_favoured:
+            os.setpriority(os.PRIO_PROCESS, 0, 0)
+        if is_protected:
+            _write(_OOM_SCORE, 0)
+        if then is not None:
+            then()
+
+    return lower
+
+
+def _oom_score_adjust() -> int:
+    try:
+        with _OOM_SCORE.open("rb", buffering=0) as file:
+            return int(file.read())
+    except OSError:
+        return 0
+
+
+def _write(path: Path, value: int) -> None:
+    with suppress(OSError), path.open("wb", buffering=0) as file:
+        file.write(b"%d" % value)
