@@ -16,6 +16,7 @@ from engine.core.io.bounded_files import read_bounded_text
 from engine.core.paths import DataPaths
 from engine.core.process.instance_lock import is_locked
 from engine.core.process.logging_setup import log_plain_text
+from engine.core.process.priority import raise_priority
 from engine.server.agent_replacement import MAIN
 from engine.server.nodes.directories import local_node_dirs
 from engine.server.nodes.join_token_text import is_token
@@ -243,6 +244,7 @@ def _update_addresses(papers: NodeCredentials, args: argparse.Namespace) -> bool
 def _run_node(papers: NodeCredentials) -> int:
     from engine.server.nodes.monitor_node import read_monitor_settings, run_monitor_node
 
+    raise_priority()
     if "JOURNAL_STREAM" not in os.environ:  # Under systemd, keep machine-readable logs.
         log_plain_text()
     watching = read_monitor_settings(papers.paths)

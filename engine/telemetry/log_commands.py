@@ -15,6 +15,7 @@ from typing import Protocol
 
 from engine.core.clock import Clock
 from engine.core.process.parent_watch import die_with_parent_hook
+from engine.core.process.priority import normal_priority_hook
 from engine.remediation.orchestrators.docker.logs import docker_logs
 from engine.remediation.orchestrators.kubernetes.logs import kubectl_logs
 from engine.remediation.orchestrators.systemd.logs import journalctl
@@ -89,7 +90,7 @@ async def command_output(argv: Sequence[str]) -> AsyncGenerator[CommandOutput]:
             stdin=asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.PIPE if is_apart else asyncio.subprocess.STDOUT,
-            preexec_fn=die_with_parent_hook(os.getpid()),
+            preexec_fn=normal_priority_hook(die_with_parent_hook(os.getpid())),
         )
     except OSError as error:
         raise OSError(f"cannot be started: {error.strerror}; check that it is installed") from None
