@@ -95,3 +95,8 @@ def read_findings(ledger: Path) -> dict[str, list[StoredFinding]]:
     except (sqlite3.Error, msgspec.DecodeError, TypeError):
         return {}
     return found
+
+
+def read_worst_findings(ledger: Path) -> dict[str, list[ShownFinding]]:
+    """Return the findings that are stored next to ``ledger`` at their worst, by incident."""
+    return {key: [it.worst for it in stored] for key, stored in read_findings(ledger).items()}

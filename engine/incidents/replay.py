@@ -26,6 +26,7 @@ from engine.core.codec import Malformed, decode
 from engine.core.paths import STATE_HISTORY_FILE_NAME, TRACE_FILE_NAME
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import LedgerEntry, TraceEvent
+from engine.incidents.finding_store import read_worst_findings
 from engine.incidents.message_trace import read_trace
 from engine.incidents.state_history import read_state_history
 from engine.incidents.views import Projection
@@ -73,7 +74,7 @@ def read_recording(ledger: Path, progress: Progress = lambda _: None) -> StreamR
     entries = [
         (entry, at_ns, time.at_ms) for entry, time, at_ns in with_timestamps(stored, genesis)
     ]
-    for frame in frames_of(replay, entries, seen, events):
+    for frame in frames_of(replay, entries, seen, events, read_worst_findings(ledger)):
         frames.append(frame)
         if len(frames) % _PAGE == 0:
             progress(f"rebuilt {len(frames)} frames")

@@ -20,6 +20,8 @@ from engine.stream.findings import ShownFinding
 
 MAX_TEXT_CHARACTERS = 300
 """Maximum length of one piece of external text."""
+RUN_PREFIX = "Run: "
+"""The start of a next step that consists of a shell command."""
 MAX_TRACE_LINE = 160
 MAX_NUMBERS = 3
 """Maximum number of incident numbers in a headline. The rest are only counted."""
@@ -105,7 +107,10 @@ class NotificationMessage(msgspec.Struct, frozen=True, omit_defaults=True):
 
         Example: ``[shop #12] Escalated. Payments crashed. Restart it.``
         """
-        return to_plain_line(f"{self._prefix} {_sentences(self.state, self.title, self._advice)}.")
+        advice = self._advice
+        if RUN_PREFIX.lower() in advice.lower():  # A full stop would become part of the command.
+            return to_plain_line(f"{self._prefix} {_sentences(self.state, self.title)}. {advice}")
+        return to_plain_line(f"{self._prefix} {_sentences(self.state, self.title, advice)}.")
 
     @property
     def state(self) -> str:

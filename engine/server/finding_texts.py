@@ -8,7 +8,7 @@ from engine.consensus.state_machine import IncidentStateMachine
 from engine.incidents.finding_store import FindingStore, StoredFinding, read_findings
 from engine.notify.summary.findings import (
     MAX_FINDINGS_PER_INCIDENT,
-    is_worse,
+    is_new_worst,
     ledger_findings,
     reported_finding,
 )
@@ -72,7 +72,7 @@ class FindingTexts:
                 if before is None and len(stored) < MAX_STORED_PER_INCIDENT:
                     has_new = True
                     stored[key] = self._unsaved[incident.key, key] = StoredFinding(shown, shown)
-                elif before is not None and is_worse(shown, before.worst):
+                elif before is not None and is_new_worst(shown, before.worst):
                     worse = StoredFinding(before.first, shown)
                     stored[key] = self._unsaved[incident.key, key] = worse
         if self._unsaved and (has_new or not 0 <= now_ms - self._saved_ms < SAVE_INTERVAL_MS):

@@ -26,6 +26,8 @@ _EVENT_LABELS = {
     "opened": "detected",
     "corroborated": "confirmed",
     "open": "triggered",
+    "cause-identified": "evidence",
+    "cause-confirmed": "cause found",
     "assessed": "voted",
     "asks": "waiting",
     "refused": "rejected",

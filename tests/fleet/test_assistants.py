@@ -55,7 +55,7 @@ async def test_an_assistant_reads_everything_and_gets_commands_to_show(
         opened = next(it for it in named if ":" in it)
         assert "of the ledger" in await asked("ask", question=opened)
         assert "nothing matches" not in await asked("runbooks", words="payments crash")
-        assert "suspected: payments crashed (97%)" in await asked("evidence", incident="1")
+        assert "suspected: payments crashed" in await asked("evidence", incident="1")
         assert "Find out why payments crashed" in await asked("what_to_type")
         (resource,) = (await client.list_resources()).resources
         (content,) = (await client.read_resource(resource.uri)).contents

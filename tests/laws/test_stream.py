@@ -235,7 +235,7 @@ def test_a_delta_frame_applies_in_either_format(
 FIRST_WIDTHS = {
     "swarm": 14, "slo": 5, "drill": 4, "incident": 18, "services": 9, "links": 6, "agents": 11,
     "deploys": 20, "timeline": 6, "ledger": 5, "sources": 6, "questions": 5, "beside": 18,
-    "nodes": 9,
+    "nodes": 9, "warnings": 9,
 }  # fmt: skip
 
 

@@ -15,7 +15,7 @@ from engine.core.codec import Malformed
 from engine.core.paths import STATE_HISTORY_FILE_NAME, DataPaths
 from engine.core.signing import Ed25519Verifier
 from engine.core.types import FaultKind
-from engine.incidents.finding_store import read_findings
+from engine.incidents.finding_store import read_worst_findings
 from engine.incidents.postmortem.as_text import WIDTH
 from engine.incidents.postmortem.builder import build_postmortem
 from engine.incidents.postmortem.collector import NO_EXTRA_DETAILS, IncidentCollector
@@ -33,7 +33,6 @@ from engine.incidents.state_history import read_between, read_incident_details
 from engine.notify.summary.formatting import broke, describe_alerts, logged_cause_id
 from engine.notify.summary.model import OffLedgerDetails, SuspectedCause
 from engine.notify.summary.phrases import UNNAMED_ALERT
-from engine.stream.findings import ShownFinding
 from engine.stream.past_incidents import PastIncident
 from engine.stream.recording import StreamRecording
 from engine.stream.state import ScreenState
@@ -162,7 +161,7 @@ class IncidentHistory:
         beside = self._beside().get(key, NO_EXTRA_DETAILS)
         gathered = IncidentCollector(key, replay.council, replay.epochs, beside)
         if for_people or self._for_people:
-            gathered.texts = self._finding_texts().get(key, ())
+            gathered.texts = read_worst_findings(self._fold.path).get(key, ())
         for entry, happenings, at_ms in self._fold.follow(replay, None if is_open else last):
             gathered.ordered(entry, happenings, found.aligned_ms(entry.sequence_number, at_ms))
         doubts = list(self._fold.doubts)
@@ -227,7 +226,7 @@ class IncidentHistory:
         times = reversed(list(accumulate(backwards, min)))
         entries = [(it[0], at_ms * MS, at_ms) for it, at_ms in zip(stored, times, strict=True)]
         seen = self._seen(from_ms, min(to_ms, entries[-1][2] + AFTER_MS))
-        texts = self._finding_texts() if self._for_people else {}
+        texts = read_worst_findings(self._fold.path) if self._for_people else {}
         frames = [
             frame
             for frame in frames_of(
@@ -246,13 +245,8 @@ class IncidentHistory:
 
     def with_finding_texts(self, rows: Sequence[PastIncident]) -> list[PastIncident]:
         """Return ``rows`` with their findings' own texts. An LLM must not receive the result."""
-        texts = self._finding_texts()
+        texts = read_worst_findings(self._fold.path)
         return [with_finding_text(row, texts.get(row.key, ())) for row in rows]
-
-    def _finding_texts(self) -> Mapping[str, Sequence[ShownFinding]]:
-        """Return each incident's findings at their worst."""
-        stored = read_findings(self._fold.path)
-        return {key: [it.worst for it in findings] for key, findings in stored.items()}
 
     def _beside(self) -> Mapping[str, OffLedgerDetails]:
         path = self._fold.path.with_name(STATE_HISTORY_FILE_NAME)

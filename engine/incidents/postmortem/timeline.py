@@ -44,6 +44,8 @@ _EVENT_PHRASES = {
     "eased": "observed a recovery before any fix was applied",
     "warned": "forecast that {}",
     "diagnosed": "suspected {}",
+    "cause-identified": "reported direct evidence of the cause",
+    "cause-confirmed": "confirmed the cause",
     "proposed": "proposed to {}",
     "approved": "approved the plan",
     "refused": "rejected the plan",
@@ -85,6 +87,7 @@ _MERGEABLE_KINDS = frozenset(
         "reject",
         "abstain",
         "cited",
+        "cause-identified",
         "cleared",
         "eased",
     }

@@ -43,7 +43,7 @@ from engine.notify.engine_status import (
     NotificationStage,
     OpenProblem,
 )
-from engine.notify.message import MAX_TEXT_CHARACTERS
+from engine.notify.message import MAX_TEXT_CHARACTERS, RUN_PREFIX
 from engine.notify.summary.formatting import (
     broke,
     capitalize_first,
@@ -390,7 +390,7 @@ def _first_step(
     is_confirmed = bool(account.suspects) and account.suspects[0].finding is not None
     command = _next_command(account, MAX_HEADLINE_COMMAND)
     if command and (is_confirmed or not account.suspects) and not council.frozen:
-        return f"Run: {command}"
+        return f"{RUN_PREFIX}{command}"
     if alarm is not None and alarm.remedy:
         return capitalize_first(alarm.remedy)
     return f"Check {account.suspects[0].service} first" if account.suspects else ""

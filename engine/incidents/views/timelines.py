@@ -51,7 +51,9 @@ MAX_INCIDENTS = 8
 MAX_OPERATIONS = 12
 """Maximum number of operations listed for one batch. The rest are only counted."""
 _SHOWN_BY_EFFECT = frozenset({"certified", "elapsed", "probed", "acted on"})
-_NOT_SHOWN = frozenset({"entry-times", "probe-summary", "impact-measured"})
+_NOT_SHOWN = frozenset(
+    {"entry-times", "probe-summary", "impact-measured", "finding-active", "finding-inactive"}
+)
 TOLERANCE_MS = 2_000
 """A time of receipt this close to the agents' time is kept, so that displayed times do not jump."""
 AWAIT_TIMES_MS = 3_000

@@ -9,12 +9,18 @@ from collections.abc import Iterator, Sequence
 
 from engine.checks.model import MAX_TEXT_CHARS, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.registry import CHECKS
-from engine.consensus.cluster.finding_refs import check_finding_digest, finding_digest
+from engine.consensus.cluster.finding_refs import (
+    check_finding_digest,
+    finding_digest,
+    machine_subject,
+)
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.cause_status import incident_cause
-from engine.consensus.state_machine.state import IncidentLifecycleState
+from engine.consensus.state_machine.check_findings import active_findings
+from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
 from engine.core.installation import COMMAND
 from engine.core.types import Digest, Finding, SourceKind
+from engine.notify.summary.phrases import is_finding_anomaly
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.state import WarningRow
 
@@ -85,9 +91,10 @@ def _line(text: str) -> str:
     return "".join(it if it.isprintable() else " " for it in text[:MAX_TEXT_CHARS])
 
 
-def is_worse(finding: ShownFinding, other: ShownFinding) -> bool:
-    """Check whether ``finding`` is more severe than ``other``, an earlier state of the same problem."""
-    return (finding.is_critical, finding.value) > (other.is_critical, other.value)
+def is_new_worst(finding: ShownFinding, other: ShownFinding) -> bool:
+    """Check whether ``finding`` differs from ``other``, an earlier state of it, and is at least as severe."""
+    is_as_severe = (finding.is_critical, finding.value) >= (other.is_critical, other.value)
+    return is_as_severe and finding != other
 
 
 def is_symptom(finding: ShownFinding) -> bool:
@@ -103,11 +110,20 @@ def ledger_findings(
     if (cause := incident_cause(council, incident).finding) is not None:
         yield cause
     case = council.cases.get(incident.key)
-    for source, agents in case.sources.items() if case is not None else ():
-        if source.kind is SourceKind.CHECK and council.says_enough(agents):
-            state = council.findings.get(Digest(source.digest))
-            if state is not None and state.agreed is not None:
-                yield state.agreed
+    cited = [
+        Digest(source.digest)
+        for source, agents in (case.sources.items() if case is not None else ())
+        if source.kind is SourceKind.CHECK and council.says_enough(agents)
+    ]
+    active = active_findings(council)
+    yield from (active[it] for it in cited if it in active)
+    if not cited and incident.status is IncidentStatus.OPEN:
+        # The first notification can be sent before the agents cite what opened the incident.
+        opened_by = {it.signal.service for it in incident.anomalies if is_finding_anomaly(it)}
+        for it in active.values():
+            subject = it.service or machine_subject(it.object.node)
+            if it.severity == FindingSeverity.CRITICAL and subject in opened_by:
+                yield it
 
 
 def findings_of(

@@ -9,6 +9,7 @@ from engine.consensus.state_machine.state import IncidentStatus
 from engine.core.types import ChangeInitiator, FaultKind
 from engine.notify.summary.actions import actor_name
 from engine.notify.summary.builder import is_about_database
+from engine.notify.summary.findings import is_symptom
 from engine.notify.summary.impact import MIN_IMPACT_PERMILLE
 from engine.notify.summary.model import (
     ExternalAlert,
@@ -210,7 +211,8 @@ def headline(account: IncidentSummary) -> str:
         filter(None, (impact, _PERCENT_PREFIX.sub("", symptom) if impact else symptom))
     )
     # A weak suspect is listed in the notification's body, but is not worth a headline.
-    verdict = "cause not confirmed" if account.suspects else _CAUSE_UNKNOWN
+    has_lead = account.suspects or (account.finding and not is_symptom(account.finding))
+    verdict = "cause not confirmed" if has_lead else _CAUSE_UNKNOWN
     return capitalize_first(f"{seen or _assumed_symptom(account)}; {verdict}")
 
 

@@ -149,13 +149,19 @@ def describe_anomaly(anomaly: Anomaly, *, over: bool = True) -> str:
     return in_tense(_finding_phrase(anomaly) or _anomaly_phrase(anomaly), over=over)
 
 
+def is_finding_anomaly(anomaly: Anomaly) -> bool:
+    """Check whether ``anomaly`` stands for the critical finding of a direct check."""
+    is_event = anomaly.signal.kind is SignalKind.EVENTS and anomaly.observed_permille == 1_000
+    return is_event or anomaly.signal.caller == VISITORS
+
+
 def _finding_phrase(anomaly: Anomaly) -> str:
     """Describe an anomaly that stands for a check's finding, and so has no measured values; else ""."""
     signal = anomaly.signal
     if signal.caller == VISITORS:
         how = "[are|were] slow" if signal.kind is SignalKind.LATENCY else "[fail|failed]"
         return f"user requests to {signal.service} {how}"
-    if signal.kind is SignalKind.EVENTS and anomaly.observed_permille == 1_000:
+    if is_finding_anomaly(anomaly):
         return f"a check [reports|reported] a problem with {signal.service}"
     return ""
 

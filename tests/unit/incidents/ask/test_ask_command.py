@@ -65,7 +65,7 @@ def test_the_answer_names_cause_repair_and_evidence(
 
     said = capsys.readouterr().out
     assert "Payments crashed" in said
-    assert "97% confidence" in said
+    assert "(suspected)" in said
     assert "Restart payments" in said
     assert "applied, and it helped" in " ".join(said.split())
 

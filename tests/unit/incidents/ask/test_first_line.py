@@ -113,7 +113,10 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], str]:
         ("how did the payments incident end?", "Anna responded to the incident"),
         ("wie wurde payments beendet?", "Anna responded to the incident"),
         ("is there a runbook for payments?", "None of your runbooks matches. Payments: renew"),
-        ("what happened between 3 and 4 on tuesday?", "catalog crashed. The incident ended"),
+        (
+            "what happened between 3 and 4 on tuesday?",
+            "catalog crashed (suspected). The incident ended",
+        ),
         (
             "was war gestern zwischen 17 und 18 Uhr?",
             "gateway to cart failed; cause unknown. The incident ended",

@@ -73,7 +73,7 @@ def test_the_postmortem_has_times_cause_fix_and_proof(tmp_path: Path) -> None:
     it = told(mended(), tmp_path)
 
     assert it.summary == (
-        "Checkout requests failed for 13 s: payments crashed. "
+        "Checkout requests failed for 13 s: payments crashed (suspected). "
         "Incident Commander detected the failure after 2.0 s and restarted payments automatically, so nobody had to act."
     )
     assert it.began_ms == BEGAN_MS
@@ -91,7 +91,7 @@ def test_the_postmortem_has_times_cause_fix_and_proof(tmp_path: Path) -> None:
 def test_without_a_probe_no_user_impact_is_claimed(tmp_path: Path) -> None:
     it = told(mended(probe=False), tmp_path)
 
-    assert it.summary.startswith("Payments crashed. Incident Commander restarted")
+    assert it.summary.startswith("Payments crashed (suspected). Incident Commander restarted")
     assert it.times.notice_ms is None
     assert "No data" in render_postmortem(it, DocumentFormat.TEXT)
 
@@ -285,7 +285,7 @@ def test_nothing_contradicts_that_a_fix_was_unsuccessful(tmp_path: Path) -> None
     assert "I restarted postgres by hand" in it.summary
     assert it.tries[0].outcome == "applied, but it did not help"
     assert it.times.mend_ms is None
-    assert "Unknown; the most likely cause is that payments stopped responding" in text
+    assert "Payments stopped responding (suspected; the evidence is weak)" in text
     assert "Find the root cause of the failure at checkout" in text
     assert "nobody had to act" not in text
 

@@ -5,6 +5,7 @@ from pathlib import Path
 import msgspec
 
 from engine.checks.model import CheckedObject, CheckReport, CollectorStatus, FindingSeverity
+from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import ImpactMeasured, IncidentKey, MaintenanceStarted
 from engine.incidents.finding_store import FILE_NAME, read_findings
 from engine.incidents.mcp_tools.formatting import format_fleet_state
@@ -49,11 +50,24 @@ def test_a_notification_names_the_confirmed_cause_and_the_next_command(tmp_path:
     assert "%" not in str(facts)
 
 
+def test_every_notification_names_the_object_from_the_first_one_on(tmp_path: Path) -> None:
+    site, titles = ShownSite(tmp_path), set[str]()
+    site.lock(12)
+    for _ in range(8):
+        site.run(1)
+        if any(it.status is not IncidentStatus.CLAIMED for it in site.incidents):
+            titles.add(site.problem.title)
+
+    assert titles
+    assert [it for it in titles if lock_summary(12) not in it] == []
+
+
 def test_a_webhook_has_the_cause_status_and_the_finding(tmp_path: Path) -> None:
     report = EngineStatusReport(1, "site", "00", 0, troubles=(locked(tmp_path).problem,))
     (message,) = NotificationGrouper().step(report, (), 1)
     data = msgspec.json.decode(body_of(Notification(DeliveryAction.OPEN, message, "1"), 1))["data"]
 
+    assert data["headline"].endswith(f". Run: {COMMAND}")
     assert data["cause_status"] == "confirmed"
     assert data["finding"]["object"] == {"kind": "session", "name": "4711"}
     assert (data["finding"]["check"], data["finding"]["next_command"]) == (LOCK.id, COMMAND)

@@ -88,12 +88,15 @@ def test_where_nothing_has_a_name_of_its_own_it_is_for_all_users(
 def test_a_message_says_what_is_broken_why_and_what_its_reader_can_do() -> None:
     trouble = only(asking())
 
-    assert (trouble.title, trouble.stage) == ("Payments crashed", NotificationStage.ASKS)
+    assert (trouble.title, trouble.stage) == (
+        "Payments crashed (suspected)",
+        NotificationStage.ASKS,
+    )
     assert trouble.do == "Approval required: restart payments"
     said = facts(trouble)
     assert said["Symptom"] == "90% of requests from orders to payments fail (usually 1%)"
     assert said["Affected"] == "users of checkout"
-    assert said["Suspected cause"] == "payments crashed (97%)"
+    assert said["Suspected cause"] == "payments crashed"
     assert "supervisord restarts pay" in said["Plan"]
     assert said["Blast radius"] == "gateway, orders, payments"
     assert len(said["Plan digest"]) == 12
@@ -186,7 +189,7 @@ def test_a_quote_from_an_agent_is_also_omitted_from_the_resolved_message() -> No
 
     (end,) = closed_incident_summaries(court.council, None, feelings)
 
-    assert end.title == "Payments crashed"
+    assert end.title == "Payments crashed (suspected)"
     assert LIE not in str((found, end))
 
 
@@ -264,7 +267,7 @@ def test_an_incident_that_covers_others_names_them() -> None:
     trouble = only(court)
     row = Projection(court.council, SlidingWindow(MANIFEST)).state(1_000).incident
 
-    assert trouble.title == "Payments crashed (and 1 more service)"
+    assert trouble.title == "Payments crashed (suspected) (and 1 more service)"
     assert facts(trouble)["Also affected"] == "cart"
     assert row is not None
     assert row.title == "payments crashed, cart"

@@ -17,7 +17,7 @@ def test_a_bad_release_is_named_with_its_version() -> None:
         changes=(PrecedingChange("orders", "", 1, is_release=True, old="1.0.0", new="1.2.0"),),
     )
 
-    assert headline(summary) == "The new release of orders (1.2.0) returns errors"
+    assert headline(summary) == "The new release of orders (1.2.0) returns errors (suspected)"
 
 
 def test_an_unknown_cause_is_stated() -> None:
@@ -33,5 +33,5 @@ def test_after_users_recover_the_cause_is_in_the_past_tense() -> None:
     )
 
     assert headline(summary) == (
-        "Checkout requests succeed again; they failed because the disk of postgres was full"
+        "Checkout requests succeed again; they failed because the disk of postgres was full (suspected)"
     )

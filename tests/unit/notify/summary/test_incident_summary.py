@@ -116,7 +116,7 @@ def test_the_first_line_says_who_is_affected_how_much_and_why() -> None:
     account = told(court, felt=UserImpact("checkout", 400))
 
     assert headline(account) == (
-        "40% of checkout requests fail: payments cannot log in to its database"
+        "40% of checkout requests fail: payments cannot log in to its database (suspected)"
     )
 
 
@@ -127,7 +127,7 @@ def test_a_guess_is_no_headline() -> None:
 
     account = told(court)
 
-    assert headline(account) == "90% of requests from orders to payments fail; cause unknown"
+    assert headline(account) == "90% of requests from orders to payments fail; cause not confirmed"
     assert [it.permille for it in account.suspects] == [20]
 
 
@@ -146,7 +146,8 @@ def test_a_previous_cause_needs_less_confidence() -> None:
     court.say(DIAGNOSIS, again)
 
     assert (
-        headline(build_summary(court.council.incidents[key], court.council)) == "Payments crashed"
+        headline(build_summary(court.council.incidents[key], court.council))
+        == "Payments crashed (suspected)"
     )
 
 
@@ -162,12 +163,14 @@ def test_an_alert_keeps_its_own_name_everywhere(tmp_path: Path) -> None:
 
     feelings = ImpactTracker()
     ((trouble,), _alarms) = troubles(court.council, window, {}, feelings=feelings)
-    assert trouble.title == "The alert “HighErrorRate” about payments is firing; cause unknown"
+    assert (
+        trouble.title == "The alert “HighErrorRate” about payments is firing; cause not confirmed"
+    )
 
     court.all_say(AGENTS[:2], SymptomSourcesCleared(CHECKOUT, sources_of(window, seen)))
     court.recover()
     (end,) = closed_incident_summaries(court.council, None, feelings)
-    assert end.title == "The alert “HighErrorRate” about payments fired; cause unknown"
+    assert end.title == "The alert “HighErrorRate” about payments fired; cause not confirmed"
 
     past = kept(court, feelings, tmp_path)
     assert [it.title for it in past.all()] == ["the alert “HighErrorRate” about payments fired"]
@@ -325,10 +328,9 @@ def test_a_known_cause_stays_known_after_a_manual_fix(was_mended: bool) -> None:
     court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 2, ()))
     court.recover()
 
-    cause = told(court).cause
+    account = told(court)
 
-    # If the fix ran and changed nothing, the cause was something else.
-    assert (cause is None) == was_mended
+    assert (account.suspects[0].kind, account.cause_status) == (FaultKind.CRASH, "suspected")
 
 
 def test_what_people_did_is_not_denied() -> None:
