@@ -8,14 +8,14 @@ import shutil
 import subprocess
 import sys
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
 from engine.cli import CommandError
 from engine.cli.apply_settings import apply_fleet_if_changed
 from engine.cli.instance_config import data_dir_for
-from engine.cli.launch import starting_line
+from engine.cli.launch import PROGRESS_INTERVAL_S, starting_line, still_starting_line
 from engine.cli.program import PACKAGE
 from engine.cli.prompts import TerminalPrompter
 from engine.cli.unit_files import (
@@ -89,14 +89,10 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
         replace_file(unit.file, unit.text, mode=0o644)
     _systemctl(*mode, "daemon-reload")
     _systemctl(*mode, "enable", "--quiet", main.name)
-    _systemctl(*mode, "start", main.name)
     print(starting_line(config), flush=True)
-    deadline = time.monotonic() + TIMEOUT_S
-    while not paths.stream_address.exists():
-        if time.monotonic() > deadline:
-            journal = " ".join(["journalctl", *mode, "--unit", main.name])
-            raise CommandError(f"the service was installed but did not start. See: {journal}")
-        time.sleep(0.1)
+    # This waits for the actuator's ExecStartPre, which is slow on an overloaded host.
+    _run("systemctl", "--no-ask-password", *mode, "start", main.name, timeout_s=None)
+    _wait_until_up(paths, main.name, mode)
     apply_fleet_if_changed(config, paths)
     user = pwd.getpwuid(os.geteuid()).pw_name
     if not is_root and not _enable_linger(user):
@@ -204,6 +200,26 @@ def _system_units(config: Path, paths: DataPaths) -> list[Unit]:
     ]
 
 
+def _wait_until_up(paths: DataPaths, unit: str, mode: Sequence[str]) -> None:
+    """Wait until the engine accepts UI clients: for ``TIMEOUT_S``, and then while its process lives.
+
+    Raises:
+        CommandError: The engine has exited or was restarted.
+    """
+    began_s = reported_s = time.monotonic()
+    known_pid = ""
+    while not paths.stream_address.exists():
+        time.sleep(0.1)
+        if (now_s := time.monotonic()) - reported_s < PROGRESS_INTERVAL_S:
+            continue
+        pid = _run("systemctl", *mode, "show", "--property=MainPID", "--value", unit).strip()
+        if now_s - began_s > TIMEOUT_S and (pid != known_pid or pid in {"", "0"}):
+            journal = " ".join(["journalctl", *mode, "--unit", unit])
+            raise CommandError(f"the service was installed but did not start. See: {journal}")
+        known_pid, reported_s = pid, now_s
+        print(still_starting_line(now_s - began_s), flush=True)
+
+
 def _has_user() -> bool:
     try:
         pwd.getpwnam(USER)
@@ -237,14 +253,15 @@ def _systemctl(*words: str) -> None:
     _run("systemctl", "--no-ask-password", *words)
 
 
-def _run(*argv: str) -> None:
+def _run(*argv: str, timeout_s: float | None = TIMEOUT_S) -> str:
     try:
-        done = subprocess.run(argv, capture_output=True, text=True, timeout=TIMEOUT_S, check=False)
+        done = subprocess.run(argv, capture_output=True, text=True, timeout=timeout_s, check=False)
     except (OSError, subprocess.SubprocessError) as error:
         raise CommandError(f"{' '.join(argv)}: {error}") from None
     if done.returncode:
         why = done.stderr.strip().splitlines()
         raise CommandError(f"{' '.join(argv)}: {why[0] if why else f'code {done.returncode}'}")
+    return done.stdout
 
 
 def remove(config: Path) -> bool:

@@ -6,7 +6,9 @@ import os
 import signal
 import sys
 import tempfile
+import time
 from collections.abc import Awaitable
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
@@ -16,6 +18,7 @@ from engine.cli import engine as engine_command
 from engine.cli.apply_settings import apply_fleet_if_changed, run_set_command
 from engine.cli.instance_config import data_dir_for, read_active_config
 from engine.config.loader import read_settings
+from engine.consensus.cluster.bootstrap import wait_for_file
 from engine.consensus.cluster.policy import automation_for, write_rules
 from engine.core.installation import COMMAND
 from engine.core.paths import DataPaths
@@ -31,7 +34,8 @@ __all__ = ["apply_fleet_if_changed", "launch_engine"]
 
 LEAVE_RUNNING = 3
 """The console's exit code when the user closes it but wants the engine to keep running."""
-STARTUP_TIMEOUT_S = 60.0
+PROGRESS_INTERVAL_S = 20.0
+"""Interval between messages about a slow start. A start has no time limit while the engine runs."""
 
 
 def launch_engine(config: Path, args: argparse.Namespace, *, again: bool = False) -> int:
@@ -155,6 +159,14 @@ def starting_line(config: Path) -> str:
     return f"starting {'five' if agents == 5 else agents} agents"
 
 
+def still_starting_line(waited_s: float) -> str:
+    """Return the progress message for an engine that has been starting for ``waited_s``."""
+    return (
+        f"still starting after {waited_s:.0f} s (load average {os.getloadavg()[0]:.0f} on "
+        f"{os.cpu_count()} cores). Ctrl-C stops waiting"
+    )
+
+
 async def _start_engine(
     config: Path, paths: DataPaths, stop: asyncio.Event
 ) -> asyncio.subprocess.Process:
@@ -211,9 +223,12 @@ def format_log_line(line: str) -> str:
 
 
 async def _until_up(paths: DataPaths) -> None:
-    async with asyncio.timeout(STARTUP_TIMEOUT_S):
-        while not paths.stream_address.exists():  # noqa: ASYNC110 -- another process's file
-            await asyncio.sleep(0.05)
+    began_s = time.monotonic()
+    while True:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(PROGRESS_INTERVAL_S):
+                return await wait_for_file(paths.stream_address)
+        print(still_starting_line(time.monotonic() - began_s), flush=True)
 
 
 async def _wait_for_first(*waited: Awaitable[object]) -> None:

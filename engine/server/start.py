@@ -210,6 +210,7 @@ async def run_engine(
                 size,
                 [*operators] or [OPERATOR],
                 with_probe=not paths.settings.exists(),
+                is_starting=supervisor.is_on_first_run,
             )
         constitution = await bootstrap.wait_for_genesis(paths)
         knock = None

@@ -8,7 +8,7 @@ do not.
 import asyncio
 import os
 import stat
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 import platformdirs
@@ -33,7 +33,7 @@ from engine.core.signing import Signer
 from engine.core.types import AgentId, AgentRole, AuthorId
 
 WAIT_S = 30.0
-"""How long to wait for another process's key before reporting that process as broken."""
+"""How long to wait for a file from a process that is not known to be starting."""
 DISTRIBUTED_WAIT_S = 900.0
 """How long to wait for keys when each process has its own machine, which must boot and install first."""
 WAIT_LOG_INTERVAL_S = 10.0
@@ -96,8 +96,13 @@ async def wait_for_file(path: Path) -> None:
         await asyncio.sleep(0.02)
 
 
-async def wait_for_files(wanted: Sequence[Path], within_s: float) -> None:
+async def wait_for_files(
+    wanted: Sequence[Path], within_s: float, is_coming: Callable[[Path], bool] = lambda _: False
+) -> None:
     """Wait until all files in ``wanted`` exist, and periodically log which are missing.
+
+    ``is_coming`` checks whether the process that writes a file is still starting. The wait goes on
+    after ``within_s`` while that is so for all missing files, because an overloaded host is slow.
 
     Raises:
         Malformed: Some files did not appear in time. The message lists them.
@@ -105,7 +110,9 @@ async def wait_for_files(wanted: Sequence[Path], within_s: float) -> None:
     deadline = asyncio.get_running_loop().time() + within_s
     while missing := [path for path in wanted if not path.exists()]:
         left_s = deadline - asyncio.get_running_loop().time()
-        if left_s <= 0:
+        if left_s <= 0 and all(map(is_coming, missing)):
+            left_s = min(WAIT_LOG_INTERVAL_S, within_s)
+        elif left_s <= 0:
             names = ", ".join(path.name for path in missing)
             raise Malformed(
                 f"{missing[0].parent}: {names} did not appear within {within_s:.0f} s. "
@@ -115,7 +122,7 @@ async def wait_for_files(wanted: Sequence[Path], within_s: float) -> None:
             async with asyncio.timeout(min(WAIT_LOG_INTERVAL_S, left_s)):
                 await wait_for_file(missing[0])
         except TimeoutError:
-            log.info("waits_for", files=[path.name for path in missing], left_s=round(left_s))
+            log.info("waits_for", files=[path.name for path in missing])
 
 
 def _public_key(paths: DataPaths, author: AuthorId) -> bytes:
@@ -132,9 +139,17 @@ def _public_key(paths: DataPaths, author: AuthorId) -> bytes:
 
 
 async def bootstrap_cluster(
-    paths: DataPaths, name: str, size: int, operators: list[AuthorId], *, with_probe: bool
+    paths: DataPaths,
+    name: str,
+    size: int,
+    operators: list[AuthorId],
+    *,
+    with_probe: bool,
+    is_starting: Callable[[AuthorId], bool] = lambda _: False,
 ) -> Genesis:
     """Wait for all public keys, then write and return the genesis of a new cluster.
+
+    There is no time limit for the key of a process for which ``is_starting`` returns True.
 
     Raises:
         Malformed: A key or a file is invalid, or a key did not appear in time.
@@ -144,7 +159,8 @@ async def bootstrap_cluster(
     authors = [*(AuthorId(agent) for agent, _ in agents), *operators, ACTUATOR]
     if with_probe:
         authors.append(PROBE)
-    await wait_for_files([paths.public_key(author) for author in authors], wait_s(paths))
+    owners = {paths.public_key(author): author for author in authors}
+    await wait_for_files([*owners], wait_s(paths), lambda file: is_starting(owners[file]))
     keys = {author: _public_key(paths, author) for author in authors}
     genesis = Genesis(
         name=name,
@@ -202,7 +218,10 @@ async def wait_for_genesis(paths: DataPaths) -> tuple[Genesis, Rules, Manifest]:
     Raises:
         Malformed: A file does not match its digest in the genesis, or the genesis did not appear in time.
     """
-    await wait_for_files([paths.genesis], wait_s(paths))
+    # Imported here because it needs fcntl, and read-only commands load this module on Windows too.
+    from engine.core.process.instance_lock import is_locked
+
+    await wait_for_files([paths.genesis], wait_s(paths), lambda _: is_locked(paths.engine))
     _pin_first_genesis(paths)
     checked = load_genesis_files(paths.genesis, paths.policy, paths.manifest)
     if paths.apart is not None:

@@ -93,6 +93,11 @@ class Supervisor:
             for child in self._children.values()
         ]
 
+    def is_on_first_run(self, name: str) -> bool:
+        """Check whether the child ``name`` is starting or running, and has never exited or failed to start."""
+        child = self._children.get(name)
+        return child is not None and not child.failures
+
     def add(self, child: Child) -> None:
         """Start ``child`` now and keep it running until ``stop`` is called."""
         assert child.name not in self._children, f"{child.name} is supervised already"

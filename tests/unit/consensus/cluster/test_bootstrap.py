@@ -85,6 +85,34 @@ async def test_a_key_that_never_arrives_is_named(
         await found_shop(paths)
 
 
+async def test_the_wait_for_a_file_outlasts_its_limit_only_while_the_writer_is_starting(
+    tmp_path: Path,
+) -> None:
+    answers = [False, True, True, True]
+
+    with pytest.raises(Malformed, match="key did not appear"):
+        await bootstrap.wait_for_files([tmp_path / "key"], 0.01, lambda _: answers.pop())
+
+    assert not answers
+
+
+async def test_a_key_from_a_slow_process_is_accepted_after_the_limit(
+    paths: DataPaths, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(bootstrap, "WAIT_S", 0.01)
+    publish(paths, *EVERYONE[1:])
+
+    def publish_late(author: AuthorId) -> bool:
+        publish(paths, author)
+        return True
+
+    genesis = await bootstrap.bootstrap_cluster(
+        paths, "shop", 5, [AuthorId("operator")], with_probe=True, is_starting=publish_late
+    )
+
+    assert EVERYONE[0] in genesis.author_keys()
+
+
 @pytest.mark.parametrize("text", ["", "no hexadecimal", "abcd", "00" * 33, "\xff"])
 async def test_a_malformed_key_is_refused_by_name(paths: DataPaths, text: str) -> None:
     publish(paths, *EVERYONE)
