@@ -7,6 +7,7 @@ from engine.checks.collector import Collector, ServiceTarget
 from engine.checks.datastores.collectors import datastore_collectors
 from engine.checks.host.collectors import host_collectors
 from engine.checks.settings import ChecksConfig
+from engine.checks.synthetic.collectors import SyntheticInputs, synthetic_collectors
 from engine.checks.traffic.collectors import TrafficCollector, TrafficInputs
 
 
@@ -15,6 +16,7 @@ def machine_collectors(
     config: ChecksConfig,
     credentials_dir: Path | None,
     traffic: TrafficInputs | None = None,
+    synthetic: SyntheticInputs | None = None,
 ) -> Iterator[Collector]:
     """Yield the collectors for this machine and its ``services``. Creating them opens nothing.
 
@@ -22,4 +24,5 @@ def machine_collectors(
     """
     yield from host_collectors()
     yield from datastore_collectors(services, config.datastore, credentials_dir)
+    yield from synthetic_collectors(services, config, synthetic or SyntheticInputs())
     yield TrafficCollector(config.traffic, traffic)

@@ -7,6 +7,13 @@ import msgspec
 from engine.checks.datastores.settings import DatastoreConfig
 from engine.checks.model import CheckFinding
 from engine.checks.registry import CHECKS
+from engine.checks.synthetic.settings import (
+    CertificateConfig,
+    FlowConfig,
+    HeartbeatConfig,
+    host_and_port,
+    require_distinct,
+)
 from engine.checks.traffic.settings import TrafficConfig
 
 
@@ -21,9 +28,27 @@ class ChecksConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Findings to drop, each as ``CHECK`` or ``CHECK:OBJECT`` with ``*`` wildcards, such as ``disk.filling:/mnt/scratch``."""
     traffic: TrafficConfig = TrafficConfig()
     """How real traffic is read from access logs."""
+    certificate: tuple[CertificateConfig, ...] = ()
+    """Further TLS servers whose certificates are checked."""
+    flow: tuple[FlowConfig, ...] = ()
+    """Sequences of requests to run, such as signing in."""
+    heartbeat: tuple[HeartbeatConfig, ...] = ()
+    """Scheduled jobs that must run, such as backups."""
+    heartbeat_listen: str = "127.0.0.1:4390"
+    """The address and port of the heartbeat URLs. It is opened only if a job needs it."""
 
     def __post_init__(self) -> None:
-        """Reject an entry of ``ignore`` that matches no check."""
+        """Reject an entry of ``ignore`` that matches no check, a repeated name and an invalid address."""
+        require_distinct(
+            "certificate", [f"{it.host} {it.address}".strip() for it in self.certificate]
+        )
+        require_distinct("flow", [it.name for it in self.flow])
+        require_distinct("heartbeat", [it.name for it in self.heartbeat])
+        _, port = host_and_port("heartbeat_listen", self.heartbeat_listen)
+        if not self.heartbeat_listen.endswith(f":{port}") or "/" in self.heartbeat_listen:
+            raise ValueError(
+                f"heartbeat_listen: {self.heartbeat_listen!r} is not HOST:PORT. Use one like 127.0.0.1:4390"
+            )
         for entry in self.ignore:
             if not any(fnmatchcase(it, entry.partition(":")[0]) for it in CHECKS):
                 raise ValueError(

@@ -101,10 +101,12 @@ def _all_findings(config: Path | None, run_dir: Path | None) -> Iterator[DoctorF
 
     root = run_dir or newest_data_dir()
     if root is not None:
+        from engine.cli.doctor_heartbeats import examine_heartbeats
         from engine.cli.doctor_ledger import examine_ledger
 
         yield from examine_instance(root)
         yield from examine_ledger(root)
+        yield from examine_heartbeats(root)
     if run_dir is not None:
         from engine.cli.doctor_disk import examine_disk
 

@@ -17,7 +17,7 @@ async def examine_probe(settings: ProbeConfig) -> DoctorFinding:
     trust = Trust(settings.ca_file, settings.verify_tls)
     timeout = aiohttp.ClientTimeout(total=REQUEST_TIMEOUT_MS / 1_000)
     async with aiohttp.ClientSession(timeout=timeout) as session:
-        said = await probe(session, settings.url, settings.host or "", trust)
+        said = await probe(session, settings.url, settings.host or "", trust, settings.expect)
     route = (
         f"{settings.url} redirects to {said.redirected_to}" if said.redirected_to else settings.url
     )

@@ -16,7 +16,7 @@ __all__ = ["has_live_changes", "reload_settings"]
 
 _RELOADED_LIVE = frozenset(
     {
-        *("alerts", "cloudwatch", "doors", "environment", "health", "host"),
+        *("alerts", "cloudwatch", "doors", "environment", "expect", "health", "host"),
         *("limit", "log", "mcp", "prometheus", "promise"),
     }
 )

@@ -15,6 +15,8 @@ import msgspec
 
 from engine._compat.settings import AliasedToml, read_aliased_toml
 from engine.checks.settings import ChecksConfig
+from engine.checks.synthetic.expectation import BodyExpectation
+from engine.checks.synthetic.settings import CertificateConfig, FlowConfig, HeartbeatConfig
 from engine.config.services import ServiceNameMatcher, manifest_text, read_fleet, take_fleet
 from engine.consensus.cluster.fleet_manifest import Manifest, read_manifest
 from engine.consensus.cluster.policy import (
@@ -52,6 +54,9 @@ R = TypeVar(
     "LogFile",
     "MetricLimitConfig",
     "ProbeConfig",
+    CertificateConfig,
+    FlowConfig,
+    HeartbeatConfig,
     cloudwatch_settings.CloudWatchMetric,
     cloudwatch_settings.LogGroup,
 )
@@ -174,6 +179,8 @@ class ProbeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The absolute path of a PEM file with a private certificate authority to trust."""
     verify_tls: bool = True
     """False checks only the certificate's validity dates, and not its issuer or host name."""
+    expect: BodyExpectation | None = None
+    """What the page must contain, after any redirects."""
 
     def __post_init__(self) -> None:
         """Require either a valid URL or a query, and an absolute ``ca_file``."""
@@ -181,13 +188,23 @@ class ProbeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
             raise ValueError("set either url or query, but not both")
         if self.url:
             _check_url("url", self.url)
+        if self.expect is not None and not self.url.startswith("http"):
+            raise ValueError(
+                "expect needs an HTTP response. Set url to an HTTP URL, or remove expect"
+            )
         if self.ca_file and not Path(self.ca_file).is_absolute():
             raise ValueError(f"ca_file {self.ca_file!r} is a relative path. Use an absolute path")
 
     def asked(self, server: PrometheusConfig | None) -> ProbeSource:
         """Return the URL or Prometheus query that the probe sends. A query goes to ``server``."""
         return ProbeSource(
-            self.url, self.query, server, self.host or "", self.ca_file, self.verify_tls
+            self.url,
+            self.query,
+            server,
+            self.host or "",
+            self.ca_file,
+            self.verify_tls,
+            self.expect,
         )
 
 
@@ -310,6 +327,8 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The environment that this instance monitors. Telemetry that names another one is left out."""
     checks: ChecksConfig = ChecksConfig()
     """The direct checks of real traffic, the host and the data stores."""
+    expect: dict[str, BodyExpectation] = {}
+    """By service: what the response to its health check must contain."""
 
     def __post_init__(self) -> None:
         """Reject an empty environment name, and a health check whose address cannot be requested."""
@@ -331,7 +350,7 @@ def read_settings(path: Path) -> tuple[EngineSettings, Manifest, Rules]:
         manifest = read_fleet(path.parent / settings.fleet)
     try:
         settings = _with_known_names(settings, manifest)
-        objection = _settings_error(settings, manifest)
+        objection = _settings_error(settings, manifest) or _expectation_error(settings)
     except Malformed as error:
         objection = str(error)
     if objection:
@@ -423,6 +442,13 @@ def _with_known_names(settings: EngineSettings, manifest: Manifest) -> EngineSet
         settings,
         health=by_service("health", settings.health),
         host=by_service("host", settings.host),
+        expect=by_service("expect", settings.expect),
+        checks=msgspec.structs.replace(
+            settings.checks,
+            certificate=tuple(map(row, settings.checks.certificate)),
+            flow=tuple(map(row, settings.checks.flow)),
+            heartbeat=tuple(map(row, settings.checks.heartbeat)),
+        ),
         resources={
             name: callers(it) for name, it in by_service("resources", settings.resources).items()
         },
@@ -433,11 +459,29 @@ def _with_known_names(settings: EngineSettings, manifest: Manifest) -> EngineSet
     )
 
 
+def _expectation_error(settings: EngineSettings) -> str:
+    for service in settings.expect:
+        url = settings.health.get(service, "")
+        if not url.startswith("http"):
+            return (
+                f"expect of {service!r} needs an HTTP health check; set its health to an HTTP URL"
+            )
+        if settings.promise is not None and url == settings.promise.url:
+            return (
+                f"expect of {service!r}: only the probe requests this URL; move expect to [probe]"
+            )
+    return ""
+
+
 def _settings_error(settings: EngineSettings, manifest: Manifest) -> str:
     named = [
         *settings.resources,
         *settings.health,
         *settings.host,
+        *settings.expect,
+        *(it.service for it in settings.checks.certificate if it.service),
+        *(it.service for it in settings.checks.flow if it.service),
+        *(it.service for it in settings.checks.heartbeat if it.service),
         *(log.service for log in settings.log),
         *([settings.promise.service] if settings.promise and settings.promise.service else []),
         *(bound.service for bound in settings.limit),

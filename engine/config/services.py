@@ -97,6 +97,7 @@ def take_fleet(found: Tables, default_name: str) -> tuple[Manifest | None, Table
         _put(rest, "resources", name, _resource_with_parameters(name, row))
         _put(rest, "health", name, row.pop("health", None))
         _put(rest, "host", name, row.pop("host", None))
+        _put(rest, "expect", name, row.pop("expect", None))
         log = row.pop("log", None)
         if log is not None:
             table = {"path": log, "format": "plain"} if isinstance(log, str) else _table("log", log)

@@ -8,6 +8,7 @@ from collections import deque
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from engine.checks.synthetic import expectation
 from engine.telemetry.samples import (
     USERS,
     HealthCheckResult,
@@ -61,6 +62,7 @@ A 4xx status means a wrong path, missing credentials or a rate limit. Only 408 i
 """
 _REASONS = NOT_FIXED_BY_RESTART.union(
     (TIMEOUT, REFUSED, UNREACHABLE, CLOSED, INVALID_RESPONSE, REPORTS_DOWN, NO_CONNECTIONS),
+    expectation.REASONS,
     map(status_reason, range(400, 1_000)),
 )
 

@@ -13,7 +13,7 @@ from engine.core.types import ServiceName
 __all__ = ["resolve_name_conflicts", "unique_service_name"]
 
 _NAMES_SERVICE = ("caller", "callee", "service")
-_BY_SERVICE = ("calls", "health", "host", "resources")
+_BY_SERVICE = ("calls", "expect", "health", "host", "resources")
 """The settings tables whose keys are service names."""
 
 

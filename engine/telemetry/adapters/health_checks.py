@@ -10,6 +10,7 @@ from functools import partial
 import aiohttp
 import structlog
 
+from engine.checks.synthetic.expectation import BodyExpectation, check_key
 from engine.core.clock import Clock
 from engine.core.net.url_passwords import mask_url_passwords
 from engine.telemetry.adapters.health_probe import (
@@ -60,16 +61,19 @@ class HealthChecker:
         register: SourceRegister | None = None,
         hosts: Mapping[str, str] | None = None,
         before: HealthyOnceUrls | None = None,
+        expect: Mapping[str, BodyExpectation] | None = None,
     ) -> None:
         """Create checks for the ``urls`` of the services, with the Host headers in ``hosts``.
 
         ``run`` waits ``phase_ms`` before the first check. URLs in ``before`` were healthy before
-        this process started, so their failures count immediately.
+        this process started, so their failures count immediately. ``expect`` holds what each
+        service's response must contain.
         """
         register = register or SourceRegister()
         self._sources = {service: register.add(f"health of {service}") for service in urls}
         self._urls = urls
         self._hosts = hosts or {}
+        self._expect = expect or {}
         self._see = see
         self._clock = clock
         self._phase_ms = phase_ms
@@ -79,7 +83,13 @@ class HealthChecker:
     def questions(self) -> list[UrlCheck]:
         """Return one health check per URL, for the scheduler that shares the checks among the agents."""
         return [
-            UrlCheck(url, {service}, partial(self._hear, service), self._hosts.get(service, ""))
+            UrlCheck(
+                url,
+                {service},
+                partial(self._hear, service),
+                self._hosts.get(service, ""),
+                expect=self._expect.get(service),
+            )
             for service, url in self._urls.items()
         ]
 
@@ -95,14 +105,17 @@ class HealthChecker:
                 tasks.create_task(self._ask(session, service, url))
 
     async def _ask(self, session: aiohttp.ClientSession, service: str, url: str) -> None:
-        said = await run_health_check(session, url, self._hosts.get(service, ""))
+        said = await run_health_check(
+            session, url, self._hosts.get(service, ""), expect=self._expect.get(service)
+        )
         self._hear(service, (RequestOutcome(said.answer, 0, reason=said.reason),), said)
 
     def _hear(self, service: str, heard: tuple[RequestOutcome, ...], said: CheckResponse) -> None:
         now_ms = self._clock.unix_ms()
+        key = check_key(self._urls[service], self._expect.get(service))
         if any(it.answer is HealthCheckResult.WELL for it in heard):
-            self._once_well.add(self._urls[service])
-        elif self._urls[service] not in self._once_well:
+            self._once_well.add(key)
+        elif key not in self._once_well:
             self._doubt(service, said, now_ms)
             return
         self._sources[service].spoke(now_ms)

@@ -9,6 +9,7 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
+from engine.checks.synthetic.flows import USER_AGENT
 from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_tls import SYSTEM, Trust, context_for, tls_reason
 from engine.telemetry.redirects import RequestTarget
@@ -18,8 +19,6 @@ MAX_HEADER_BYTES = 256 << 10
 
 Chrome accepts this much in total, and a Content-Security-Policy can exceed aiohttp's default of 8 kB.
 """
-USER_AGENT = "incident-commander (health check)"
-"""The traffic checks recognize this name in access logs, and do not count such requests."""
 MAX_HEADERS = 256
 REDIRECTS = frozenset(
     {

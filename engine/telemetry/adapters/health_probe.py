@@ -16,6 +16,8 @@ from urllib.parse import urlsplit
 import aiohttp
 import msgspec
 
+from engine.checks.synthetic import expectation
+from engine.checks.synthetic.expectation import BodyExpectation
 from engine.core.clock import Clock
 from engine.core.net.host_names import is_address
 from engine.telemetry import probe_failures
@@ -97,6 +99,7 @@ class UrlCheck:
         host: str = "",
         promise: str = "",
         trust: Trust = SYSTEM,
+        expect: BodyExpectation | None = None,
     ) -> None:
         """Create a check of ``url``.
 
@@ -107,6 +110,7 @@ class UrlCheck:
             host: The Host header, if it differs from the URL's host.
             promise: The probe's name if this is the synthetic probe of the user-facing URL, else empty.
             trust: How the server's TLS certificate is verified.
+            expect: What the body of the response must contain.
         """
         self.url = url
         self.host = host
@@ -114,6 +118,7 @@ class UrlCheck:
         self.hear = hear
         self.promise = promise
         self.trust = trust
+        self.expect = expect
 
 
 class CheckRunner:
@@ -196,9 +201,12 @@ class CheckRunner:
         session: aiohttp.ClientSession,
         tasks: asyncio.TaskGroup,
     ) -> None:
-        question = address.questions[url][0]
+        sharing = address.questions[url]
+        question = next((it for it in sharing if it.expect), sharing[0])
         ask = probe if question.promise else run_health_check
-        said = address.said = await ask(session, url, question.host, question.trust)
+        said = address.said = await ask(
+            session, url, question.host, question.trust, question.expect
+        )
         del address.open[number]
         effects = address.visits.answered(number, said.answer, self._now_ms(), said.reason)
         self._carry_out(effects, address, session, tasks)
@@ -291,14 +299,20 @@ async def accepts_connections(address: str) -> bool:
 
 
 async def run_health_check(
-    session: aiohttp.ClientSession, url: str, host: str = "", trust: Trust = SYSTEM
+    session: aiohttp.ClientSession,
+    url: str,
+    host: str = "",
+    trust: Trust = SYSTEM,
+    expect: BodyExpectation | None = None,
 ) -> CheckResponse:
     """Run one health check of ``url``, with an optional Host header. The session sets the timeout.
 
     A redirect and status 429 pass: the service is running, and a rate limit does not mean that it
-    is unhealthy.
+    is unhealthy. With ``expect``, a redirect passes only if its own body is as expected.
     """
-    said, _ = await _request(session, RequestTarget(url, host), trust, {}, is_health_check=True)
+    said, _ = await _request(
+        session, RequestTarget(url, host), trust, {}, expect, is_health_check=True
+    )
     if said.status == HTTPStatus.TOO_MANY_REQUESTS:
         warning = f"{url} is rate-limited (status 429) and only shows that the service runs. Exempt it from the limit."
         return CheckResponse(HealthCheckResult.WELL, status=said.status, warning=warning)
@@ -306,7 +320,11 @@ async def run_health_check(
 
 
 async def probe(
-    session: aiohttp.ClientSession, url: str, host: str = "", trust: Trust = SYSTEM
+    session: aiohttp.ClientSession,
+    url: str,
+    host: str = "",
+    trust: Trust = SYSTEM,
+    expect: BodyExpectation | None = None,
 ) -> CheckResponse:
     """Request ``url`` as a visitor would, following redirects within the site and no others."""
     target, cookies, warning = RequestTarget(url, host), dict[str, str](), ""
@@ -322,7 +340,7 @@ async def probe(
             warning = f"ca_file {trust.ca_file} cannot be used ({error.strerror}), so only the certificate's dates are checked. Correct it in [probe]."
             trust = DATES_ONLY
     for count in range(MAX_REDIRECTS + 1):
-        said, location = await _request(session, target, trust, cookies)
+        said, location = await _request(session, target, trust, cookies, expect)
         following = redirect_target(target, location) if location else None
         if following is None:
             if location:
@@ -345,6 +363,7 @@ async def _request(
     target: RequestTarget,
     trust: Trust,
     cookies: dict[str, str],
+    expect: BodyExpectation | None,
     *,
     is_health_check: bool = False,
 ) -> tuple[CheckResponse, str]:
@@ -368,8 +387,13 @@ async def _request(
             if location := location_of(response):
                 received = islice(response.cookies.items(), MAX_COOKIES)
                 cookies.update((name, it.coded_value) for name, it in received)
-            elif await _reports_down(response, is_health_check=is_health_check):
+            is_followed = location and not is_health_check and redirect_target(target, location)
+            reason = ""
+            if expect is not None and not is_followed:
+                reason = await _unmet_expectation(response, expect)
+            elif not location and await _reports_down(response, is_health_check=is_health_check):
                 reason = probe_failures.REPORTS_DOWN
+            if reason:
                 return CheckResponse(
                     HealthCheckResult.UNWELL, f"{url}: {reason}", status, reason
                 ), ""
@@ -382,6 +406,16 @@ async def _request(
         return CheckResponse(
             answer, f"{url}: {reason if has_responded else error}", reason=reason
         ), ""
+
+
+async def _unmet_expectation(response: aiohttp.ClientResponse, expect: BodyExpectation) -> str:
+    """Return the failure reason if the body is not as expected, or else an empty string."""
+    body = await read_start(response, expectation.MAX_BODY_BYTES)
+    if mismatch := expect.mismatch(expectation.decode_body(body, response.charset)):
+        return mismatch.reason
+    # Expected JSON values replace the built-in recognition of a health report.
+    is_down = not expect.json and reports_down(body[:MAX_BODY_BYTES])
+    return probe_failures.REPORTS_DOWN if is_down else ""
 
 
 async def _reports_down(response: aiohttp.ClientResponse, *, is_health_check: bool) -> bool:

@@ -4,6 +4,7 @@ from typing import Annotated
 
 import msgspec
 
+from engine.checks.synthetic.expectation import BodyExpectation
 from engine.telemetry.records import MetricKind
 
 COUNTER_SUFFIXES = ("_total", "_count", "_sum", "_bucket")
@@ -57,3 +58,4 @@ class ProbeSource(msgspec.Struct, frozen=True):
     """Host header to send, if the URL does not contain the site's name."""
     ca_file: str = ""
     verify_tls: bool = True
+    expect: BodyExpectation | None = None

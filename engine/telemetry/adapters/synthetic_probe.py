@@ -13,6 +13,7 @@ import aiohttp
 import msgspec
 import structlog
 
+from engine.checks.synthetic.expectation import check_key
 from engine.consensus.cluster.entry_points import user_facing_service
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
@@ -118,7 +119,17 @@ class SyntheticProbe:
         if not asked.url:
             return []
         promise = probe_source_name(self._service)
-        return [UrlCheck(asked.url, {self._service}, self._hear, asked.host, promise, self._trust)]
+        return [
+            UrlCheck(
+                asked.url,
+                {self._service},
+                self._hear,
+                asked.host,
+                promise,
+                self._trust,
+                asked.expect,
+            )
+        ]
 
     async def run(self) -> None:
         """Run the probe until cancelled, without sharing it with other agents."""
@@ -140,7 +151,9 @@ class SyntheticProbe:
         """Run the probe once."""
         if self._asked.url:
             began_ns = self._clock.monotonic_ns()
-            said = await probe(session, self._asked.url, self._asked.host, self._trust)
+            said = await probe(
+                session, self._asked.url, self._asked.host, self._trust, self._asked.expect
+            )
             took_ms = (self._clock.monotonic_ns() - began_ns) // 1_000_000
             self._hear((RequestOutcome(said.answer, took_ms, reason=said.reason),), said)
             return
@@ -155,7 +168,7 @@ class SyntheticProbe:
         """Add the request outcomes in ``heard`` to the probe's request and error counters."""
         now_ms, url = self._clock.unix_ms(), self._asked.url
         # Earlier releases recorded a redirect as a good answer, without requesting its target.
-        followed = f"{url} with redirects"
+        followed = f"{check_key(url, self._asked.expect)} with redirects"
         if any(it.answer is HealthCheckResult.WELL for it in heard):
             self._before.add(followed)
         elif said.redirected_to and followed not in self._before:
@@ -184,7 +197,7 @@ class SyntheticProbe:
     def _count(
         self, count: int, bad: int, took_ms: int, at_ms: int, why: str, reason: str = ""
     ) -> None:
-        asked = self._asked.url or self._asked.query
+        asked = check_key(self._asked.url, self._asked.expect) or self._asked.query
         if bad < count:
             self._before.add(asked)
         elif not self._requests:

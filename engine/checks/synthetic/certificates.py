@@ -1,0 +1,154 @@
+"""The checks of the time left on TLS certificates. No I/O."""
+
+import shlex
+from collections.abc import Iterable, Sequence
+from datetime import UTC, datetime
+
+import msgspec
+
+from engine.checks.model import Check, CheckedObject, CheckFinding, CheckRole, FindingSeverity
+from engine.checks.wording import duration
+from engine.core.types import FaultKind
+
+DAY_MS = 86_400_000
+WARNING_SHARE, MAX_WARNING_MS = 7, 21 * DAY_MS
+"""ACME clients renew with a third of the lifetime left, and Caddy's own authority with a fifth."""
+CRITICAL_SHARE, MAX_CRITICAL_MS = 30, 2 * DAY_MS
+ABANDONED_MS = 30 * DAY_MS
+"""A certificate that expired this long ago evidently has no users who verify it."""
+_TLS_PORTS = frozenset({465, 636, 853, 990, 993, 995, 5061, 5671, 6697, 8883})
+
+EXPIRING = Check(
+    id="certificate.expiring",
+    title="A TLS certificate expires soon",
+    why="Clients will refuse to connect once the certificate has expired.",
+    condition="Warning when a seventh of the lifetime of a certificate in the chain is left, at "
+    "most 21 days. Critical when a thirtieth is left, at most 2 days. A certificate that users may "
+    "never get is at most a warning, and only information if it is self-signed.",
+    unit="seconds left",
+    role=CheckRole.SYMPTOM,
+    fault=FaultKind.REFUSED,
+)
+EXPIRED = Check(
+    id="certificate.expired",
+    title="A TLS certificate has expired",
+    why="Clients refuse to connect.",
+    condition="Critical if a certificate in the chain has expired. A certificate that users may "
+    "never get is a warning, and only information if it is self-signed.",
+    unit="seconds since expiry",
+    fault=FaultKind.REFUSED,
+    cause="certificate-expired",
+)
+CHECKS = (EXPIRING, EXPIRED)
+
+
+class Certificate(msgspec.Struct, frozen=True, kw_only=True):
+    """The names and the validity of one certificate."""
+
+    name: str
+    """The first host name, or else the common name."""
+    subject: str
+    issuer: str
+    not_before_ms: int
+    not_after_ms: int
+
+    def severity(self, now_ms: int) -> FindingSeverity:
+        """Return how urgent the renewal is. INFO means that it is not due."""
+        left_ms, lifetime_ms = self.not_after_ms - now_ms, self.not_after_ms - self.not_before_ms
+        if left_ms < max(0, min(lifetime_ms // CRITICAL_SHARE, MAX_CRITICAL_MS)):
+            return FindingSeverity.CRITICAL
+        if left_ms < min(lifetime_ms // WARNING_SHARE, MAX_WARNING_MS):
+            return FindingSeverity.WARNING
+        return FindingSeverity.INFO
+
+
+class TlsEndpoint(msgspec.Struct, frozen=True, kw_only=True):
+    """A server to read certificates from."""
+
+    host: str
+    port: int
+    server_name: str = ""
+    service: str = ""
+    ca_file: str = ""
+    network_pid: int = 0
+    """A process in whose network namespace ``host`` is valid. 0 for this process's namespace."""
+    is_discovered: bool = False
+    """Whether the port was only found listening, so that no setting shows that it has users."""
+
+    @property
+    def address(self) -> str:
+        """The host and the port, as in a URL."""
+        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+
+
+class ServedChain(msgspec.Struct, frozen=True, kw_only=True):
+    """The certificates on which the clients of one endpoint depend, the server's own first."""
+
+    endpoint: TlsEndpoint
+    chain: tuple[Certificate, ...]
+    service: str
+    has_users: bool
+
+
+def is_tls_port(port: int) -> bool:
+    """Check whether, by convention, connections to ``port`` begin with a TLS handshake."""
+    return port % 1_000 == 443 or port in _TLS_PORTS
+
+
+def certification_path(leaf: Certificate, others: Sequence[Certificate]) -> tuple[Certificate, ...]:
+    """Return ``leaf`` and its issuers. Like clients, skip unrelated and superseded certificates."""
+    path = [leaf]
+    while path[-1].issuer != path[-1].subject:
+        issuers = [it for it in others if it.subject == path[-1].issuer and it not in path]
+        if not issuers:
+            break
+        path.append(max(issuers, key=lambda it: it.not_after_ms))
+    return tuple(path)
+
+
+def may_have_users(leaf: Certificate, now_ms: int) -> bool:
+    """Check whether a discovered certificate is neither a placeholder nor abandoned."""
+    return leaf.issuer != leaf.subject and now_ms - leaf.not_after_ms < ABANDONED_MS
+
+
+def certificate_findings(served: Iterable[ServedChain], now_ms: int) -> tuple[CheckFinding, ...]:
+    """Return one finding for each certificate that is due, however many endpoints present it."""
+    found = [
+        _finding(it, certificate, now_ms)
+        for it in served
+        for certificate in it.chain
+        if certificate.severity(now_ms)
+    ]
+    # The last entry of an identity wins: the worst, and among those the first that was read.
+    ranked = sorted(found[::-1], key=lambda it: it.severity)
+    return tuple({it.identity: it for it in ranked}.values())
+
+
+def _finding(served: ServedChain, certificate: Certificate, now_ms: int) -> CheckFinding:
+    endpoint, leaf = served.endpoint, served.chain[0]
+    left_ms, severity = certificate.not_after_ms - now_ms, certificate.severity(now_ms)
+    details: tuple[str, ...] = (f"Issuer: {certificate.issuer}",)
+    if not served.has_users:
+        severity = FindingSeverity.INFO if leaf.issuer == leaf.subject else FindingSeverity.WARNING
+        details += ("This is the port's default certificate. Users may never get it.",)
+    subject = f"The certificate of {leaf.name}"
+    if certificate != leaf:
+        subject = f"The CA certificate {certificate.name} in the chain of {leaf.name}"
+    date = f"{datetime.fromtimestamp(max(0, certificate.not_after_ms) // 1_000, UTC):%Y-%m-%d %H:%M} UTC"
+    when = f"expired {duration(-left_ms)} ago" if left_ms < 0 else f"expires in {duration(left_ms)}"
+    inside = ("nsenter", "-n", "-t", str(endpoint.network_pid)) if endpoint.network_pid else ()
+    name = ("-servername", endpoint.server_name) if endpoint.server_name else ()
+    connect = shlex.join((*inside, "openssl", "s_client", "-connect", endpoint.address, *name))
+    show = "-showcerts </dev/null"
+    if certificate == leaf:
+        show = "</dev/null | openssl x509 -noout -subject -dates"
+    return CheckFinding(
+        check=EXPIRED.id if left_ms < 0 else EXPIRING.id,
+        severity=severity,
+        object=CheckedObject("certificate", certificate.name),
+        service=served.service,
+        summary=f"{subject} at {endpoint.address} {when} ({date}).",
+        next_command=f"{connect} {show}",
+        value=abs(left_ms) // 1_000,
+        details=details,
+    )

@@ -1,0 +1,186 @@
+"""The collector that reads the certificates of configured and discovered TLS servers."""
+
+import time
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import partial
+
+from msgspec.structs import replace
+
+from engine.checks.collector import CheckContext, Collector, CollectorResult
+from engine.checks.model import CollectorStatus
+from engine.checks.synthetic import certificates
+from engine.checks.synthetic.certificates import Certificate, ServedChain, TlsEndpoint
+from engine.checks.synthetic.flows import HttpRequest, StepError
+from engine.checks.synthetic.read import tls
+from engine.checks.synthetic.read.http import HttpSession, client_context, failure_reason
+from engine.checks.synthetic.settings import origin_of
+from engine.core.net.host_names import is_address
+
+MAX_ENDPOINTS = 64
+HEALTHY_MS, DUE_MS, URGENT_MS = 3_600_000, 55_000, 4_000
+"""Time between handshakes: normally, while a certificate is due, and for the site in an incident."""
+RESCAN_MS = 600_000
+
+
+@dataclass
+class _Reading:
+    tried_ms: int = 0
+    read_ms: int = 0
+    chain: tuple[Certificate, ...] = ()
+    server_name: str = ""
+    is_local: bool = False
+    was_valid: bool = False
+    error: str = ""
+
+
+class CertificateCollector(Collector):
+    """Reads each server's certificates once an hour, and more often if there is a reason."""
+
+    name = "certificates"
+    checks = tuple(it.id for it in certificates.CHECKS)
+    interval_s = 60.0
+    timeout_s = 90.0
+
+    def __init__(
+        self, configured: Sequence[TlsEndpoint], site: TlsEndpoint | None, *, is_site_tls: bool
+    ) -> None:
+        """Check the ``configured`` servers and the probe's ``site``.
+
+        A site without TLS is checked at the HTTPS address to which it redirects, if there is one.
+        """
+        self._configured = configured
+        self._plain_site = None if is_site_tls else site
+        self._site = site if is_site_tls else None
+        self._redirect_due_ms = 0
+        self._listeners: list[TlsEndpoint] = []
+        self._denied: list[str] = []
+        self._scanned_ms = 0
+        self._scanned_pids: object = None
+        self._readings: dict[TlsEndpoint, _Reading] = {}
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        """Repeat the handshakes that are due, and evaluate all known certificates."""
+        self._find_endpoints(context)
+        every = (*filter(None, [self._site]), *self._configured, *self._listeners)
+        self._readings = {it: self._readings.get(it) or _Reading() for it in every[:MAX_ENDPOINTS]}
+        if due := [it for it in self._readings if self._is_due(it, context)]:
+            with ThreadPoolExecutor(8) as pool:
+                list(pool.map(partial(self._read, now_ms=context.now_ms), due))
+        served = list(self._served(context))
+        return CollectorResult(
+            certificates.certificate_findings(served, context.now_ms),
+            unavailable=tuple(self._unavailable(served)),
+        )
+
+    def _find_endpoints(self, context: CheckContext) -> None:
+        pids = [it.pids[:1] for it in context.services if not it.is_job]
+        age_ms = abs(context.now_ms - self._scanned_ms)
+        if age_ms >= (RESCAN_MS if pids == self._scanned_pids else DUE_MS):
+            self._listeners, self._denied = tls.tls_listeners(context.services)
+            # A process that is new may not listen yet, so the first scan is repeated soon.
+            self._scanned_pids = pids if self._scanned_ms else None
+            self._scanned_ms = context.now_ms
+        if self._plain_site is not None and context.now_ms >= self._redirect_due_ms:
+            self._redirect_due_ms = context.now_ms + DUE_MS
+            with suppress(StepError):
+                self._site = _https_redirect(self._plain_site)
+                self._redirect_due_ms = context.now_ms + HEALTHY_MS
+
+    def _is_due(self, endpoint: TlsEndpoint, context: CheckContext) -> bool:
+        reading, now_ms = self._readings[endpoint], context.now_ms
+        age_ms = abs(now_ms - reading.tried_ms)
+        if any(reading.tried_ms <= it.not_after_ms < now_ms for it in reading.chain):
+            return True  # It may have been renewed since.
+        if endpoint.is_discovered and not (
+            reading.chain and certificates.may_have_users(reading.chain[0], now_ms)
+        ):
+            return age_ms >= HEALTHY_MS
+        if context.deep and endpoint == self._site:
+            return age_ms >= URGENT_MS
+        is_suspect = (
+            context.deep or reading.error or any(it.severity(now_ms) for it in reading.chain)
+        )
+        return age_ms >= (DUE_MS if is_suspect else HEALTHY_MS)
+
+    def _read(self, endpoint: TlsEndpoint, now_ms: int) -> None:
+        reading = self._readings[endpoint]
+        reading.tried_ms = now_ms
+        try:
+            chain, peer = tls.read_chain(endpoint, now_ms)
+        except (OSError, ValueError) as error:
+            reading.error = failure_reason(error)
+            # A warning outlasts a restart of the server, but an expiry must be seen to be reported.
+            is_expired = any(it.not_after_ms < now_ms for it in reading.chain)
+            if is_expired or now_ms - reading.read_ms > HEALTHY_MS + RESCAN_MS:
+                reading.chain = ()
+            return
+        reading.server_name = endpoint.server_name
+        if endpoint.is_discovered and any(it.severity(now_ms) for it in chain):
+            # Clients send a host name, and may get a newer certificate than the default one.
+            named = replace(endpoint, server_name=chain[0].name.replace("*", "www"))
+            with suppress(OSError, ValueError):
+                chain, _ = tls.read_chain(named, now_ms)
+                reading.server_name = named.server_name
+        reading.chain, reading.read_ms, reading.error = chain, now_ms, ""
+        reading.is_local = tls.is_local(peer)
+        reading.was_valid |= all(it.not_after_ms >= now_ms for it in chain)
+
+    def _served(self, context: CheckContext) -> Iterator[ServedChain]:
+        owners = {it.port: it.service for it in self._listeners if not it.network_pid}
+        requested: set[tuple[str, int]] = set()
+        requested_chains: set[tuple[str, Certificate]] = set()
+        for endpoint, reading in self._readings.items():  # Discovered endpoints come last.
+            if not reading.chain:
+                continue
+            service, leaf, has_users = endpoint.service, reading.chain[0], True
+            if not endpoint.is_discovered:
+                service = owners.get(endpoint.port, service) if reading.is_local else service
+                requested.add((service, endpoint.port))
+                requested_chains.add((service, leaf))
+            elif (service, leaf) in requested_chains:
+                continue
+            else:
+                has_users = (
+                    (service, endpoint.port) not in requested
+                    and (reading.was_valid or context.once)
+                    and certificates.may_have_users(leaf, context.now_ms)
+                )
+            shown = replace(endpoint, server_name=reading.server_name)
+            yield ServedChain(
+                endpoint=shown, chain=reading.chain, service=service, has_users=has_users
+            )
+
+    def _unavailable(self, served: Sequence[ServedChain]) -> Iterator[CollectorStatus]:
+        for endpoint, reading in self._readings.items():
+            if not reading.chain and not endpoint.is_discovered:
+                yield CollectorStatus(
+                    name=f"certificate at {endpoint.address}",
+                    checks=self.checks,
+                    # Without a service, the status would apply to the certificates of all services.
+                    service=endpoint.service or endpoint.address,
+                    error=reading.error,
+                )
+        for service in sorted(set(self._denied) - {it.service for it in served}):
+            yield CollectorStatus(
+                name=f"certificates of {service}",
+                checks=self.checks,
+                service=service,
+                error="its listening ports are not visible",
+                permission="root",
+            )
+
+
+def _https_redirect(site: TlsEndpoint) -> TlsEndpoint | None:
+    """Return the HTTPS server of the same site to which a plain HTTP ``site`` redirects, or None."""
+    name = site.server_name or site.host
+    session = HttpSession(client_context(verify=False), {name: site.host})
+    request = HttpRequest(f"http://{replace(site, host=name).address}/")
+    response = session.send(request, time.monotonic() + tls.TIMEOUT_S)
+    scheme, target, port = origin_of(response.headers.get("location", "")) or ("", "", 0)
+    if scheme != "https" or target.removeprefix("www.") != name.removeprefix("www."):
+        return None
+    host = site.host if is_address(site.host) or name != site.host else target
+    return replace(site, host=host, port=port, server_name=target)

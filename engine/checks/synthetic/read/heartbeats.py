@@ -1,0 +1,183 @@
+"""The collectors of heartbeats: the receiver of pings, and the reader of the files that a job writes."""
+
+import glob
+import os
+import stat
+import threading
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from itertools import islice
+from pathlib import Path
+
+import msgspec
+
+from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, CollectorResult
+from engine.checks.synthetic import heartbeats
+from engine.checks.synthetic.heartbeats import JobState
+from engine.checks.synthetic.read.ping_server import PingServer
+from engine.checks.synthetic.settings import HeartbeatConfig, host_and_port
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import read_bounded_bytes
+from engine.core.io.files import PRIVATE, replace_file
+from engine.core.net.token import load_or_create_token
+
+SECRET_FILE, STATE_FILE = "heartbeats.token", "heartbeats.json"
+SAVE_INTERVAL_MS = 60_000
+MAX_GAP_MS = 120_000
+"""A longer time between two runs means that the machine was suspended, or that its clock was set."""
+MAX_STATE_BYTES = 1 << 20
+MAX_FILES = 20_000
+MAX_FUTURE_MS = 3_600_000
+"""A file dated further ahead is skipped, because it would count as new for too long."""
+
+
+class StoredPings(msgspec.Struct):
+    """The contents of the state file."""
+
+    listened_ms: int = 0
+    """The last time at which pings could be received."""
+    jobs: dict[str, JobState] = {}
+
+
+def load_pings(state_dir: Path) -> StoredPings:
+    """Return the stored pings. A missing or damaged file counts as no pings."""
+    try:
+        data = read_bounded_bytes(state_dir / STATE_FILE, MAX_STATE_BYTES, "delete it")
+        return msgspec.json.decode(data, type=StoredPings)
+    except (OSError, Malformed, msgspec.DecodeError):
+        return StoredPings()
+
+
+class PingCollector(Collector):
+    """Receives the pings of jobs on an HTTP port, which it opens at its first run."""
+
+    name = "heartbeats"
+    checks = (heartbeats.MISSED.id,)
+    interval_s = deep_interval_s = 5.0
+
+    def __init__(
+        self,
+        jobs: Sequence[HeartbeatConfig],
+        listen: str,
+        state_dir: Path,
+        now_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000,
+    ) -> None:
+        """Receive the pings of ``jobs`` at the address ``listen``, and store them in ``state_dir``."""
+        self._jobs = jobs
+        self._listen = listen
+        self._state_dir = state_dir
+        self._now_ms = now_ms
+        self._lock = threading.Lock()
+        self._stored = StoredPings()
+        self._saved_ms = 0
+        self._names: dict[str, str] = {}
+        self._server: PingServer | None = None
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        """Return a finding for each job that is late, has failed or has never pinged."""
+        with self._lock:
+            now_ms = self._now_ms()
+            if self._server is None:
+                self._start(now_ms)
+            self._advance(now_ms)
+            if abs(now_ms - self._saved_ms) >= SAVE_INTERVAL_MS:
+                self._save()
+            states = self._stored.jobs
+            found = (heartbeats.ping_finding(it, states[it.name], now_ms) for it in self._jobs)
+            return CollectorResult(tuple(filter(None, found)))
+
+    def close(self) -> None:
+        """Close the port, and record until when it was open."""
+        if self._server is not None:
+            self._server.stop()
+            with self._lock:
+                self._server = None
+                self._advance(self._now_ms())
+                self._save()
+
+    def _start(self, now_ms: int) -> None:
+        try:
+            self._state_dir.mkdir(mode=0o700, parents=True, exist_ok=True)
+            secret = load_or_create_token(self._state_dir / SECRET_FILE)
+        except (OSError, Malformed) as error:
+            raise CheckUnavailableError(f"The heartbeat URLs cannot be created: {error}") from None
+        self._names = {heartbeats.ping_path(secret, it.name): it.name for it in self._jobs}
+        try:
+            self._server = PingServer(host_and_port("heartbeat_listen", self._listen), self._ping)
+        except OSError as error:
+            raise CheckUnavailableError(
+                f"Cannot listen on {self._listen} ({error.strerror}). Set heartbeat_listen in "
+                "[checks] to a free port."
+            ) from None
+        self._stored = load_pings(self._state_dir)
+        self._excuse(now_ms)
+
+    def _advance(self, now_ms: int) -> None:
+        if now_ms - self._stored.listened_ms > MAX_GAP_MS:
+            self._excuse(now_ms)
+        self._stored.listened_ms = now_ms
+
+    def _excuse(self, now_ms: int) -> None:
+        """Record that no ping could be received between the last run and now."""
+        from_ms, before = min(self._stored.listened_ms, now_ms), self._stored.jobs
+        jobs = {
+            it.name: heartbeats.after_downtime(it, before[it.name], from_ms, now_ms)
+            if it.name in before
+            else JobState(counted_from_ms=now_ms)
+            for it in self._jobs
+        }
+        self._stored = StoredPings(now_ms, jobs)
+
+    def _ping(self, path: str, signal: str) -> bool:
+        with self._lock:
+            if (name := self._names.get(path)) is None:
+                return False
+            self._advance(now_ms := self._now_ms())
+            before = self._stored.jobs[name]
+            if (state := heartbeats.after_ping(before, signal, now_ms)) is None:
+                return False
+            self._stored.jobs[name] = state
+            # A job that pings in a loop must not keep the disk busy.
+            if state.failure != before.failure or state.succeeded_ms - before.succeeded_ms >= 1_000:
+                self._save()
+            return True
+
+    def _save(self) -> None:
+        self._saved_ms = self._stored.listened_ms
+        with suppress(OSError):  # On a full disk, the pings still count until the next restart.
+            data = msgspec.json.encode(self._stored)
+            replace_file(self._state_dir / STATE_FILE, data, mode=PRIVATE)
+
+
+class JobFileCollector(Collector):
+    """Reads the age of the newest file that a job has written."""
+
+    checks = (heartbeats.MISSED.id,)
+    interval_s = deep_interval_s = 60.0
+
+    def __init__(self, job: HeartbeatConfig) -> None:
+        self.name = f"files of {job.name}"
+        self.service = job.service
+        self._job = job
+
+    def collect(self, context: CheckContext) -> CollectorResult:
+        """Return a finding if the newest matching file is too old, or if there is none."""
+        job = self._job
+        with suppress(FileNotFoundError):
+            os.scandir(heartbeats.fixed_directory(job.files)).close()  # glob hides denied access.
+        paths = list(islice(glob.iglob(job.files), MAX_FILES + 1))  # noqa: PTH207
+        files: list[tuple[int, str]] = []
+        for path in paths:
+            with suppress(FileNotFoundError):
+                status = Path(path).stat()
+                modified_ms = status.st_mtime_ns // 1_000_000
+                is_large = stat.S_ISDIR(status.st_mode) or status.st_size >= job.min_bytes
+                if is_large and modified_ms <= context.now_ms + MAX_FUTURE_MS:
+                    files.append((modified_ms, path))
+        finding = heartbeats.file_finding(job, max(files, default=None), context.now_ms)
+        if finding and len(paths) > MAX_FILES:
+            raise CheckUnavailableError(
+                f"More than {MAX_FILES:,} files match {job.files}. Use a narrower pattern."
+            )
+        return CollectorResult((finding,) if finding else ())

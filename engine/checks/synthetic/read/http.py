@@ -1,0 +1,143 @@
+"""A blocking HTTP client with a cookie jar, a deadline and a limit on the size of bodies."""
+
+import socket
+import ssl
+import threading
+import time
+import zlib
+from collections.abc import Generator, Mapping
+from contextlib import contextmanager, suppress
+from http.client import HTTPConnection, HTTPException, HTTPResponse
+from http.cookiejar import CookieJar
+from urllib.parse import quote, urlsplit
+from urllib.request import Request
+
+from engine.checks.synthetic.expectation import MAX_BODY_BYTES, decode_body
+from engine.checks.synthetic.flows import USER_AGENT, HttpRequest, HttpResponse, StepError
+from engine.checks.synthetic.settings import origin_of
+
+_URL_CHARACTERS = "%/:?=&;,+@!$'()*[]"
+
+
+def client_context(ca_file: str = "", *, verify: bool) -> ssl.SSLContext:
+    """Return a TLS context that trusts the system's authorities and ``ca_file``, or any certificate.
+
+    Raises:
+        OSError: ``ca_file`` cannot be read, or contains no certificate.
+    """
+    if not verify:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        return context
+    context = ssl.create_default_context()
+    # Python 3.13 rejects certificates without key identifiers. Browsers accept them.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    if ca_file:
+        context.load_verify_locations(ca_file)
+    return context
+
+
+class HttpSession:
+    """Sends requests that share cookies. It follows no redirect and uses no proxy."""
+
+    def __init__(self, tls: ssl.SSLContext, addresses: Mapping[str, str]) -> None:
+        """Start without cookies. ``addresses`` holds, by host name, the address to connect to."""
+        self._tls = tls
+        self._addresses = addresses
+        self._jar = CookieJar()
+
+    def send(self, request: HttpRequest, deadline_s: float) -> HttpResponse:
+        """Send ``request`` and read the response before the monotonic time ``deadline_s``.
+
+        Raises:
+            StepError: No usable response arrived.
+        """
+        try:
+            response = self._exchange(request, deadline_s)
+        except (OSError, HTTPException, ValueError, zlib.error) as error:
+            is_late = time.monotonic() >= deadline_s
+            raise StepError("timeout" if is_late else failure_reason(error)) from None
+        if time.monotonic() >= deadline_s:
+            raise StepError("timeout")
+        return response
+
+    def _exchange(self, request: HttpRequest, deadline_s: float) -> HttpResponse:
+        origin, parts = origin_of(request.url), urlsplit(request.url)
+        if origin is None:
+            raise StepError("the URL is invalid")
+        scheme, host, port = origin
+        cookies = Request(request.url)  # noqa: S310 - Never opened.
+        self._jar.add_cookie_header(cookies)
+        headers = {"User-Agent": USER_AGENT, "Accept": "*/*", "Accept-Encoding": "gzip"}
+        headers |= dict(cookies.header_items()) | request.headers
+        path = quote(
+            (parts.path or "/") + (f"?{parts.query}" if parts.query else ""), _URL_CHARACTERS
+        )
+        connection = HTTPConnection(host, port)
+        connection.default_port = 443 if scheme == "https" else 80
+        timeout_s = max(0.001, deadline_s - time.monotonic())
+        with (
+            socket.create_connection((self._addresses.get(host, host), port), timeout_s) as plain,
+            _ended_at(plain, deadline_s),
+            self._tls.wrap_socket(plain, server_hostname=host)
+            if scheme == "https"
+            else plain as link,
+        ):
+            connection.sock = link
+            connection.request(request.method, path, request.body, headers)
+            with connection.getresponse() as response:
+                self._jar.extract_cookies(response, cookies)
+                return HttpResponse(
+                    response.status,
+                    {name.lower(): it for name, it in response.getheaders()},
+                    decode_body(_body_of(response), response.headers.get_content_charset()),
+                    {it.name: it.value or "" for it in self._jar},
+                )
+
+
+@contextmanager
+def _ended_at(link: socket.socket, deadline_s: float) -> Generator[None]:
+    """Shut ``link`` down at the deadline. A socket's timeout restarts with each byte."""
+
+    def shut_down() -> None:
+        with suppress(OSError):
+            duplicate.shutdown(socket.SHUT_RDWR)
+
+    with link.dup() as duplicate:
+        timer = threading.Timer(deadline_s - time.monotonic(), shut_down)
+        timer.daemon = True
+        timer.start()
+        try:
+            yield
+        finally:
+            timer.cancel()
+
+
+def _body_of(response: HTTPResponse) -> bytes:
+    body = response.read(MAX_BODY_BYTES)
+    if response.length and len(body) < MAX_BODY_BYTES:
+        raise ConnectionResetError
+    if response.headers.get("Content-Encoding", "").lower() in ("gzip", "deflate"):
+        return zlib.decompressobj(zlib.MAX_WBITS | 32).decompress(body, MAX_BODY_BYTES)
+    return body
+
+
+def failure_reason(error: Exception) -> str:
+    """Describe a failed connection without the error's message, which can quote what was sent."""
+    match error:
+        case TimeoutError():
+            return "timeout"
+        case ssl.SSLCertVerificationError():
+            return f"TLS certificate rejected ({error.verify_message})"
+        case ssl.SSLError():
+            return "TLS handshake failed"
+        case socket.gaierror():
+            return "host name not resolved"
+        case ConnectionResetError() | BrokenPipeError():
+            return "connection closed without a complete response"
+        case OSError():
+            return (error.strerror or "connection failed").lower()
+        case ValueError():
+            return "a header or the URL contains a character that cannot be sent"
+        case _:
+            return "invalid HTTP response"

@@ -1,0 +1,166 @@
+"""Reads a server's certificates with a TLS handshake, and finds the TLS ports of local services."""
+
+import ipaddress
+import socket
+import ssl
+import sys
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from engine.checks.collector import ServiceTarget
+from engine.checks.datastores.read.processes import (
+    find_server,
+    network_of,
+    proc_text,
+    process_tree,
+    socket_inodes,
+)
+from engine.checks.datastores.read.sockets import Endpoint, open_socket
+from engine.checks.datastores.settings import StoreType
+from engine.checks.synthetic.certificates import (
+    Certificate,
+    TlsEndpoint,
+    certification_path,
+    is_tls_port,
+)
+from engine.checks.synthetic.read.http import client_context
+from engine.core.codec import Malformed
+from engine.core.io.bounded_files import read_bounded_bytes
+
+TIMEOUT_S = 3.0
+MAX_CHAIN = 16
+MAX_CA_FILE_BYTES = 1 << 20
+MAX_LISTENING_PROCESSES = 16
+"""How many of a service's processes are searched for listening sockets. Workers inherit theirs."""
+_LISTENING = "0A"
+
+
+def read_chain(endpoint: TlsEndpoint, now_ms: int) -> tuple[tuple[Certificate, ...], str]:
+    """Return the certificates on which clients of ``endpoint`` depend, and the server's IP address.
+
+    Raises:
+        OSError: The connection or the handshake failed.
+    """
+    sent, peer = _handshake(endpoint, verify=False)
+    authorities: list[Certificate] = []
+    if endpoint.ca_file:
+        with suppress(OSError, Malformed):  # The probe reports an unusable ca_file.
+            authorities = _parsed(read_bounded_bytes(Path(endpoint.ca_file), MAX_CA_FILE_BYTES, ""))
+    path = certification_path(sent[0], [*sent[1:], *authorities])
+    if any(it.severity(now_ms) for it in path[1:]):
+        # Clients ignore an old cross-signed certificate if they trust a root below it.
+        with suppress(OSError):
+            verified, _ = _handshake(endpoint, verify=True)
+            path = tuple(verified)
+    return path, peer
+
+
+def _handshake(endpoint: TlsEndpoint, *, verify: bool) -> tuple[list[Certificate], str]:
+    context = client_context(endpoint.ca_file, verify=verify)
+    context.check_hostname = False
+    address = Endpoint(host=endpoint.host, port=endpoint.port, network_pid=endpoint.network_pid)
+    with (
+        open_socket(address, TIMEOUT_S) as plain,
+        context.wrap_socket(plain, server_hostname=endpoint.server_name or None) as link,
+    ):
+        # These methods have public wrappers only from Python 3.13 on.
+        inner = link._sslobj  # type: ignore[attr-defined]  # noqa: SLF001
+        chain = (inner.get_verified_chain() if verify else inner.get_unverified_chain()) or ()
+        pem = "".join(it.public_bytes() for it in chain[:MAX_CHAIN])
+        peer = link.getpeername()[0]
+        with suppress(OSError):
+            link.settimeout(0.2)
+            link.unwrap()  # Some servers log a connection that ends without a TLS shutdown.
+    if not (certificates := _parsed(pem.encode())):
+        raise ssl.SSLError("the server's certificate cannot be parsed")
+    return certificates, peer
+
+
+def _parsed(pem: bytes) -> list[Certificate]:
+    from cryptography import x509  # Slow to import, and many machines serve no TLS.
+
+    def name_of(certificate: x509.Certificate) -> str:
+        with suppress(x509.ExtensionNotFound, x509.DuplicateExtension, ValueError, IndexError):
+            names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName)
+            return names.value.get_values_for_type(x509.DNSName)[0]
+        common = certificate.subject.get_attributes_for_oid(x509.NameOID.COMMON_NAME)
+        return str(common[0].value) if common else certificate.subject.rfc4514_string()
+
+    try:
+        return [
+            Certificate(
+                name=name_of(it),
+                subject=it.subject.rfc4514_string(),
+                issuer=it.issuer.rfc4514_string(),
+                not_before_ms=1_000 * int(it.not_valid_before_utc.timestamp()),
+                not_after_ms=1_000 * int(it.not_valid_after_utc.timestamp()),
+            )
+            for it in x509.load_pem_x509_certificates(pem)
+        ]
+    except (ValueError, x509.InvalidVersion):
+        return []
+
+
+def tls_listeners(services: Sequence[ServiceTarget]) -> tuple[list[TlsEndpoint], list[str]]:
+    """Return the TLS ports of ``services``, and the services whose ports only root could identify."""
+    tables: dict[int, dict[int, tuple[str, int]]] = {}
+    found: dict[tuple[str, int], TlsEndpoint] = {}
+    denied: list[str] = []
+    for service in (it for it in services if it.pids):
+        main = service.pids[0]
+        if (network := network_of(main)) not in tables:
+            tables[network] = _listening_sockets(main)
+        server = find_server(service, services) if tables[network] else None
+        # SQL servers negotiate TLS in their own protocol, and MySQL blocks hosts that fail at it.
+        if not tables[network] or (server and server.type in (StoreType.MYSQL, StoreType.POSTGRES)):
+            continue
+        foreign = {pid for it in services if it.name != service.name for pid in it.pids}
+        processes = list(process_tree(main, skip=foreign))[:MAX_LISTENING_PROCESSES]
+        inodes = {inode for pid in processes for inode in socket_inodes(pid)}
+        if not inodes and _is_hidden(main):
+            denied.append(service.name)
+        for inode, (host, port) in tables[network].items():
+            if inode in inodes:
+                endpoint = TlsEndpoint(
+                    host=host,
+                    port=port,
+                    service=service.name,
+                    network_pid=0 if network == network_of("self") else main,
+                    is_discovered=True,
+                )
+                found.setdefault((service.name, port), endpoint)
+    return list(found.values()), denied
+
+
+def _is_hidden(pid: int) -> bool:
+    try:
+        Path(f"/proc/{pid}/cwd").readlink()
+    except OSError as error:
+        return isinstance(error, PermissionError)
+    return False
+
+
+def _listening_sockets(pid: int) -> dict[int, tuple[str, int]]:
+    """Return, by inode, the address of each listening TLS port in a process's network namespace."""
+    found: dict[int, tuple[str, int]] = {}
+    for table, loopback in (("net/tcp", "127.0.0.1"), ("net/tcp6", "::1")):
+        for fields in map(str.split, proc_text(pid, table).splitlines()[1:]):
+            if len(fields) > 9 and fields[3] == _LISTENING:
+                digits, _, port = fields[1].partition(":")
+                words = (int(digits[at : at + 8], 16) for at in range(0, len(digits), 8))
+                host = ipaddress.ip_address(b"".join(it.to_bytes(4, sys.byteorder) for it in words))
+                if is_tls_port(int(port, 16)):
+                    address = loopback if host.is_unspecified else str(host)
+                    found[int(fields[9])] = (address, int(port, 16))
+    return found
+
+
+def is_local(address: str) -> bool:
+    """Check whether the IP ``address`` belongs to this machine."""
+    try:
+        with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET) as unused:
+            unused.bind((address, 0))
+    except OSError:
+        return False
+    return True
