@@ -106,9 +106,12 @@ def certification_path(leaf: Certificate, others: Sequence[Certificate]) -> tupl
     return tuple(path)
 
 
-def may_have_users(leaf: Certificate, now_ms: int) -> bool:
-    """Check whether a discovered certificate is neither a placeholder nor abandoned."""
-    return leaf.issuer != leaf.subject and now_ms - leaf.not_after_ms < ABANDONED_MS
+def may_have_users(leaf: Certificate, now_ms: int, *, was_valid: bool) -> bool:
+    """Check whether a discovered certificate is neither a placeholder nor abandoned.
+
+    ``was_valid`` is whether its port has presented a valid chain since monitoring began.
+    """
+    return leaf.issuer != leaf.subject and (was_valid or now_ms - leaf.not_after_ms < ABANDONED_MS)
 
 
 def certificate_findings(served: Iterable[ServedChain], now_ms: int) -> tuple[CheckFinding, ...]:
@@ -120,8 +123,8 @@ def certificate_findings(served: Iterable[ServedChain], now_ms: int) -> tuple[Ch
         if certificate.severity(now_ms)
     ]
     # The last entry of an identity wins: the worst, and among those the first that was read.
-    ranked = sorted(found[::-1], key=lambda it: it.severity)
-    return tuple({it.identity: it for it in ranked}.values())
+    ranked = sorted(found, key=lambda it: -it.severity)
+    return tuple({it.identity: it for it in reversed(ranked)}.values())
 
 
 def _finding(served: ServedChain, certificate: Certificate, now_ms: int) -> CheckFinding:

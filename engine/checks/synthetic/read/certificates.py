@@ -66,9 +66,14 @@ class CertificateCollector(Collector):
         self._find_endpoints(context)
         every = (*filter(None, [self._site]), *self._configured, *self._listeners)
         self._readings = {it: self._readings.get(it) or _Reading() for it in every[:MAX_ENDPOINTS]}
-        if due := [it for it in self._readings if self._is_due(it, context)]:
-            with ThreadPoolExecutor(8) as pool:
-                list(pool.map(partial(self._read, now_ms=context.now_ms), due))
+        before = {it: reading.chain for it, reading in self._readings.items()}
+        due = [it for it in before if self._is_due(it, context)]
+        self._read_all(due, context.now_ms)
+        # Other endpoints that presented a replaced chain have probably changed too.
+        replaced = {before[it] for it in due if before[it] not in ((), self._readings[it].chain)}
+        self._read_all(
+            [it for it in before if before[it] in replaced and it not in due], context.now_ms
+        )
         served = list(self._served(context))
         return CollectorResult(
             certificates.certificate_findings(served, context.now_ms),
@@ -95,7 +100,8 @@ class CertificateCollector(Collector):
         if any(reading.tried_ms <= it.not_after_ms < now_ms for it in reading.chain):
             return True  # It may have been renewed since.
         if endpoint.is_discovered and not (
-            reading.chain and certificates.may_have_users(reading.chain[0], now_ms)
+            reading.chain
+            and certificates.may_have_users(reading.chain[0], now_ms, was_valid=reading.was_valid)
         ):
             return age_ms >= HEALTHY_MS
         if context.deep and endpoint == self._site:
@@ -104,6 +110,10 @@ class CertificateCollector(Collector):
             context.deep or reading.error or any(it.severity(now_ms) for it in reading.chain)
         )
         return age_ms >= (DUE_MS if is_suspect else HEALTHY_MS)
+
+    def _read_all(self, endpoints: Sequence[TlsEndpoint], now_ms: int) -> None:
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(partial(self._read, now_ms=now_ms), endpoints))
 
     def _read(self, endpoint: TlsEndpoint, now_ms: int) -> None:
         reading = self._readings[endpoint]
@@ -146,7 +156,9 @@ class CertificateCollector(Collector):
                 has_users = (
                     (service, endpoint.port) not in requested
                     and (reading.was_valid or context.once)
-                    and certificates.may_have_users(leaf, context.now_ms)
+                    and certificates.may_have_users(
+                        leaf, context.now_ms, was_valid=reading.was_valid
+                    )
                 )
             shown = replace(endpoint, server_name=reading.server_name)
             yield ServedChain(
