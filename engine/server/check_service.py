@@ -8,9 +8,11 @@ from functools import partial
 from engine.checks.collector import ServiceTarget
 from engine.checks.collectors import machine_collectors
 from engine.checks.runner import CheckScheduler
+from engine.checks.synthetic.collectors import STATE_DIRECTORY, SyntheticInputs
 from engine.checks.traffic.collectors import TrafficInputs
 from engine.checks.traffic.streams import AccessLogStream
 from engine.config.loader import EngineSettings, manifest_of
+from engine.consensus.cluster.entry_points import user_facing_service
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.clock import Clock
 from engine.core.paths import DataPaths
@@ -48,6 +50,7 @@ async def run_checks(
             machine_collectors,
             config=settings.checks,
             credentials_dir=paths.actuator / "credentials",
+            synthetic=synthetic_inputs(paths, manifest, settings),
             traffic=TrafficInputs(access_streams, log_files, manifest.objective.latency_ms),
         ),
         services,
@@ -65,6 +68,22 @@ async def run_checks(
             if evidence is not None:
                 evidence.machine = None
             running.cancel()
+
+
+def synthetic_inputs(
+    paths: DataPaths, manifest: Manifest, settings: EngineSettings
+) -> SyntheticInputs:
+    """Describe the probe and the health checks for the checks of certificates and flows."""
+    probe = settings.promise
+    url, service = (probe.url, probe.service) if probe else ("", "")
+    return SyntheticInputs(
+        state_dir=paths.actuator / STATE_DIRECTORY,
+        entry_service=service or user_facing_service(manifest, url, settings.health),
+        probe_url=url,
+        probe_host=(probe.host or "") if probe else "",
+        probe_ca_file=probe.ca_file if probe else "",
+        health_hosts=settings.host,
+    )
 
 
 def service_targets(

@@ -220,7 +220,8 @@ class LiveTelemetrySources:
         # The probe's URL measures user impact and does not identify a faulty service.
         urls = {service: url for service, url in settings.health.items() if url != page}
         health = HealthChecker(
-            *(urls, self._see, self._clock, phase_ms, self.register, settings.host, self._answered)
+            *(urls, self._see, self._clock, phase_ms, self.register, settings.host, self._answered),
+            expect=settings.expect,
         )
         questions += health.questions()
         if questions:
