@@ -36,6 +36,7 @@ from engine.telemetry.log_redaction import redact_example
 REQUEST_SUBJECT = "snapshots.engine"
 TOOL_MARGIN_S = 0.5
 """Stack tools are ended this long before the time limit, so that the other results are kept."""
+OPENING_TIME_FACTOR = 3
 RESEND_INTERVAL_S = 10.0
 MAX_UNDELIVERED = 16
 MAX_READERS = 3
@@ -166,7 +167,9 @@ class EvidenceRecorder:
         unavailable = tuple(it for it in report.collectors if it.error or not it.ran_ms)
         steps = [replace(about, node=self.node, findings=report.findings, unavailable=unavailable)]
         suspects = suspect_services(named, report.findings, services)
-        limit_s = self._timeout_s - TOOL_MARGIN_S / 2
+        # No action waits for the snapshot of an opening, so slow tools get more time there.
+        factor = OPENING_TIME_FACTOR if about.trigger is SnapshotTrigger.INCIDENT_OPENED else 1
+        limit_s = factor * self._timeout_s - TOOL_MARGIN_S / 2
         deadline_s = time.monotonic() + limit_s - TOOL_MARGIN_S
 
         def read() -> None:

@@ -24,11 +24,11 @@ def test_each_user_may_publish_only_under_its_own_name() -> None:
     for user, right in rights.items():
         if user != "engine":
             assert all(subject.split(".")[1] == user for subject in right.publish)
-    assert rights["actuator"].publish == ("submit.actuator", "frozen.actuator")
+    assert rights["actuator"].publish == ("submit.actuator", "frozen.actuator", "snapshot.actuator")
     assert rights["probe"].publish == ("submit.probe",)
     assert rights["engine"].publish == (
         *("submit.operator", "fetch.engine", "freeze.engine", "news.engine"),
-        *("seen.engine", "trouble.engine"),
+        *("seen.engine", "snapshots.engine", "trouble.engine"),
     )
     assert rights["operator"].publish == ("submit.operator", "freeze.operator")
     everything = [s for right in rights.values() for s in (*right.publish, *right.subscribe)]

@@ -69,6 +69,23 @@ async def test_a_state_that_is_older_than_the_restart_uses_up_no_permission(tmp_
     assert len(shop.performed) == 1
 
 
+async def test_evidence_is_saved_before_a_restart(tmp_path: Path) -> None:
+    shop, saved = Shop({ServiceName("stock"): FIRST}), list[int]()
+    hands = PartitionedResponder(
+        tmp_path / "alone.json", "db1", AgentContacts(("a",), 1, 0), shop, Nobody()
+    )
+    hands.status = FleetStatus((replace(DEAD, generation=FIRST),))
+
+    async def save(*_: object) -> None:
+        saved.append(len(shop.performed))
+
+    hands.before_action = save
+    with pytest.raises(Over):
+        await hands.run(Looks(9), lambda: FLEET, lambda: False)
+
+    assert (saved, len(shop.performed)) == ([0], 1)
+
+
 async def test_an_executor_that_crashes_during_the_action_has_used_its_permit(
     tmp_path: Path,
 ) -> None:
