@@ -192,7 +192,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         prog="python -m chaos.drill.fault_process", description=main.__doc__
     )
-    parser.add_argument("--run-dir", type=Path, required=True, help="use this data directory")
+    parser.add_argument(
+        "--run-dir",
+        type=Path,
+        required=True,
+        help="read and write the demo's files in this Incident Commander data directory",
+    )
     given = parser.parse_args()
     try:
         order = msgspec.json.decode(read_first_line(), type=InjectionRequest)

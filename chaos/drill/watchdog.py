@@ -51,7 +51,12 @@ def main() -> None:
     parser = argparse.ArgumentParser(
         prog="python -m chaos.drill.watchdog", description=main.__doc__
     )
-    parser.add_argument("--run-dir", type=Path, required=True, help="use this data directory")
+    parser.add_argument(
+        "--run-dir",
+        type=Path,
+        required=True,
+        help="read and write the demo's files in this Incident Commander data directory",
+    )
     given = parser.parse_args()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         # The watchdog must outlive a signal that stops the drill. It exits by itself right

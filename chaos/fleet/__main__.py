@@ -13,7 +13,12 @@ from engine.core.codec import Malformed
 def main() -> None:
     """Run the demo shop from the manifest in a data directory."""
     parser = argparse.ArgumentParser(prog="python -m chaos.fleet", description=main.__doc__)
-    parser.add_argument("--run-dir", type=Path, required=True, help="use this data directory")
+    parser.add_argument(
+        "--run-dir",
+        type=Path,
+        required=True,
+        help="read and write the demo's files in this Incident Commander data directory",
+    )
     parser.add_argument(
         "--rate", type=float, default=25.0, help="send this many requests per second (default: 25)"
     )

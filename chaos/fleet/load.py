@@ -119,7 +119,12 @@ async def serve(
 def main() -> None:
     """Send customer traffic to an instance's demo shop."""
     parser = argparse.ArgumentParser(description=main.__doc__)
-    parser.add_argument("--run-dir", type=Path, required=True, help="use this data directory")
+    parser.add_argument(
+        "--run-dir",
+        type=Path,
+        required=True,
+        help="read and write the demo's files in this Incident Commander data directory",
+    )
     parser.add_argument(
         "--rate", type=float, required=True, help="simulate this many customers per second"
     )
@@ -132,7 +137,7 @@ def main() -> None:
     parser.add_argument(
         "--name",
         default="load",
-        help="use this name for the customers' orders and logs (default: load)",
+        help="label the simulated customers' orders and log lines with this name (default: load)",
     )
     parser.add_argument(
         "--buying",

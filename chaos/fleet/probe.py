@@ -119,7 +119,12 @@ async def serve(paths: DataPaths, seed: int, ready_fd: int) -> None:
 def main() -> None:
     """Run the SLO probe against an instance's demo shop."""
     parser = argparse.ArgumentParser(description=main.__doc__)
-    parser.add_argument("--run-dir", type=Path, required=True, help="use this data directory")
+    parser.add_argument(
+        "--run-dir",
+        type=Path,
+        required=True,
+        help="read and write the demo's files in this Incident Commander data directory",
+    )
     parser.add_argument(
         "--seed", type=int, required=True, help="seed the random request IDs with this number"
     )

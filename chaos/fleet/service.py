@@ -234,10 +234,16 @@ def main() -> None:
     parser.add_argument("--name", required=True)
     parser.add_argument("--release", required=True)
     parser.add_argument(
-        "--fleet", type=Path, required=True, help="use this scratch directory of the demo shop"
+        "--fleet",
+        type=Path,
+        required=True,
+        help="keep the demo shop's working files in this directory",
     )
     parser.add_argument(
-        "--number", type=int, default=1, help="give this process instance this number (default: 1)"
+        "--number",
+        type=int,
+        default=1,
+        help="number this start of the service, to tell it apart from earlier starts (default: 1)",
     )
     parser.add_argument(
         "--ready-fd",

@@ -110,7 +110,10 @@ def main() -> None:
     """Run the proxies of one fleet."""
     parser = argparse.ArgumentParser(description=main.__doc__)
     parser.add_argument(
-        "--fleet", type=Path, required=True, help="use this scratch directory of the demo shop"
+        "--fleet",
+        type=Path,
+        required=True,
+        help="keep the demo shop's working files in this directory",
     )
     parser.add_argument(
         "--ready-fd",

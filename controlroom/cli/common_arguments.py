@@ -33,7 +33,8 @@ def add_engine_arguments(parser: argparse.ArgumentParser) -> None:
         "--replay",
         metavar="LEDGER",
         type=Path,
-        help="replay this ledger, with the message trace and state history from the same directory",
+        help="replay the past incidents in this ledger file (the signed audit log) instead "
+        "of showing live data",
     )
     parser.add_argument(
         "--keys",

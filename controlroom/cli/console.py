@@ -40,7 +40,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--with-run",
         action="store_true",
-        help="ask on exit whether to stop the instance; exit code 3 means: leave it running",
+        help="when you quit the console, ask whether to stop Incident Commander too; exit "
+        "code 3 means that it should keep running",
     )
 
 

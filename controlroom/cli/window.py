@@ -27,7 +27,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--record",
         metavar="FILE",
         type=Path,
-        help="write --replay to an .mp4 video instead of opening a window; needs no display",
+        help="save the replay that --replay selects as an .mp4 video instead of opening a "
+        "window; needs no display",
     )
     parser.add_argument(
         "--quality",

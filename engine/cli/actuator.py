@@ -37,8 +37,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--register",
         action="store_true",
         help=(
-            "register the instance for the current OS user, so that this user's commands "
-            "find it although the engine runs as another user"
+            "let the current OS user's commands find this Incident Commander instance, even "
+            "if another user runs its engine"
         ),
     )
 

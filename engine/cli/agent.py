@@ -53,8 +53,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default=0,
         metavar="N",
         help=(
-            "run with the key of the agent's Nth replacement, as created by admin "
-            "replace-agent (default: 0, the original key)"
+            "sign with key number N of this agent; admin replace-agent creates each further "
+            "key (default: 0, the original key)"
         ),
     )
     add_renamed_flag(
@@ -124,8 +124,8 @@ def add_serve_arguments(parser: argparse.ArgumentParser) -> None:
         default=0,
         metavar="N",
         help=(
-            "run with the key of the agent's Nth replacement, as created by admin "
-            "replace-agent (default: 0, the original key)"
+            "sign with key number N of this agent; admin replace-agent creates each further "
+            "key (default: 0, the original key)"
         ),
     )
     parser.set_defaults(word=None, agent=None, within=TIMEOUT_S)

@@ -46,8 +46,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="*",
         metavar="QUESTION",
         help=(
-            "ask this question, or show the evidence that an answer cited, by an ID such as "
-            "7:41 (default: what is going on?)"
+            "ask this question (default: what is going on?); to see the evidence for an "
+            "earlier answer, give one of its citation IDs instead"
         ),
     )
     what = parser.add_mutually_exclusive_group()

@@ -126,7 +126,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         choices=("journald", "docker", "kubernetes"),
-        help="also read this machine's systemd journal, Docker events or Kubernetes events; can be repeated",
+        help="also analyse this machine's systemd journal, Docker events or Kubernetes "
+        "events; can be repeated",
     )
     parser.add_argument(
         "--settings",

@@ -57,13 +57,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "file",
         nargs="?",
         metavar="FILE|SERVICE|NAME",
-        help="name the settings file (set), the service (alias, call) or the name to ignore (ignore)",
+        help="give the settings file for fleet set, the service for fleet alias and fleet "
+        "call, or the name for fleet ignore",
     )
     parser.add_argument(
         "name",
         nargs="?",
         metavar="NAME",
-        help="give the service's name in traces and metrics (alias), or the called service (call)",
+        help="give the service's name in traces and metrics for fleet alias, or the called "
+        "service for fleet call",
     )
     parser.add_argument(
         "--config",

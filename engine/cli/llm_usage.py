@@ -72,8 +72,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         const=PUBLISHED,
         metavar="FILE",
         help=(
-            "estimate how much you would save by trying a cheaper LLM first, from the "
-            "published benchmark results in FILE (default: the bundled results)"
+            "estimate the savings from trying a cheaper LLM first; FILE holds the LLM "
+            "benchmark results to use (default: the bundled results)"
         ),
     )
 

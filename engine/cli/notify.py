@@ -69,8 +69,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--appoint",
         action="store_true",
         help=(
-            "allow acknowledgements and notes from notification channels such as Slack to be "
-            "recorded on incidents"
+            "let responders acknowledge incidents and add notes from notification channels "
+            "such as Slack"
         ),
     )
     what.add_argument(

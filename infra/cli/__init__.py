@@ -35,7 +35,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="select the environment: dev, staging, prod, or local (an AWS emulator that needs no account)",
     )
     parser.add_argument(
-        "--approve", default="", metavar="DIGEST", help="approve the plan that has this digest"
+        "--approve",
+        default="",
+        metavar="DIGEST",
+        help="approve the deployment plan with this hash, which deploy plan printed",
     )
     parser.add_argument(
         "--confirm",
@@ -52,21 +55,23 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--read-only",
         action="store_true",
-        help="compare templates using only read permissions; such a plan cannot be approved (plan only)",
+        help="preview the AWS changes with read-only credentials; you cannot approve this "
+        "preview (only with deploy plan)",
     )
     parser.add_argument(
         "--orphan",
         action="append",
         default=[],
         metavar="STACK.RESOURCE",
-        help="skip this resource when it blocks a rollback; can be repeated",
+        help="skip this CloudFormation resource if it blocks a rollback; can be repeated",
     )
     parser.add_argument(
         "--run",
         dest="number",
         type=int,
         metavar="N",
-        help="select deployment run N: history shows its events, and rollback returns to it",
+        help="select deployment number N, to show its events with deploy history or to "
+        "return to it with deploy rollback",
     )
     parser.add_argument(
         "--window",
@@ -109,7 +114,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--rehearse-bad-update",
         action="store_true",
-        help="deploy a build that fails its health check, to test the rollback (local only)",
+        help="deploy a build that fails its health check, to test the rollback (only in the "
+        "environment local)",
     )
 
 

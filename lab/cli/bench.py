@@ -103,7 +103,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         action=RenamedChoice,
         choices=(*SUBJECTS, ABLATION),
-        help="run this benchmark",
+        help="run the benchmark with this name; --list shows the names",
     )
     parser.add_argument("--list", action="store_true", help="list the benchmarks, one per line")
     parser.add_argument(
@@ -155,17 +155,20 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     worth.add_argument(
         "--only",
         metavar="NAME",
-        help="test only the rules whose name contains NAME (default: all rules)",
+        help="test only the detection and diagnosis rules whose name contains NAME (default: "
+        "all rules)",
     )
     worth.add_argument(
         "--fine",
         action="store_true",
-        help="also turn off each condition inside a rule, which takes about four times as many trials",
+        help="also test each single condition of a detection or diagnosis rule; takes about "
+        "four times as long",
     )
     worth.add_argument(
         "--quick",
         action="store_true",
-        help="stop each trial at the first case that gets worse; shows whether a rule matters, but not how much",
+        help="stop testing a detection or diagnosis rule as soon as turning it off makes one "
+        "test case worse",
     )
 
 

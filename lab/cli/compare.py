@@ -59,8 +59,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="+",
         required=True,
         metavar="FILE",
-        help="score these results of lab evaluate; with several variants, each recorded system uses "
-        "the variant that is best on the other systems (required)",
+        help="score these result files of lab evaluate; if you give several variants, "
+        "cross-validation selects among them (required)",
     )
     parser.add_argument(
         "--with",
@@ -85,8 +85,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="signs",
         type=Path,
         metavar="FILE",
-        help="tune the anomaly threshold of each recorded system on the other systems, using these "
-        "results of lab evaluate --method anomalies (detection only)",
+        help="choose the alarm threshold by cross-validation on these results of lab "
+        "evaluate --method anomalies; needs --for detection",
     )
 
 

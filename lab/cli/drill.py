@@ -80,12 +80,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--sample",
         action="store_true",
-        help="test a random sample that covers each process and each step once; needs --kill-matrix",
+        help="run only a random sample of the --kill-matrix tests, in which each process and "
+        "each incident step occurs once",
     )
     parser.add_argument(
         "--victim",
         metavar="NAME",
-        help="kill only this process, at every step; needs --kill-matrix",
+        help="kill only this process in the --kill-matrix tests, once at each step of an incident",
     )
     parser.add_argument(
         "--policy",
@@ -114,7 +115,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--repeat",
         type=int,
         default=1,
-        help="run this many times, with consecutive seeds (default: 1)",
+        help="run each drill this many times, with consecutive random seeds (default: 1)",
     )
     parser.add_argument(
         "--cap",

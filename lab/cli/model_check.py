@@ -18,8 +18,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments for exhaustive search to ``parser``."""
     parser.add_argument(
         "--model-check", action="store_true",
-        help="check every message order for one log entry in two views, with four replicas of which "
-"one is Byzantine; replaces random seeds",
+        help="instead of random simulations, check every possible message order for one " "ledger entry, with four replicas of which one is Byzantine",
     )  # fmt: skip
     parser.add_argument(
         "--states",
@@ -28,12 +27,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help=f"visit at most N states per search (default: {MAX_STATES})",
     )
     parser.add_argument(
-        "--views", type=int, choices=(1, 2), help="search through this many views (default: 2)"
+        "--views",
+        type=int,
+        choices=(1, 2),
+        help="let the model check explore this many consensus views, each with its own "
+        "leader (default: 2)",
     )
     parser.add_argument(
         "--twins", action="store_true",
-        help="run each of four replicas twice with the same key, through every sequence of network "
-"partitions; replaces random seeds",
+        help="instead of random simulations, duplicate one of four replicas at a time, with " "the same key, and try every sequence of network partitions",
     )  # fmt: skip
     parser.add_argument(
         "--rounds",

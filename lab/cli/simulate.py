@@ -43,7 +43,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--seeds",
         type=seed_range,
         metavar="A..B",
-        help="run the seeds from A up to, but not including, B (default: 0..200)",
+        help="run one simulation for each random seed from A up to, but not including, B "
+        "(default: 0..200)",
     )
     parser.add_argument(
         "--agents", type=int, metavar="N", help="simulate N replicas (default: 4 to 7 in rotation)"
@@ -52,19 +53,22 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--minutes",
         type=float,
         metavar="M",
-        help="run seeds from A for M minutes instead of stopping at B",
+        help="keep simulating further random seeds for M minutes, instead of stopping at the "
+        "end of --seeds",
     )
     parser.add_argument(
         "--trace",
         type=Path,
         metavar="FILE",
-        help="write every message of one seed to FILE, for replay in a UI",
+        help="write every message of a single simulation to FILE, for replay in the console "
+        "or the window",
     )
     parser.add_argument(
         "--only",
         type=item_numbers,
         metavar="I,J",
-        help="inject only these numbered faults of one seed (default: all)",
+        help="inject only the faults with these numbers when you simulate a single random "
+        "seed (default: all)",
     )
     model_check.add_arguments(parser)
 
