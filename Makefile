@@ -45,19 +45,23 @@ CHECKS := check-format check-lint check-mypy check-basedpyright check-imports ch
 
 .DEFAULT_GOAL := run
 .DELETE_ON_ERROR:
-.PHONY: run connect scorecard window screenshots test test-full test-tier full-tools test-fleet test-orchestrators test-kubernetes test-images test-computing test-storms coverage screen check $(CHECKS) bench bench-night fmt pins clean venv
+.PHONY: run inspect connect scorecard window screenshots test test-full test-tier full-tools test-fleet test-orchestrators test-kubernetes test-images test-computing test-storms coverage screen check $(CHECKS) bench bench-night fmt pins clean venv
 
 # exec: no shell stays between the terminal and the program, so stdin and Ctrl-C reach it untouched.
 run: $(VENV)/.base
-	@exec $(BIN)/python main.py up --drill demo
+	@exec $(BIN)/python main.py demo --drill demo
 
-# Finds the services of this machine and watches them; it changes nothing of theirs.
+# Checks this machine once. The exit codes 1 to 3 report findings, so they do not fail the target.
+inspect: $(VENV)/.base
+	@$(BIN)/python main.py inspect || test $$? -le 3
+
+# Finds the services of this machine and monitors them.
 connect: $(VENV)/.base
 	@exec $(BIN)/python main.py connect
 
 # A live incident in the 3D window: closing it ends everything.
 window: $(VENV)/.window
-	@exec $(BIN)/python main.py up --drill demo --window --plain
+	@exec $(BIN)/python main.py demo --drill demo --window --plain
 
 # The quick tier: all deterministic tests but the long simulations, and one live test for each main mechanism.
 test: COMPUTING_MARKS := not full
