@@ -2,7 +2,7 @@
 
 import os
 import sys
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from functools import partial
 from types import MappingProxyType
@@ -147,6 +147,15 @@ def _last_epoch_config(paths: DataPaths) -> Genesis | None:
         store.close()
 
 
+def _shared_modules(paths: DataPaths) -> Iterator[str]:
+    """Yield the modules for the fork server. A module that each agent imports later is not shared."""
+    yield from ("engine.cli.agent", "engine.server.agent_process", "engine.cli.actuator")
+    if (settings := settings_of(paths)) is not None:
+        yield "engine.server.live_telemetry"
+        if settings.doors is not None:
+            yield from ("engine.telemetry.adapters.listener", "engine.telemetry.relay")
+
+
 async def run_engine(
     paths: DataPaths,
     size: int,
@@ -175,7 +184,7 @@ async def run_engine(
             # This file is only for users and drills, so a full disk must not block any process.
             log.warning("states_not_written", why=str(error))
 
-    forks = ForkServer("engine.cli.agent", "engine.server.agent_process", "engine.cli.actuator")
+    forks = ForkServer(*_shared_modules(paths))
     supervisor = Supervisor(clock, changed, forks)
     orders, models = notify_settings_of(paths), llm_settings_of(paths)
     hidden = ExitStack()
