@@ -1,0 +1,96 @@
+"""Benchmark of idle CPU and memory use, side by side with Netdata and Monit on the same fleet."""
+
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+
+import msgspec
+
+from engine.cli import CommandError
+from engine.core.process.fork_server import CODE_ROOT
+from engine.core.process.parent_watch import die_with_parent_hook
+from lab.bench import peer_fleet
+from lab.bench.figure import Figure
+from lab.bench.peer_fleet import MONIT, NETDATA, PRODUCT, ToolCost
+
+CPU_TARGET, MEMORY_TARGET = 4.0, 5.0
+"""Targets for Incident Commander, as multiples of Netdata's use in the same run."""
+PROGRAMS = {NETDATA: "usr/sbin/netdata", MONIT: "usr/bin/monit"}
+PACKAGES = "netdata-core netdata-plugins-bash netdata-plugins-python netdata-web monit"
+LIBRARIES = "libjson-c5 libmnl0 libnetfilter-acct1 libuv1"
+
+
+def missing_peers(peers: Path) -> str:
+    """Return which peers are not installed under the directory ``peers`` and how to get them, or ""."""
+    missing = [name for name, path in PROGRAMS.items() if not os.access(peers / path, os.X_OK)]
+    if not missing:
+        return ""
+    return (
+        f"{' and '.join(missing)} not found under {peers}. To get Debian's packages without "
+        f"starting their services, run: apt-get download {PACKAGES} {LIBRARIES}; "
+        'for it in *.deb; do dpkg -x "$it" peers; done. Then add: --peers peers'
+    )
+
+
+def bench(peers: Path, idle_s: float) -> list[Figure]:
+    """Measure the three tools for ``idle_s``. The peers are installed under the directory ``peers``.
+
+    Raises:
+        CommandError: A peer is missing, namespaces are not available, or a tool did not run.
+    """
+    if problem := missing_peers(peers):
+        raise CommandError(problem)
+    unshare = shutil.which("unshare")
+    if unshare is None:
+        raise CommandError("unshare was not found. Install the package util-linux")
+    as_root = () if os.geteuid() == 0 else ("--user", "--map-root-user")
+    with tempfile.TemporaryDirectory(prefix="ic-peers-", ignore_cleanup_errors=True) as directory:
+        ended = subprocess.run(
+            (
+                *(unshare, *as_root, "--net", "--pid", "--mount-proc", "--fork", "--kill-child"),
+                *(sys.executable, "-m", peer_fleet.__name__),
+                *(directory, peers.resolve(), str(idle_s)),
+            ),
+            cwd=CODE_ROOT,
+            stderr=subprocess.PIPE,
+            text=True,
+            check=False,
+            preexec_fn=die_with_parent_hook(os.getpid()),
+        )
+        if ended.returncode:
+            raise CommandError(f"the comparison failed: {ended.stderr.strip()}")
+        result = (Path(directory) / peer_fleet.RESULT).read_bytes()
+    return figures(msgspec.json.decode(result, type=dict[str, ToolCost]))
+
+
+def figures(costs: Mapping[str, ToolCost]) -> list[Figure]:
+    """Return the CPU and memory use of each tool, and Incident Commander's ratio to each peer."""
+    found = []
+    for name, cost in costs.items():
+        processes = {"processes": float(cost.processes)}
+        found.append(_figure(f"{name}: CPU, of one core", cost.cpu_percent, "%"))
+        found.append(_figure(f"{name}: memory (PSS)", cost.pss_mb, "MB", beside=processes))
+    own = costs[PRODUCT]
+    for peer, (cpu_target, memory_target) in (
+        (NETDATA, (CPU_TARGET, MEMORY_TARGET)),
+        (MONIT, (0.0, 0.0)),
+    ):
+        for what, ours, theirs, target in (
+            ("CPU", own.cpu_percent, costs[peer].cpu_percent, cpu_target),
+            ("memory", own.pss_mb, costs[peer].pss_mb, memory_target),
+        ):
+            # In a short run, a peer may use less than one clock tick.
+            if theirs:
+                found.append(_figure(f"{what}, relative to {peer}", ours / theirs, "×", target))
+    return found
+
+
+def _figure(
+    name: str, value: float, unit: str, target: float = 0.0, beside: dict[str, float] | None = None
+) -> Figure:
+    holds = not target or value <= target
+    return Figure(name, round(value, 2), unit, target, "lower", holds, beside or {})

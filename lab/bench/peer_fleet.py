@@ -1,0 +1,254 @@
+"""Runs Incident Commander, Netdata and Monit on one idle fleet and measures each of them.
+
+This module is the first process of new network, PID and mount namespaces (``lab.bench.peer_cost``
+creates them). The kernel ends all other processes in the namespaces when this one exits.
+"""
+
+import fcntl
+import os
+import socket
+import struct
+import subprocess
+import sys
+import time
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+
+import msgspec
+
+from engine.cli.connect import FILE
+from engine.cli.instance_config import data_dir_for
+from engine.core.paths import DataPaths
+from engine.core.process.fork_server import CODE_ROOT
+
+PRODUCT, NETDATA, MONIT = "Incident Commander", "Netdata", "Monit"
+PORTS = range(8101, 8107)
+START_TIMEOUT_S = 240.0
+SETTLE_S = 30.0
+"""Time between the start of the tools and the measurement. Netdata's unused plugins exit in it."""
+RESULT = "result.json"
+_MAIN = (sys.executable, str(CODE_ROOT / "main.py"))
+_SIOCSIFFLAGS, _IFF_UP = 0x8914, 0x1
+_SERVICE = """\
+import sys
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200 if self.path in ("/", "/health") else 404)
+        self.send_header("Content-Length", "2")
+        self.end_headers()
+        self.wfile.write(b"ok")
+
+HTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
+"""
+
+
+class ToolCost(msgspec.Struct, frozen=True):
+    """The resource use of all processes of one monitoring tool."""
+
+    cpu_percent: float
+    """CPU time, including that of children that have exited, in percent of one core."""
+    pss_mb: float
+    processes: int
+
+
+class NotRunning(Exception):
+    """The test fleet or a monitoring tool did not start, or has exited."""
+
+
+def process_tree(root: int) -> dict[int, float]:
+    """Return the CPU seconds of the process ``root`` and of each of its descendants, by PID.
+
+    The time of a process includes that of its children that have exited (proc(5)).
+    """
+    children: defaultdict[int, list[int]] = defaultdict(list)
+    ticks: dict[int, int] = {}
+    for stat in Path("/proc").glob("[0-9]*/stat"):
+        try:
+            fields = stat.read_text().rpartition(")")[2].split()
+        except OSError:
+            continue
+        pid = int(stat.parent.name)
+        children[int(fields[1])].append(pid)
+        ticks[pid] = sum(map(int, fields[11:15]))
+    tree = [root] if root in ticks else []
+    for pid in tree:
+        tree.extend(children[pid])
+    return {pid: ticks[pid] / os.sysconf("SC_CLK_TCK") for pid in tree}
+
+
+def measure(roots: Mapping[str, int], wait: Callable[[], object]) -> dict[str, ToolCost]:
+    """Return the resource use of each process tree in ``roots`` while ``wait`` runs."""
+    before = {name: sum(process_tree(pid).values()) for name, pid in roots.items()}
+    began = time.monotonic()
+    wait()
+    span_s = time.monotonic() - began
+    trees = {name: process_tree(pid) for name, pid in roots.items()}
+    return {
+        name: ToolCost(
+            cpu_percent=100 * (sum(tree.values()) - before[name]) / span_s,
+            pss_mb=sum(map(_pss_mb, tree)),
+            processes=len(tree),
+        )
+        for name, tree in trees.items()
+    }
+
+
+def _pss_mb(pid: int) -> float:
+    try:
+        lines = Path(f"/proc/{pid}/smaps_rollup").read_text().splitlines()
+    except (FileNotFoundError, ProcessLookupError):
+        return 0.0
+    return sum(int(it.split()[1]) for it in lines if it.startswith("Pss:")) / 1024
+
+
+def isolate(directory: Path) -> None:
+    """Bring up the loopback interface, and hide the host's sockets and the user's home directory."""
+    with socket.socket() as it:
+        fcntl.ioctl(it, _SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", _IFF_UP))
+    subprocess.run(("mount", "-t", "tmpfs", "tmpfs", "/run"), check=True)
+    for name in [it for it in os.environ if it.startswith("XDG_")]:
+        del os.environ[name]
+    os.environ["HOME"] = str(directory)
+    os.chdir(directory)
+
+
+def _start(name: str, argv: Sequence[str | Path], **environment: str) -> subprocess.Popen[bytes]:
+    with Path(f"{name}.log").open("ab") as log:
+        return subprocess.Popen(
+            argv, stdin=subprocess.PIPE, stdout=log, stderr=log, env=os.environ | environment
+        )
+
+
+def _require_running(name: str, process: subprocess.Popen[bytes]) -> None:
+    if process.poll() is not None:
+        raise NotRunning(f"{name} exited with code {process.returncode}: {_log_tail(name)}")
+
+
+def _log_tail(name: str) -> str:
+    return " ".join(Path(f"{name}.log").read_text(errors="replace").splitlines()[-3:])
+
+
+def _wait_for(name: str, process: subprocess.Popen[bytes], is_up: Callable[[], bool]) -> None:
+    deadline = time.monotonic() + START_TIMEOUT_S
+    while not is_up():
+        _require_running(name, process)
+        if time.monotonic() > deadline:
+            raise NotRunning(f"{name} did not start in {START_TIMEOUT_S:.0f} s: {_log_tail(name)}")
+        time.sleep(0.2)
+
+
+def _is_listening(port: int) -> bool:
+    with socket.socket() as it:
+        return it.connect_ex(("127.0.0.1", port)) == 0
+
+
+def start_fleet(directory: Path) -> subprocess.Popen[bytes]:
+    """Start six HTTP services under supervisord, and wait until they listen."""
+    (directory / "service.py").write_text(_SERVICE)
+    programs = "".join(
+        f"[program:web{port}]\ncommand={sys.executable} -u service.py {port}\n"
+        f"redirect_stderr=true\nstdout_logfile={directory}/web{port}.log\n"
+        for port in PORTS
+    )
+    (directory / "supervisord.conf").write_text(
+        f"[supervisord]\nnodaemon=true\nlogfile={directory}/supervisord.out\n"
+        f"[unix_http_server]\nfile={directory}/supervisor.sock\n"
+        "[rpcinterface:supervisor]\n"
+        "supervisor.rpcinterface_factory=supervisor.rpcinterface:make_main_rpcinterface\n"
+        f"{programs}"
+    )
+    argv = (sys.executable, "-m", "supervisor.supervisord", "-c", directory / "supervisord.conf")
+    fleet = _start("supervisord", argv)
+    _wait_for("supervisord", fleet, lambda: all(map(_is_listening, PORTS)))
+    return fleet
+
+
+def start_product(directory: Path) -> subprocess.Popen[bytes]:
+    """Run ``connect`` with its defaults, start the engine, and wait until it accepts UI clients."""
+    scope = ("--only", "supervisord", "--supervisord", directory / "supervisor.sock")
+    if _start("connect", (*_MAIN, "connect", "--yes", "--no-start", *scope)).wait():
+        raise NotRunning(f"connect failed: {_log_tail('connect')}")
+    engine = _start(PRODUCT, (*_MAIN, "serve", "engine", "--config", directory / FILE))
+    _wait_for(PRODUCT, engine, DataPaths(data_dir_for(directory / FILE)).stream_address.exists)
+    return engine
+
+
+def _libraries(peers: Path) -> str:
+    return ":".join(map(str, peers.glob("usr/lib/*-linux-gnu*")))
+
+
+def _start_netdata(directory: Path, peers: Path) -> subprocess.Popen[bytes]:
+    """Start Netdata with its default collectors, without its cloud connection and usage statistics."""
+    home = directory / "netdata"
+    (home / "cloud.d").mkdir(parents=True)
+    (home / "cloud.d/cloud.conf").write_text("[global]\nenabled = no\n")
+    (home / ".opt-out-from-anonymous-statistics").touch()
+    own = "".join(f"{it} = {home}\n" for it in ("config", "log", "cache", "lib", "home", "lock"))
+    (home / "netdata.conf").write_text(
+        "[global]\nrun as user = root\n[web]\nbind to = 127.0.0.1\n"
+        f"[directories]\n{own}registry = {home}\nweb = {peers}/usr/share/netdata/web\n"
+        f"stock config = {peers}/usr/lib/netdata/conf.d\n"
+        f"plugins = {peers}/usr/lib/netdata/plugins.d\n"
+    )
+    argv = (peers / "usr/sbin/netdata", "-D", "-c", home / "netdata.conf")
+    netdata = _start(NETDATA, argv, LD_LIBRARY_PATH=_libraries(peers), DISABLE_TELEMETRY="1")
+    _wait_for(NETDATA, netdata, lambda: _is_listening(19999))
+    return netdata
+
+
+def _start_monit(directory: Path, peers: Path) -> subprocess.Popen[bytes]:
+    """Start Monit, which checks the host and the health URL of each service every 5 s."""
+    files = "".join(f"set {it}file {directory}/monit.{it}\n" for it in ("pid", "id", "state"))
+    services = "".join(
+        f"check host web{port} with address 127.0.0.1\n"
+        f'  if failed port {port} protocol http request "/health" then alert\n'
+        for port in PORTS
+    )
+    control = directory / "monitrc"
+    control.write_text(
+        f"set daemon 5\n{files}check system host\n  if memory usage > 95% then alert\n"
+        f"check filesystem root with path /\n  if space usage > 95% then alert\n{services}"
+    )
+    control.chmod(0o600)
+    argv = (peers / "usr/bin/monit", "-I", "-c", control)
+    return _start(MONIT, argv, LD_LIBRARY_PATH=_libraries(peers))
+
+
+def compare(directory: Path, peers: Path, idle_s: float) -> dict[str, ToolCost]:
+    """Start the fleet and the three tools, and return the resource use of each tool over ``idle_s``.
+
+    Raises:
+        NotRunning: The fleet or a tool did not start, or exited before the end.
+    """
+    fleet = start_fleet(directory)
+    # The peers start after discovery, so that they are not taken for services of the fleet.
+    tools = {
+        PRODUCT: start_product(directory),
+        NETDATA: _start_netdata(directory, peers),
+        MONIT: _start_monit(directory, peers),
+    }
+    time.sleep(SETTLE_S)
+    costs = measure({name: it.pid for name, it in tools.items()}, lambda: time.sleep(idle_s))
+    for name, process in {"supervisord": fleet, **tools}.items():
+        _require_running(name, process)
+    return costs
+
+
+def main() -> None:
+    """Measure with the arguments DIRECTORY PEERS SECONDS, and write the result into DIRECTORY."""
+    if os.getpid() != 1:
+        sys.exit("this module must run in its own namespaces. Use: lab bench peers")
+    directory, peers = Path(sys.argv[1]), Path(sys.argv[2])
+    isolate(directory)
+    try:
+        costs = compare(directory, peers, float(sys.argv[3]))
+    except NotRunning as error:
+        sys.exit(str(error))
+    (directory / RESULT).write_bytes(msgspec.json.encode(costs))
+
+
+if __name__ == "__main__":
+    main()
