@@ -47,10 +47,13 @@ SUBJECTS = (
     "window",
     "deploy",
 )
+PEERS = "peers"
+"""The comparison with Netdata and Monit. ``--list`` leaves it out, because it needs both programs."""
 ABLATION = "worth"
 """The ablation study. It has no target, takes long, and is for developers who change the rules."""
 DURATIONS = {
     "loop": "two minutes",
+    "peers": "two minutes",
     "consensus": "three minutes",
     "stream": "five minutes",
     "senses": "one minute",
@@ -68,6 +71,7 @@ DURATIONS = {
 """Approximate duration of each benchmark on two cores."""
 METHOD_NOTES = {
     "loop": "CPU time and memory of every process, as reported by the kernel.",
+    "peers": "CPU time and memory of all processes of each tool, side by side on six idle services.",
     "consensus": (
         "CPU time; interleaved rounds, medians. In process: no disk, no network. Over NATS: "
         "five replicas in one process, every vote log synced with fdatasync."
@@ -102,7 +106,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "subject",
         nargs="?",
         action=RenamedChoice,
-        choices=(*SUBJECTS, ABLATION),
+        choices=(*SUBJECTS, PEERS, ABLATION),
         help="run the benchmark with this name; --list shows the names",
     )
     parser.add_argument("--list", action="store_true", help="list the benchmarks, one per line")
@@ -116,6 +120,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=float,
         default=30.0,
         help="measure the idle swarm for this many seconds (default: 30)",
+    )
+    parser.add_argument(
+        "--peers",
+        type=Path,
+        default=Path("/"),
+        metavar="DIR",
+        help="find Netdata and Monit in this directory, into which their Debian packages were "
+        "extracted (default: /)",
     )
     parser.add_argument(
         "--clients",
@@ -192,7 +204,7 @@ def run(args: argparse.Namespace) -> int:
         print("\n".join(SUBJECTS))
         return 0
     if args.subject is None:
-        names = (renamed_values("subject").get(it, it) for it in SUBJECTS)
+        names = (renamed_values("subject").get(it, it) for it in (*SUBJECTS, PEERS))
         raise CommandError(f"choose a benchmark: {', '.join(names)}", exit_code=2)
     if args.json is not None and not args.json.parent.is_dir():
         raise CommandError(f"{args.json}: the directory does not exist", exit_code=2)
@@ -225,8 +237,8 @@ def _runbook_search_quality(task: Path, say: Callable[[str], None]) -> list[Figu
 def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[], list[Figure]]]:
     """Return the functions that make up the selected benchmark, importing only what they need."""
     match args.subject:
-        case "loop":
-            return [lambda: _loop(args, sitting)]
+        case "loop" | "peers" as subject:
+            return [partial({"loop": _loop, "peers": _peers}[subject], args, sitting)]
         case "consensus":
             return [lambda: consensus.measure(say=sitting), lambda: under_attack.bench(sitting)]
         case "stream":
@@ -272,13 +284,17 @@ def _parts(args: argparse.Namespace, sitting: BenchSession) -> list[Callable[[],
             # other.
             return [lambda: args.measure_deploy(sitting)]
         case _:
-            try:
-                from lab.bench import window
-            except ModuleNotFoundError as error:
-                raise CommandError(
-                    f"{error.name} is not installed. Run make window, then try again."
-                ) from None
-            return [lambda: window.bench(sitting)]
+            return [lambda: _window(sitting)]
+
+
+def _window(sitting: BenchSession) -> list[Figure]:
+    try:
+        from lab.bench import window
+    except ModuleNotFoundError as error:
+        raise CommandError(
+            f"{error.name} is not installed. Run make window, then try again."
+        ) from None
+    return window.bench(sitting)
 
 
 def _fleets(services: int | None, sitting: BenchSession) -> list[Callable[[], list[Figure]]]:
@@ -287,6 +303,14 @@ def _fleets(services: int | None, sitting: BenchSession) -> list[Callable[[], li
     if services is not None:
         return [lambda: busy_fleet.bench(sitting, services)]
     return [lambda: busy_fleet.bench(sitting), lambda: many_fleets.bench(sitting)]
+
+
+def _peers(args: argparse.Namespace, sitting: BenchSession) -> list[Figure]:
+    from lab.bench import peer_cost
+
+    found = peer_cost.bench(args.peers, args.idle)
+    sitting(f"Load average {os.getloadavg()[0]:.1f} at the end.")
+    return found
 
 
 def _loop(args: argparse.Namespace, sitting: BenchSession) -> list[Figure]:
