@@ -10,6 +10,7 @@ from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
 from engine.incidents.runbooks.instance_search import InstanceRunbookSearch, runbook_directory
+from engine.incidents.views.incident import title_of
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import IncidentRow, ScreenState
 
@@ -39,13 +40,15 @@ class RunbookLookup:
 
     def _sought(self, row: IncidentRow) -> PastIncident | None:
         incident = next((it for it in self._council.incidents.values() if it.key == row.key), None)
-        diagnosis = incident.last_diagnosis if incident is not None else None
-        if diagnosis is None or not diagnosis.hypotheses:
+        diagnosis = incident.last_conclusive_diagnosis if incident is not None else None
+        if incident is None or diagnosis is None:
             return None
         best = diagnosis.hypotheses[0]
         words = tuple(it.template for it in best.evidence if it.template)
+        # The row's title may quote a finding, whose numbers change and which no model may receive.
+        title = row.title if row.finding is None else title_of(incident, self._council)
         return PastIncident(
-            row.key, row.title, "", 0, service=best.service, kind=best.kind, words=words
+            row.key, title, "", 0, service=best.service, kind=best.kind, words=words
         )
 
     async def run(self) -> None:

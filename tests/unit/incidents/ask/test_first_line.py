@@ -119,7 +119,7 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], str]:
         ),
         (
             "was war gestern zwischen 17 und 18 Uhr?",
-            "gateway to cart failed; cause unknown. The incident ended",
+            "gateway to cart failed; cause not confirmed. The incident ended",
         ),
         (
             "anything between 10 and 11 pm yesterday?",
@@ -128,7 +128,7 @@ def of_week(tmp_path_factory: pytest.TempPathFactory) -> Callable[[str], str]:
         ("timeline of payments", "payments could not log in"),
         (
             "is the password problem fixed?",
-            "payments could not log in to its database. The incident ended",
+            "payments could not log in to its database (suspected). The incident ended",
         ),
         ("could anything be broken right now?", "The disk of inventory is full"),
         ("what did 2.4.1 break?", "payments could not log in to its database"),

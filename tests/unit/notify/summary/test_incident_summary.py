@@ -234,7 +234,7 @@ def test_the_first_line_and_its_remedy_come_from_one_reading(
 
     feelings = ImpactTracker()
     ((trouble,), _alarms) = troubles(court.council, window, {}, feelings=feelings)
-    assert (trouble.title, trouble.do) == (title, do)
+    assert (trouble.title, trouble.do) == (f"{title} (suspected)", do)
 
     court.recover()
     (end,) = closed_incident_summaries(court.council, None, feelings)
