@@ -122,7 +122,8 @@ def _start(argv: Sequence[str], output: BinaryIO, errors: BinaryIO) -> "subproce
             cwd="/",
             env=environment(),
             start_new_session=True,
-            preexec_fn=normal_priority_hook(),
+            # systemctl runs every second and starts no service itself, so it gets the cheaper vfork.
+            preexec_fn=None if argv[0] == "systemctl" else normal_priority_hook(),
         )
     except OSError as error:
         why = f"{argv[0]} cannot be run: {(error.strerror or str(error)).lower()}"
