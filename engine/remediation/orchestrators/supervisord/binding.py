@@ -47,6 +47,11 @@ class Supervisord(OrchestratorBinding, frozen=True, forbid_unknown_fields=True, 
         return f"{self.socket} {self.program}"
 
     @property
+    def read_with(self) -> tuple[str, ...]:
+        """The programs of one supervisord are read in one request."""
+        return ("supervisord", self.socket, self.username, self.password_file)
+
+    @property
     def start_line(self) -> str:
         """The ``supervisorctl`` command that starts the program."""
         return shlex.join(("supervisorctl", "-s", f"unix://{self.socket}", "start", self.program))

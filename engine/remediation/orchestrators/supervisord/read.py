@@ -1,6 +1,6 @@
-"""Reading of the state of supervisord programs, with one request for each."""
+"""Reading of the state of supervisord programs, with one request for all of them."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 from xmlrpc.client import Fault
 
@@ -12,12 +12,45 @@ from engine.remediation.orchestrators.status_parsing import previous_exit, state
 from engine.remediation.orchestrators.supervisord.binding import Supervisord
 from engine.remediation.orchestrators.supervisord.client import call_supervisord
 
-__all__ = ["look", "names_of"]
+__all__ = ["ProgramReader", "look", "names_of", "source"]
 
-BAD_NAME = 10
 NEW_PROCESS_S = 10
 """How long after a start the log is read for the previous exit. By then all agents have seen it."""
 LOG_TAIL_BYTES = 16_384
+
+
+def source(_binding: Supervisord) -> tuple["ProgramReader", Sequence[str]]:
+    """Return the reader of program states and an empty watch command, so it is polled every second."""
+    return ProgramReader(), ()
+
+
+class ProgramReader:
+    """Reads the state of all monitored programs of one supervisord."""
+
+    async def look(
+        self, bindings: Mapping[str, Supervisord]
+    ) -> dict[str, ObservedState | StateUnavailableError]:
+        """Return the current state of each service in ``bindings``, which share one supervisord.
+
+        Raises:
+            StateUnavailableError: supervisord does not respond.
+        """
+        first = next(iter(bindings.values()))
+        try:
+            infos = await call_supervisord(first, "getAllProcessInfo")
+        except Fault as error:
+            raise StateUnavailableError(
+                f"supervisord returned an error: {error.faultString}"
+            ) from None
+        if not isinstance(infos, list) or not all(isinstance(it, Mapping) for it in infos):
+            raise StateUnavailableError(f"{first.socket} returned an invalid supervisord response")
+        named = {name: it for it in infos for name in names_of(it)}
+        return {
+            service: await _state(it, named[it.program])
+            if it.program in named
+            else _unknown_program_error(it, infos)
+            for service, it in bindings.items()
+        }
 
 
 async def look(binding: Supervisord) -> ObservedState:
@@ -26,16 +59,13 @@ async def look(binding: Supervisord) -> ObservedState:
     Raises:
         StateUnavailableError: supervisord does not respond or has no such program. The error gives the fix.
     """
-    try:
-        info = await call_supervisord(binding, "getProcessInfo", binding.program)
-    except Fault as error:
-        if error.faultCode != BAD_NAME:
-            raise StateUnavailableError(
-                f"supervisord returned an error: {error.faultString}"
-            ) from None
-        raise await _unknown_program_error(binding) from None
-    if not isinstance(info, Mapping):
-        raise StateUnavailableError(f"{binding.socket} returned an invalid supervisord response")
+    seen = (await ProgramReader().look({"": binding}))[""]
+    if isinstance(seen, StateUnavailableError):
+        raise seen
+    return seen
+
+
+async def _state(binding: Supervisord, info: Mapping[str, Any]) -> ObservedState:
     seen = state_from_supervisord(info)
     if not seen.alive or info.get("now", 0) - info.get("start", 0) > NEW_PROCESS_S:
         return seen
@@ -57,11 +87,10 @@ def names_of(info: Mapping[str, Any]) -> tuple[str, ...]:
     return (name, f"{group}:{name}") if name == group else (f"{group}:{name}",)
 
 
-async def _unknown_program_error(binding: Supervisord) -> StateUnavailableError:
-    try:
-        found = [names_of(it)[0] for it in await call_supervisord(binding, "getAllProcessInfo")]
-    except Fault:
-        found = []
+def _unknown_program_error(
+    binding: Supervisord, infos: Sequence[Mapping[str, Any]]
+) -> StateUnavailableError:
+    found = [names_of(it)[0] for it in infos]
     names = ", ".join(found[:20]) + (f" and {len(found) - 20} more" if len(found) > 20 else "")
     why = f"supervisord has no program {binding.program!r}; its programs are: {names or 'none'}"
     return StateUnavailableError(why, f"supervisorctl -s unix://{binding.socket} status")

@@ -18,8 +18,6 @@ from engine.core.interfaces import ActionKey
 from engine.core.lifecycle import ProcessLifecycleState
 from engine.core.types import InstanceId, OutcomeKind, RestartService, ServiceName
 from engine.remediation.actuator.local_executor import LocalExecutor
-from engine.remediation.orchestrators.observed_state import ObservedState
-from engine.remediation.orchestrators.status_parsing import state_from_supervisord
 from engine.remediation.resources.bindings import CommandBinding, LocalBinding, Supervisord
 from engine.remediation.resources.executor_store import ExecutorStore, StartedActionRecord
 from engine.remediation.resources.reader import ServiceStateReader
@@ -197,16 +195,26 @@ async def test_past_releases_are_still_known_after_an_actuator_restart(
     assert [change.release for change in changes] == ["1.4.1", "1.4.2"]
 
 
+@pytest.fixture
+def info(monkeypatch: pytest.MonkeyPatch) -> dict[str, object]:
+    """What supervisord reports about its only program, ``legacy``."""
+    program = {"name": "legacy", "group": "legacy", "now": 99}
+    program |= {"statename": "RUNNING", "pid": 7, "start": 5}
+
+    async def call(_binding: Supervisord, method: str) -> list[dict[str, object]]:
+        assert method == "getAllProcessInfo"
+        return [program]
+
+    monkeypatch.setattr("engine.remediation.orchestrators.supervisord.read.call_supervisord", call)
+    return program
+
+
 async def test_a_request_that_supervisord_may_not_have_received_can_be_repeated(
-    memory: ExecutorStore,
+    memory: ExecutorStore, info: dict[str, object]
 ) -> None:
     """If the stop request never arrived, the old process still runs, so the action is not done and can be retried."""
-
-    async def look(_binding: object) -> ObservedState:
-        return ObservedState(alive=True, run="7 5", pid=7, started_ms=5_000)
-
     bindings: dict[str, LocalBinding] = {NAME: Supervisord("/run/supervisor.sock", "legacy")}
-    reader = ServiceStateReader(bindings, memory, SystemClock(), look)
+    reader = ServiceStateReader(bindings, memory, SystemClock())
     executor = LocalExecutor(bindings, reader, memory, SystemClock(), QUICK)
     run = InstanceId(7, 5_000, "")
     memory.keep(KEY, StartedActionRecord(run, was_alive=True))
@@ -227,15 +235,10 @@ async def test_a_service_without_a_resource_is_only_monitored() -> None:
     assert "only monitored" in report.reason
 
 
-async def test_a_deliberate_stop_is_reported_as_manual(memory: ExecutorStore) -> None:
-    info: dict[str, object] = {"statename": "RUNNING", "pid": 7, "start": 5}
-
-    async def look(_: LocalBinding) -> ObservedState:
-        return state_from_supervisord(info)
-
-    reader = ServiceStateReader(
-        {NAME: Supervisord("/run/s.sock", "legacy")}, memory, SystemClock(), look
-    )
+async def test_a_deliberate_stop_is_reported_as_manual(
+    memory: ExecutorStore, info: dict[str, object]
+) -> None:
+    reader = ServiceStateReader({NAME: Supervisord("/run/s.sock", "legacy")}, memory, SystemClock())
     await reader.look(NAME)
     assert [it.alive for it in reader.status.services] == [True]
 

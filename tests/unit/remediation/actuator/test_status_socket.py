@@ -11,7 +11,7 @@ from engine.core.types import ServiceName
 from engine.remediation.actuator import status_socket
 from engine.remediation.actuator.status_socket import serve_status_socket
 from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
-from engine.remediation.resources.bindings import LocalBinding, Supervisord
+from engine.remediation.resources.bindings import CommandBinding, LocalBinding
 from engine.remediation.resources.executor_store import ExecutorStore
 from engine.remediation.resources.reader import ServiceStateReader
 from engine.telemetry.adapters.local_status import LocalStatus, fetch_status
@@ -82,15 +82,15 @@ async def test_a_hung_service_delays_no_other_and_is_not_reported_as_down(
     asked = {"hangs": 0, "silent": 0, "well": 0}
 
     async def look(binding: LocalBinding) -> ObservedState:
-        assert isinstance(binding, Supervisord)
-        asked[binding.program] += 1
-        if binding.program == "hangs":
+        assert isinstance(binding, CommandBinding)
+        asked[binding.status[1]] += 1
+        if binding.status[1] == "hangs":
             await asyncio.Event().wait()
-        if binding.program == "silent":
+        if binding.status[1] == "silent":
             raise StateUnavailableError("cannot connect")
         return ObservedState(alive=True, run="7 5", pid=7, started_ms=5_000)
 
-    bindings = {name: Supervisord("/run/supervisor.sock", name) for name in asked}
+    bindings = {name: CommandBinding(("/bin/echo", name), ("/bin/true",)) for name in asked}
     reader = ServiceStateReader(
         bindings, ExecutorStore(tmp_path / "hands.sqlite"), SystemClock(), look
     )
