@@ -61,7 +61,8 @@ from engine.remediation.resources.bindings import Binding
 from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_NAMED = 6
-MAX_HEADLINE_COMMAND = 100
+MAX_HEADLINE_COMMAND = 130
+"""A longer command would not leave room for the cause in a notification's first line."""
 CURRENT_LINE_MS = 30_000
 """A line that has not been logged for this long is quoted as a past error."""
 CONSOLE = f"{COMMAND} console"
@@ -282,18 +283,18 @@ def _findings(account: IncidentSummary) -> Iterator[NotificationField]:
     cause = account.suspects[0].finding if account.suspects else None
     if other := next((it for it in account.findings if it != cause), None):
         yield NotificationField(FieldLabel.FINDING, other.statement)
-    if command := _next_command(account, MAX_TEXT_CHARACTERS):
+    if command := _next_command(account):
         yield NotificationField(FieldLabel.NEXT_COMMAND, command)
 
 
-def _next_command(account: IncidentSummary, max_chars: int) -> str:
+def _next_command(account: IncidentSummary) -> str:
     """Return the next command of the incident's main finding, or "" if there is none.
 
     A command that a channel would cut off is replaced with the command that shows it in full.
     """
     command = account.finding.next_command if account.finding is not None else ""
     number = account.incident.rpartition("#")[2]
-    return command if len(command) <= max_chars else f"{COMMAND} incident show {number}"
+    return command if len(command) <= MAX_TEXT_CHARACTERS else f"{COMMAND} incident show {number}"
 
 
 def _log_line(
@@ -388,8 +389,10 @@ def _first_step(
             else capitalize_first(plan)
         )
     is_confirmed = bool(account.suspects) and account.suspects[0].finding is not None
-    command = _next_command(account, MAX_HEADLINE_COMMAND)
+    command = _next_command(account)
     if command and (is_confirmed or not account.suspects) and not council.frozen:
+        if len(command) > MAX_HEADLINE_COMMAND:
+            return f"Run the command under “{FieldLabel.NEXT_COMMAND}”"
         return f"{RUN_PREFIX}{command}"
     if alarm is not None and alarm.remedy:
         return capitalize_first(alarm.remedy)

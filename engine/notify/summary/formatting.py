@@ -370,12 +370,14 @@ def follow_up_task(account: IncidentSummary) -> str:
     """Return the manual fix that may still be needed after the incident has ended.
 
     The result is empty if an action helped, a person closed the incident, or no fix is known.
+    It is also empty for a cause that a check confirmed, because that check has seen it end.
     """
     cause = account.cause
     if (
         not account.is_over
         or account.ended_as
         or cause is None
+        or cause.finding is not None
         or any(it.helped for it in account.deeds)
     ):
         return ""

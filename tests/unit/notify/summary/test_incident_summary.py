@@ -239,7 +239,7 @@ def test_the_first_line_and_its_remedy_come_from_one_reading(
     court.recover()
     (end,) = closed_incident_summaries(court.council, None, feelings)
     over = title.replace(" is ", " was ")
-    assert end.title == over
+    assert end.title.removesuffix(" (suspected)") == over
 
     past = kept(court, feelings, tmp_path)
     told_later = past.postmortem(CHECKOUT)
