@@ -239,12 +239,12 @@ def test_the_first_line_and_its_remedy_come_from_one_reading(
     court.recover()
     (end,) = closed_incident_summaries(court.council, None, feelings)
     over = title.replace(" is ", " was ")
-    assert end.title.removesuffix(" (suspected)") == over
+    assert end.title == f"{over} (suspected)"
 
     past = kept(court, feelings, tmp_path)
     told_later = past.postmortem(CHECKOUT)
     assert [capitalize_first(it.title) for it in past.all()] == [over]
-    assert told_later.summary.startswith(f"{over}. ")
+    assert told_later.summary.startswith(f"{over} (suspected). ")
     assert told_later.tasks[0].text.startswith(f"Payments: {do[0].lower()}{do[1:]}.")
     assert told_later.cause.suspect is not None
     assert told_later.cause.suspect.told == cause
