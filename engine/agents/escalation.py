@@ -10,6 +10,7 @@ from engine.agents.persistent_slowness import is_slow_but_working, stays_slow_af
 from engine.agents.probe_evidence import user_impact_since_ms
 from engine.agents.repair_planning import has_own_symptoms, plan
 from engine.agents.suppression import is_overdue, is_widespread_failure
+from engine.agents.traffic_suspects import fails_since_start
 from engine.consensus.cluster.catalogues import Catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import FaultKind, Hypothesis, RestartService
@@ -41,8 +42,9 @@ def needs_escalation(
         or growing_queue(window, service, now_ms)
     ):
         return True
-    throws = (
-        suspected.kind is FaultKind.ERRORS and own_error_spike(window, service, now_ms) is not None
+    throws = suspected.kind is FaultKind.ERRORS and (
+        own_error_spike(window, service, now_ms) is not None
+        or fails_since_start(window, service, now_ms)
     )
     users_fail = user_impact_since_ms(window, now_ms) is not None
     if throws or (users_fail and is_overdue(window, service, now_ms)):

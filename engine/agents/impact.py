@@ -36,6 +36,8 @@ class _IncidentImpact(msgspec.Struct):
     """The services whose failed requests belong to the incident."""
     dependents: frozenset[str] = frozenset()
     """The incident's causes and their callers. A few of their requests may fail unnoticed by detection."""
+    is_felt: bool = False
+    """Whether anything other than failed requests in an access log shows that users were affected."""
     tallies: dict[str, _Tally] = {}
 
 
@@ -67,11 +69,15 @@ class ImpactMeter:
             impact.dependents = impact.dependents.union(
                 causes, *map(self._window.manifest.callers_of, causes)
             )
+            impact.is_felt |= key in felt or any(map(self._window.checks.requests.is_entry, causes))
         closed = [key for key in self._impacts if key not in onsets_ms]
         if self._impacts:
             self._count(now_ms if closed else now_ms - DELAY_MS)
         for key in closed:
-            tallies, incident = self._impacts.pop(key).tallies, self._council.incidents.get(key)
+            impact, incident = self._impacts.pop(key), self._council.incidents.get(key)
+            tallies = impact.tallies
+            if impact.is_felt and not any(it.failed for it in tallies.values()):
+                continue  # A proxy that is down logs nothing, so its log must not deny the impact.
             is_real = incident is not None and incident.status is not IncidentStatus.UNFOUNDED
             if is_real and self._council.law.catalogue.allows(ImpactMeasured):
                 for service, it in list(tallies.items())[:MAX_ENTRY_SERVICES]:
@@ -102,6 +108,7 @@ class ImpactMeter:
                 continue
             tally = impact.tallies.setdefault(step.service, _Tally())
             tally.requests += step.requests
+            impact.is_felt |= bool(step.slow) and step.target in impact.dependents
             if impact is owner:
                 tally.failed += step.failed
                 tally.first_ms, tally.last_ms = tally.first_ms or step.at_ms, step.at_ms

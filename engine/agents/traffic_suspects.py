@@ -1,9 +1,9 @@
 """The services that findings from access logs point to. No I/O."""
 
 from engine.agents.direct_causes import with_dependencies
-from engine.agents.logged_causes import find_cause_line, released_ms
+from engine.agents.logged_causes import RECENT_CHANGE_MS, find_cause_line, released_ms
 from engine.agents.suppression import is_stopped
-from engine.core.types import ServiceName
+from engine.core.types import FaultKind, ServiceName
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 
@@ -28,6 +28,15 @@ def traffic_suspects(window: SlidingWindow, now_ms: int) -> dict[ServiceName, Tr
             if not any(_is_troubled(window, name, now_ms) for name in needed):
                 found.setdefault(suspect, it)
     return found
+
+
+def fails_since_start(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether requests to ``service`` began to fail soon after its process started."""
+    finding, status = traffic_suspects(window, now_ms).get(service), window.status(service)
+    if finding is None or status is None or status.generation is None:
+        return False
+    age_ms = finding.onset_ms - status.generation.started_ms
+    return finding.check.fault is FaultKind.ERRORS and age_ms < RECENT_CHANGE_MS
 
 
 def _is_troubled(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:

@@ -440,3 +440,25 @@ def test_a_log_line_about_an_earlier_cause_is_no_evidence_for_a_finding() -> Non
 
     assert site.cause.hypothesis is not None
     assert TOO_MANY not in [it.template for it in site.cause.hypothesis.evidence]
+
+
+def test_a_service_that_fails_since_its_restart_is_not_restarted_again() -> None:
+    site = Site()
+    site.restart(WEB)
+    site.run(10)
+    site.failing_per_s = 3
+    site.find(ERRORS, WEB, limit=9)
+    site.run(20)
+
+    assert ([it.status for it in site.incidents], site.actions) == ([ESCALATED], [])
+
+
+def test_an_access_log_that_missed_an_outage_does_not_deny_the_impact() -> None:
+    site = Site()
+    site.fail_users()
+    site.run(20)
+    site.heal()
+    site.run(30)
+
+    assert [it.status.is_closed for it in site.incidents] == [True]
+    assert not any(isinstance(it, ImpactMeasured) for it in site.submitted)
