@@ -19,7 +19,7 @@ LOOKUP = Check(
     why="The service cannot open new connections to that host.",
     condition="Host names are taken from the service's environment variables and are looked up from "
     "inside its container. Critical if a variable's host resolved earlier and no longer does. "
-    "Warning if lookups take 2 s for a minute.",
+    "Warning if lookups take 2 s for a minute, and in `inspect` for any name that does not resolve.",
     unit="milliseconds",
     permission="root, to read a service's environment and to enter its network namespace",
     fault=FaultKind.UNREACHABLE,
@@ -79,12 +79,18 @@ class DnsEvaluator:
         self._last_good: dict[tuple[str, str], str] = {}
 
     def evaluate(
-        self, lookups: Sequence[NameLookup], services: Collection[str], *, any_down: bool
+        self,
+        lookups: Sequence[NameLookup],
+        services: Collection[str],
+        *,
+        any_down: bool,
+        once: bool = False,
     ) -> Iterator[CheckFinding]:
         """Yield a finding for each failed or slow lookup.
 
         Docker's DNS forgets a stopped container, so a failure proves nothing if the host is one of
-        the ``services``, or if the host has not changed and a service is down (``any_down``).
+        the ``services``, or if the host has not changed and a service is down (``any_down``). A single run
+        (``once``) has no history, so it reports each failure as a warning.
         """
         for it in lookups:
             good = self._last_good.get((it.service, it.variable))
@@ -98,7 +104,8 @@ class DnsEvaluator:
             is_changed = good not in (None, it.host)
             is_proof = it.host not in services and (is_changed or (good and not any_down))
             before = f" The variable was {good} before." if is_changed else ""
-            severity = FindingSeverity.CRITICAL if is_proof else FindingSeverity.INFO
+            unproven = FindingSeverity.WARNING if once else FindingSeverity.INFO
+            severity = FindingSeverity.CRITICAL if is_proof else unproven
             yield _finding(it, severity, f"{subject} does not resolve ({it.error}).{before}")
 
 

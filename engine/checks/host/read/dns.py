@@ -61,6 +61,7 @@ class DnsCollector(Collector):
             lookups,
             {it.name for it in context.services},
             any_down=any(not it.pids and not it.is_job for it in context.services),
+            once=context.once,
         )
         return CollectorResult(
             self._lasting.apply(found, context.now_ms, once=context.once),
