@@ -83,7 +83,8 @@ class EvidenceIntake:
         requests: list[SnapshotRequest] = []
         for incident in confirmed:
             if self._polls[incident.key] in REQUEST_POLLS:
-                direct = (str(it.signal.service) for it in incident.anomalies)
+                direct = [str(it.signal.service) for it in incident.anomalies]
+                direct += [it.callee for it in self._council.manifest.call if it.caller in direct]
                 others = sorted(incident_probe_targets([incident], self._council.manifest))
                 services = tuple(dict.fromkeys((*direct, *others)))
                 requests.append(SnapshotRequest(incident.key, services))

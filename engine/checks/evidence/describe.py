@@ -3,6 +3,8 @@
 from collections import Counter
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from engine.checks.evidence.model import (
     EvidenceSnapshot,
     Peer,
@@ -55,7 +57,11 @@ def _service_summary(service: ServiceEvidence) -> Iterator[str]:
         yield f"{stopped} of {total} of {service.service} {_verb(stopped, 'is', 'are')} stopped."
     for group in service.stacks[:1]:
         if (at := application_frame(group)) is not None:
-            yield _stack_sentence(service.service, {it.pid for it in workers}, group, at)
+            # Workers that hang at one place may have got there through different outer calls.
+            alike = [it for it in service.stacks if it.frames[: at + 1] == group.frames[: at + 1]]
+            pids = tuple({pid for it in alike for pid in it.pids})
+            merged = replace(group, threads=sum(it.threads for it in alike), pids=pids)
+            yield _stack_sentence(service.service, {it.pid for it in workers}, merged, at)
     waiting = Counter(peer for it in workers for peer in dict.fromkeys(it.waits_for))
     for peer, count in waiting.most_common(1):
         share = f"{count} of {counted(len(workers), 'worker')} of {service.service}"

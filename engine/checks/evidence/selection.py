@@ -31,9 +31,10 @@ class RequestLimiter:
 def suspect_services(
     named: Sequence[str], findings: Iterable[CheckFinding], local: Sequence[ServiceTarget]
 ) -> list[ServiceTarget]:
-    """Return the local services to examine: those named, those with critical findings, then their neighbours."""
+    """Return the local services to examine: those named or with critical findings, then their neighbours."""
     critical = (it for it in findings if it.severity is FindingSeverity.CRITICAL)
-    names = [*named, *(name for it in critical for name in (it.service, *it.affected))]
+    found = (name for it in critical for name in (it.service, *it.affected))
+    names = [*named[:1], *found, *named[1:]]
     callees = [name for it in local if it.name in names for name in it.calls]
     callers = [it.name for it in local if not set(names).isdisjoint(it.calls)]
     by_name = {it.name: it for it in local}

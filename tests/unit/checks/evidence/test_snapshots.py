@@ -226,6 +226,23 @@ async def test_an_undelivered_snapshot_survives_a_restart_and_a_foreign_one_is_r
     assert [it for _, it in SnapshotStore(tmp_path).read()] == [EMPTY]
 
 
+def test_workers_at_one_place_are_counted_together_despite_different_outer_calls() -> None:
+    inner = (
+        StackFrame("send", "adapters.py", 9, is_library=True),
+        StackFrame("news", "views.py", 41),
+    )
+    groups = tuple(
+        StackGroup(tool="py-spy", frames=(*inner, StackFrame(name)), threads=1, pids=(pid,))
+        for pid, name in enumerate(("start", "respawn"))
+    )
+    workers = tuple(ProcessState(pid=it, name="web", state="sleeping") for it in range(3))
+    service = ServiceEvidence(service="web", processes=workers, stacks=groups)
+
+    assert summary_lines(replace(EMPTY, services=(service,))) == (
+        "2 of 3 workers of web are in adapters.py send, called from views.py:41.",
+    )
+
+
 def test_requests_are_limited_by_incident_and_by_time() -> None:
     limiter = RequestLimiter()
 
