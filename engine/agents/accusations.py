@@ -14,7 +14,7 @@ class Accusations:
     """
 
     def __init__(self, replay: Replay) -> None:
-        """Start with no proofs. ``replay`` holds the ledger state that new proofs are checked against."""
+        """Start with no proofs. New proofs are checked against the given ledger state (``replay``)."""
         self._replay = replay
         self._found: dict[AgentId, EquivocationProven] = {}
         self._under_way: set[AgentId] = set()
@@ -38,11 +38,11 @@ class Accusations:
         return [charge for culprit, charge in known.items() if culprit not in settled]
 
     def say(self, charge: EquivocationProven) -> None:
-        """Record that the proof ``charge`` has been submitted, so that it is not submitted twice."""
+        """Record that a proof of misbehaviour has been submitted, so that it is not submitted twice."""
         self._under_way.add(charge.culprit)
 
     def ordered(self, charge: EquivocationProven) -> None:
-        """Record that the proof ``charge`` is in the ledger, where it takes effect for all agents."""
+        """Record that a proof of misbehaviour is in the ledger, where it takes effect for all agents."""
         self._under_way.remove(charge.culprit)
         if self._found.get(charge.culprit) == charge:
             del self._found[charge.culprit]

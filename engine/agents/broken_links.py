@@ -98,9 +98,9 @@ def _is_healthy(
 def _unanswered_callers(
     window: SlidingWindow, store: ServiceName, callers: Sequence[ServiceName], now_ms: int
 ) -> tuple[ServiceName, ...]:
-    """Return the callers whose new connections get no response from the datastore ``store``.
+    """Return the callers whose new connections to the given datastore get no response.
 
-    Return none unless the datastore responds to some other caller.
+    The result is empty unless the datastore responds to some other caller.
     """
     counts = {it: _recent_counts(window, it, store, now_ms) for it in callers}
     if not any(it.answered_bytes for it in counts.values()):

@@ -33,7 +33,7 @@ def has_quit(window: SlidingWindow, service: str) -> bool:
 
 
 def has_quit_unmissed(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Check whether ``service`` exited cleanly and nothing fails because of it."""
+    """Check whether ``service`` exited cleanly and its absence causes no failures."""
     return has_quit(window, service) and not is_missed(window, service, now_ms)
 
 

@@ -45,7 +45,7 @@ def is_conclusive(
 
 
 def _required_wait_ms(best: Hypothesis, window: SlidingWindow, since: Now, now: Now) -> int:
-    """Return how long to wait for more telemetry before reporting the hypothesis ``best``."""
+    """Return how long to wait for more telemetry before reporting the most probable hypothesis."""
     if best.kind is FaultKind.HANG:
         return METRICS_WAIT_MS if may_be_only_slow(window, best.service, now.unix_ms) else 0
     if best.kind not in _SYMPTOM_ONLY_KINDS:

@@ -135,8 +135,8 @@ def incident_subject(
 ) -> str | None:
     """Return what a new incident should be about: the affected SLO, else a failing service.
 
-    Return None if no anomaly in ``found`` is likely enough. The SLOs and services in ``taken`` are
-    skipped, because they already have an incident.
+    Return None if none of the given anomalies is likely enough. SLOs and services that already have
+    an incident (``taken``) are skipped.
     """
     loud = [anomaly for anomaly in found if anomaly.likelihood_permille >= ALARM_PERMILLE]
     if not loud:
@@ -222,9 +222,9 @@ def _probe_anomalies(
 ) -> list[Anomaly]:
     """Return anomalies for failed probes of user-facing URLs, ignoring suppressed failures.
 
-    ``calm`` maps each service to the time until which its failures are suppressed. If a service has
-    been starting or stopped for too long, one later failure makes the suppressed ones count too,
-    because the outage began with them.
+    Each service's failures are suppressed until a given time (``calm``). If a service has been
+    starting or stopped for too long, one later failure makes the suppressed ones count too, because
+    the outage began with them.
     """
     found = user_probe_anomalies(window, now_ms, over_ms, calm)
     overdue = {
@@ -367,7 +367,7 @@ def _orchestrator_anomalies(
 
 
 def _may_follow_manual_change(said: OrchestratorFinding, calm_ms: int, now_ms: int) -> bool:
-    """Check whether Docker's finding ``said`` may be left over from a manual restart or deployment."""
+    """Check whether a problem that Docker reports may be left over from a manual restart or deployment."""
     is_docker_symptom = said.meaning.is_symptom and said.meaning.incident_after_ms is not None
     return is_docker_symptom and now_ms - calm_ms < HEALTH_CHECK_MS
 
@@ -375,7 +375,7 @@ def _may_follow_manual_change(said: OrchestratorFinding, calm_ms: int, now_ms: i
 def _failed_checks_since(
     window: SlidingWindow, service: ServiceName, now_ms: int, calm_ms: int
 ) -> int:
-    """Count the consecutive failed health checks of ``service`` since the time ``calm_ms``.
+    """Count the consecutive failed health checks of ``service`` since the given time.
 
     Return 0 for a service that was stopped on purpose.
     """

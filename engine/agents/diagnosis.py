@@ -138,9 +138,9 @@ class _DiagnosisInput(msgspec.Struct, frozen=True):
 def _apply_strongest_reason(
     trouble: CallSymptoms, reasons: Sequence[CauseEvidence]
 ) -> CallSymptoms:
-    """Return a service's symptoms ``trouble``, filled in from other evidence if its calls look normal.
+    """Return a service's symptoms, filled in from other evidence if its calls look normal.
 
-    The strongest evidence of failures or latency in ``reasons`` is used.
+    The strongest of the given evidence of failures or latency is used.
     """
     suffers = [
         it
@@ -164,8 +164,8 @@ def rank(
 ) -> Diagnosis:
     """Return the suspected services and kinds of fault, most probable first.
 
-    If ``among`` is given, only those services can be the cause, because the others have their own
-    incident. The services in ``replaced`` were restarted by a fix and did not crash.
+    The suspects can be limited to certain services (``among``), because the others have their own
+    incident. Services that a fix restarted (``replaced``) do not count as crashed.
     """
     if window.is_stale(now_ms):
         return Diagnosis()
@@ -222,7 +222,7 @@ def rank(
 
 
 def _restrict_ranking(ranking: Ranking, among: Collection[str]) -> Ranking:
-    """Return the ranking of suspects limited to the services in ``among``, with probabilities rescaled."""
+    """Return the ranking of suspects limited to the given services, with probabilities rescaled."""
     kept = [suspect for suspect in ranking.suspects if suspect.service in among]
     left = ranking.nothing + sum(suspect.probability for suspect in kept)
     if not kept or left <= 0:
@@ -382,7 +382,7 @@ def _with_unobserved_calls(
     window: SlidingWindow,
     now_ms: int,
 ) -> DependencyGraph:
-    """Return the call graph, adjusted so that a service that was down is blamed for its callers.
+    """Return the call graph, adjusted so that a service that was down is blamed for its callers' failures.
 
     This applies only to calls without telemetry, whose failures cannot be traced otherwise.
     """

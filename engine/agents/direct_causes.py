@@ -41,7 +41,7 @@ _TIMEOUT_REASONS = frozenset({TIMEOUT, *map(status_reason, (502, 503, 504))})
 
 
 class Outage(NamedTuple):
-    """Where and when an incident shows."""
+    """The location and the start time of an incident's symptoms."""
 
     services: frozenset[ServiceName]
     """The services with symptoms. An incident about a machine has the machine's subject here."""
@@ -201,7 +201,7 @@ def _has_own_fault(window: SlidingWindow, services: Collection[ServiceName], now
 
 
 def _recent(window: SlidingWindow, outage: Outage, now_ms: int) -> list[TrackedFinding]:
-    """Return the findings of cause checks that may have a part in ``outage``, including warnings."""
+    """Return the check findings, including warnings, that may have contributed to the outage."""
     return [
         it
         for it in window.checks.uncleared(now_ms)
@@ -210,7 +210,7 @@ def _recent(window: SlidingWindow, outage: Outage, now_ms: int) -> list[TrackedF
 
 
 def may_follow(effect: TrackedFinding, cause: TrackedFinding, manifest: Manifest) -> bool:
-    """Check whether the problem that ``cause`` shows can have led to the one that ``effect`` shows."""
+    """Check whether the problem in one finding (``cause``) can have led to that in another (``effect``)."""
     if effect.check.id == cause.check.id:
         return False
     is_overload = cause.check.id == OVERLOADED_HOST
@@ -226,18 +226,24 @@ def may_follow(effect: TrackedFinding, cause: TrackedFinding, manifest: Manifest
 
 
 def _is_same_problem(one: TrackedFinding, other: TrackedFinding, manifest: Manifest) -> bool:
-    """Check whether two findings show the same kind of fault in the same place, as two blockers do."""
+    """Check whether two findings show the same kind of fault in the same location.
+
+    An example is two findings about blocking database sessions.
+    """
     kinds = {it.check.cause or it.check.id for it in (one, other)}
     return len(kinds) == 1 and location_of(one, manifest) == location_of(other, manifest)
 
 
 def may_be_effect(finding: TrackedFinding) -> bool:
-    """Check whether another problem can lead to the one that ``finding`` shows."""
+    """Check whether the problem in ``finding`` can be a side effect of some other problem."""
     return bool(finding.check.follows) or finding.check.fault in _EFFECTS
 
 
 def _is_unsettled(finding: TrackedFinding, window: SlidingWindow, now_ms: int) -> bool:
-    """Check whether a possible effect is too new to confirm, or came with a release that may cause it."""
+    """Check whether it is too early to confirm as the root cause a finding that may be a side effect.
+
+    That is the case if the finding is very new, or came with a release that may have caused it.
+    """
     service = location_of(finding, window.manifest)
     near = (service, *finding.affected, *window.manifest.callers_of(service))
     released = (window.changed_ms(it, finding.onset_ms - LAG_MS) for it in near)
@@ -279,7 +285,10 @@ def possible_origins(finding: TrackedFinding, manifest: Manifest) -> frozenset[S
 def _has_other_death(
     finding: TrackedFinding, outage: Outage, window: SlidingWindow, now_ms: int
 ) -> bool:
-    """Check whether a process is down that can explain ``outage`` and that ``finding`` cannot have stopped."""
+    """Check whether a process that is down is an alternative explanation of the outage.
+
+    A process does not count if the problem in ``finding`` can have stopped it.
+    """
     manifest = window.manifest
     own = {location_of(finding, manifest), *finding.affected}
     return any(

@@ -44,9 +44,9 @@ def facts_of(
 ) -> dict[str, ServiceFacts]:
     """Return each service's downtime, health checks, alerts and other diagnostic facts.
 
-    The result is in manifest order. The services in ``replaced`` were restarted by a fix, so their
-    brief downtime is ignored. ``cut_off`` lists the services that their callers cannot reach, and
-    is computed if omitted.
+    The result is in manifest order. The brief downtime of services that a fix restarted
+    (``replaced``) is ignored. The list of services that their callers cannot reach (``cut_off``) is
+    computed if omitted.
     """
     names = [spec.name for spec in manifest.service]
     # Telemetry about callers' failures arrives later than the process status.
@@ -112,9 +112,9 @@ def _downtime(
 ) -> tuple[int, int]:
     """Return the number of status polls that found a service down, and its downtime in ms.
 
-    A service that came back by itself within the last ``back_ms`` still counts, because its callers
-    are still failing and nothing else would explain that. An exit caused by a new release is not a
-    crash and does not count.
+    A service that recently came back by itself (within ``back_ms``) still counts, because its
+    callers are still failing and nothing else would explain that. An exit caused by a new release
+    is not a crash and does not count.
     """
     gone, for_ms = window.dead_for(service, now_ms)
     if has_quit_unmissed(window, service, now_ms):
@@ -142,10 +142,10 @@ def _answer_streak(
     now_ms: int,
     calm_ms: int,
 ) -> int:
-    """Count how many of a service's latest health checks in a row had the result ``answer``.
+    """Count how many of a service's latest health checks in a row had the given result.
 
     On a user's fleet, where checks are rare, each counts ``PROBE_WEIGHT`` times, and those before
-    the time ``calm_ms`` are ignored.
+    the end of suppression (``calm_ms``) are ignored.
     """
     run = 0
     if not window.awaits_all:

@@ -30,9 +30,9 @@ MIN_BAD_REQUESTS = 3
 def finding_anomalies(
     window: SlidingWindow, manifest: Manifest, now_ms: int, over_ms: int = 0
 ) -> list[Anomaly]:
-    """Return an anomaly for each critical finding that no restart or deployment excuses.
+    """Return an anomaly for each critical finding that is not explained by a restart or deployment.
 
-    Requests up to the time ``over_ms`` belong to a closed incident and are ignored.
+    Requests from before the end of the last incident (``over_ms``) are ignored.
     """
     found = unsuppressed_findings(window, manifest, now_ms, over_ms)
     opening = (it for it in found if it.check.opens_incident)
@@ -51,7 +51,10 @@ def unsuppressed_findings(
 
 
 def signal_of(finding: TrackedFinding, manifest: Manifest) -> SignalId:
-    """Return the signal that stands for ``finding``. For a machine, it names the machine's subject."""
+    """Return the ID of the signal that represents ``finding`` in an incident.
+
+    For a finding about a machine, the ID names that machine.
+    """
     service = location_of(finding, manifest) or ServiceName(
         machine_subject(finding.recorded.object.node)
     )
@@ -62,9 +65,9 @@ def signal_of(finding: TrackedFinding, manifest: Manifest) -> SignalId:
 
 
 def location_of(finding: TrackedFinding, manifest: Manifest) -> ServiceName:
-    """Return the service that ``finding`` is about, or "" if it is only about a machine.
+    """Return the service that ``finding`` is about, or "" if the finding is only about a machine.
 
-    A machine's finding that names affected services is about the one with the most callers.
+    If a finding about a machine lists affected services, return the one with the most callers.
     """
     if finding.service or finding.check.id == OVERLOADED_HOST:
         return finding.service

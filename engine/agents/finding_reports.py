@@ -42,7 +42,7 @@ class FindingReporter:
     def __init__(
         self, agent: AgentId, council: IncidentStateMachine, window: SlidingWindow
     ) -> None:
-        """Start with no history. The caller keeps ``council`` and ``window`` up to date."""
+        """Start with no history. The caller keeps the state machine and the telemetry window up to date."""
         self._agent = agent
         self._council = council
         self._window = window
@@ -52,9 +52,10 @@ class FindingReporter:
         """When each finding was submitted with a severity, which is 0 for its withdrawal."""
 
     def due(self, now: Now, needed: Sequence[TrackedFinding] = ()) -> Iterator[Operation]:
-        """Yield the reports to submit now.
+        """Yield the reports of new, changed or ended findings that this agent should submit now.
 
-        Critical findings that a restart or deployment excuses are left out, unless they are ``needed``.
+        Critical findings that a restart or deployment explains are left out, unless the caller
+        requires them (``needed``).
         """
         if not self._council.law.catalogue.allows(Finding):
             return

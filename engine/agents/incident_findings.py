@@ -42,7 +42,7 @@ class IncidentFindings:
     """Tracks, for one agent, which findings belong to each open incident and which is its cause."""
 
     def __init__(self, council: IncidentStateMachine, window: SlidingWindow) -> None:
-        """Start with no history. The caller keeps ``council`` and ``window`` up to date."""
+        """Start with no history. The caller keeps the state machine and the telemetry window up to date."""
         self._council = council
         self._window = window
         self._outages: dict[IncidentKey, Outage] = {}
@@ -89,7 +89,7 @@ class IncidentFindings:
         return self._own.get(incident.key, {}).values()
 
     def signals_of(self, incident: IncidentLifecycleState) -> set[SignalId]:
-        """Return the signals that stand for the findings of ``incident``."""
+        """Return the IDs of the signals that represent the findings of ``incident``."""
         return {signal_of(it, self._council.manifest) for it in self.findings_of(incident)}
 
     def sources_of(self, incident: IncidentLifecycleState) -> list[SymptomSource]:
@@ -178,7 +178,7 @@ class IncidentFindings:
         return Outage(frozenset(services), min(onset_ms, now_ms), opened_by)
 
     def _onset_ms(self, incident: IncidentLifecycleState, now_ms: int) -> int:
-        """Return when the symptoms of an incident began that this agent sees for the first time."""
+        """Return when an incident's symptoms began. Used when this agent first sees the incident."""
         recorded = set(self._recorded(incident))
         # These exist only if the agent started after the incident had opened.
         onsets = [

@@ -94,7 +94,7 @@ def _is_store(window: SlidingWindow, service: ServiceName) -> bool:
 
 
 def _refuses_a_caller(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Check whether the "access denied" lines in a datastore's log should not be blamed on it.
+    """Check whether "access denied" lines in a datastore's log are not the datastore's own fault.
 
     That is the case if a caller logs a denial too, or if the datastore is down, which a denial cannot cause.
     """

@@ -49,7 +49,7 @@ class ObservationRecorder:
     """Collects one agent's ledger-entry timestamps and probe results for submission to the ledger."""
 
     def __init__(self, agent: AgentId, council: IncidentStateMachine) -> None:
-        """Start with nothing recorded. The caller keeps the state machine ``council`` up to date."""
+        """Start with nothing recorded. The caller keeps the state machine up to date."""
         self._agent = agent
         self._council = council
         self._times: deque[EntryTime] = deque(maxlen=HORIZON)
@@ -111,7 +111,7 @@ class ObservationRecorder:
                 self._close(it.incident, it.note, now)
 
     def _claim_waited_ms(self, happenings: Sequence[StateEvent], now: Now) -> int:
-        """Return how long ago this agent reported the incident that ``happenings`` open, or 0."""
+        """Return how long ago this agent reported the incident that the given events open, or 0."""
         waited_ms = 0
         for it in happenings:
             if isinstance(it.operation, IncidentOpened):

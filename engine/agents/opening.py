@@ -51,10 +51,7 @@ class IncidentOpener:
     def __init__(
         self, agent: AgentId, role: AgentRole, council: IncidentStateMachine, window: SlidingWindow
     ) -> None:
-        """Start with no history.
-
-        The caller keeps the state machine ``council`` and the recent telemetry in ``window`` up to date.
-        """
+        """Start with no history. The caller keeps the state machine and the telemetry window up to date."""
         self._agent = agent
         self._role = role
         self._council = council
@@ -124,14 +121,18 @@ class IncidentOpener:
         return bool(services) and all(it in self._council.planned for it in services)
 
     def _services_of(self, subject: str) -> list[ServiceName]:
-        """Return the service ``subject``, or else the services on the machine ``subject``."""
+        """Return the given service, or, if a machine is given, the services that run on that machine."""
         manifest = self._council.manifest
         if manifest.spec(subject) is not None:
             return [ServiceName(subject)]
         return [it.name for it in manifest.service if machine_subject(it.place) == subject]
 
     def _valid_subject(self, subject: str, taken: Collection[str]) -> str | None:
-        """Return ``subject``, or one of its services if it is a machine that the ledger cannot name."""
+        """Return a subject for a new incident that the ledger accepts.
+
+        That is ``subject`` itself or, for a machine that the ledger cannot name, one of the
+        machine's services.
+        """
         if subject == self._council.manifest.objective.subject or subject in machine_subjects(
             self._council
         ):
@@ -139,7 +140,10 @@ class IncidentOpener:
         return next((it for it in self._services_of(subject) if it not in taken), None)
 
     def _storable(self, anomalies: Sequence[Anomaly]) -> tuple[Anomaly, ...]:
-        """Return as many ``anomalies`` as an operation may have. In format 1, findings become alerts."""
+        """Return the anomalies, cut to the number that one ledger operation may hold.
+
+        In version 1 of the ledger format, findings of checks are converted to alerts.
+        """
         return tuple(
             replace(it, signal=replace(it.signal, kind=SignalKind.ALERT))
             if self._council.law.fold == 1 and it.signal.kind is SignalKind.EVENTS
@@ -148,7 +152,7 @@ class IncidentOpener:
         )
 
     def _taken(self, waiting: Sequence[IncidentLifecycleState]) -> set[str]:
-        """Return the services and SLOs that the open incidents in ``waiting`` already cover."""
+        """Return the services and SLOs that the given open incidents already cover."""
         taken = {incident.subject for incident in waiting}
         for incident in waiting:
             taken.update(joined_subjects(incident, self._council))

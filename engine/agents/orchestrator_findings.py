@@ -53,7 +53,7 @@ def _by_dependencies(
 ) -> OrchestratorFinding:
     """Change an "all replicas unhealthy" finding to "unhealthy" if ``service`` has no dependency.
 
-    The former suggests a failing shared dependency. Other findings are returned unchanged.
+    "All replicas unhealthy" would suggest a failing shared dependency. Other findings are returned unchanged.
     """
     if found.kind is not OrchestratorFindingKind.ALL_UNHEALTHY:
         return found

@@ -138,7 +138,7 @@ def _steps_with_outcome(outcome: OutcomeKind, attempt: Attempt) -> Iterator[tupl
 
 
 def _is_gone(service: ServiceName, run: InstanceId, window: SlidingWindow) -> bool:
-    """Check whether the orchestrator reports that the process instance ``run`` has ended.
+    """Check whether the orchestrator reports that the given process instance has ended.
 
     Return False if that is unknown.
     """

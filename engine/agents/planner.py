@@ -131,11 +131,11 @@ class StatementLog(Protocol):
     """Crash-safe record of this agent's votes on plans, so that it never contradicts one."""
 
     def recall(self, identity: str) -> Operation | None:
-        """Return the operation stored under ``identity``, or None."""
+        """Return the vote that is stored under the given key, or None."""
         ...
 
     def remember(self, identity: str, operation: Operation) -> None:
-        """Store ``operation``. It is durable when this call returns."""
+        """Store a vote under the given key. The vote is durable when this call returns."""
         ...
 
 
@@ -152,8 +152,8 @@ class AgentPlanner:
     ) -> None:
         """Start with no history.
 
-        The caller keeps the state machine ``council`` and the recent telemetry in ``window`` up to
-        date. ``spoken`` is the durable record of this agent's votes.
+        The caller keeps the state machine and the telemetry window up to date. This agent's votes
+        are stored in a durable log (``spoken``).
         """
         role = role_of(agent, council.genesis)
         assert role is not None, f"{agent} is not an agent of this cluster"
@@ -211,7 +211,7 @@ class AgentPlanner:
                 yield operation
 
     def _once(self, *identity: str) -> bool:
-        """Return True the first time that the key ``identity`` is passed, and False afterwards.
+        """Return True the first time that an operation's key is passed, and False afterwards.
 
         This prevents duplicate submissions. The key's second element must be the incident key or the epoch.
         """
@@ -333,7 +333,7 @@ class AgentPlanner:
             yield cause
 
     def _report_expired(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
-        """Record that a finding no longer keeps the incident open, although no check has cleared it."""
+        """Report that a finding has expired: no check has cleared it, but it no longer keeps the incident open."""
         expired = self._findings.expired.get(incident.key)
         if expired and self._council.law.fold >= FactsRecorded.SINCE:
             facts = tuple(RecordedFact("check", it.recorded.check) for it in expired[:MAX_ITEMS])
@@ -504,7 +504,7 @@ class AgentPlanner:
     def _has_yet_to_look(
         self, services: set[ServiceName], incident: IncidentLifecycleState, now: Now
     ) -> bool:
-        """Check whether this agent should first probe ``services``, as it has not since the incident began."""
+        """Check whether this agent has not yet probed ``services`` since the incident began, and should do so first."""
         if not self._may_look(services, incident, now):
             return False
         opened_ms = self._stopwatch.opened_ms(incident, now)
@@ -603,7 +603,7 @@ class AgentPlanner:
             yield IncidentWorsened(incident.key, attempt.number)
 
     def _awaits_traffic_finding(self, incident: IncidentLifecycleState, now: Now) -> bool:
-        """Check whether requests succeed again while a finding from an access log has yet to clear."""
+        """Check whether requests succeed again, but the access-log check still reports the earlier failures."""
         traffic = [it for it in self._findings.findings_of(incident) if it.is_traffic]
         since_ms = now.unix_ms - RECENT_REQUESTS_MS
         return bool(traffic) and not any(

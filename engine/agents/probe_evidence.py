@@ -133,7 +133,7 @@ def reported_unhealthy(incident: IncidentLifecycleState) -> set[ServiceName]:
 def has_yet_to_probe(
     window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int
 ) -> bool:
-    """Check whether ``service`` looks healthy only by a health check from before ``since_ms``."""
+    """Check whether ``service`` looks healthy only because its last health check predates ``since_ms``."""
     if window.awaits_all or not window.is_asked(service):
         return False
     is_ill = bool(window.bad_answers(service, 0, now_ms))
@@ -172,7 +172,7 @@ def user_probe_anomalies(
 ) -> list[Anomaly]:
     """Return the anomalies from this agent's probes of user-facing URLs.
 
-    ``calm`` gives, for each service, the time until which failures are suppressed.
+    Each service's failures are suppressed until a given time (``calm``).
     """
     found = []
     for (caller, callee), series in window.links.items():
@@ -285,9 +285,9 @@ def _is_waited_for(series: LinkSeries, now_ms: int) -> bool:
 def probes_show_recovery(
     window: SlidingWindow, anomalies: Collection[Anomaly], since_ms: int, *, doubts: bool = True
 ) -> bool:
-    """Check whether the probes and health checks behind ``anomalies`` passed after ``since_ms``.
+    """Check whether the probes and health checks that showed ``anomalies`` passed after ``since_ms``.
 
-    If ``doubts`` is true, a check that has never passed also counts as failing.
+    Optionally (``doubts``), a check that has never passed also counts as failing.
     """
     for signal in {it.signal for it in anomalies}:
         if signal.caller == USERS:

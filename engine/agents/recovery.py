@@ -50,10 +50,9 @@ def has_recovered(
 ) -> bool:
     """Check whether the services and their calls have returned to normal since ``since_ms``.
 
-    The services in ``about`` and all their callers are checked, or the whole fleet if ``about`` is
-    empty. Services in ``apart`` belong to another incident and are skipped. ``felt`` holds the
-    caller-to-callee links that this incident affected. They are always checked, whichever incident
-    now makes them fail.
+    The given services (``about``) and all their callers are checked, or the whole fleet if none are
+    given. Services of another incident (``apart``) are skipped. The call links that this incident
+    affected (``felt``) are always checked, whichever incident now makes them fail.
     """
     if window.is_stale(now_ms) or now_ms - since_ms < MIN_RECOVERY_MS:
         return False
@@ -91,12 +90,12 @@ def has_worsened(
     now_ms: int,
     about: Collection[ServiceName] = (),
 ) -> bool:
-    """Check whether the services are clearly worse after a fix than before it.
+    """Check whether the services are clearly worse after a fix than before the fix.
 
     The time since ``since_ms`` is compared with the 10 s up to ``before_ms``. Worse means a
     significantly higher share of failed or slow calls on a link, or a service that was up and is
-    now down. If ``about`` names the services that were acted on, only their incoming calls are
-    checked. For a datastore, the incoming calls of its callers are used.
+    now down. If the services that were acted on are given (``about``), only their incoming calls
+    are checked. For a datastore, the incoming calls of its callers are used.
     """
     if window.is_stale(now_ms) or now_ms - since_ms < MIN_RECOVERY_MS + 1_000:
         return False
@@ -138,9 +137,9 @@ def has_worsened(
 
 
 def _with_callers(manifest: Manifest, about: Collection[ServiceName]) -> set[ServiceName]:
-    """Return the services in ``about`` and all their direct and indirect callers.
+    """Return the given services and all their direct and indirect callers.
 
-    Return all services if ``about`` is empty.
+    Return all services if none are given.
     """
     if not about:
         return {spec.name for spec in manifest.service}
@@ -148,9 +147,9 @@ def _with_callers(manifest: Manifest, about: Collection[ServiceName]) -> set[Ser
 
 
 def _indicator_services(manifest: Manifest, about: Collection[ServiceName]) -> set[ServiceName]:
-    """Return the services whose incoming calls show the health of the services in ``about``.
+    """Return the services whose incoming calls show whether the given services are healthy.
 
-    Return all services if ``about`` is empty.
+    Return all services if none are given.
     """
     if not about:
         return {spec.name for spec in manifest.service}
@@ -165,7 +164,7 @@ def _indicator_services(manifest: Manifest, about: Collection[ServiceName]) -> s
 def _outgoing_links(
     window: SlidingWindow, service: ServiceName, about: Collection[ServiceName]
 ) -> list[LinkSeries]:
-    """Return the outgoing links of ``service``, except those to the services in ``about``."""
+    """Return the outgoing call links of ``service``, except those to the given services (``about``)."""
     return [
         series
         for (caller, callee), series in window.links.items()
@@ -254,13 +253,13 @@ def _is_link_normal(
 def _own_failures(
     link: LinkSeries, counts: Counts, below: Collection[LinkSeries], span: tuple[int, int]
 ) -> int:
-    """Count the failed calls on ``link``, minus the failures on the downstream links ``below``."""
+    """Count the failed calls on ``link``, minus the failures on the given downstream links."""
     explained = sum(series.failures(series.counts(*span)) for series in below)
     return max(0, link.failures(counts) - explained)
 
 
 def _own_late(counts: Counts, below: Collection[LinkSeries], span: tuple[int, int]) -> int:
-    """Count the slow calls in ``counts``, minus the slow calls on the downstream links ``below``."""
+    """Count the slow calls in ``counts``, minus the slow calls on the given downstream links."""
     return max(0, counts.late - sum(series.counts(*span).late for series in below))
 
 

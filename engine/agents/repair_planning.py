@@ -263,7 +263,8 @@ def _remedies_for_exhaustion(
 ) -> list[Repair]:
     """Return the fixes for an exhausted resource: end a session, or enlarge or flush a cache.
 
-    If neither a session nor a cache is responsible, return ``of_run``, the actions that replace the process.
+    If neither a session nor a cache is responsible, return the given actions that replace the
+    process (``of_run``).
     """
     holders = [it for it in status.blockers if not it.waiting]
     if holders:
@@ -278,7 +279,7 @@ def _remedies_for_exhaustion(
 def _adjustments_for(
     status: ServiceStatus, knob: RuntimeParameterKind, lapses_s: int = 0
 ) -> list[Repair]:
-    """Return actions that set each runtime parameter of the kind ``knob`` to its best allowed value."""
+    """Return actions that set each runtime parameter of the given kind to its best allowed value."""
     return [
         SetParameter(status.name, knob, dial.now, dial.may_be[0], dial.about, lapses_s)
         for dial in status.dials

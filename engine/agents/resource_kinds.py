@@ -33,7 +33,7 @@ def resource_kind(metric: str) -> SignalKind:
 def known_evidence(
     evidence: Sequence[HypothesisEvidence], fold: int
 ) -> tuple[HypothesisEvidence, ...]:
-    """Return the evidence that can be stored in version ``fold`` of the ledger format.
+    """Return the evidence that can be stored in the given version of the ledger format.
 
     Version 1 has fewer signal kinds.
     """
@@ -41,5 +41,5 @@ def known_evidence(
 
 
 def known_hypotheses(hypotheses: Sequence[Hypothesis], fold: int) -> tuple[Hypothesis, ...]:
-    """Return ``hypotheses`` with only the evidence that version ``fold`` of the ledger format allows."""
+    """Return ``hypotheses`` with only the evidence that the given version of the ledger format allows."""
     return tuple(replace(it, evidence=known_evidence(it.evidence, fold)) for it in hypotheses)

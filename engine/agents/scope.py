@@ -67,7 +67,7 @@ def _own_scope(incident: IncidentLifecycleState, manifest: Manifest) -> Incident
 def other_scopes(
     incident: IncidentLifecycleState, waiting: Iterable[IncidentLifecycleState], manifest: Manifest
 ) -> list[IncidentScope]:
-    """Return the scopes of the other open incidents (``waiting``) whose cause has been diagnosed."""
+    """Return the scopes of the other open incidents whose cause has been diagnosed."""
     apart = (other for other in waiting if other.key != incident.key)
     return [scope_of(it, manifest) for it in apart if causes_of(it) and not _is_standing(it)]
 
@@ -146,7 +146,10 @@ def is_user_facing(incident: IncidentLifecycleState, manifest: Manifest) -> bool
 
 
 def _is_standing(incident: IncidentLifecycleState) -> bool:
-    """Check whether ``incident`` is an escalated finding, which may last for days and excuses nothing."""
+    """Check whether ``incident`` was opened by a check's finding and then escalated to an operator.
+
+    Such an incident may stay open for days, so it is not accepted as the explanation of other failures.
+    """
     return is_about_findings(incident) and incident.status in OPERATOR_OWNED_STATUSES
 
 

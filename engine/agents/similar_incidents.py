@@ -64,7 +64,7 @@ def weigh_by_history(
 
 
 def combined_weight(likes: Iterable[SimilarIncident]) -> float:
-    """Return how much the similar past incidents ``likes`` raise the log odds of a hypothesis.
+    """Return how much the given similar past incidents raise the log odds of a hypothesis.
 
     The result is always below ``MAX_WEIGHT``.
     """

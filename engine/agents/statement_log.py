@@ -87,14 +87,14 @@ class StatementFile:
             del self._said[next(iter(self._said))]
 
     def recall(self, identity: str) -> Operation | None:
-        """Return the operation stored under ``identity``, or None."""
+        """Return the vote that is stored under the given key, or None."""
         return self._said.get(identity)
 
     def remember(self, identity: str, operation: Operation) -> None:
-        """Store ``operation`` durably. If this raises an error, the operation must not be sent.
+        """Store a vote durably. If this raises an error, the vote must not be sent.
 
         Raises:
-            ValueError: A different operation is already stored under ``identity``.
+            ValueError: A different operation is already stored under the same key.
             OSError: There is no space for the record.
         """
         if self._said.get(identity, operation) != operation:

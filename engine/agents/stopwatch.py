@@ -33,7 +33,7 @@ class Stopwatch:
         return self._since.setdefault(_stage(incident), now)
 
     def certified_ms(self, incident: IncidentLifecycleState, now: Now) -> int:
-        """Return the Unix time at which this agent saw the plan get its certificate, before it ran."""
+        """Return the Unix time at which this agent saw a quorum certify the plan, before the plan ran."""
         stage = (incident.key, incident.attempt.number, str(IncidentStatus.CERTIFIED))
         return self._since.get(stage, self.entered(incident, now)).unix_ms
 
@@ -90,7 +90,7 @@ class Stopwatch:
         self._since[_stage(incident)] = now
 
     def keep_only(self, live: Collection[IncidentKey]) -> None:
-        """Forget all incidents except those in ``live``."""
+        """Drop the timers of all incidents except the given ones."""
         self._since = {key: since for key, since in self._since.items() if key[0] in live}
 
 

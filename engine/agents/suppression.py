@@ -59,8 +59,8 @@ def suppressed_until_ms(
     service's own health check and log are suppressed for the whole grace period, unless it responds
     with errors.
 
-    If ``of_requests`` is true, the service gets the same shorter period as its callers. If
-    ``is_mending`` is true, the swarm's own restarts suppress nothing after they begin.
+    One option gives the restarted service the same shorter period as its callers (``of_requests``).
+    With another, the swarm's own restarts suppress nothing after they begin (``is_mending``).
     """
     found: dict[str, int] = {}
     for spec in manifest.service:

@@ -109,7 +109,7 @@ def _has_impact(
 
 
 def _is_slow(window: SlidingWindow, sign: ActiveAnomaly, now_s: float, most_ms: float) -> bool:
-    """Check whether calls take more than ``most_ms`` longer than they did before the anomaly."""
+    """Check whether call latency has risen by more than the given limit since before the anomaly."""
     if sign.metric:
         series = window.history.series.get((sign.service, sign.metric))
         return has_slowed(series, sign.metric, sign.since_s, most_ms)
@@ -135,7 +135,7 @@ def _values(binned: Binned, from_s: float, to_s: float) -> list[float]:
 
 
 def has_slowed(series: MetricSeries | None, metric: str, since_s: float, most_ms: float) -> bool:
-    """Check whether a latency metric has risen by more than ``most_ms`` since ``since_s``.
+    """Check whether a latency metric has risen by more than the given limit since ``since_s``.
 
     The unit is taken from the metric's name. Without a unit, the metric must have risen by the
     factor ``SLOWDOWN_FACTOR``.

@@ -103,7 +103,7 @@ class SymptomAttributor:
             self._explained[incident.key] = explained
 
     def explains(self, incident: IncidentLifecycleState, anomaly: Anomaly) -> bool:
-        """Check whether the last call of ``look`` attributed ``anomaly`` to ``incident``."""
+        """Check whether ``anomaly`` was attributed to ``incident`` in the latest update (``look()``)."""
         return anomaly.signal in self._explained.get(incident.key, ())
 
     def _known_of(self, incident: IncidentLifecycleState, now: Now) -> _IncidentSymptoms:
@@ -158,8 +158,8 @@ def _explained_signals(
 ) -> frozenset[SignalId]:
     """Return the anomalous signals that an incident explains.
 
-    These are the signals at its root cause or at ``places``, its known (caller, service) pairs, and
-    the signals that follow from those.
+    These are the signals at its root cause or on the (caller, service) pairs that it is known to
+    affect, and their knock-on effects.
     """
     found = {
         it.signal
@@ -177,7 +177,7 @@ def _explained_signals(
 
 
 def _is_consequence(signal: SignalId, found: Collection[SignalId], manifest: Manifest) -> bool:
-    """Check whether the anomalous ``signal`` is a knock-on effect of the signals in ``found``."""
+    """Check whether an anomalous signal is a knock-on effect of the signals already explained."""
     if any(it.caller == signal.service and it.kind in _PROPAGATED_KINDS for it in found):
         return True  # The service's own outgoing calls fail or are slow.
     if not signal.caller or is_external_caller(signal.caller, manifest):

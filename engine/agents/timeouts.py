@@ -72,13 +72,12 @@ def adjust_deadlines(
     is_blind: bool = False,
     renewal_ms: int = 0,
 ) -> list[tuple[IncidentStep, int]]:
-    """Return the (step, timeout) pairs in ``awaited``, adjusted for this incident's situation.
+    """Return the given (step, timeout) pairs, adjusted for this incident's situation.
 
-    If ``is_for_people`` is true, the fault needs an operator, so there is no wait for a plan.
-    ``lag_ms`` is the delay before a recovery is visible, due to late telemetry or load shedding. If
-    ``is_blind`` is true, telemetry is missing, and planning gets its full timeout in case it
-    returns. ``renewal_ms`` is extra time to renew a plan that was delayed, before its expiry counts
-    as a failure.
+    If the fault needs an operator (``is_for_people``), there is no wait for a plan. Late telemetry
+    or load shedding delays a visible recovery (``lag_ms``). If telemetry is missing (``is_blind``),
+    planning gets its full timeout in case telemetry returns. A delayed plan gets additional time
+    for renewal (``renewal_ms``) before its expiry counts as a failure.
     """
     found: list[tuple[IncidentStep, int]] = []
     for step, after_ms in awaited:

@@ -92,7 +92,7 @@ def has_failed(
     stopwatch: Stopwatch,
     now: Now,
 ) -> bool:
-    """Check whether the latest attempt made things worse, or the process that it started died."""
+    """Check whether the latest repair attempt made things worse, or started a process that has since died."""
     attempt = incident.attempt
     acted_ms = stopwatch.entered(incident, now).unix_ms
     if now.unix_ms < acted_ms + revert_after_ms(attempt):

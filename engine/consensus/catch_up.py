@@ -131,7 +131,7 @@ class CatchUp:
     # --- receiving --------------------------------------------------------------------------------
 
     def on_status(self, status: ReplicaStatusMessage, frame: bytes) -> None:
-        """Record a peer's status, and send it the NEW-VIEW or stable checkpoint if it lacks one.
+        """Record a peer's status, and send the peer any NEW-VIEW message or stable checkpoint that it lacks.
 
         Raises:
             FrameRejected: The signature is invalid.
@@ -160,7 +160,7 @@ class CatchUp:
         s.send(peer, packet)
 
     def on_stable(self, peer: int, packet: StableCheckpointPacket) -> None:
-        """Accept a peer's newer stable checkpoint. It takes effect once this replica has reached it.
+        """Accept a peer's newer stable checkpoint, to take effect once this replica has caught up to that entry.
 
         Raises:
             FrameRejected: The checkpoint's proof is invalid.
@@ -176,8 +176,8 @@ class CatchUp:
     def on_other_epoch(self, peer: int, epoch: int, handover: StableCheckpoint | None) -> None:
         """Handle a message from a peer that is in a different epoch.
 
-        If the peer is behind, send it ``handover``, the final checkpoint of its epoch. If it is
-        ahead, broadcast this replica's status again.
+        If the peer is behind, send it the final checkpoint of its epoch (``handover``). If the peer
+        is ahead, broadcast this replica's status again.
         """
         s = self._state
         if epoch > s.committee.epoch:

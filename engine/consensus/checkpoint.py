@@ -24,11 +24,11 @@ class Checkpoints:
         self._offered: StableCheckpoint | None = None
 
     def reach(self, number: int, chain: bytes) -> None:
-        """Record that this replica has executed up to entry ``number``, with the ledger hash ``chain``."""
+        """Record that this replica has executed up to the given entry, and the ledger hash at that entry."""
         self._reached[number] = chain
 
     def offer(self, stable: StableCheckpoint) -> None:
-        """Record a verified stable checkpoint. It takes effect once this replica has reached it."""
+        """Record a verified stable checkpoint, to take effect once this replica has executed up to that entry."""
         newest = self._offered.sequence_number if self._offered else 0
         if stable.sequence_number > max(newest, self.stable.sequence_number):
             self._offered = stable

@@ -125,7 +125,7 @@ class Submitter:
         return encode(Signed(payload, self._signer.sign(Domain.SUBMISSION, payload)))
 
     def follow(self, began: EpochStartProof) -> None:
-        """Switch to the next epoch if ``began`` is a valid proof that it has started."""
+        """Switch this client to the next epoch if the given proof that the epoch has started is valid."""
         if began.charter.epoch > self._committee.epoch + 1:
             # An epoch was missed: catch up from the stored proofs.
             for earlier in self.charters():
@@ -142,7 +142,7 @@ class Submitter:
         self.on_charter(began)
 
     def speak_in(self, constitution: Genesis) -> None:
-        """Sign future submissions for the epoch with the configuration ``constitution``.
+        """Sign future submissions for the epoch with the given configuration.
 
         The caller must have verified that configuration.
         """

@@ -96,11 +96,11 @@ class ClientTable:
         return table
 
     def number_of(self, key: Key) -> int | None:
-        """Return the sequence number of the ledger entry that holds the submission ``key``, or None."""
+        """Return the sequence number of the ledger entry that holds the submission with this key, or None."""
         return self._ordered.get(key[0], {}).get(key[1])
 
     def knows(self, key: Key) -> bool:
-        """Check whether the submission ``key`` is in the ledger, or is so old that it counts as such."""
+        """Check whether the submission with this key is in the ledger, or is so old that it counts as a duplicate."""
         author, counter = key
         counters = self._ordered.get(author)
         return counters is not None and (
@@ -120,7 +120,7 @@ class ClientTable:
     ) -> tuple[Key, ...]:
         """Record the next ledger entry, and return the (author, counter) keys of its new submissions.
 
-        ``known`` is a cache lookup that avoids decoding a submission again.
+        A cache lookup (``known``) avoids decoding a submission again.
         """
         return tuple(self._fresh(entry, known))
 

@@ -24,7 +24,7 @@ class Seal(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=T
 
 
 def check_entry(entry: LedgerEntry, committee: Committee) -> None:
-    """Check that exactly a quorum of ``committee`` signed COMMIT votes for ``entry``.
+    """Check that a ledger entry carries signed COMMIT votes from exactly a quorum of the replicas.
 
     Raises:
         InvalidProof: The commit certificate is invalid.
@@ -57,10 +57,10 @@ def check_entry(entry: LedgerEntry, committee: Committee) -> None:
 
 
 def verify_seal(seal: Seal, head: int, chain: bytes, genesis: Genesis, verifier: Verifier) -> None:
-    """Check that a quorum signed that the ledger ends at entry ``head`` with the hash ``chain``.
+    """Verify a quorum's signed proof (``seal``) that the ledger ends at the given entry and hash.
 
     Raises:
-        InvalidProof: ``seal`` is for another entry or hash, or a quorum did not sign it.
+        InvalidProof: The proof is for another entry or hash, or a quorum did not sign it.
     """
     if (seal.sequence_number, seal.chain) != (head, chain):
         raise InvalidProof(
@@ -79,9 +79,9 @@ def verify_seal(seal: Seal, head: int, chain: bytes, genesis: Genesis, verifier:
 def seal_from(
     frames: Iterable[bytes], head: int, chain: bytes, committee: Committee
 ) -> Seal | None:
-    """Build a proof that the ledger ends at entry ``head``, from the status messages in ``frames``.
+    """Build a proof that the ledger ends at the given entry, from the replicas' signed status messages.
 
-    Return None unless a quorum signed that entry number and the ledger hash ``chain``.
+    Return None unless a quorum signed that entry number and the given ledger hash.
     """
     good: dict[int, bytes] = {}
     for frame in frames:

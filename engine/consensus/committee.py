@@ -78,7 +78,7 @@ class Committee:
         """Return the submission key of an already verified frame, or None for any other frame."""
 
     def amended(self, charter: Genesis) -> "Committee":
-        """Return the committee for the epoch configuration ``charter``.
+        """Return the set of voting replicas for the given epoch configuration.
 
         Keys may change between epochs, but the number of replicas and the quorum size do not.
         """
@@ -103,7 +103,7 @@ class Committee:
         return view % self.n
 
     def sign(self, signer: Signer, message: ConsensusMessage) -> bytes:
-        """Sign ``message`` and return it as an encoded ``Signed``."""
+        """Sign a consensus message, and return the encoded message with its signature."""
         payload = encode(message)
         return encode(Signed(payload, signer.sign(_CONSENSUS, payload)))
 
@@ -172,7 +172,7 @@ class Committee:
         return heading.author, heading.counter
 
     def check_submission(self, frame: bytes, key: Key) -> None:
-        """Check that the encoded submission ``frame`` was signed by its author.
+        """Check that an encoded submission was signed by its author.
 
         ``key`` is the submission's (author, counter) ID.
 

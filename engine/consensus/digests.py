@@ -35,6 +35,6 @@ def chain_link(previous: bytes, sequence_number: int, digest: bytes) -> Digest:
 
 
 def chain_after(previous: bytes, entry: LedgerEntry, cluster: bytes, epoch: int) -> Digest:
-    """Return the ledger's running hash after ``entry``, given the hash ``previous`` before it."""
+    """Return the ledger's running hash after ``entry``, given the hash before that entry."""
     digest = batch_digest(cluster, epoch, entry.batch)
     return chain_link(previous, entry.sequence_number, digest)

@@ -210,7 +210,7 @@ class PacketTrace(Value, frozen=True):
 
     @property
     def place(self) -> MessagePosition:
-        """The view, sequence number and digest. Each is 0 or empty if the message does not have it."""
+        """The packet's PBFT view, sequence number and digest. Each is 0 or empty if the message has none."""
         return (0, 0, b"") if self.message is None else self.message.place
 
 

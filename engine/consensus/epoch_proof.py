@@ -14,12 +14,12 @@ __all__ = ["next_committee"]
 
 
 def next_committee(began: EpochStartProof, committee: Committee) -> Committee:
-    """Verify the proof ``began`` that a new epoch has started, and return that epoch's replicas.
+    """Verify the proof that a new epoch has started, and return that epoch's replicas.
 
-    ``committee`` holds the replicas of the previous epoch, whose signatures make up the proof.
+    The proof consists of signatures of the previous epoch's replicas (``committee``).
 
     Raises:
-        FrameRejected: ``began`` is not for the next epoch, or a quorum did not sign it.
+        FrameRejected: The proof is not for the next epoch, or a quorum did not sign it.
     """
     charter = began.charter
     if charter.cluster != committee.cluster or charter.epoch != committee.epoch + 1:

@@ -49,10 +49,10 @@ class Epochs:
         head: tuple[int, bytes] | None = None,
         kept: SavedEpochState | None = None,
     ) -> None:
-        """Start tracking epochs at the genesis, whose replicas are ``committee``.
+        """Start tracking epochs from the start of the ledger, given the cluster's initial replicas.
 
-        To resume instead, pass the last processed entry's number and hash as ``head``, and the
-        saved epoch state as ``kept``.
+        To resume instead, pass the last processed entry's number and hash (``head``) and the saved
+        epoch state (``kept``).
         """
         chosen = settings or settings_of(committee.genesis)
         self.committees: list[Committee] = [committee]
@@ -77,12 +77,12 @@ class Epochs:
 
     @property
     def constitution(self) -> Genesis:
-        """The epoch configuration, or the genesis, that applies to the next entry."""
+        """The cluster configuration (members, keys and policy) that applies to the next ledger entry."""
         return self.committee.genesis
 
     @property
     def constitutions(self) -> Sequence[Genesis]:
-        """The genesis and all later epoch configurations, in order."""
+        """The cluster's initial configuration (genesis) and those of all later epochs, in order."""
         return [committee.genesis for committee in self.committees]
 
     def last_of(self, epoch: int) -> int | None:
@@ -107,7 +107,7 @@ class Epochs:
         return self.committees[0]
 
     def follows(self, previous: bytes, entry: LedgerEntry, chain: bytes) -> bool:
-        """Check whether ``chain`` is the ledger's hash after ``entry``, given the hash ``previous``."""
+        """Check whether the given hash is the ledger's correct running hash after ``entry``."""
         number, committee = entry.sequence_number, self.committee_at(entry.sequence_number)
         linked = chain_link(previous, number, committee.digest_of(entry.batch))
         newest = self.constitution
@@ -116,7 +116,7 @@ class Epochs:
         return linked == chain
 
     def take(self, entry: LedgerEntry) -> bool:
-        """Process the next ledger entry. Return True if a new epoch begins after it.
+        """Update the epoch tracking with the next ledger entry. Return True if a new epoch begins after that entry.
 
         The caller must have verified the entry's sequence number and commit certificate.
         """

@@ -76,7 +76,7 @@ def make_evidence_checker(
     settings: ConsensusSettings | None = None,
     contradiction: Contradiction = no_contradiction,
 ) -> Proof:
-    """Return a function that checks whether a ``EquivocationProven`` operation has valid evidence.
+    """Return a function that verifies the evidence in an operation that accuses an agent of equivocation.
 
     Messages from an older epoch count as evidence only if the agent still has the same key.
     """

@@ -58,7 +58,7 @@ class Execution:
             self.checkpoint()
 
     def acknowledge(self, number: int, keys: tuple[Key, ...]) -> None:
-        """Confirm to clients that the submissions with the IDs ``keys`` are in ledger entry ``number``."""
+        """Confirm to clients that the submissions with the given IDs are in the given ledger entry."""
         s = self._state
         notice = OrderedReply(s.committee.cluster, s.committee.epoch, s.me, number, keys)
         s.out.append(Acknowledge(s.sign(notice)))

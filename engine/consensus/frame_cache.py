@@ -33,7 +33,7 @@ class VerifiedFrameCache(Generic[DecodedT]):
         return len(self._known)
 
     def keep(self, frame: bytes, meaning: DecodedT) -> None:
-        """Cache ``meaning``, the decoded value of ``frame``, a message whose signature was verified.
+        """Cache the decoded value of a message whose signature was verified.
 
         The message must not be cached yet.
         """

@@ -32,7 +32,7 @@ class Inbox(Generic[Source]):
         return True
 
     def take(self, each: int) -> Iterator[tuple[Source, bytes, int]]:
-        """Dequeue up to ``each`` messages from every source, oldest first."""
+        """Dequeue up to the given number of messages from every source, oldest first."""
         for source in list(self._waiting):
             waiting = self._waiting[source]
             for _ in range(min(each, len(waiting))):

@@ -87,7 +87,7 @@ class LogSlot(msgspec.Struct, gc=False):
 def certificate_of(
     votes: dict[int, Ballot], digest: bytes, wanted: int, is_signed: IsSigned
 ) -> tuple[bytes, ...]:
-    """Return ``wanted`` validly signed votes for the hash ``digest``, or ``()`` if there are too few.
+    """Return the requested number of validly signed votes for a hash, or ``()`` if there are too few.
 
     Signatures that were not verified on arrival are verified here, only as many as needed.
     """
@@ -106,7 +106,7 @@ class Log:
     """The PBFT state of each sequence number after the last stable checkpoint, with its batch."""
 
     def __init__(self, window: int, null_digest: bytes, low: int = 0) -> None:
-        """Start an empty log that accepts the ``window`` sequence numbers after ``low``.
+        """Start an empty PBFT message log that accepts a window of sequence numbers above the low watermark.
 
         ``null_digest`` is the hash of the empty batch, which is always available.
         """
@@ -145,7 +145,7 @@ class Log:
         return found
 
     def undecided(self, executed: int) -> Iterator[LogSlot]:
-        """Yield, in order, the slots after entry ``executed`` that have a proposal but are not committed."""
+        """Yield, in order, the slots after the last executed entry that have a proposal but are not committed."""
         for number in range(max(executed, self.low) + 1, self._top + 1):
             slot = self.slots.get(number)
             if slot is not None and slot.entry is None and slot.header is not None:
@@ -154,8 +154,8 @@ class Log:
     def keys_in_flight(self, executed: int, but: int) -> set[Key]:
         """Return the IDs of the submissions that are proposed in this view but not executed yet.
 
-        ``executed`` is the last executed sequence number. The proposal with the sequence number
-        ``but`` is left out.
+        The caller passes the last executed sequence number, and can exclude the proposal at one
+        sequence number (``but``).
         """
         above = range(max(executed, self.low) + 1, self._top + 1)
         slots = (self.slots.get(number) for number in above if number != but)
@@ -168,7 +168,7 @@ class Log:
         self._drop_batches()
 
     def collect(self, stable: int) -> None:
-        """Discard the votes and proposals up to the stable checkpoint at sequence number ``stable``."""
+        """Discard the votes and proposals up to the sequence number of the stable checkpoint."""
         self.low = max(self.low, stable)
         self._bound()
         for number in [number for number in self.slots if number <= self.low]:

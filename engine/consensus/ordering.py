@@ -132,12 +132,12 @@ class NormalCaseProtocol:
         self.take_header(slot, slot.first_header)
 
     def on_header(self, header: PrePrepare, frame: bytes) -> None:
-        """Check a proposal (PRE-PREPARE) that a peer forwarded against the one the primary sent here.
+        """Compare a proposal (PRE-PREPARE) that a peer forwarded with the one received directly from the primary.
 
         If the two differ, they are reported as evidence against the primary.
 
         Raises:
-            FrameRejected: The primary did not sign it.
+            FrameRejected: The primary did not sign the forwarded proposal.
         """
         slot = self._state.slot(header.sequence_number)
         if slot is not None and slot.first_header is not None:
@@ -176,7 +176,7 @@ class NormalCaseProtocol:
     # --- prepare and commit ------------------------------------------------------------------
 
     def take_header(self, slot: LogSlot, header: Ballot) -> None:
-        """Accept the proposal (PRE-PREPARE) ``header``, and vote for it if its submissions are available."""
+        """Accept a proposal (PRE-PREPARE), and vote for it if the proposed submissions are available."""
         s = self._state
         slot.header = header
         if slot.first_header is None:
@@ -293,7 +293,7 @@ class NormalCaseProtocol:
             self._state.broadcast(Vote(frame))
 
     def on_shown_vote(self, vote: Prepare | Commit, frame: bytes) -> None:
-        """Check a vote that a peer forwarded against the one that its signer sent here.
+        """Compare a vote that a peer forwarded with the one received directly from its signer.
 
         If the two differ, they are reported as evidence against the signer. Forwarded votes are not counted.
 
@@ -309,7 +309,7 @@ class NormalCaseProtocol:
             self._state.accuse(kept.frame, frame)
 
     def _prepare(self, slot: LogSlot) -> bool:
-        """Send a COMMIT vote if a quorum has accepted the proposal in ``slot``. Return whether it did.
+        """Send a COMMIT vote if a quorum has accepted the proposal in ``slot``. Return whether a vote was sent.
 
         The proof of that quorum is written to disk first.
         """

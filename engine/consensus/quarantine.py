@@ -29,7 +29,7 @@ class Quarantine:
     """The agents that the log has quarantined, and those against which this replica holds evidence."""
 
     def __init__(self, committee: Committee, me: int) -> None:
-        """Start with an empty quarantine, as replica ``me`` of ``committee``."""
+        """Start with no quarantined agents, for the replica with the given number."""
         self._committee = committee
         self._peers = {it: place for place, it in enumerate(committee.ids) if place != me}
         self._convicted: frozenset[AgentId] = frozenset()

@@ -76,10 +76,10 @@ class Replica:
         resume: ReplicaStartState,
         application: Application = no_application,
     ) -> None:
-        """Start the replica of ``agent`` from the saved state ``resume``.
+        """Start the replica of ``agent`` from its saved state (``resume``).
 
-        ``committee`` holds the replicas of the genesis. The callback ``application`` must already
-        have applied every ledger entry that ``resume`` covers.
+        ``committee`` holds the cluster's initial replicas. The callback ``application`` must
+        already have applied every ledger entry that the saved state covers.
 
         Raises:
             ValueError: ``agent`` is not a member, or the settings do not suit the committee.
@@ -180,7 +180,7 @@ class Replica:
 
     @property
     def constitution(self) -> Genesis:
-        """The genesis or epoch configuration of the current epoch."""
+        """The cluster configuration (members, keys and policy) of the current epoch."""
         return self._state.committee.genesis
 
     @property

@@ -21,10 +21,10 @@ class ReplicaStartState:
         convicted: Collection[AgentId] = (),
         epochs: Epochs | None = None,
     ) -> None:
-        """Store the state that a replica loaded from disk. ``records`` is its write-ahead vote log.
+        """Store the state that a replica loaded from disk, including its write-ahead vote log (``records``).
 
-        ``head`` is the last ledger entry's number and hash. ``clients``, ``epochs`` and
-        ``convicted`` (the quarantined agents) must reflect every entry up to it.
+        The record of committed submissions, the epoch tracker and the set of quarantined agents
+        must reflect every entry up to the ledger's last one (``head``).
         """
         self.convicted = convicted
         self.head = head
@@ -34,10 +34,10 @@ class ReplicaStartState:
 
 
 def vote_log_committee(epochs: Epochs, began: Sequence[EpochStartProof]) -> Committee | None:
-    """Return the set of replicas for the newest epoch in the vote log, or None if it records none.
+    """Return the set of replicas for the newest epoch in the vote log, or None if the log records no epoch.
 
-    ``began`` holds the vote log's epoch records. The ledger may be behind the vote log, for example
-    after it was lost.
+    The input is the vote log's epoch records. The ledger may be behind the vote log, for example
+    after the ledger was lost.
     """
     if not began:
         return None

@@ -83,7 +83,10 @@ class ApplicationState(NamedTuple):
 
 
 class MessageSource(NamedTuple):
-    """The origin of a message: the kind of subject, and the only user that may publish on it."""
+    """The origin of a bus message: the type of NATS subject that it arrived on, and its sender.
+
+    The sender is known because only one bus user may publish on that subject.
+    """
 
     kind: str
     name: str
@@ -150,10 +153,10 @@ class ReplicaRuntime:
     ) -> "ReplicaRuntime":
         """Create the runtime of ``agent``, resuming from its ledger and vote log.
 
-        ``fold`` is the application state, and must already reflect every entry in ``store``. Its
-        callback receives each new entry as it is committed, and ``on_execute`` receives the entry
-        once it is stored. ``may_begin`` states that this key has never signed a vote. By default
-        that is assumed if the ledger is empty.
+        The application state (``fold``) must already reflect every entry in ``store``. Its callback
+        receives each new entry as it is committed, and ``on_execute`` receives the entry once it is
+        stored. ``may_begin`` states that this key has never signed a vote. By default that is
+        assumed if the ledger is empty.
 
         Raises:
             VotesDamaged: The vote log is unusable, so this agent must not vote.
@@ -228,7 +231,7 @@ class ReplicaRuntime:
         await self._more.wait()
 
     def submit(self, signed: bytes) -> None:
-        """Queue an encoded ``Signed`` submission, as if its author had published it on the bus."""
+        """Queue a signed, encoded submission, as if its author had published it on the bus."""
         self._take(MessageSource("submit", self._agent), signed)
 
     # --- main loop --------------------------------------------------------------------------------
@@ -392,7 +395,7 @@ class ReplicaRuntime:
             await self._room.finish(partial(self._store.append, entries, received_ns))
 
     async def _tell(self, effect: Execute) -> None:
-        """Notify the callback, the waiters and the followers of an entry that is now in the ledger."""
+        """Announce a newly stored ledger entry to the callback, to waiting tasks and to non-voting followers."""
         self.on_execute(effect.entry)
         self._more.set()
         self._more = asyncio.Event()

@@ -131,6 +131,6 @@ def settings_for(n: int, f: int) -> ConsensusSettings:
 
 
 def settings_of(founding: Genesis) -> ConsensusSettings:
-    """Return the consensus timeouts and limits for the cluster whose genesis is ``founding``."""
+    """Return the consensus timeouts and limits for the cluster with the given initial configuration."""
     usual = settings_for(founding.n, founding.f)
     return msgspec.structs.replace(usual, checkpoint_period=cluster_checkpoint_period(founding))

@@ -45,9 +45,9 @@ class ReplicaState:
         settings: ConsensusSettings,
         epochs: Epochs,
     ) -> None:
-        """Create the state of replica number ``me`` at the start of the epoch of ``committee``.
+        """Create the state of the replica with the given number, at the start of an epoch.
 
-        ``epochs`` is the epoch tracker, which has processed all ledger entries so far.
+        The epoch tracker (``epochs``) must have processed all ledger entries so far.
         """
         self.committee = committee
         self.me = me
@@ -105,14 +105,14 @@ class ReplicaState:
 
     @property
     def is_over(self) -> bool:
-        """Whether the next epoch may begin: a quorum of this epoch or the next has confirmed the boundary."""
+        """Whether the next epoch may begin: a quorum of this epoch or the next has confirmed this epoch's last entry."""
         last = self.log.last
         if last is None or self.executed < last:
             return False
         return self.superseded or self.checkpoints.stable.sequence_number >= last
 
     def turn_to(self, view: int, *, entered: bool) -> None:
-        """Switch to ``view``. ``entered`` is False while the view change is still in progress."""
+        """Switch this replica to the given PBFT view. ``entered`` is False while the view change is in progress."""
         self.view = view
         self.entered = entered
         self.primary = self.committee.primary_of(view)
@@ -128,7 +128,7 @@ class ReplicaState:
         return self.committee.digest_of(batch)
 
     def timeout_ms(self, base: int) -> int:
-        """Return the timeout ``base``, doubled for each PBFT view in a row that made no progress."""
+        """Return the given base timeout, doubled for each PBFT view in a row that made no progress."""
         return base << min(self.failed_views, self.settings.backoff_doublings)
 
     def persist(self, *records: AnyRecord) -> None:
@@ -144,13 +144,14 @@ class ReplicaState:
         self.out.append(Send(self.committee.ids[peer], encode_packet(packet)))
 
     def sign(self, message: ConsensusMessage) -> bytes:
-        """Sign ``message`` and return it as an encoded ``Signed``."""
+        """Sign a consensus message, and return the encoded message with its signature."""
         return self.committee.sign(self.signer, message)
 
     def sign_for(self, kind: SlotVoteKind, slot: LogSlot, digest: bytes) -> Ballot:
-        """Sign and return this replica's vote for the hash ``digest`` at the slot's sequence number.
+        """Sign and return this replica's vote for the given hash at the slot's sequence number.
 
-        If it has already signed a vote of this ``kind`` there in this view, that vote is returned.
+        If the replica has already signed a vote of this kind for that slot in this view, that vote
+        is returned.
         """
         committee = self.committee
         vote = kind(committee.cluster, committee.epoch, self.me, self.view, slot.number, digest)

@@ -23,7 +23,7 @@ from engine.consensus.view_change import NewViewPlan, check_view_change, select,
 class ViewChanger:
     """One replica's part in PBFT view changes, which replace a failed or slow primary.
 
-    The callback ``behind`` reports whether this replica is provably lagging.
+    A callback (``behind``) reports whether this replica is provably lagging.
     """
 
     def __init__(
@@ -89,7 +89,7 @@ class ViewChanger:
         return stalled or s.now_ms - since >= timeout * s.settings.starvation_factor
 
     def shun(self) -> None:
-        """Discard the VIEW-CHANGEs of quarantined replicas, and leave the view if its primary is one."""
+        """Discard the VIEW-CHANGE votes of quarantined replicas, and leave the view if its primary is quarantined."""
         s = self._state
         for place in s.quarantine.places & self._newest.keys() - {s.me}:
             del self._newest[place]

@@ -125,9 +125,10 @@ def digest_of(domain: str, *parts: bytes) -> Digest:
 
 
 def make_digester(domain: str, *first: bytes) -> Callable[..., Digest]:
-    """Return a function that computes ``digest_of(domain, *first, *parts)`` from ``parts``.
+    """Return a SHA-256 hash function for a fixed purpose label (``domain``) and fixed leading parts.
 
-    The common prefix is hashed only once.
+    The function takes the remaining parts and gives the same result as ``digest_of``. The common
+    prefix is hashed only once.
     """
     begun = hashlib.sha256()
     for part in (domain.encode(), *first):

@@ -64,7 +64,7 @@ class EntryStore(Protocol):
     def head(self) -> tuple[int, bytes]:
         """The sequence number and the hash-chain value of the ledger's last entry.
 
-        An empty ledger gives 0 and the hash of the cluster's genesis.
+        An empty ledger gives 0 and the hash of the cluster's initial configuration.
         """
         ...
 

@@ -393,7 +393,7 @@ _EVENT_BY_STATE = {
 class ObservedLifecycle(msgspec.Struct, frozen=True):
     """The state of a service's process as one observer, such as an agent, sees it.
 
-    It combines the orchestrator's reports with the observer's own health checks.
+    The state combines the orchestrator's reports with the observer's own health checks.
     """
 
     life: ProcessLifecycle
@@ -579,8 +579,8 @@ def with_error_response(known: ObservedLifecycle, asked_ms: int, at_ms: int) -> 
 def _down_ms(known: ObservedLifecycle, now: ProcessLifecycle) -> int:
     """Return when the service first went down in the current series of manual stops and starts.
 
-    ``known`` is the previous state and ``now`` the new one. Returns 0 if ``now`` does not continue
-    such a series.
+    The inputs are the service's previous and new state. Returns 0 if the new state does not
+    continue such a series.
     """
     was = known.life
     is_step = was.by in _MANUAL_INITIATORS and now.by in _MANUAL_INITIATORS and not known.serving_ms
@@ -592,7 +592,7 @@ def _down_ms(known: ObservedLifecycle, now: ProcessLifecycle) -> int:
 def _short_lived_count(known: ObservedLifecycle, now: ProcessLifecycle) -> int:
     """Return how many process instances of the service in a row exited early or never served.
 
-    ``known`` is the previous state, with the count so far, and ``now`` is the new state.
+    The inputs are the service's previous state, with the count so far, and its new state.
     """
     was = known.life
     ran_ms = now.since_ms - was.since_ms if was.state in STARTING_STATES else 0

@@ -54,7 +54,7 @@ def unwrap_upstream_error(text: str) -> str:
 
 
 def truncate_log_line(line: str, most: int) -> str:
-    """Truncate a log line to ``most`` characters, keeping the error and its source location.
+    """Truncate a log line to the given number of characters, keeping the error and its source location.
 
     The line's variable parts must already be replaced by placeholders such as ``<number>``.
     """
@@ -76,7 +76,7 @@ def truncate_log_line(line: str, most: int) -> str:
 
 
 def truncate_middle(text: str, most: int) -> str:
-    """Truncate ``text`` to ``most`` characters by removing its middle.
+    """Truncate ``text`` to the given number of characters by removing its middle.
 
     Names are usually at the start and reasons at the end.
     """

@@ -19,7 +19,7 @@ class LogTap(Protocol):
     """A reader that sees the lines of a shared log before its clients do."""
 
     def feed(self, lines: Sequence[bytes]) -> list[bytes]:
-        """Read ``lines``, and return those that the clients need."""
+        """Inspect log lines, and return those that the log's clients need."""
         ...
 
     def set_error(self, error: str) -> None:
@@ -28,13 +28,13 @@ class LogTap(Protocol):
 
 
 class StreamTap:
-    """The tap of a log that contains the plain lines of one service."""
+    """A filter that passes one service's access log lines to the traffic checks."""
 
     def __init__(self, stream: AccessLogStream) -> None:
         self._stream = stream
 
     def feed(self, lines: Sequence[bytes]) -> list[bytes]:
-        """Read ``lines``, and return all except successful requests."""
+        """Pass log lines to the traffic checks, and return all except those of successful requests."""
         return self._stream.feed(lines)
 
     def set_error(self, error: str) -> None:
@@ -52,14 +52,17 @@ _decode_entry = msgspec.json.Decoder(_JournalEntry).decode
 
 
 class JournalTap:
-    """The tap of ``journalctl --output=json`` for several units."""
+    """A filter that passes the access log lines in ``journalctl --output=json`` to the traffic checks.
+
+    It handles several systemd units.
+    """
 
     def __init__(self, streams: Mapping[str, AccessLogStream]) -> None:
         """Pass the messages of each unit to its entry in ``streams``."""
         self._streams = streams
 
     def feed(self, lines: Sequence[bytes]) -> list[bytes]:
-        """Read ``lines``, and return all except successful requests."""
+        """Pass journal lines to the traffic checks, and return all except those of successful requests."""
         return [it for it in lines if self._is_needed(it)]
 
     def set_error(self, error: str) -> None:

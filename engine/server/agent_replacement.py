@@ -90,7 +90,7 @@ def agent_children(
 ) -> list[Child]:
     """Return the child processes to start: each active agent, and its newest pending replacement.
 
-    Agents in ``elsewhere`` are started externally, but their replacements are started here.
+    Agents that are started externally are left out, but their replacements are started here.
     """
     children = []
     for agent in agents:
@@ -183,7 +183,7 @@ class AgentReplacementManager:
         self._supervisor.rename(_waiting_name(agent), agent)
 
     def heard(self, _subject: str, payload: bytes) -> None:
-        """Handle a bus message from an agent: if it proves that a new epoch has begun, save that proof."""
+        """Handle a bus message from an agent: if the message proves that a new epoch has begun, save that proof."""
         if b"began" not in payload[:16]:
             return
         try:
@@ -256,9 +256,9 @@ class AgentReplacementManager:
 
     @staticmethod
     def _run_release(wanted: str) -> str:
-        """Restart the engine unless it already runs the software release ``wanted``.
+        """Restart the engine unless it already runs the requested software release.
 
-        If ``wanted`` is empty, the engine always restarts. Return the reply for the operator's client.
+        If no release is given, the engine always restarts. Return the reply for the operator's client.
         """
         if release_running() == wanted:
             return '{"anew":false}'

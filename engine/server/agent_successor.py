@@ -1,9 +1,9 @@
-"""The startup of a replacement agent: it creates a key and follows the ledger until it may vote.
+"""The startup of a replacement agent, which creates a key and follows the ledger until it may vote.
 
-It neither votes nor submits at first, because the old epoch (configuration period) may still need
-the vote of the agent that it replaces. It becomes active once it has proof that the old epoch has
-ended, or once the next epoch proceeds without it. Its vote log is created before its key, so a key
-without a vote log has lost the log and is invalid.
+The replacement neither votes nor submits at first, because the old epoch (configuration period) may
+still need the vote of the agent that it replaces. It becomes active once it has proof that the old
+epoch has ended, or once the next epoch proceeds without it. Its vote log is created before its key,
+so a key without a vote log has lost the log and is invalid.
 """
 
 import asyncio

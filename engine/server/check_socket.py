@@ -84,9 +84,9 @@ async def follow_checks(
     register: SourceRegister,
     suspects: Callable[[], Collection[str]] = frozenset,
 ) -> None:
-    """Pass each report from the socket ``path`` to ``see``, and reconnect until cancelled.
+    """Pass each check report from the socket to the given callback, and reconnect until cancelled.
 
-    Deep collection is requested while ``suspects`` returns any service.
+    While any service is suspected (``suspects``), the checks are asked to collect more detailed data.
     """
     source = register.add(SOURCE_NAME, round(1_000 * REPORT_INTERVAL_S))
     decoder = msgspec.json.Decoder(CheckReport)

@@ -24,7 +24,7 @@ class CommitLookup:
         self._known: dict[ReleasePair, tuple[CommitRange, float]] = {}
 
     def of(self, accounts: Iterable[IncidentSummary]) -> tuple[CommitRange, ...]:
-        """Return the commits found so far for the release changes in the incident summaries ``accounts``.
+        """Return the git commits found so far for the release changes in the given incident summaries.
 
         Release changes that have not been looked up yet are queued for lookup.
         """

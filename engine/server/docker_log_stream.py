@@ -73,7 +73,10 @@ class DockerLogs:
         self._lock = asyncio.Lock()
 
     def opener(self, binding: Docker | Compose | str, argv: Argv) -> LogOpener:
-        """Return the opener for a service or a container name. It runs ``argv`` if there is no socket."""
+        """Return a function that opens the log of a service or a container.
+
+        Without a local Docker socket, that function runs the command ``argv`` instead.
+        """
         if isinstance(binding, Compose):
             labels = (f"project={binding.project}", f"service={binding.service}", "oneoff=False")
             selector = _Selector(labels=tuple(f"com.docker.compose.{it}" for it in labels))
@@ -209,7 +212,10 @@ class _ServiceLog:
 
 
 class _FrameDecoder:
-    """Removes Docker's frame headers. The log of a container with a terminal has none."""
+    """A decoder that removes Docker's frame headers from a log stream.
+
+    The log of a container with a terminal has no such headers.
+    """
 
     def __init__(self) -> None:
         self._is_framed: bool | None = None

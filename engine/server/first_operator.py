@@ -41,9 +41,9 @@ class FirstOperator:
         clock: Clock,
         relay: Callable[[Submission, bytes], str],
     ) -> None:
-        """Set up with ``named``, the names and public keys given with ``--operator``.
+        """Set up with the names and public keys that were given with ``--operator``.
 
-        ``relay`` submits a command to the agents.
+        The given callback submits a command to the agents.
         """
         self._paths = paths
         self._council = council
@@ -60,7 +60,7 @@ class FirstOperator:
         return key if key and self._sole_operator() is not None else b""
 
     def answer(self, raw: bytes) -> SocketReply:
-        """Handle a user's encoded request ``raw`` to become the first operator: submit it, or refuse it."""
+        """Handle a user's encoded request to become the first operator: submit the appointment, or refuse."""
         try:
             why = self._appoint(decode(raw, FirstOperatorClaim))
         except Malformed as error:

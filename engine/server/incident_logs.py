@@ -74,7 +74,7 @@ class IncidentLogs:
         self._store.close()
 
     def in_situation(self, situation: EngineStatusReport) -> EngineStatusReport:
-        """Return the notifier's status report ``situation`` with example log lines added to its incidents."""
+        """Return the given status report for the notifier, with example log lines added to its incidents."""
         self._select()
         return replace(
             situation,
@@ -166,7 +166,7 @@ class IncidentLogs:
         return next(filter(self._is_current, found), found[0] if found else None)
 
     def _source(self, key: str, example: LogExample) -> str:
-        """Return a suffix such as " (log of db)" that says which service logged the line ``example``.
+        """Return a suffix such as " (log of db)" that names the service that logged the example line.
 
         Return "" if that service is the incident's main suspect.
         """

@@ -53,9 +53,9 @@ class NodeMonitor:
         verifier: Verifier,
         clock: Clock,
     ) -> None:
-        """Monitor the nodes registered in the state machine ``council``.
+        """Monitor the nodes that are registered in the given state machine.
 
-        ``founding`` is the service list with which the cluster was created.
+        The caller also passes the service list with which the cluster was created.
         """
         self._paths = paths
         self._council = council
@@ -109,27 +109,27 @@ class NodeMonitor:
                     self._current.earlier_contact(monitor, request.at_ms)
 
     def take_report(self, author: AuthorId, statuses: Sequence[StatusObservation]) -> None:
-        """Record that the node ``author`` has reported, and which services are running on it."""
+        """Record that a node has sent a report, and which services are running on that node."""
         now_ms = self._clock.unix_ms()
         self._current.contact(author, now_ms)
         for seen in statuses:
             self._current.take_services(author, seen.status, now_ms)
 
     def see(self, seen: Observation) -> None:
-        """Record which services are running on the engine's own host, if ``seen`` is a status observation."""
+        """Record which services are running on the engine's own host, if the observation is a status poll."""
         if isinstance(seen, StatusObservation):
             self._current.take_services(ENGINE, seen.status, self._clock.unix_ms())
 
     def resources(self, own: Mapping[str, Binding]) -> Mapping[str, Binding]:
         """Return how each service is controlled (systemd unit, container and so on), across all nodes.
 
-        ``own`` holds this information for the services on the engine's host.
+        The caller passes this information for the services on the engine's host.
         """
         self._current.take_bindings("", own)
         return self._current.resources()
 
     def shown(self, state: ScreenState) -> ScreenState:
-        """Return the UI ``state`` with each node's status added, and any freeze that the ledger lacks."""
+        """Return the UI state with each node's status added, and any freeze that is not in the ledger yet."""
         registry, now_ms = self._current, self._clock.unix_ms()
         frozen = self._council.frozen or registry.active_freeze(now_ms) is not None
         rows = registry.rows(now_ms, frozen=frozen, bus_servers=self._bus_servers)
@@ -139,7 +139,7 @@ class NodeMonitor:
         return replace(state, swarm=swarm, nodes=rows, notices=notices)
 
     def notified(self, situation: EngineStatusReport) -> EngineStatusReport:
-        """Add warnings to the notifier's report ``situation`` for moved services still on their old node."""
+        """Add a warning to the notifier's status report for each moved service that still runs on its old node."""
         registry, now_ms = self._current, situation.at_ms
         return replace(
             situation,

@@ -64,7 +64,7 @@ class NotifierClient:
         *,
         has_teller: bool,
     ) -> None:
-        """Create the client. ``bring_in`` submits the notifier's acknowledgements and notes to the log."""
+        """Create the client. The given callback submits the notifier's acknowledgements and notes to the ledger."""
         self._caller = NotifierConnection(paths.teller_socket) if has_teller else None
         self._replay = replay
         self._verifier = verifier
@@ -91,7 +91,7 @@ class NotifierClient:
         return self._word.notices
 
     async def tell(self, situation: EngineStatusReport) -> None:
-        """Send the status report ``situation`` to the notifier if it has changed or a heartbeat is due."""
+        """Send the given status report to the notifier if the report has changed or a heartbeat is due."""
         if self._caller is None:
             self._lonely = _no_channel_notice(situation)
             return

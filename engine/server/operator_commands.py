@@ -68,7 +68,7 @@ class OperatorCommandRouter:
     ) -> None:
         """Set up command routing. ``replay`` holds the cluster state that is rebuilt from the ledger.
 
-        ``knock`` is the function that sends a freeze command to the actuator.
+        The caller also passes the function that sends a freeze command to the actuator.
         """
         self._knock = knock or partial(freeze_socket.send_freeze_command, paths.freeze_socket)
         self._replay = replay

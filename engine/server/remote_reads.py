@@ -36,7 +36,7 @@ class RemoteReadRunner:
         self._running = 0
 
     async def answer(self, raw: bytes) -> SocketReply:
-        """Run the command in the signed request ``raw``, and return its output or the reason for refusal."""
+        """Run the read-only command in an operator's signed request. Return its output or the reason for refusal."""
         try:
             constitution, now_ms = self._replay.council.genesis, self._clock.unix_ms()
             wish = read_operator_request(raw, constitution, self._verifier, now_ms)

@@ -21,7 +21,7 @@ class RunbookLookup:
     """Searches the runbooks in a worker thread, because a directory with thousands of them is slow."""
 
     def __init__(self, paths: DataPaths, council: IncidentStateMachine) -> None:
-        """Set up runbook search for the incidents in the state machine ``council``."""
+        """Set up runbook search for the incidents in the given state machine."""
         self._folder = runbook_directory(paths.root)
         self._ledger = paths.engine_ledger
         self._council = council

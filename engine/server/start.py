@@ -165,14 +165,14 @@ async def run_engine(
     drills: DrillController | None = None,
     abroad: DistributedSetup | None = None,
 ) -> None:
-    """Start the child processes and run the engine for the data directory ``paths``, until cancelled.
+    """Start the child processes and run the engine for a data directory, until cancelled.
 
-    ``size`` is the number of agents. ``elsewhere`` lists the agents, and possibly the actuator,
-    that are started externally. ``abroad``, if given, holds the addresses of an external message
-    bus and actuator.
+    ``size`` is the number of agents. Some agents, and the actuator, may be started externally
+    (``elsewhere``). The addresses of an external message bus and actuator are optional
+    (``abroad``).
 
     Raises:
-        Malformed: A file in the data directory is invalid or does not match the digest in the genesis.
+        Malformed: A file in the data directory is invalid or does not match the hash recorded at bootstrap.
     """
     log_to_stderr("engine")
     clock = SystemClock()

@@ -236,7 +236,7 @@ def _changes(old: ScreenState, body: dict[int, msgspec.Raw]) -> StateChanges:
 
 
 def _add_later(found: dict[str, Any], raw: msgspec.Raw) -> None:
-    """Decode the columns that were added in later releases, and set them on the rows in ``found``.
+    """Decode the columns that were added in later releases, and set them on the already decoded rows.
 
     Columns for unknown sections of the state are ignored.
     """
@@ -265,7 +265,7 @@ def _add_later(found: dict[str, Any], raw: msgspec.Raw) -> None:
 
 
 def _patched(before: T | None, patch: list[Any], kind: type[T]) -> T:
-    """Return the row ``before`` with the changed columns in ``patch`` applied.
+    """Return a row of the UI state with the changed columns in ``patch`` applied.
 
     ``patch`` is a bit mask of the changed columns, followed by their new values.
     """

@@ -219,7 +219,8 @@ class Operator:
     ) -> SignedCommand:
         """Sign a command that replaces ``agent``'s key with ``public_key``.
 
-        ``claim`` is a signature by the new key, which proves that the agent holds it.
+        The command includes a signature by the new key (``claim``), which proves that the agent
+        holds that key.
         """
         command = self._next(now_ms)
         return self._signed(command, AgentKeyReplaced(command, agent, public_key, claim))
@@ -233,7 +234,7 @@ class Operator:
         return self._signed(command, PolicyChanged(command, rules))
 
     def order(self, make: Callable[[CommandId], Operation], now_ms: int) -> SignedCommand:
-        """Sign an arbitrary operator command. ``make`` builds the operation from a new command ID."""
+        """Sign an arbitrary operator command, which the given function builds from a new command ID."""
         command = self._next(now_ms)
         return self._signed(command, make(command))
 

@@ -30,7 +30,7 @@ class DirectCommandVerifier:
         self._last: dict[AuthorId, int] = {}
 
     def follow(self, constitution: Genesis) -> None:
-        """From now on, accept only the operator keys in the cluster configuration ``constitution``."""
+        """From now on, accept only the operator keys in the given cluster configuration."""
         self._genesis = constitution
 
     def take(self, payload: bytes, seen: str, now_ms: int) -> DeployCommand:
@@ -52,7 +52,7 @@ class DirectCommandVerifier:
         return order
 
     def take_drill(self, payload: bytes, now_ms: int) -> DrillCommand:
-        """Verify and return the drill command in ``payload``, an encoded ``Signed``.
+        """Verify the signed, encoded drill command in ``payload``, and return the decoded command.
 
         Raises:
             Malformed: The command is invalid, not signed by an operator, for another cluster,

@@ -69,7 +69,7 @@ def changed_extension_columns(
 ) -> list[tuple[str, object]]:
     """Return the name and value of each changed column that was added after the first release.
 
-    The row ``after`` is compared with ``before``, or with the defaults if ``before`` is None.
+    The new row is compared with the old one, or with the defaults if there is no old row.
     """
     return [
         (name, value)
@@ -81,7 +81,7 @@ def changed_extension_columns(
 def with_extension_columns(row: T, found: Iterable[tuple[str, Any]]) -> T:
     """Return ``row`` with values set for columns that were added after the first release.
 
-    ``found`` holds (name, value) pairs. Unknown names are ignored.
+    The values are given as (name, value) pairs. Unknown names are ignored.
 
     Raises:
         ValueError: A value does not match its column's type.

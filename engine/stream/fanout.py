@@ -96,7 +96,7 @@ class FanOut:
         self._wake.set()
 
     def join(self, client: ConnectedClient) -> None:
-        """Add ``client`` and send it its first update immediately."""
+        """Start sending state updates to ``client``, with the first update sent immediately."""
         self._classes[client.pace.hz][client] = None
         new = self._publication.commit(time.monotonic(), time.monotonic_ns())
         if client.drained:
@@ -209,7 +209,7 @@ class FanOut:
     def _write_alike(
         self, first: ConnectedClient, members: list[ConnectedClient]
     ) -> list[ConnectedClient]:
-        """Send one update to all clients that are at the same position in the stream as ``first``.
+        """Send one update to all clients that are at the same position in the stream as the given client.
 
         Returns the other clients. This is the hot path for nearly every client on every tick, so it
         checks only that a client has nothing buffered (``quiet``) and has the same cursor object.
@@ -236,9 +236,9 @@ class FanOut:
     ) -> list[ConnectedClient]:
         """Handle the clients whose socket did not accept the whole frame.
 
-        ``taken`` holds the number of bytes written to each client. After a partial write, the rest
-        of the frame is buffered. Clients that accepted nothing are returned, with their stream
-        position reset to ``base``.
+        The caller passes the number of bytes written to each client. After a partial write, the
+        rest of the frame is buffered. Clients that accepted nothing are returned, with their stream
+        position reset to where it was before the frame.
         """
         left = []
         for client, count in zip(clients, taken, strict=True):

@@ -85,7 +85,7 @@ def text_frame(message: ServerMessage) -> bytes:
 def snapshot_payload(form: str, state: ScreenState) -> bytes:
     """Encode the body of a full state snapshot once, for reuse by all binary clients.
 
-    The result is empty if the encoding ``form`` is JSON.
+    The result is empty if the requested encoding is JSON.
     """
     return encode_changes(EMPTY, state) if form == BINARY else b""
 
@@ -160,14 +160,14 @@ def _columns_of(event: LaneEvent) -> _EventColumns:
 
 
 def read_message(data: bytes | str, known: StateSnapshot | None) -> ServerMessage | None:
-    """Decode a message from the server. ``known`` is the client's current state, if it has one.
+    """Decode a message from the server, given the client's current state if it has one.
 
-    A binary state update is applied to ``known`` and returned as the resulting snapshot. Returns
-    None for an unknown message type, or for a binary update while ``known`` is None.
+    A binary state update is applied to that state and returned as the resulting snapshot. Returns
+    None for an unknown message type, or for a binary update while the client has no state.
 
     Raises:
         Malformed: The data is not a valid protocol message.
-        OutOfOrder: The update is based on a state other than ``known``.
+        OutOfOrder: The update is based on a state other than the client's.
     """
     if isinstance(data, str):
         return decode_from_server(data)

@@ -158,7 +158,7 @@ class Hub:
                 yield self
 
     async def let_in(self, listen: ListenConfig) -> None:
-        """Listen for remote clients at ``listen``, replacing any earlier remote listener.
+        """Listen for remote clients at the given address, replacing any earlier remote listener.
 
         Raises:
             Malformed: TLS cannot be set up.
@@ -171,7 +171,7 @@ class Hub:
         self._outer, self._admission.listen = server, listen
 
     def shut_out(self) -> None:
-        """Close the listener that ``let_in`` opened. Existing connections stay open."""
+        """Stop accepting new remote clients. Existing connections stay open."""
         if self._outer is not None:
             self._outer.close()
             self._outer, self.tls_address = None, ""
@@ -239,7 +239,7 @@ class Hub:
         return self._admission.admit(protocol, request)
 
     def greet(self, peer: Peer) -> None:
-        """Send ``Hello`` to an admitted client, and start the timeout for its ``StartStream``."""
+        """Send the ``Hello`` message to an admitted client, and start the timeout for its subscription request."""
         self._admission.entered(peer)
         peer.client = ConnectedClient(peer, time.monotonic())
         hello = Hello(
@@ -383,7 +383,7 @@ async def open_hub(
 ) -> AsyncGenerator[Hub]:
     """Run the WebSocket server for UI clients, and write its token and address to the data directory.
 
-    ``awaited`` looks up the one-time key of a machine that is expected to join as a node.
+    A callback (``awaited``) looks up the one-time key of a machine that is expected to join as a node.
     """
     token = load_or_create_token(paths.stream_token)
     hub = Hub(

@@ -35,7 +35,7 @@ class IssuedTokens:
         self._revoked = revoked
 
     def issue(self, grant: Grant, to: Path | None = None) -> Path:
-        """Issue an access token with the permissions ``grant``, and return the path of its file.
+        """Issue an access token with the given permissions, and return the path of its file.
 
         The file has mode 0600.
 
@@ -112,7 +112,7 @@ class Revocations:
         self._revoked: frozenset[str] = frozenset()
 
     def refresh(self) -> bool:
-        """Reload the file if it has changed since the last call, and return whether it had."""
+        """Reload the list of revoked tokens if its file has changed. Return whether the file had changed."""
         if self._path is None:
             return False
         try:

@@ -69,7 +69,7 @@ def signed_token(name: AuthorId, cluster: Digest, signer: Signer, now_ms: int) -
 
 
 def is_signed(shown: str) -> bool:
-    """Check whether the token ``shown`` is a client's own signature rather than an issued token."""
+    """Check whether the token that a client presented is its own signature rather than an issued token."""
     return shown.startswith(SIGNED_TOKEN_PREFIX)
 
 

@@ -74,7 +74,10 @@ def registered(paths: DataPaths) -> list[Path]:
 
 
 def _read_registry(folder: Path) -> Iterator[tuple[Path, RegisteredInstance]]:
-    """Yield each registry file in ``folder`` with its instance. Invalid files are skipped."""
+    """Yield each registry file in the given directory, with the instance that it describes.
+
+    Invalid files are skipped.
+    """
     for file in folder.glob("*.json"):
         try:
             yield file, msgspec.json.decode(file.read_bytes(), type=RegisteredInstance)

@@ -75,7 +75,7 @@ class PastIncidentFilter(msgspec.Struct, frozen=True):
     """Match only incidents that were open at this time or were opened later."""
 
     def fits(self, it: PastIncident) -> bool:
-        """Check whether the incident ``it`` matches all criteria."""
+        """Check whether the given incident matches all search criteria."""
         if self.service and self.service not in it.services:
             return False
         if self.kind and self.kind != it.kind:

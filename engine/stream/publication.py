@@ -98,7 +98,7 @@ class Publication:
         self._next = state
 
     def happened(self, events: Iterable[LaneEvent]) -> None:
-        """Append ``events`` to the event buffer."""
+        """Append timeline, ledger or trace events to the buffer of events to send to clients."""
         self.events.extend(events)
         self._ready.clear()
 

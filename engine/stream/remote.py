@@ -56,10 +56,10 @@ class RemoteEngine:
         clock: Clock | None = None,
         look: Callable[[], tuple[SavedEngine, Signer]] | None = None,
     ) -> None:
-        """Set up access to the saved engine ``known``, with the operator's key ``signer``.
+        """Set up access to a saved remote engine, with the operator's key.
 
-        ``look`` is an optional callback that reloads the engine's details and the key before each
-        connection. The operator may have accepted a new invitation in the meantime.
+        An optional callback reloads the engine's details and the key before each connection. The
+        operator may have accepted a new invitation in the meantime.
         """
         self.known = known
         self.signer = signer
@@ -109,7 +109,7 @@ class RemoteEngine:
     async def say(
         self, make: Callable[[], SignedCommand], within_s: float = REPLY_TIMEOUT_S
     ) -> CommandReply:
-        """Connect, send the command that ``make`` returns, and return the engine's reply.
+        """Connect to the engine, send the command that the given function builds, and return the reply.
 
         Raises:
             NotAdmitted: The engine rejected the key. The message gives the reason.

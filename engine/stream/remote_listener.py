@@ -56,7 +56,7 @@ class RemoteListenerControl(Protocol):
     tls_address: str
 
     async def let_in(self, listen: ListenConfig) -> None:
-        """Start listening for remote clients at ``listen``."""
+        """Start listening for remote clients at the given address."""
 
     def shut_out(self) -> None:
         """Stop listening for remote clients."""
@@ -93,9 +93,9 @@ async def manage_remote_listener(
 async def _apply_address(
     paths: DataPaths, asked: str, listen: ListenConfig, door: RemoteListenerControl
 ) -> RemoteListenerStatus:
-    """Listen for remote clients at the address ``asked``, and return the listener's status.
+    """Make the stream server listen for remote clients at the given address, and return the listener's status.
 
-    An empty address closes the listener. ``door`` is the server that opens and closes it.
+    An empty address closes the listener.
     """
     if not asked:
         door.shut_out()

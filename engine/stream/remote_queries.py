@@ -55,7 +55,7 @@ def remote_arguments(arguments: Sequence[str]) -> tuple[str, ...]:
 
 
 def remote_query_error(words: Sequence[str]) -> str:
-    """Return why the arguments ``words`` may not run remotely, or an empty string if they may."""
+    """Return why the given command-line arguments may not run remotely, or an empty string if they may."""
     if len(words) > MAX_ARGUMENTS or sum(map(len, words)) > MAX_CHARACTERS:
         return f"a remote query is limited to {MAX_CHARACTERS} characters"
     command = next((it for it in REMOTE_QUERIES if tuple(words[: len(it)]) == it), None)
@@ -81,7 +81,7 @@ def _alternative_hint(option: str) -> str:
 
 
 def zone_name(east: timedelta) -> str:
-    """Return the POSIX ``TZ`` value for the UTC offset ``east``."""
+    """Return the POSIX ``TZ`` value for the given offset east of UTC."""
     minutes = round(east.total_seconds() / 60)
     hours, rest = divmod(abs(minutes), 60)
     sign = "-" if minutes > 0 else "+"  # POSIX offsets are positive to the west.

@@ -46,7 +46,7 @@ class SavedEngines:
     """The store of saved remote engines and their keys."""
 
     def __init__(self, folder: Path | None = None) -> None:
-        """Open the store in ``folder``, which defaults to a directory in the user's configuration."""
+        """Open the store in the given directory, by default one in the user's configuration."""
         self.folder = folder or platformdirs.user_config_path("incident-commander") / "engines"
 
     def names(self) -> list[str]:
@@ -123,9 +123,10 @@ class SavedEngines:
             key.unlink(missing_ok=True)
 
     def remember(self, name: str, known: SavedEngine) -> None:
-        """Save the remote engine ``known`` under ``name``.
+        """Save a remote engine's connection details under ``name``.
 
-        The provisional key that ``begin`` created becomes its key, replacing any older one.
+        The provisional key that ``begin()`` created becomes the user's key for that engine,
+        replacing any older one.
         """
         (new,) = self._new_keys(name)
         new.replace(self.key_file(name))

@@ -16,7 +16,7 @@ READ_BYTES = 16384
 
 
 def server_context(listen: ListenConfig) -> ssl.SSLContext:
-    """Create the TLS 1.3 server context for the certificate and key in ``listen``.
+    """Create the TLS 1.3 server context for the certificate and key in the given listener settings.
 
     Raises:
         Malformed: The certificate or its key is unusable.

@@ -192,7 +192,8 @@ class LaneEvent(msgspec.Struct, frozen=True, omit_defaults=True):
 class LaneEventBatch(StreamMessage, frozen=True, tag="events"):
     """A message with the events to which a client subscribed.
 
-    It covers the sequence numbers greater than ``after``, up to and including ``upto``.
+    The fields ``after`` (exclusive) and ``upto`` (inclusive) give the range of sequence numbers
+    that it covers.
     """
 
     epoch: int

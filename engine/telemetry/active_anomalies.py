@@ -27,7 +27,7 @@ class AnomalySource(Protocol):
     """
 
     def take(self, record: MetricPoint | LogRecord | TraceSpan, times: int = 1) -> None:
-        """Ingest one record. ``times`` is a log line's repeat count."""
+        """Feed one telemetry record to the anomaly detector. For a log line, ``times`` is the number of repeats."""
         ...
 
     def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:

@@ -37,7 +37,7 @@ class Binned:
     def add(
         self, at_s: float, value: float | None = None, *, error: bool = False, times: int = 1
     ) -> None:
-        """Count ``times`` events in the time bin of ``at_s``, with an optional duration ``value``.
+        """Add the given number of events to the time bin that contains ``at_s``, with an optional duration.
 
         An event that is older than the newest bin is counted in that bin.
         """

@@ -78,7 +78,7 @@ class TelemetryBuffer:
         self.take(records_of(seen), seen.at_ms)
 
     def take(self, records: Sequence[RecordedItem], now_ms: int) -> None:
-        """Queue telemetry ``records`` for the buffer file. When a new second begins, write the last one."""
+        """Queue telemetry records for the buffer file. When a new second begins, write the previous second's records."""
         if now_ms // 1_000 != self._second:
             self.flush()
             self._second = now_ms // 1_000

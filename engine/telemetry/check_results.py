@@ -65,7 +65,10 @@ class TrackedFinding(NamedTuple):
 
     @property
     def is_silence(self) -> bool:
-        """Whether an access log has gone silent, which shows neither failed requests nor their place."""
+        """Whether the finding is that an access log has gone silent.
+
+        Such a finding shows neither that requests fail nor where.
+        """
         return self.is_traffic and self.check.fault is FaultKind.UNREACHABLE
 
 
@@ -80,7 +83,7 @@ class CheckResults:
         self._findings: dict[str, dict[Digest, TrackedFinding]] = {}
 
     def add(self, report: CheckReport, at_ms: int, manifest: Manifest) -> list[RequestStep]:
-        """Store a report that arrived at ``at_ms``, and return the requests since the previous one.
+        """Store one machine's check report, and return the request counts since its previous report.
 
         Findings about services that are not in ``manifest`` are dropped.
         """

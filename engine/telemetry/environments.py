@@ -54,7 +54,7 @@ class EnvironmentFilter:
     """Separates the telemetry of the monitored environment, such as production, from that of others."""
 
     def __init__(self, own: str | Iterable[str] = ()) -> None:
-        """Keep telemetry of the environments named in ``own``. If it is empty, keep all telemetry."""
+        """Keep only the telemetry of the named environments. If none are named, keep all telemetry."""
         self._names = (own,) if isinstance(own, str) else tuple(own)
         self._own = [_words(it) for it in self._names]
 

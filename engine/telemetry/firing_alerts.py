@@ -45,7 +45,7 @@ class FiringAlerts:
         self._firing = {name: self._firing.get(name) or {} for name in services}
 
     def has_place_for(self, seen: AlertObservation) -> bool:
-        """Check whether the alert ``seen`` can be stored: its service is known and has room for it."""
+        """Check whether an alert can be stored: its service is known and has not reached its limit of alerts."""
         firing = self._firing.get(seen.service)
         return firing is not None and not (seen.firing and len(firing) >= MAX_ALERTS)
 
@@ -94,7 +94,7 @@ class FiringAlerts:
 
 
 def _as_known(known: AlertObservation | None, seen: AlertObservation) -> AlertObservation:
-    """Merge the repeated alert notification ``seen`` into the first one, ``known``.
+    """Merge a repeated alert notification into the first notification of the same alert.
 
     The result is marked as relayed by the engine only if no notification reached this agent directly.
     """

@@ -41,7 +41,7 @@ class MetricSeries:
         self.values = array("d")
 
     def add(self, at_s: float, value: float, most: int = MAX_SAMPLES) -> None:
-        """Append a sample. When the series reaches twice ``most`` samples, keep only the newest ``most``."""
+        """Append a sample. When the series reaches twice the given size limit, keep only that many of the newest."""
         self.times_s.append(at_s)
         self.values.append(value)
         if len(self.values) >= 2 * most:
@@ -87,7 +87,7 @@ class History:
         changes: Sequence[ChangeEvent] = (),
         most_in_all: int | None = None,
     ) -> None:
-        """Create an empty history. ``most_in_all`` optionally limits the samples of all series together."""
+        """Create an empty history, with an optional limit on the samples of all series together."""
         self._most_in_all = most_in_all
         self.services = tuple(services)
         self.known_calls = tuple(calls)
@@ -129,7 +129,7 @@ class History:
     def add(
         self, record: MetricPoint | LogObservation | LogRecord | TraceSpan, times: int = 1
     ) -> None:
-        """Add one metric point, log line or span. ``times`` is a log line's repeat count.
+        """Add one metric point, log line or span to the history. ``times`` is a log line's repeat count.
 
         If the limit on series or log templates is reached, the record is counted as dropped.
         """

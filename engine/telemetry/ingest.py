@@ -80,7 +80,7 @@ class Ingest:
         manifest: Manifest | None,
         ears: Sinks,
     ) -> None:
-        """Set up ingestion. ``bounds`` gives the resource limits by service and metric.
+        """Set up ingestion, given the resource limits by service and metric.
 
         With a ``manifest``, any spelling of a service's name is recognized, and calls between
         services are counted.
@@ -158,8 +158,8 @@ class Ingest:
     def _count_calls(self, own: Sequence[Record], copied: Sequence[Record], now_ms: int) -> None:
         """Update and emit the call counts between services, from newly received spans and metrics.
 
-        ``own`` arrived directly, and ``copied`` were forwarded by the engine. Both keep their
-        senders' timestamps, from which the delay of each sender is learned.
+        Records that arrived directly are passed separately from those that the engine forwarded.
+        Both keep their senders' timestamps, from which the delay of each sender is learned.
         """
         copies = [it for it in copied if isinstance(it, MetricPoint | TraceSpan)]
         self._calls_relayed.note(copies, now_ms)

@@ -45,10 +45,10 @@ def likely_service(
     manifest: Manifest,
     pages: Mapping[str, str],
 ) -> ServiceGuess | None:
-    """Suggest which monitored service sent the telemetry of the unknown name ``stranger``.
+    """Suggest which monitored service sent the telemetry that arrived under an unknown name.
 
-    ``strangers`` tracks all unknown names, and ``pages`` maps services to their URLs. Return None
-    if no service is a clear match.
+    The inputs include the record of all unknown names, and each service's URLs. Return None if no
+    service is a clear match.
     """
     names = ServiceNames.of(manifest.service)
     found = {_service_at(place, names, pages): place for place in sorted(stranger.reached)}

@@ -36,7 +36,7 @@ class LimitUsage:
     """Tracks how close each metric that has a configured limit is to that limit."""
 
     def __init__(self, bounds: Mapping[tuple[str, str], ResourceLimitSpec]) -> None:
-        """Create a tracker for ``bounds``, the limits by service and metric."""
+        """Create a tracker for the given resource limits, keyed by service and metric."""
         self._bounds = bounds
         self._shares: dict[tuple[str, str], dict[tuple[str, str], tuple[float, float]]] = {}
         """Time and share of the latest sample, by limit and then by series and process."""

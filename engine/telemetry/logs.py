@@ -83,7 +83,7 @@ def mask_failure(text: str) -> str:
 
 
 def mask_around(text: str, words: str) -> str:
-    """Return the template of an error log line, shortened around the phrase ``words``.
+    """Return the template of an error log line, shortened around the given phrase.
 
     The phrase is kept unless masking replaced it with a placeholder.
     """

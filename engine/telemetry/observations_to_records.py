@@ -94,7 +94,7 @@ def _is_stopped_on_purpose(status: ServiceStatus) -> bool:
 
 
 def line_of(seen: LogObservation) -> LogRecord:
-    """Return a log record whose text is the log template in the observation ``seen``."""
+    """Return a log record whose text is the log template in the given observation."""
     return LogRecord(seen.at_ms / 1_000, seen.service, seen.level, seen.template)
 
 

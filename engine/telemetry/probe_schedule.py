@@ -153,10 +153,10 @@ class CheckScheduler:
     def __init__(
         self, address: str, questions: Sequence[str], place: RotationSlot, *, of_users: bool = False
     ) -> None:
-        """Create a health check schedule for the URLs in ``questions``.
+        """Create a health check schedule for the given URLs.
 
-        The first URL gets half of the checks, and the others share the rest. ``place`` is this
-        process's position in the rotation of agents. ``of_users`` means that the first URL is the
+        The first URL gets half of the checks, and the others share the rest. The caller also passes
+        this process's position in the rotation of agents, and whether the first URL is the
         user-facing one.
         """
         first, *others = questions
@@ -192,7 +192,7 @@ class CheckScheduler:
         """Advance the health check schedule, and return which requests to send, cancel or report.
 
         Call this several times per second. ``wall_ms`` is the wall-clock time that all processes
-        share, and ``now_ms`` is monotonic time. ``in_question`` lists the URLs that an open
+        share, and ``now_ms`` is monotonic time. The caller also lists the URLs that an open
         incident concerns.
         """
         self._sleep_through(now_ms)
@@ -244,9 +244,9 @@ class CheckScheduler:
     # --- Follow-up requests -----------------------------------------------------------------------
 
     def _needs_follow_up(self, visit: _Visit, *, is_overtaken: bool) -> bool:
-        """Check whether a successful probe needs extra requests to rule out intermittent failures.
+        """Check whether a successful probe should be repeated a few times to rule out intermittent failures.
 
-        That is so if the success that ends the check ``visit`` comes after a short series of failures.
+        That is so if the success comes after a short series of failures.
         """
         question = visit.question
         if self._only_looks or question != self._users_page or question not in self._well:
@@ -258,9 +258,9 @@ class CheckScheduler:
     def _follow_up_result(
         self, follow_up: _FollowUp, visit: _Visit, number: int, heard: RequestOutcome, now_ms: int
     ) -> list[Effect]:
-        """Record the result of one extra request that tests for intermittent failures.
+        """Record the result of one follow-up request, sent after a successful probe to detect intermittent failures.
 
-        End the check ``visit`` if enough requests have failed or all have finished.
+        End the health check if enough follow-up requests have failed or all have finished.
         """
         is_good, is_overdue = heard.answer is HealthCheckResult.WELL, number == follow_up.overdue
         if not (is_good and is_overdue):  # The retry has already reported that wait.
@@ -331,7 +331,7 @@ class CheckScheduler:
         return self._new[0] if self._new and now_ms >= self._first_round_ms else None
 
     def _is_mine(self, turn: int, *, is_calm: bool) -> bool:
-        """Check whether this process runs the health check in the two-second time slot ``turn``."""
+        """Check whether this process runs the health check in the given two-second time slot."""
         number, between = divmod(turn, HEALTHY_EVERY)
         if between == 1 and number % self._onlooker_every == self._onlooker_every - 1:
             every = OBSERVER_HEALTHY_EVERY if is_calm else self._onlooker_every

@@ -36,7 +36,8 @@ class DirectSenders:
     def without(self, records: Sequence[Record], now_ms: int) -> tuple[Record, ...]:
         """Filter telemetry that the engine relayed, dropping what also reaches this agent directly.
 
-        It would otherwise count twice. Alerts are always kept, because they are deduplicated anyway.
+        Such telemetry would otherwise count twice. Alerts are always kept, because they are
+        deduplicated anyway.
         """
         since_ms = now_ms - DIRECT_TTL_MS
         direct = {key for key, at_ms in self._heard.items() if at_ms >= since_ms}
@@ -77,7 +78,7 @@ class Provenance:
         """When any metric or span was last relayed."""
 
     def note(self, seen: Observation) -> None:
-        """Record which signals the observation ``seen`` marks as relayed by the engine, if any."""
+        """Record which signals, if any, the given observation marks as relayed by the engine."""
         if isinstance(seen, RelayMarker) and not seen.callee:
             self._copies_ms = seen.at_ms
         elif isinstance(seen, RelayMarker):

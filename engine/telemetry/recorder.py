@@ -46,9 +46,9 @@ def export_recording(
     step_s: float = 1.0,
     licence: str = "",
 ) -> RecordingSummary:
-    """Export a time range of buffered telemetry as a recording in the new directory ``folder``.
+    """Export a time range of the telemetry buffer file as a recording in a new directory.
 
-    ``tape`` is the path of the telemetry buffer file. ``from_s`` and ``to_s`` are Unix seconds.
+    ``from_s`` and ``to_s`` are Unix seconds.
 
     Raises:
         Malformed: The directory exists, or the buffer is corrupt or has no metrics in that range.
@@ -107,9 +107,9 @@ def _known_records(
     known: set[str],
     part: Callable[[BufferedSecond], Sequence[RecordedItem]],
 ) -> list[RecordedItem]:
-    """Return the metrics, logs or spans of the services in ``known``, sorted by time.
+    """Return the metrics, logs or spans of the given services, sorted by time.
 
-    ``found`` holds the buffered seconds of telemetry, and ``part`` selects the record type from each.
+    The input is the buffered telemetry, second by second, and a function that selects the record type.
     """
     told = [record for piece in found for record in part(piece) if record.service in known]
     return sorted(told, key=lambda record: record.t)

@@ -168,7 +168,7 @@ class TelemetryRecording(msgspec.Struct, frozen=True):
 
 
 def find(folder: Path) -> list[Path]:
-    """Return the sorted directories of all recordings in or below ``folder``.
+    """Return the sorted directories of all recordings in or below the given directory.
 
     Raises:
         Malformed: There is no recording.
@@ -185,7 +185,7 @@ def find(folder: Path) -> list[Path]:
 
 
 def read(folder: Path) -> TelemetryRecording:
-    """Read and validate the header of the recording in ``folder``.
+    """Read and validate the header of the recording in the given directory.
 
     Raises:
         Malformed: The header or the metrics file is missing, or the header is invalid.
@@ -314,7 +314,7 @@ def _lines(path: Path) -> Iterator[str]:
 
 
 def _samples(path: Path, known: dict[str, str], counters: Collection[str]) -> Iterator[MetricPoint]:
-    """Yield the metric samples. ``known`` contains the recording's service names."""
+    """Yield the metric samples of a recording, given the recording's service names."""
     rows = csv.reader(_lines(path), strict=True)
     metrics: dict[str, str] = {}
     last_s = -math.inf

@@ -43,7 +43,10 @@ class RelayQueue:
         return len(self._alerts) + len(self._others)
 
     def put(self, path: str, frame: bytes) -> None:
-        """Queue the encoded request ``frame``, or drop it if the queue is too full for its URL ``path``."""
+        """Queue an encoded telemetry request for the agent, or drop the request if the queue is too full.
+
+        The threshold depends on the type of telemetry, which the URL ``path`` shows.
+        """
         if path == ALERTS:
             self._alerts.append(frame)
             if len(self._alerts) > MAX_ALERTS:
@@ -83,7 +86,7 @@ class IngestRelay:
         return found
 
     def copy(self, sent: RawIngestRequest) -> None:
-        """Queue a copy of the telemetry request ``sent`` for every agent."""
+        """Queue a copy of a telemetry request for every agent."""
         body = _encode(sent)
         frame = len(body).to_bytes(LENGTH_BYTES, "big") + body
         for _, waiting, is_there in self._lines:
@@ -124,9 +127,9 @@ class IngestRelay:
 async def receive_relayed(
     socket: Path, take: Callable[[RawIngestRequest], Awaitable[None]]
 ) -> AsyncGenerator[None]:
-    """Listen on ``socket`` for telemetry requests that the engine forwards, and pass them to ``take``.
+    """Listen on ``socket`` for telemetry requests that the engine forwards, and pass them to a callback.
 
-    Nothing is read while the callback ``take`` is blocked, so the engine's queue fills and it sheds load.
+    Nothing is read while the callback is blocked, so the engine's queue fills and the engine sheds load.
     """
     talking: set[asyncio.WriteTransport] = set()
 

@@ -98,7 +98,7 @@ class LinkBaseline:
         return self.busy_ms / self.timed_requests if self.timed_requests >= 20 else None
 
     def mean_of(self, least: float) -> float | None:
-        """Return the baseline mean latency, or None until ``least`` requests have been timed."""
+        """Return the baseline mean latency, or None until the given minimum number of requests have been timed."""
         return self.busy_ms / self.timed_requests if self.timed_requests >= least else None
 
     @property

@@ -11,7 +11,7 @@ MIN_FREE_SHARE: Mapping[str, float] = {TRACES: 0.5, METRICS: 0.25, LOGS: 0.0}
 
 
 def has_room(path: str, left: float) -> bool:
-    """Check whether to accept a telemetry request when the fraction ``left`` of capacity is free.
+    """Check whether to accept a telemetry request, given the fraction of capacity that is still free.
 
     The URL ``path`` shows whether the request holds traces, metrics, logs or alerts.
     """

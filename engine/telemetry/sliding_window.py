@@ -119,9 +119,9 @@ class SlidingWindow:
     ) -> None:
         """Create an empty sliding window for the telemetry of the services in ``manifest``.
 
-        With ``awaits_all``, service status and call counts are required from the start, as the demo
-        shop always reports both. For a user's services it is false, and a source is expected only
-        after it has first reported. ``watch`` is an optional anomaly detector.
+        For the demo shop, which always reports both, service status and call counts are required
+        from the start (``awaits_all``). For a user's services, a source is expected only after it
+        has first reported. An anomaly detector can be attached (``watch``).
         """
         self.watch = watch
         """Anomaly detector for metrics, spans and log lines, or None if its results are not needed."""
@@ -205,7 +205,7 @@ class SlidingWindow:
                 self.watch.follow(names, calls)
 
     def begin_anew(self, fresh: "SlidingWindow") -> None:
-        """Replace all stored telemetry and state with that of the sliding window ``fresh``.
+        """Replace all stored telemetry and state with that of the given new sliding window.
 
         This happens in place, so that existing references to this window stay valid.
         """
@@ -214,7 +214,10 @@ class SlidingWindow:
     # --- Input ------------------------------------------------------------------------------------
 
     def add(self, seen: Observation) -> None:
-        """Store one observation. If it names an unknown service or is out of order, count it as dropped."""
+        """Store one telemetry observation in the sliding window.
+
+        An observation that names an unknown service or is out of order is counted as dropped.
+        """
         self.provenance.note(seen)
         match seen:
             case LinkObservation():
@@ -700,10 +703,10 @@ class SlidingWindow:
         return 0 < self._listens_ms <= now_ms - self.alerts_last_ms - LATE_MS
 
     def is_unasked(self, question: str, now_ms: int) -> bool:
-        """Check whether the probe or health check named ``question`` appears not to be running.
+        """Check whether the named probe or health check appears not to be running.
 
-        That is so if this agent has been running for 15 minutes and has no missed result from it in
-        that time.
+        That is so if this agent has been running for 15 minutes and has no missed result from that
+        check in that time.
         """
         listens = 0 < self._listens_ms <= now_ms - CHECK_VALID_MS
         return listens and now_ms - self._doubted.get(question, 0) > CHECK_VALID_MS

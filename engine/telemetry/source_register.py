@@ -118,7 +118,7 @@ class SourceTracker:
             self.left_out += sum(claimed[name] for name in strangers)
 
     def spoke(self, now_ms: int, taken: int = 1) -> None:
-        """Record that this telemetry source delivered ``taken`` usable items, and clear any failure."""
+        """Record that this telemetry source delivered the given number of usable items, and clear any failure."""
         self.taken += taken
         self._spoke_ms = max(self._spoke_ms, now_ms)
         if self._fails:

@@ -28,7 +28,7 @@ async def serve_span_intake(
 ) -> AsyncGenerator[None]:
     """Run an OTLP endpoint for the demo shop's spans while the context is open.
 
-    The callback ``keep`` receives the new spans and the current time in Unix milliseconds.
+    The given callback receives the new spans and the current time in Unix milliseconds.
 
     Raises:
         Malformed: The token file is not private.

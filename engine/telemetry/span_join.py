@@ -60,7 +60,7 @@ class SpanListener(Protocol):
         ...
 
     def tell_entry(self, operation: Operation, span: TraceSpan, called: Sequence[str]) -> None:
-        """Record that ``span`` is an incoming request that led to calls to the services ``called``."""
+        """Record that ``span`` is an incoming request that led to calls to the given services."""
         ...
 
 

@@ -145,7 +145,7 @@ class TemplateMiner:
         return self.number_of_typed(mask_variables(line))
 
     def number_of_typed(self, form: str) -> int:
-        """Return the template ID of ``form``, a log line that is already redacted and masked.
+        """Return the template ID of a log line that is already redacted and masked.
 
         Return 0 if no template matches and no more can be created.
         """

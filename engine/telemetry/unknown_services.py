@@ -58,7 +58,7 @@ class UnknownService:
         return " and ".join([", ".join(parts[:-1]), parts[-1]] if parts[1:] else parts)
 
     def take(self, records: list[Record]) -> None:
-        """Count ``records``, and collect the sender's own addresses and its callees."""
+        """Count telemetry records of this unknown service, and collect its own addresses and its callees."""
         self.count.update(map(type, records))
         for span in [it for it in records if isinstance(it, TraceSpan)][:MAX_SPANS_PER_BATCH]:
             if span.reached and len(self.reached) < MAX_ADDRESSES:
@@ -79,7 +79,7 @@ class UnknownServices:
         return iter(tuple(self._by_name.values()))
 
     def hear(self, records: Iterable[Record], names: ServiceNames) -> None:
-        """Count the records whose service matches none of ``names``."""
+        """Count the telemetry records whose service name matches none of the monitored services."""
         by_sender: dict[tuple[str, type[Record]], list[Record]] = {}
         for record in records:
             by_sender.setdefault((record.service, type(record)), []).append(record)
@@ -91,7 +91,7 @@ class UnknownServices:
                 self._of(name).take(sent)
 
     def is_heard(self, service: str, stranger: UnknownService) -> bool:
-        """Check whether ``service`` already sends the same type of telemetry as the unknown ``stranger``.
+        """Check whether ``service`` already sends the same type of telemetry as the given unknown service.
 
         The types are spans, metrics, logs and alerts.
         """

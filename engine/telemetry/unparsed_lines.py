@@ -40,7 +40,7 @@ class UnparsedLineTracker:
     """Counts the line formats that were not understood, for one log or ingest endpoint."""
 
     def __init__(self, of_level: str = LEVEL_HINT) -> None:
-        """Create a tracker. ``of_level`` is the advice to give for lines without a level."""
+        """Create a tracker, given the advice to show for log lines without a level."""
         self._of_level = of_level
         self._counts: Counter[_Form] = Counter()
         self._seen = Counter[bool]()

@@ -21,7 +21,7 @@ class UpstreamLineTracker:
     """Tracks quoted upstream output in proxy logs. Each log's lines must be passed in order."""
 
     def __init__(self, behind: Mapping[str, ServiceName]) -> None:
-        """Create a tracker. ``behind`` maps each proxy to its only upstream service."""
+        """Create a tracker, given a mapping from each proxy to its only upstream service."""
         self._behind = behind
         self._left: dict[str, int] = {}
         """For each proxy, the number of characters that may still follow in an open quote."""

@@ -30,7 +30,7 @@ class LogWriterResolver:
     def of(self, name: str, *, goes_on: bool) -> str:
         """Return the service that wrote a log line with the prefix ``name``, or "" for another program.
 
-        Set ``goes_on`` for a continuation line. Without a prefix, it belongs to the previous line's writer.
+        A continuation line (``goes_on``) without a prefix belongs to the writer of the previous line.
         """
         if name:
             program = name.partition("[")[0]

@@ -30,10 +30,10 @@ class BurstLengths:
         self._over: list[int] = []
 
     def news(self, length: int) -> float:
-        """Return the maximum score, in nats, for a burst that has continued into bin ``length``.
+        """Return the maximum anomaly score for an error burst that has lasted ``length`` time bins.
 
-        Until a burst has been observed, every bin gets the same score. One observed burst outweighs
-        that prior.
+        The score is a natural-log likelihood ratio (nats). Until a burst has been observed, every
+        bin gets the same score. One observed burst outweighs that prior.
         """
         if not 1 < length <= MAX_BURST_BINS:
             return MAX_NATS_PER_BIN
@@ -41,7 +41,7 @@ class BurstLengths:
         return min(MAX_NATS_PER_BIN, -log((now + exp(-MAX_NATS_PER_BIN)) / (before + 1.0)))
 
     def end(self, length: int) -> None:
-        """Record that a burst ended after ``length`` bins. Takes effect at the next ``learn``."""
+        """Record that an error burst ended after ``length`` time bins. The next ``learn()`` call counts it."""
         self._over.append(min(length, MAX_BURST_BINS))
 
     def learn(self) -> None:

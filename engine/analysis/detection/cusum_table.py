@@ -64,7 +64,7 @@ class CusumTable:
         """Number of observations dropped because there were more than ``MAX_SIGNALS`` series."""
 
     def add(self, at_s: float, row: CusumKey, *, wrong: bool) -> None:
-        """Count one good or bad (``wrong``) observation in the series with the key ``row``.
+        """Count one good or bad observation in the series with the given key.
 
         An observation that arrives late is counted in the current time bin.
         """

@@ -57,7 +57,10 @@ class SampleFilter(Protocol):
         ...
 
     def of(self, point: MetricPoint, *, is_rate: bool) -> MetricPoint | None:
-        """Return the sample to score, or None. ``is_rate`` marks a counter's per-second rate."""
+        """Return the metric sample that the detector should score, or None to skip the sample.
+
+        ``is_rate`` is true if the value is a counter's per-second rate.
+        """
         ...
 
 
@@ -93,7 +96,7 @@ class AnomalyDetector:
         self.follow(services, calls)
 
     def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:
-        """Switch to monitoring these services, and reset the metric baselines."""
+        """Make the detector monitor the given services from now on, and reset its metric baselines."""
         self._services = frozenset(services)
         self._metrics = MetricGroups(services, calls, self._step_s)
 
@@ -108,7 +111,10 @@ class AnomalyDetector:
         history.tell(HistorySubscriber(self._take_sample, self._surges.count, self._requests))
 
     def take(self, record: MetricPoint | LogRecord | TraceSpan, times: int = 1) -> None:
-        """Ingest one record directly, without a ``History``. ``times`` is a log line's repeat count."""
+        """Feed one telemetry record to the detector directly, instead of through a ``History`` subscription.
+
+        For a log line, ``times`` is the number of repeats.
+        """
         if isinstance(record, TraceSpan):
             self._requests.add(record)
         elif isinstance(record, LogRecord):
@@ -141,7 +147,7 @@ class AnomalyDetector:
         return True
 
     def metrics_judged(self, most: int | None = None) -> Iterator[GroupOutliers]:
-        """Score the pending metric samples and yield the outliers, at most ``most`` results.
+        """Score the pending metric samples and yield the outliers, up to the given number of results.
 
         There is one result for each group of services and each sampling interval.
         """
@@ -155,7 +161,7 @@ class AnomalyDetector:
                     yield self.sign_of(found, judged.at_s)
 
     def sign_of(self, found: ServiceOutlier, row_s: float) -> DetectedAnomaly:
-        """Convert the metric outlier ``found``, which was sampled at ``row_s``, to an anomaly."""
+        """Convert a metric outlier, sampled at the given time, to an anomaly."""
         # A sample covers the preceding step, so on average the anomaly began in its middle.
         since_s = row_s - (found.steps - 0.5) * self._step_s
         strength = found.nats / METRIC_THRESHOLD_NATS

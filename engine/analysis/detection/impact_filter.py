@@ -37,7 +37,10 @@ class ImpactFilter:
         return self.measure(metric) in _IMPACT_MEASURES
 
     def of(self, point: MetricPoint, *, is_rate: bool) -> MetricPoint | None:
-        """Return the sample to score, or None. ``is_rate`` marks a counter's per-second rate."""
+        """Return the metric sample that the detector should score, or None to skip the sample.
+
+        ``is_rate`` is true if the value is a counter's per-second rate.
+        """
         match self.measure(point.metric):
             case MetricCategory.LATENCY:
                 return None if is_rate else point

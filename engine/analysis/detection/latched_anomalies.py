@@ -45,7 +45,7 @@ class LatchedAnomalies:
         return self._harm.wants(metric)
 
     def of(self, point: MetricPoint, *, is_rate: bool) -> MetricPoint | None:
-        """Return the sample to score, or None to skip it."""
+        """Return the metric sample that the anomaly detector should score, or None to skip the sample."""
         judged = self._harm.of(point, is_rate=is_rate)
         if judged is not None and self._levels:
             self._compare(judged)
@@ -69,7 +69,7 @@ class LatchedAnomalies:
         self._levels.clear()
 
     def hold(self, sign: DetectedAnomaly, now_s: float) -> None:
-        """Latch an anomaly that has just been confirmed."""
+        """Keep a newly confirmed metric anomaly active ("latched") until the metric improves."""
         signal = (sign.service, sign.signal)
         if signal not in self._levels and len(self._levels) < MAX_ACTIVE_ANOMALIES:
             self._levels[signal] = _LatchedLevel(sign, now_s, now_s)

@@ -59,9 +59,9 @@ class _CappedScore:
         self.confirmed_s = 0.0
 
     def hear(self, sign: DetectedAnomaly, most: float) -> None:
-        """Add the change in the score of the anomaly ``sign`` since the previous call.
+        """Update this capped score by how much the anomaly's raw score has changed since the previous call.
 
-        The result is kept between 0 and ``most``.
+        The capped score stays between 0 and the given maximum.
         """
         self.nats = min(most, max(0.0, self.nats + sign.nats - self.heard))
         self.heard, self.sign = sign.nats, sign
@@ -90,11 +90,14 @@ class LiveDetector:
         self._detector.read_along(history)
 
     def take(self, record: MetricPoint | LogRecord | TraceSpan, times: int = 1) -> None:
-        """Ingest one record directly, without a ``History``. ``times`` is a log line's repeat count."""
+        """Feed one telemetry record to the detector directly, instead of through a ``History`` subscription.
+
+        For a log line, ``times`` is the number of repeats.
+        """
         self._detector.take(record, times)
 
     def follow(self, services: Sequence[str], calls: Iterable[tuple[str, str]]) -> None:
-        """Switch to monitoring these services, and reset the metric state."""
+        """Make the detector monitor the given services from now on, and reset its metric state."""
         self._detector.follow(services, calls)
         self._metrics.clear()
         self._held.forget()
@@ -172,8 +175,8 @@ class LiveDetector:
 
 
 def _likelihood(nats: float, sure: float) -> float:
-    """Convert the anomaly score ``nats`` to the probability that the anomaly is real.
+    """Convert an anomaly score to the probability that the anomaly is real.
 
-    ``sure`` is the score at which an anomaly counts as confirmed (95 % probability).
+    The confirmation threshold (``sure``) is the score that maps to 95 %.
     """
     return 1.0 / (1.0 + exp(sure - nats) / CONFIRMATION_ODDS)

@@ -66,7 +66,7 @@ class LogSurges:
         self.count(*key_of(self._templates, line), times)
 
     def count(self, at_s: float, key: LogKey, times: int) -> None:
-        """Count ``times`` log lines with the same template."""
+        """Add log lines that share one template to their service's counts for the current time bin."""
         place = int(at_s // BIN_S)
         if self._bin is None or self._first_s is None:
             self._bin, self._first_s = place, at_s

@@ -52,11 +52,11 @@ class MetricGroups:
         """Number of samples dropped because of ``MAX_GROUP_SIGNALS`` or because the queue was full."""
 
     def add(self, at_s: float, signal: Signal, value: float) -> None:
-        """Add one metric sample."""
+        """Queue one metric sample for outlier scoring."""
         self._gathering.add(at_s, signal, value)
 
     def judged(self, most: int | None = None) -> Iterator[GroupOutliers]:
-        """Score the pending metric samples and yield the outliers, at most ``most`` results.
+        """Score the pending metric samples and yield the outliers, up to the given number of results.
 
         There is one result for each group of services and each sampling interval.
         """

@@ -177,7 +177,10 @@ class MultivariateDetector:
         self._looks = DEPENDENCE_EXPONENT * np.log(np.maximum(counted, 1))
 
     def _says(self) -> Floats:
-        """Return the log-likelihood ratio of each signal's latest sample, or NaN if it has none."""
+        """Return the anomaly score of each metric series' latest sample, or NaN for a series without one.
+
+        The score is a log-likelihood ratio.
+        """
         past = self._values[:-BASELINE_DELAY_STEPS]
         counted = np.isfinite(past).sum(0)
         ordered = np.sort(past, axis=0)
@@ -205,7 +208,7 @@ class MultivariateDetector:
         )
 
     def _of_families(self, spread: Floats) -> Floats:
-        """Return, for each signal, the median spread of all signals of the same metric."""
+        """Return, for each metric series, the median variability (spread) of all series of the same metric."""
         lent = np.zeros(len(self._families))
         for family in range(len(self._families)):
             members = spread[self._family_of == family]
@@ -214,7 +217,7 @@ class MultivariateDetector:
         return np.asarray(lent[self._family_of])
 
     def _of_services(self, says: Floats) -> tuple[Floats, NDArray[np.int64]]:
-        """Combine the anomaly scores of single metric series (``says``) into one score per service.
+        """Combine the anomaly scores of single metric series into one score per service.
 
         Within a metric category, such as latency, only the highest score counts. Also return, for
         each service, the index of its highest-scoring series, or -1 if it has none.

@@ -71,7 +71,7 @@ class FailureCusum:
         self._unsure = 0
 
     def add(self, *, wrong: bool) -> None:
-        """Count one observation in the current time bin, as bad if ``wrong`` is set."""
+        """Count one good or bad observation, such as a request's result, in the current time bin."""
         self.trials += 1
         self.wrong += wrong
 

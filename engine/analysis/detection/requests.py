@@ -105,7 +105,7 @@ class RequestMonitor:
         return self._join.dropped + self._overflowed
 
     def add(self, span: TraceSpan) -> None:
-        """Add one span."""
+        """Add one trace span to be checked for slow, failed and missing calls."""
         self._join.add(span)
 
     def tell_way(self, edge: Edge, span: TraceSpan, own_ms: float, *, failed: bool) -> None:

@@ -206,9 +206,9 @@ def _bad(series: LinkSeries, counts: Counts, ground: EvidenceKind) -> int:
 
 
 def _weight(into: Mapping[str, LinkSeries], ground: EvidenceKind, now_ms: int) -> tuple[float, str]:
-    """Return the evidence weight and the name of the caller whose calls to a service do worst.
+    """Return the evidence weight of the failed or slow calls to a service, and its worst-affected caller.
 
-    ``into`` holds the request counts of each caller. ``ground`` selects failed or slow calls.
+    The input is each caller's request counts, and the symptom type to consider (failed or slow).
     """
     best, worst = 0.0, ""
     for caller, series in into.items():
@@ -222,9 +222,9 @@ def _weight(into: Mapping[str, LinkSeries], ground: EvidenceKind, now_ms: int) -
 
 
 def _has_recovered(series: LinkSeries, ground: EvidenceKind, now_ms: int) -> bool:
-    """Check whether a link has recovered: it had at least five recent calls, and none was bad.
+    """Check whether a call link has recovered: it had at least five recent calls, and none was bad.
 
-    ``ground`` selects whether "bad" means failed or slow.
+    A bad call is a failed or a slow one, depending on the given symptom type.
     """
     counts = series.counts(now_ms - RECOVERED_AFTER_MS, now_ms)
     return counts.attempts >= 5 and not _bad(series, counts, ground)
@@ -239,9 +239,9 @@ def _is_unanswered(series: LinkSeries, now_ms: int) -> bool:
 def _callee_shares(
     service: str, links: Links, into: Mapping[str, LinkSeries], ground: EvidenceKind, now_ms: int
 ) -> dict[str, float]:
-    """Return, for each callee of ``service``, the share of the service's symptoms that it explains.
+    """Return, for each callee of ``service``, the share of the service's symptoms that the callee explains.
 
-    ``ground`` selects the symptom: failed calls or latency above the baseline.
+    The given symptom type selects failed calls or latency above the baseline.
     """
     incoming = sum(_amount(series, ground, now_ms) for series in into.values())
     if incoming <= 0:
@@ -256,7 +256,7 @@ def _callee_shares(
 
 
 def _amount(series: LinkSeries, ground: EvidenceKind, now_ms: int) -> float:
-    """Return the size of a link's recent symptoms, for the symptom type ``ground``.
+    """Return the size of a call link's recent symptoms of the given type.
 
     For failures, this is the number of failed calls. For latency, it is the total milliseconds
     above the baseline, which is estimated from the number of slow calls if it was not measured.

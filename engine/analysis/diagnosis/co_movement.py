@@ -73,7 +73,7 @@ def _oriented_signal(
 def _no_data_signal(history: History, service: str, paged: _Signal) -> _Signal:
     """Return a time series that is 1 while ``service`` sent no metrics, and 0 otherwise.
 
-    The series has the timestamps of ``paged``, the metric that triggered the alert.
+    The series has the same timestamps as the metric that triggered the alert.
     """
     edges = np.concatenate(([paged.times_s[0] - history.step_s], paged.times_s))
     heard = np.zeros(len(paged.times_s), dtype=np.int64)

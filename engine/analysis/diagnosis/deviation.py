@@ -93,7 +93,7 @@ def split_series(
 def deviations(
     cuts: Iterable[SplitSeries], relative_floor: float = RELATIVE_FLOOR
 ) -> list[Deviation | None]:
-    """Return how far each metric series in ``cuts`` deviates from its baseline.
+    """Return how far each of the given metric series deviates from its baseline.
 
     The result for a series is None if it has too few baseline samples, or no samples in the period
     under analysis.

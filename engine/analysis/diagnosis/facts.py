@@ -163,7 +163,7 @@ def fact_reasons(
     seen: Mapping[str, CallSymptoms],
     graph: DependencyGraph = _UNCONNECTED,
 ) -> list[CauseEvidence]:
-    """Return the evidence that each service's live state gives about that service."""
+    """Return the root cause evidence from each service's live state, such as its status and health checks."""
     found = []
     is_down = any(it.complaints and _is_down(it.complaints[0]) for it in facts.values())
     victims = Counter(fact.complaints[0].thing for fact in facts.values() if fact.complaints)
@@ -201,8 +201,8 @@ def blocked_callers(
     """Return the services that depend on a service that has just gone down or is hung.
 
     The outage alone explains any latency, failures, open files or alerts of these callers, which
-    often look worse than the idle failed service. If ``among`` is given, only outages of the
-    services in it count.
+    often look worse than the idle failed service. The search can be limited to outages of certain
+    services (``among``).
     """
     return frozenset(
         caller
@@ -288,7 +288,7 @@ def _liveness(fact: ServiceFacts, trouble: CallSymptoms, below: Sequence[Service
     """Return the weight of the evidence that a service is down or hung.
 
     Many health checks also test the service's dependencies. A failed check is therefore ignored
-    while a dependency in ``below`` is down or unresponsive.
+    while a dependency is down or unresponsive.
     """
     if fact.fails_tls:
         return TLS_FAILURE

@@ -103,7 +103,7 @@ def _is_real(
     """Check whether an alert reflects a real fault and not just noise.
 
     The fault is real if the alerting metric deviates significantly from its baseline, or if the top
-    suspect ``best`` has a high score.
+    suspect has a high score.
     """
     if best.score >= CLEAR_FAULT_SCORE:
         return True

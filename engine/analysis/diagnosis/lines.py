@@ -53,7 +53,7 @@ def line_reasons(history: History, from_s: float, to_s: float) -> list[CauseEvid
 
 
 def _weight(expected: float, came: float) -> float:
-    """Return the evidence weight of a log template that appeared ``came`` times, not ``expected``."""
+    """Return the evidence weight of a log template, from its actual and its expected number of lines."""
     off = (came - expected) / sqrt(OVERDISPERSION * expected + 1.0)
     return deviation_log_odds(max(0.0, off))
 
@@ -61,7 +61,7 @@ def _weight(expected: float, came: float) -> float:
 def _mentions(services: Sequence[str], told: Sequence[CauseEvidence]) -> list[CauseEvidence]:
     """Return evidence against each service that another service's error log mentions by name.
 
-    ``told`` is the evidence already found in logs. Only the names in ``services`` are matched.
+    The log evidence found so far is searched for the names in ``services``.
     """
     known = frozenset(services)
     found = []

@@ -67,10 +67,10 @@ def metric_evidence(
     span_losses: Mapping[str, float],
     paged: str = "",
 ) -> MetricEvidence:
-    """Return the root cause evidence from all metrics in the time range ``stretch``.
+    """Return the root cause evidence from all metrics in the given time range.
 
-    ``span_losses`` gives each service's latency deviation as measured by trace spans. ``paged`` is
-    the name of the metric that triggered the alert, if any.
+    Further inputs are each service's latency deviation as measured by trace spans
+    (``span_losses``), and the name of the metric that triggered the alert, if any (``paged``).
     """
     views = MetricAttributor(history.services, callees)
     keyed = [
@@ -232,7 +232,7 @@ def _explained(
     callees: Mapping[str, frozenset[str]],
     worst: Mapping[str, float],
 ) -> float:
-    """Return the share of the extra latency or failures of service ``name`` that its callees explain."""
+    """Return the share of a service's latency or failures above baseline that its callees explain."""
     # Sort for determinism: floating-point sums depend on the order.
     below = sorted(callees.get(name, frozenset()))
     same = sum(

@@ -95,9 +95,9 @@ def gather_evidence(
     page: ExternalPage | None = None,
     paged: str = "",
 ) -> list[CauseEvidence]:
-    """Collect the evidence about all services from spans, metrics and logs.
+    """Collect the root cause evidence about all services from spans, metrics and logs.
 
-    ``paged`` names the alerting metric when no ``page`` is available.
+    Without an alert (``page``), the name of the alerting metric can be given instead (``paged``).
     """
     paged = page.metric if page is not None else paged
     spans = span_evidence(history.traces, callees, stretch.from_s, stretch.to_s)
@@ -117,8 +117,8 @@ def _discount_inherited(
 ) -> None:
     """Reduce the evidence against services whose symptoms may be caused by a dependency.
 
-    This applies if a dependency has a similarly high root cause score. ``weighed`` holds the
-    evidence by service and is changed in place.
+    This applies if a dependency has a similarly high root cause score. The given evidence is
+    changed in place.
     """
     scores = {name: sum(r.weight for r in by.values()) for name, by in weighed.items()}
     hurts = {

@@ -76,9 +76,9 @@ _NO_TRANSIT_TIME = (0.0, 0.0, "")
 def span_evidence(
     book: TraceStatistics, callees: Mapping[str, frozenset[str]], from_s: float, to_s: float
 ) -> SpanEvidence:
-    """Return root cause evidence from the trace spans that ended from ``from_s`` to ``to_s``.
+    """Return root cause evidence from the statistics of the spans that ended from ``from_s`` to ``to_s``.
 
-    ``book`` holds the span statistics. ``callees`` is unused.
+    The parameter ``callees`` is unused.
     """
     reasons, losses = _time(book, from_s, to_s)
     return SpanEvidence([*reasons, *_failures(book, from_s, to_s)], losses)
@@ -131,7 +131,7 @@ def _time(
 def _attribute_transit_time(
     gaps: Mapping[Edge, _ExcessTime],
 ) -> dict[str, tuple[float, float, str]]:
-    """Divide the extra time that calls spent in transit among their callers and callees.
+    """Divide the above-baseline time that calls spent in transit among their callers and callees.
 
     For each service, return its share in milliseconds, the largest deviation among its links, and
     the service at the other end of that link.
@@ -168,7 +168,7 @@ def _consistency(ways: list[_ExcessTime]) -> float:
 def _excess_time(binned: Binned, from_s: float, to_s: float) -> _ExcessTime:
     """Return how much longer than usual a set of calls took from ``from_s`` to ``to_s``.
 
-    ``binned`` holds the durations, by time bin, of one operation or of the calls between two services.
+    The input is the durations, by time bin, of one operation or of the calls between two services.
     """
     before = binned.between(float("-inf"), _first_bin(from_s))
     within = binned.between(_first_bin(from_s), to_s)
@@ -209,7 +209,7 @@ def _duration_baseline(durations: np.ndarray) -> _DurationBaseline:
 
 
 def _lost(each: Bin, usual: _DurationBaseline) -> tuple[float, float]:
-    """Return the milliseconds above baseline and the share of slow calls in the time bin ``each``."""
+    """Return the milliseconds above baseline and the share of slow calls in one time bin."""
     if not each.values:
         return 0.0, 0.0
     beyond = [usual.beyond_ms(value) for value in each.values]

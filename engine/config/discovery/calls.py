@@ -28,9 +28,9 @@ def infer_calls(
 ) -> tuple[DiscoveredCall, ...]:
     """Return the calls between ``services``, each with its strongest evidence.
 
-    ``seen`` maps each caller to the services it had connections to. A guess from start order is
-    dropped if there is a call in the opposite direction, because a proxy may start before its
-    backend.
+    One kind of evidence is the observed connections of each caller (``seen``). A guess from start
+    order is dropped if there is a call in the opposite direction, because a proxy may start before
+    its backend.
     """
     known = _without_shared_variables(services)
     namespaces = {_namespace_of(it) for it in known} - {""}

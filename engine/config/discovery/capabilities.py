@@ -28,7 +28,7 @@ def binding_of(resource: Mapping[str, str | int]) -> Binding | None:
 
 
 def with_resource_error(service: DiscoveredService) -> DiscoveredService:
-    """Validate the entry that says what runs ``service``, and add any error to its ``missing`` list."""
+    """Validate a service's ``[resources]`` entry, and add any error to the service's ``missing`` list."""
     try:
         if service.resource:
             _parse_binding(service.name, service.resource)

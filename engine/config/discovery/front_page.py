@@ -130,9 +130,9 @@ async def _visits_at(
 async def _named_visits(
     session: aiohttp.ClientSession, url: str, names: tuple[str, ...], *, is_silent: bool
 ) -> AsyncIterator[SiteVisit]:
-    """Request ``url`` with each host name in ``names``, and yield the results.
+    """Request ``url`` once with each of the given host names, and yield the results.
 
-    If ``is_silent`` is true, the requests may time out, so they are sent concurrently.
+    If the requests are likely to time out (``is_silent``), they are sent concurrently.
     """
     for batch in [names] if is_silent else [(it,) for it in names]:
         for found in await asyncio.gather(
@@ -166,7 +166,7 @@ def _is_front(found: SiteVisit) -> bool:
 def _needs_name(named: SiteVisit, plain: SiteVisit | None) -> bool:
     """Check whether a site must be requested by host name, for TLS or to get the right page.
 
-    ``named`` is the result of a request with the host name, and ``plain`` that of one without.
+    The check compares the results of two requests, one with the host name and one without.
     """
     return named.is_tls or plain is None or not is_same_page(named.answer, plain.answer)
 

@@ -164,7 +164,7 @@ async def with_proxy_warning(
     services: Iterable[DiscoveredService],
     calls: Iterable[DiscoveredCall],
 ) -> DiscoveredEntryPoint:
-    """Return the probe ``promise``, with a warning if its page comes from a proxy alone.
+    """Return the given probe, with a warning added if a proxy serves the probed page without the application.
 
     Such a probe would keep passing while the application is down.
     """
@@ -265,7 +265,7 @@ async def _better_probe(
 async def with_own_health(
     services: tuple[DiscoveredService, ...], calls: Iterable[DiscoveredCall]
 ) -> tuple[DiscoveredService, ...]:
-    """Return ``services``, each with a health endpoint that it answers itself, if it has one.
+    """Return ``services``, each with a health endpoint that the service itself serves, if there is one.
 
     An endpoint that a service only forwards to a backend is dropped. A service that requires a Host
     header is requested with the site names of its callers.
@@ -311,7 +311,7 @@ async def _by_name(
 async def _with_own_endpoint(
     session: aiohttp.ClientSession, service: DiscoveredService, behind: list[DiscoveredService]
 ) -> DiscoveredService:
-    """Return ``service`` with the first common health endpoint that it does not proxy to a backend."""
+    """Return ``service`` with the first common health endpoint that is not just proxied to a backend."""
     web = [it for it in behind if not kind_of(it.program)[1]]
     if not service.health or service.health in service.pages or not web:
         return service

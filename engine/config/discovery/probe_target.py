@@ -75,7 +75,7 @@ def choose_probe_target(
 
 
 def probe_of(name: str, page: FrontPage) -> DiscoveredEntryPoint:
-    """Return the probe that requests ``page`` of the service ``name``."""
+    """Return a probe that requests the given page of the named service."""
     return DiscoveredEntryPoint(
         *(page.url, name, page.host, page.is_for_people, page.is_reached, page.within),
         ca_file=page.ca_file,
@@ -116,7 +116,7 @@ def _rank(page: FrontPage) -> tuple[bool, ExposureKind, bool]:
 
 
 def for_in_cluster_engine(promise: DiscoveredEntryPoint) -> DiscoveredEntryPoint:
-    """Return the probe ``promise`` adapted for an engine that runs inside the Kubernetes cluster.
+    """Return the given probe, adapted for an engine that runs inside the Kubernetes cluster.
 
     A URL that is local or was unreachable is replaced by the cluster-internal one.
     """

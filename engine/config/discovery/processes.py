@@ -75,7 +75,7 @@ def with_processes(service: DiscoveredService, proc: Path = PROC) -> DiscoveredS
 def _proxy_settings(
     service: DiscoveredService, family: Iterable[int], proc: Path, root: Path
 ) -> ProxySettings:
-    """Return the configuration of the first reverse proxy among a service's processes (``family``)."""
+    """Return the configuration of the first reverse proxy among a service's processes."""
     started = [(it, Path(_link(proc / str(it) / "exe")).name) for it in family]
     for pid, program in (*started, (service.pid, service.program)):
         if is_proxy(program):
@@ -160,7 +160,7 @@ def _environment_and_arguments(pid: int, proc: Path) -> Iterator[str]:
 
 
 def _written_files(family: Iterable[int], proc: Path) -> Iterator[WrittenFile]:
-    """Yield the files that the processes with the PIDs in ``family`` have open for writing only.
+    """Yield the files that the given processes have open for writing only.
 
     Files that are open for appending count too. These are the candidates for the service's log.
     """
@@ -264,7 +264,7 @@ class Connections:
         self.seen: dict[str, set[str]] = {it.name: set() for it in self._here}
 
     def look(self) -> None:
-        """Sample the current connections."""
+        """Record the TCP connections that currently exist between the tracked services."""
         tables: dict[str, list[Socket]] = {}
         for service in self._here:
             network = _network(service.pid)

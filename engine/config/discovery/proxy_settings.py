@@ -156,9 +156,10 @@ def _configurations(process: ProxyProcess, bases: Sequence[Path], pattern: str) 
 def _files(
     process: ProxyProcess, bases: Sequence[Path], pattern: str, wanted: re.Pattern[str]
 ) -> list[Path]:
-    """Return the files that match ``pattern`` in the first directory of ``bases`` that has any.
+    """Return the files that match ``pattern`` in the first of the given directories that has a match.
 
-    If the pattern matches a directory, the files in it whose names match ``wanted`` are returned.
+    If the pattern matches a directory, return the files in that directory whose names match a
+    second pattern (``wanted``).
     """
     for base in bases:
         found: list[Path] = []

@@ -49,7 +49,7 @@ class ScanResult(msgspec.Struct, frozen=True):
 async def discover_services(
     where: DiscoveryOptions, tell: Callable[[DiscoveryResult], None]
 ) -> ScanResult:
-    """Run a discovery scan, calling ``tell`` with each tool's result as soon as it arrives."""
+    """Run a discovery scan, and pass each tool's result to the given callback as soon as it arrives."""
     services = await list_services(where, tell)
     services, seen = await _sample_connections(await with_listeners(services))
     known, metrics = infer_calls(services, seen), Metrics(where.prometheus)
@@ -90,7 +90,7 @@ def _orchestrator_queries(
 ) -> list[Awaitable[DiscoveryResult]]:
     """Return the discovery queries to run against the selected orchestrators.
 
-    Unavailable orchestrators are reported at once through the callback ``tell``.
+    Unavailable orchestrators are reported at once through the given callback.
     """
     wanted = (it for it in ORCHESTRATORS if it in where.tools)
     return [

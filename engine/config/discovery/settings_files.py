@@ -29,7 +29,7 @@ _HOST = re.compile(r"[a-z0-9][a-z0-9-]*(?:\.[a-z0-9-]+)*", re.IGNORECASE)
 def config_lines(arguments: Iterable[str], programs: Iterable[str], folder: Path) -> Iterator[str]:
     """Yield the lines of the config files named in ``arguments``, or else of the defaults in /etc.
 
-    Relative paths are resolved against ``folder``, and includes are followed.
+    Relative paths are resolved against the given directory, and includes are followed.
     """
     named = [folder / it for text in arguments for it in _FILE.findall(text)]
     usual = [Path("/etc", it, f"{it}.conf") for it in programs]

@@ -108,9 +108,9 @@ def node_settings_text(
 
 
 def probe_table_text(promise: DiscoveredEntryPoint, known: Container[str]) -> str:
-    """Return the ``[probe]`` section of the settings file for the probe target ``promise``.
+    """Return the ``[probe]`` section of the settings file for the given probe target.
 
-    The section names the probed service only if that is among the service names in ``known``.
+    The section names the probed service only if that is one of the known services.
     """
     who = f"\nservice = {toml(promise.service)}" if promise.service in known else ""
     who += f"\nhost = {toml(promise.host)}" if promise.host else ""

@@ -46,7 +46,7 @@ def outgoing(sockets: Iterable[Socket]) -> list[Socket]:
 
 
 def connect_addresses(bound: Collection[str]) -> tuple[str, ...]:
-    """Return the addresses to connect to for a port that is bound to ``bound``, best first."""
+    """Return the addresses through which to reach a port with the given bind addresses, best first."""
     usable = [it for it in bound if not ipaddress.ip_address(it).is_link_local]
     if not usable or _ANY[0] in usable or "127.0.0.1" in usable:
         return ("127.0.0.1",)

@@ -25,13 +25,13 @@ class PayloadBundler:
     """A queue that combines the outgoing payloads of one event loop iteration, by NATS subject."""
 
     def __init__(self, most_bytes: int) -> None:
-        """Queue at most ``most_bytes`` bytes."""
+        """Create an empty queue that holds at most the given number of bytes."""
         self._most_bytes = most_bytes
         self._bytes = 0
         self._waiting: dict[str, list[bytes]] = {}
 
     def put(self, subject: str, payload: bytes) -> bool:
-        """Queue a payload. Return False if the queue is full."""
+        """Queue an outgoing payload for the next bundled bus message. Return False if the queue is full."""
         if self._bytes + len(payload) > self._most_bytes:
             return False
         self._bytes += len(payload)

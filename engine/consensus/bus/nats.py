@@ -75,7 +75,7 @@ class NatsBus:
     """One user's connection to the NATS bus. Create it with ``connect``."""
 
     def __init__(self, client: NatsClient, user: str) -> None:
-        """Wrap a client that ``connect`` will open."""
+        """Wrap a NATS client that is not connected yet. ``connect()`` opens the connection."""
         self._client = client
         self._user = user
         self._dropped = 0
@@ -90,7 +90,7 @@ class NatsBus:
 
     @classmethod
     async def connect(cls, credential: Path) -> "NatsBus":
-        """Connect with the credential file ``credential``, waiting until a server is available.
+        """Connect to the bus with the given credential file, waiting until a server is available.
 
         Raises:
             Malformed: The file cannot be used.
@@ -110,7 +110,7 @@ class NatsBus:
     async def enter(
         cls, servers: Sequence[str], user: str, key: BusKey, certificate: str = ""
     ) -> "NatsBus":
-        """Connect to one of ``servers`` with ``key``, and fail over to another if it goes down.
+        """Connect to one of the given NATS servers with a private key, failing over if that server goes down.
 
         Waits until a server accepts the key. Uses TLS if a PEM ``certificate`` is given.
         """

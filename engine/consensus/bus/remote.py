@@ -80,7 +80,7 @@ def read_remote_bus(paths: DataPaths) -> RemoteBusConfig:
 
 
 def write_remote_bus(paths: DataPaths, far: RemoteBusConfig) -> None:
-    """Save the remote bus configuration ``far``, and write the certificates for the NATS server."""
+    """Save the configuration of remote bus access, and write the certificates for the NATS server."""
     replace_file(paths.bus / "far.json", msgspec.json.encode(far), mode=PRIVATE)
     replace_file(paths.bus / "servers.pem", far.certificates)
 
@@ -92,7 +92,7 @@ def remote_config_sections(
     files: tuple[str, str],
     is_here: Callable[[str], bool],
 ) -> Mapping[str, Any]:
-    """Return the sections of the NATS configuration that let other machines reach the server ``own``.
+    """Return the sections of the NATS configuration that let other machines reach this server.
 
     Args:
         paths: The data directory of the instance or node that runs the server.

@@ -94,7 +94,7 @@ def claimed_generations(paths: DataPaths, agent: AgentId) -> list[int]:
 def active_generation(paths: DataPaths, agent: AgentId, constitution: Genesis) -> int:
     """Return the number of the replacement process that now acts as ``agent``; 0 for the original.
 
-    That is the process whose key is in the epoch configuration ``constitution``.
+    That is the process whose key is in the given epoch configuration.
     """
     wanted = constitution.agent_keys()[agent]
     for generation in claimed_generations(paths, agent):

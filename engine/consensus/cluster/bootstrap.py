@@ -213,7 +213,7 @@ def _pin(genesis: Genesis) -> None:
 
 
 async def wait_for_genesis(paths: DataPaths) -> tuple[Genesis, Rules, Manifest]:
-    """Wait for the genesis, and return it with the policy rules and the manifest that it pins.
+    """Wait for the genesis (the cluster's initial configuration), and return it with the policy and manifest.
 
     Raises:
         Malformed: A file does not match its digest in the genesis, or the genesis did not appear in time.
@@ -255,7 +255,7 @@ def _pin_first_genesis(paths: DataPaths) -> None:
 
 
 def _is_group_writable(folder: Path) -> bool:
-    """Check whether the current user owns the directory ``folder`` and its group may write to it."""
+    """Check whether the given directory is owned by the current user and is group-writable."""
     found = folder.stat()
     return found.st_uid == os.geteuid() and bool(found.st_mode & stat.S_IWGRP)
 

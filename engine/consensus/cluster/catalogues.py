@@ -44,7 +44,7 @@ class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
 
     @property
     def version(self) -> tuple[int, int]:
-        """The format and its revision, which order catalogues by the operations that they allow."""
+        """The catalogue's format version and revision. A higher version allows more ledger operations."""
         return (self.fold, self.revision)
 
     @property

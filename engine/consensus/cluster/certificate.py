@@ -22,12 +22,12 @@ def approval_digest(approved: PlanApproved | None) -> Digest:
 
 
 def certificate_digest(body: CertificateBody) -> Digest:
-    """Return a certificate's hash, which is its ID. Each action runs at most once per ID."""
+    """Return a quorum certificate's hash, which is its ID. Each action runs at most once per ID."""
     return digest_of("certificate", encode(body))
 
 
 def sign_body(body: CertificateBody, signer: Signer) -> bytes:
-    """Return one agent's signature over ``body``."""
+    """Return one agent's signature over the body of a quorum certificate."""
     return signer.sign(Domain.CERTIFICATE, encode(body))
 
 

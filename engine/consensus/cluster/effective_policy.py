@@ -80,7 +80,7 @@ class Amendments(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_d
         return {**self.speakers, **posted, **invited, **tokens}
 
     def fleet_in(self, founding: Manifest) -> Manifest:
-        """Return the fleet in effect, given the manifest ``founding`` from bootstrap."""
+        """Return the fleet manifest that is in effect, given the cluster's initial manifest."""
         return _with_services(self.fleet or founding, self.joined)
 
 
@@ -111,9 +111,9 @@ class EffectivePolicy(NamedTuple):
         return reduce(Policy.stricter, words) if words else general
 
     def mode_at(self, spec: ServiceSpec, repair: str, general: Policy) -> Policy:
-        """Return the automation mode (observe, ask or auto) for the action ``repair`` on one service.
+        """Return the automation mode (observe, ask or auto) for one action on one service.
 
-        ``general`` is the mode that the policy sets for the plan's risk level.
+        The caller passes the mode that the policy sets for the plan's risk level (``general``).
         """
         if self.fleet.earns_trust:
             return spec.word(repair) or general
@@ -126,7 +126,7 @@ class EffectivePolicy(NamedTuple):
         return f"{self.rules.in_words()}{more}"
 
     def lets(self, operator: AuthorId, duty: OperatorRole) -> bool:
-        """Check whether ``operator`` has the role ``duty`` or a higher one."""
+        """Check whether ``operator`` has the given role or a higher one."""
         return _RANK[self.duties.get(operator, OperatorRole.GOVERN)] >= _RANK[duty]
 
     def amended(self, amendments: Amendments) -> "EffectivePolicy":

@@ -26,7 +26,7 @@ def entry_services(services: Iterable[str], calls: Iterable[tuple[str, str]]) ->
 
 
 def _reachable_from(first: str, callees: Mapping[str, set[str]]) -> set[str]:
-    """Return ``first`` and all services that it calls, directly or indirectly."""
+    """Return the given service and all services that it calls, directly or indirectly."""
     found = {first}
     rest = [first]
     while rest:

@@ -92,7 +92,7 @@ class EpochChanges(PendingEpoch):
     """
 
     def order(self, number: int, author: AuthorId, epoch: int, change: Change) -> str:
-        """Accept a configuration change from ledger entry ``number`` for the next epoch.
+        """Accept a configuration change from the given ledger entry, to take effect in the next epoch.
 
         Return the reason if the change is rejected, or else an empty string.
         """
@@ -346,7 +346,7 @@ class EpochChanges(PendingEpoch):
     # --- format 4 and later -----------------------------------------------------------------------
 
     def is_name_free(self, name: AuthorId) -> bool:
-        """Check whether no key holder and no node has ``name``, in this epoch or the next."""
+        """Check whether ``name`` is unused by all nodes and registered keys, in this epoch and the next."""
         due, now = self.due, self.constitution
         used = {ACTUATOR, PROBE, *now.author_keys(), *self.operators, *due.keys}
         services = due.fleet.service if due.fleet is not None else ()

@@ -42,7 +42,10 @@ class AmendedEpochStart(NamedTuple):
 
 
 class EpochConfig(Genesis, frozen=True, forbid_unknown_fields=True):
-    """The configuration of an epoch after the first. Its keys are valid from entry ``after`` + 1."""
+    """The cluster's members, keys and policy during one epoch (configuration period) after the first.
+
+    Its keys are valid from the ledger entry that follows entry number ``after``.
+    """
 
     founded: Digest
     """The cluster ID, which is always the digest of the genesis."""
@@ -80,7 +83,7 @@ class EpochConfig(Genesis, frozen=True, forbid_unknown_fields=True):
 
     @property
     def rules(self) -> Rules | None:
-        """The policy in effect, or None if it is still that of the genesis."""
+        """The policy in effect, or None if the policy has not changed since bootstrap."""
         return self.amendments.rules
 
     @property
@@ -90,7 +93,7 @@ class EpochConfig(Genesis, frozen=True, forbid_unknown_fields=True):
 
     @property
     def base(self) -> tuple[int, Digest]:
-        """The epoch's starting point: the previous entry's number and the hash chain's initial value."""
+        """Where this epoch starts in the ledger: the previous entry's number and the initial chain hash."""
         return self.after, digest_of("charter", encode(self))
 
     def author_keys(self) -> dict[AuthorId, bytes]:
@@ -102,12 +105,12 @@ NO_AMENDMENTS = Amendments()
 
 
 def amendments_of(constitution: Genesis) -> Amendments:
-    """Return the configuration changes since bootstrap that the epoch ``constitution`` includes."""
+    """Return all configuration changes made between bootstrap and the given epoch."""
     return constitution.amendments if isinstance(constitution, EpochConfig) else NO_AMENDMENTS
 
 
 def has_weak_quorum(voices: Iterable[AuthorId], constitution: Genesis) -> bool:
-    """Check whether the authors in ``voices`` are enough to include at least one honest one.
+    """Check whether the given authors are enough to include at least one honest one.
 
     That takes f+1, where f is the number of faulty agents tolerated. Authors on the same node count
     as one, because an attacker who controls the node controls them all.
@@ -118,12 +121,12 @@ def has_weak_quorum(voices: Iterable[AuthorId], constitution: Genesis) -> bool:
 
 
 def effective_policy_of(constitution: Genesis, founding: EffectivePolicy) -> EffectivePolicy:
-    """Return the effective policy of an epoch, given the policy ``founding`` from bootstrap."""
+    """Return the effective policy of an epoch, given the cluster's initial policy."""
     return founding.amended(amendments_of(constitution))
 
 
 def catalogue_of(constitution: Genesis) -> Catalogue:
-    """Return the action catalogue of the epoch with the configuration ``constitution``.
+    """Return the catalogue of allowed actions that is in effect in the given epoch.
 
     Raises:
         Malformed: The cluster was bootstrapped by a newer release.
@@ -138,12 +141,12 @@ def cluster_checkpoint_period(founding: Genesis) -> int:
 
 
 def rules_of(constitution: Genesis, founding: Rules) -> Rules:
-    """Return the policy rules of an epoch, given the rules ``founding`` from bootstrap."""
+    """Return the policy rules of an epoch, given the cluster's initial rules."""
     return amendments_of(constitution).rules or founding
 
 
 def describe_epoch_changes(charter: Genesis, before: Genesis, founding: Rules) -> str:
-    """Describe how the epoch configuration ``charter`` differs from the previous one, ``before``."""
+    """Describe how an epoch's configuration differs from that of the previous epoch."""
     old, keys = before.agent_keys(), charter.agent_keys()
     replaced = sorted(agent for agent, key in keys.items() if old[agent] != key)
     words = [f"new key for {', '.join(replaced)}"] if replaced else []
@@ -185,9 +188,9 @@ class KeyClaim(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fiel
 
 
 def claim(agent: AgentId, constitution: Genesis, signer: Signer) -> bytes:
-    """Return the signature with which ``signer`` asks to become the new key of ``agent``.
+    """Return the signature with which a new process requests that its key become the key of ``agent``.
 
-    It proves possession of the key, and is valid only in the epoch configured by ``constitution``.
+    The signature proves possession of the key, and is valid only in the given epoch.
     """
     return sign_key_claim(AuthorId(agent), constitution.cluster, constitution.epoch, signer)
 

@@ -17,7 +17,7 @@ _PRIVATE_KINDS = frozenset({"route", "client", "query", "url"})
 
 
 def ledger_finding(finding: CheckFinding, node: str = "") -> Finding:
-    """Return the ledger form of a finding from the report of ``node``, without any of its texts."""
+    """Convert a finding that ``node`` reported to the form stored in the ledger, which has no free text."""
     found = finding.object
     name = _digest_name(found.name) if found.kind in _PRIVATE_KINDS else _plain(found.name)
     return Finding(
@@ -54,7 +54,10 @@ def is_valid_finding(finding: Finding) -> bool:
 
 
 def machine_subject(node: str) -> str:
-    """Return the subject of an incident about the machine ``node``, which is empty for the engine's."""
+    """Return the subject (the affected-object name) for an incident about a whole machine.
+
+    ``node`` is empty for the engine's own machine.
+    """
     return f"{MACHINE_SUBJECT}-{node}" if node else MACHINE_SUBJECT
 
 

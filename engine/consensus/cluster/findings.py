@@ -455,13 +455,13 @@ def in_current_wording(words: str) -> str:
 
 
 def explanation_for(words: str) -> FindingExplanation | None:
-    """Return the explanation of the Kubernetes or Docker problem that ``words`` describes, or None."""
+    """Return the explanation of the Kubernetes or Docker problem that the given text describes, or None."""
     words = in_current_wording(words)
     return next((it for it in FINDING_EXPLANATIONS.values() if f" {it.says}" in words), None)
 
 
 def remedy_for_finding(words: str, tool: str = "kubectl", undo: str = "") -> str:
-    """Return the suggested fix and command for the Kubernetes or Docker problem in ``words``.
+    """Return the suggested fix and command for the Kubernetes or Docker problem in the given text.
 
     Return an empty string if the text describes no known problem. ``tool`` is the command prefix
     that selects the object's namespace. ``undo`` is the command that rolls back the new release, if

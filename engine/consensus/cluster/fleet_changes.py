@@ -10,7 +10,7 @@ __all__ = ["differences", "merge_remote_services", "remove_node_services"]
 
 
 def differences(before: Manifest, after: Manifest) -> Iterator[str]:
-    """Yield one line of text for each difference between ``before`` and ``after``."""
+    """Yield one line of text for each difference between two fleet manifests."""
     old = {spec.name: spec for spec in before.service}
     new = {spec.name: spec for spec in after.service}
     if gone := sorted(set(old) - set(new)):
@@ -39,11 +39,10 @@ def differences(before: Manifest, after: Manifest) -> Iterator[str]:
 
 
 def merge_remote_services(wanted: Manifest, before: Manifest) -> Manifest:
-    """Return the manifest ``wanted``, plus the services that the old manifest has on other nodes.
+    """Return the manifest from the engine's settings, plus the old manifest's services on other nodes.
 
-    ``wanted`` comes from the engine's settings, and ``before`` is the old manifest. A service that
-    was moved to another node stays there. The nodes' permissions to act while disconnected are
-    kept.
+    A service that was moved to another node stays there. The nodes' permissions to act while
+    disconnected are kept.
     """
     away = {it.name: it for it in before.service if it.place}
     if not away:
@@ -68,7 +67,7 @@ def merge_remote_services(wanted: Manifest, before: Manifest) -> Manifest:
 
 
 def remove_node_services(fleet: Manifest, place: str) -> Manifest:
-    """Return ``fleet`` without the services on the node ``place`` and their calls, SLOs and permits."""
+    """Return the fleet manifest without the given node's services and their calls, SLOs and permits."""
     gone = {str(it.name) for it in fleet.service if it.place == place}
     objective = fleet.objective
     if objective.service in gone:

@@ -160,7 +160,7 @@ def _row(table: str, value: object, edit: Edit) -> Any:  # noqa: ANN401 -- of ei
 
 
 def _compare_and_swap(edit: Edit, stands: Any) -> Any:  # noqa: ANN401 -- any value of a fleet
-    """Return the edit's new value, provided that the current value ``stands`` is the expected one.
+    """Return the edit's new value, provided that the current value is the one that the edit expects.
 
     Raises:
         Malformed: The current value differs from the edit's old value.

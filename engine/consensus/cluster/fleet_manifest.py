@@ -88,15 +88,15 @@ class ServiceSpec(ManifestSection, frozen=True):
     """The node where the service runs. Empty for the engine's own node."""
 
     def __hash__(self) -> int:
-        """Hash without ``may``, which is a dict, so that call graphs can be cached by manifest."""
+        """Return a hash that omits the unhashable dict field ``may``, so that manifests can be cache keys."""
         return hash((self.name, self.kind, self.release))
 
     def word(self, repair: str) -> Policy | None:
-        """Return the automation mode that operators set for the action ``repair`` here, or None."""
+        """Return the automation mode that operators set for the given action on this service, or None."""
         return self.may.get(repair, self.may.get(EVERY_REPAIR))
 
     def mode(self, repair: str) -> Policy:
-        """Return the most permissive automation mode that this service allows for the action ``repair``."""
+        """Return the most permissive automation mode that this service allows for the given action."""
         return self.word(repair) or Policy.AUTO
 
 
@@ -169,7 +169,7 @@ class Manifest(ManifestSection, frozen=True):
 
     @property
     def promises(self) -> tuple[Objective, ...]:
-        """All SLOs, starting with ``objective``."""
+        """All SLOs of the fleet, starting with the one in the ``objective`` field."""
         return (self.objective, *self.promise)
 
     @property
@@ -187,7 +187,7 @@ class Manifest(ManifestSection, frozen=True):
         return digest_of("fleet", encode(self))
 
     def digest_in(self, fold: int) -> Digest:
-        """Return the manifest's hash as computed in version ``fold`` of the ledger format.
+        """Return the manifest's hash as computed in the given version of the ledger format.
 
         Version 1 omits the fields that were added later.
         """
@@ -468,7 +468,7 @@ class ServiceStatus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A release that is rolling out next to the live one but does not serve traffic yet."""
 
     def dial(self, knob: RuntimeParameterKind, about: str = "") -> RuntimeParameter | None:
-        """Return the service's runtime parameter of the kind ``knob``, or None if it has none."""
+        """Return the service's runtime parameter of the given kind, or None if the service has none."""
         return next((it for it in self.dials if (it.knob, it.about) == (knob, about)), None)
 
 

@@ -46,7 +46,7 @@ class Genesis(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def base(self) -> tuple[int, Digest]:
-        """The epoch's starting point: the previous entry's number and the hash chain's initial value."""
+        """Where the first epoch starts in the ledger: the previous entry's number and the initial chain hash."""
         return 0, self.cluster
 
     @property

@@ -36,16 +36,19 @@ class KeyIssuer(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="ke
 def apply_key_changes(  # noqa: C901 -- one case for each order
     due: Amendments, orders: Iterable[object], expired: Collection[AuthorId]
 ) -> Amendments:
-    """Return the configuration ``due`` with added, moved and revoked keys applied.
+    """Return the next epoch's configuration with the given key additions, moves and revocations applied.
 
-    ``orders`` holds the changes. The invitations and join tokens named in ``expired`` are removed.
+    Expired invitations and join tokens are removed.
     """
     speakers, duties, posts = dict(due.speakers), dict(due.duties), dict(due.posts)
     invitations, tokens = dict(due.invitations), dict(due.join_tokens)
     places, issuers = dict(due.places), dict(due.issuers)
 
     def void(names: Iterable[AuthorId]) -> None:
-        """Remove the invitations and join tokens among ``names``. An accepted key stays valid."""
+        """Remove the invitations and join tokens with the given names.
+
+        A key that was already registered through one of them stays valid.
+        """
         for name in [it for it in names if it in invitations or it in tokens]:
             for held in (invitations, tokens, issuers):
                 held.pop(name, None)

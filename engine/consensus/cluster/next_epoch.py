@@ -89,7 +89,7 @@ class PendingEpoch:
     def __init__(
         self, constitution: Genesis, verifier: Verifier, period: int, used: Iterable[bytes] = ()
     ) -> None:
-        """Start the epoch of ``constitution`` with no pending changes.
+        """Start the given epoch with no pending configuration changes.
 
         ``period`` is the number of entries between checkpoints. ``used`` holds the keys of all
         earlier epochs.
@@ -160,9 +160,9 @@ class PendingEpoch:
     def boundary(self) -> int | None:
         """The number of this epoch's last ledger entry, or None while no change is pending.
 
-        It is the first checkpoint at least two checkpoint periods after the first change. Replicas
-        never vote further ahead than that, so each learns of the end before it could vote beyond
-        it.
+        The epoch ends at the first checkpoint that is at least two checkpoint periods after the
+        first change. Replicas never vote further ahead than that, so each learns of the end in
+        time.
         """
         if not self.first:
             return None
@@ -172,7 +172,7 @@ class PendingEpoch:
     # --- the next epoch -------------------------------------------------------------------------
 
     def charter(self, chain: bytes) -> EpochConfig:
-        """Build the next epoch's configuration. ``chain`` is the chain digest after this epoch's last entry."""
+        """Build the next epoch's configuration, given the ledger's hash after this epoch's last entry."""
         now, boundary, pending = self.constitution, self.boundary, self.pending
         assert boundary is not None, "an epoch ends only when something changes"
         members = tuple(
@@ -256,9 +256,9 @@ class PendingEpoch:
 
 
 def fleet_after(edited: FleetEdited, due: Amendments) -> Manifest:
-    """Return the next epoch's fleet manifest with the edits in ``edited`` applied.
+    """Return the next epoch's fleet manifest with the given edits applied.
 
-    ``due`` holds the configuration changes accepted so far.
+    The edits are applied on top of the configuration changes accepted so far.
 
     Raises:
         Malformed: An edit's old value no longer matches.
@@ -273,7 +273,7 @@ def fleet_after(edited: FleetEdited, due: Amendments) -> Manifest:
 def fleet_after_join(joined: NodeJoined, due: Amendments) -> Manifest:
     """Return the next epoch's fleet manifest with the services of a joining node added.
 
-    ``due`` holds the configuration changes accepted so far.
+    The services are added on top of the configuration changes accepted so far.
 
     Raises:
         Malformed: The node cannot add these services.

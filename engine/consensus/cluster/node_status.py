@@ -77,7 +77,7 @@ def node_name(author: AuthorId) -> str:
 
 
 def sign_status(status: FreezeStatus | NodeInfo, signer: Signer) -> bytes:
-    """Return ``status`` as an encoded ``Signed``."""
+    """Sign a node's status and return it as an encoded message."""
     payload = msgspec.msgpack.encode(status)
     return encode(Signed(payload, signer.sign(Domain.NODE_STATUS, payload)))
 
@@ -85,10 +85,10 @@ def sign_status(status: FreezeStatus | NodeInfo, signer: Signer) -> bytes:
 def read_status(
     raw: bytes, kind: type[Status], constitution: Genesis, verifier: Verifier
 ) -> Status:
-    """Return the status in ``raw`` after checking its signature.
+    """Decode a node's signed status message and verify its signature.
 
     Raises:
-        Malformed: it is not a status of this kind from a member of this cluster.
+        Malformed: The data is not a status of this kind from a member of this cluster.
     """
     if len(raw) > MAX_FRAME_BYTES:
         raise Malformed(f"a node status of {len(raw)} bytes is too large")

@@ -190,7 +190,7 @@ class PolicyStatus(msgspec.Struct, frozen=True):
 
 
 def sign_operator_request(wish: OperatorRequest, signer: Signer) -> bytes:
-    """Sign the request ``wish`` and return it as an encoded ``Signed``."""
+    """Sign an operator's request and return it as an encoded message."""
     payload = encode(wish)
     return encode(Signed(payload, signer.sign(Domain.WISH, payload)))
 

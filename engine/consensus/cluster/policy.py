@@ -35,7 +35,7 @@ class Automation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 def automation_for(mode: Policy, most: Automation | None = None) -> Automation:
     """Return automation settings that use ``mode`` for every risk level.
 
-    If the limit ``most`` is given, its mode is used wherever it is stricter.
+    If an upper limit is given, the limit's mode is used wherever it is stricter.
     """
     most = most or Automation(Policy.AUTO, Policy.AUTO, Policy.AUTO)
     return Automation(*(it.stricter(mode) for it in (most.low, most.medium, most.high)))
@@ -127,7 +127,7 @@ class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     @property
     def digest(self) -> Digest:
-        """The policy's hash, which the genesis and every certificate include."""
+        """The policy's hash, which the cluster's initial configuration and every quorum certificate include."""
         return digest_of("policy", self.encoded)
 
     @property

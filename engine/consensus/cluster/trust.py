@@ -12,9 +12,9 @@ Results = Mapping[str, Sequence[bool]]
 
 
 def missing_track_record(results: Results, service: str, repair: str) -> str:
-    """Return why the action ``repair`` may not yet run on ``service`` without approval.
+    """Return why the given action may not yet run on ``service`` without approval.
 
-    Return an empty string if it has succeeded there often enough. If ``repair`` is the wildcard
+    Return an empty string if the action has succeeded there often enough. For the wildcard action
     ``*``, every action that was ever run on the service must qualify. An action that is new there
     still needs approval first.
     """

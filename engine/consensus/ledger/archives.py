@@ -138,7 +138,7 @@ def _length(packed: BoundedDecompressor, forms: Mapping[int, int]) -> int:
 
 
 def copy_archives(source: Path, target: Path) -> None:
-    """Copy the archives of the ledger ``source`` next to ``target``, an earlier copy of that ledger."""
+    """Copy a ledger's archive files next to an earlier copy of that ledger."""
     folder = source.with_suffix(".archive")
     if folder.is_dir():
         shutil.copytree(folder, target.parent / folder.name, dirs_exist_ok=True)

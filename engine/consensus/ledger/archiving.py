@@ -18,8 +18,8 @@ MAX_FREE_PAGES = 4096
 def archive(shelf: LedgerRowReader, begins: int, last: int) -> bool:
     """Move the oldest ledger entries into one archive file. Return whether a file was written.
 
-    Nothing happens unless the entries up to number ``last`` fill an archive. The ledger's first
-    entry is the one after ``begins``.
+    Nothing happens unless the entries up to number ``last`` fill an archive. The caller also passes
+    the entry number after which the ledger starts (``begins``).
 
     Raises:
         OSError, sqlite3.Error: The write failed, and nothing was moved.
@@ -65,7 +65,7 @@ def _vacuum_if_sparse(database: sqlite3.Connection) -> None:
 
 
 def prune_archives(shelf: LedgerRowReader, most: int) -> int:
-    """Delete all but the newest ``most`` archives. Return the number of entries deleted."""
+    """Delete the oldest ledger archives, keeping the given number. Return the number of entries deleted."""
     database = shelf.database
     rows = database.execute("SELECT first, last, file FROM archives ORDER BY first DESC").fetchall()
     gone = [ArchiveFile(*row) for row in rows[most:]]

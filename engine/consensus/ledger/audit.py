@@ -56,7 +56,7 @@ class Auditor:
     def __init__(
         self, genesis: Genesis, rules: Rules, manifest: Manifest, verifier: Verifier
     ) -> None:
-        """Start the audit at the genesis, with the cluster's initial policy rules and fleet manifest."""
+        """Start the audit at the beginning of the ledger, with the cluster's initial policy and fleet manifest."""
         self._constitutions: Sequence[Genesis] = (genesis,)
         self._verifier = verifier
         self._council = IncidentStateMachine(
@@ -79,7 +79,7 @@ class Auditor:
         submissions: Iterable[tuple[int, Submission]],
         constitutions: Sequence[Genesis] = (),
     ) -> Audit:
-        """Audit a whole log. Pass ``constitutions``, its epoch configurations, if it has several epochs."""
+        """Audit a whole ledger. If it spans several epochs, their configurations must be passed too."""
         for number, submission in submissions:
             self.take(number, submission, constitutions)
         return self.result()
@@ -87,7 +87,7 @@ class Auditor:
     def take(
         self, number: int, submission: Submission, constitutions: Sequence[Genesis] = ()
     ) -> None:
-        """Audit the next submission. ``constitutions`` are the epoch configurations up to entry ``number``."""
+        """Audit the ledger's next submission, given the epoch configurations up to its entry."""
         self._constitutions = constitutions or self._constitutions
         self._begin_epochs_before(number)
         for happening in self._council.apply(number, submission, b""):

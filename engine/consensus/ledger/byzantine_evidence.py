@@ -18,7 +18,7 @@ __all__ = ["evidence_of", "is_valid_evidence", "make_evidence_checker"]
 
 
 def make_evidence_checker(verifier: Verifier) -> kinds.Proof:
-    """Return a function that checks whether a ``EquivocationProven`` operation has valid evidence."""
+    """Return a function that verifies the evidence in an operation that accuses an agent of equivocation."""
     return kinds.make_evidence_checker(verifier, contradiction=contradiction)
 
 

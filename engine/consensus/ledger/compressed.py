@@ -16,7 +16,7 @@ def compress_bytes(data: bytes) -> bytes:
 
 
 def decompress_bounded(data: bytes, most: int = MAX_STATE_BYTES) -> bytes:
-    """Decompress ``data`` to at most ``most`` bytes.
+    """Decompress ``data``, with a limit in bytes on the size of the result.
 
     Raises:
         Malformed: The data is corrupt, truncated or too large.
@@ -42,7 +42,7 @@ class BoundedDecompressor:
     """Decompresses a file as a stream, up to a size limit."""
 
     def __init__(self, file: BinaryIO, most: int) -> None:
-        """Read at most ``most`` uncompressed bytes from ``file``."""
+        """Prepare to decompress ``file``, with a limit on the number of uncompressed bytes."""
         self._file = file
         self._reader = zlib.decompressobj()
         self._ready, self._at = b"", 0

@@ -86,9 +86,9 @@ def read_verified_epoch_proofs(
 def effective_fleet(
     path: Path, genesis: Genesis, founding: Manifest, verifier: Verifier
 ) -> Manifest:
-    """Return the fleet manifest of the newest epoch in the file ``path``.
+    """Return the fleet manifest of the newest epoch in the given file of epoch configurations.
 
-    Return the initial manifest ``founding`` if the fleet never changed or the file is unreadable.
+    Return the given initial manifest if the fleet never changed or the file is unreadable.
     """
     try:
         newest = read_epoch_configs(path, genesis, verifier)[-1]

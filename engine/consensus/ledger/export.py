@@ -39,7 +39,7 @@ class LedgerStream:
     """An unverified ledger that is read incrementally, one page at a time."""
 
     def __init__(self, genesis: Genesis, parts: Callable[[], Iterator[LedgerEntry | Seal]]) -> None:
-        """Create a ledger that is read by calling ``parts``.
+        """Create a ledger stream that is read by calling the given function.
 
         Each call must yield all entries from the start, followed by the proof of the ledger's end
         (``Seal``) if there is one.
@@ -97,7 +97,7 @@ def _genesis_line(genesis: Genesis) -> str:
 
 
 def _entry_line(entry: LedgerEntry, epochs: Epochs) -> str:
-    """Return the JSON line for a ledger entry, after advancing the tracker ``epochs`` past it."""
+    """Return the JSON line for a ledger entry, after updating the epoch tracker with that entry."""
     epochs.take(entry)
     return _line(
         {
@@ -116,7 +116,7 @@ def write_export(
 
 
 def export_to(path: Path, written: LedgerStream) -> None:
-    """Atomically write an export of the ledger ``written`` to ``path``.
+    """Atomically write an export of the given ledger to ``path``.
 
     Raises:
         Malformed: The ledger is corrupt.
@@ -144,7 +144,8 @@ def open_export(path: Path) -> LedgerStream:
     """Open an exported ledger for reading line by line.
 
     Raises:
-        Malformed: The file does not start with a genesis. The message gives the file and the line.
+        Malformed: The file does not start with the cluster's initial configuration (genesis). The
+            message gives the file and the line.
     """
 
     def parts() -> Iterator[Genesis | LedgerEntry | Seal]:

@@ -51,7 +51,7 @@ class FollowerCore:
     """Verifies received ledger entries, orders them and collects proof of the ledger's end. No I/O."""
 
     def __init__(self, epochs: Epochs) -> None:
-        """Start after the last entry that the epoch tracker ``epochs`` has processed.
+        """Start after the last ledger entry that the given epoch tracker has processed.
 
         From then on, only this follower may update the tracker.
         """
@@ -98,7 +98,7 @@ class FollowerCore:
         return taken
 
     def hear(self, agent: AgentId, frame: bytes) -> None:
-        """Record how far an agent's ledger has got, from its signed status message ``frame``."""
+        """Record how far an agent's ledger has got, from that agent's signed status message."""
         committee = self._epochs.committee
         try:
             status = committee.open(frame)
@@ -132,12 +132,12 @@ class FollowerCore:
 
     @property
     def is_behind(self) -> bool:
-        """Whether this follower lags: enough agents to include an honest one report newer entries."""
+        """Whether this follower lags: at least f+1 agents, so at least one honest one, report newer entries."""
         return len(set(self.ahead())) > self._epochs.committee.f
 
     @property
     def is_current(self) -> bool:
-        """Whether this follower is up to date: a quorum has reported its position and it does not lag."""
+        """Whether this follower is up to date: a quorum of agents has reported progress, and the follower does not lag."""
         return len(self._statuses) >= self._epochs.committee.quorum and not self.is_behind
 
 
@@ -344,8 +344,8 @@ class LedgerFollower:
     def _first_received(self, entry: LedgerEntry, now: tuple[int, int]) -> tuple[int, int]:
         """Return the monotonic and Unix times to record as when ``entry`` was first received.
 
-        That is ``now``, unless the entry fills a gap. It then gets the times of the stored entry
-        after the gap.
+        That is ``now``, unless the entry fills a gap in the ledger. Such an entry gets the times of
+        the stored entry after the gap.
         """
         try:
             row = self._store.next_detached(entry.sequence_number)

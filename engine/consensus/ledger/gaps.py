@@ -86,10 +86,12 @@ def _last_before_table(shelf: LedgerRowReader) -> int:
 
 
 def all_entries(shelf: LedgerRowReader, epochs: Epochs) -> Iterator[LedgerEntry]:
-    """Yield every entry of a ledger, and check that none is missing. ``epochs`` must be at the genesis.
+    """Yield every entry of a ledger, and check that none is missing.
+
+    The given epoch tracker must not have processed any entries yet.
 
     Raises:
-        Malformed: an entry is missing, cannot be decoded or does not fit the chain.
+        Malformed: An entry is missing, cannot be decoded or does not fit the hash chain.
     """
     yield from _chained_entries(shelf, epochs)
     if has_detached(shelf.database):
@@ -124,13 +126,13 @@ def _chained_entries(
 
 
 def detach(shelf: LedgerRowReader, gap: Gap, epochs: Epochs) -> None:
-    """Set aside the entries after ``gap`` in the table ``detached``, so the ledger ends before it.
+    """Move the entries after ``gap`` to the table ``detached``, so that the ledger ends before the gap.
 
-    This takes one transaction. ``epochs`` must be at the genesis.
+    This takes one transaction. The given epoch tracker must not have processed any entries yet.
 
     Raises:
-        Malformed: the entries before the gap are damaged.
-        sqlite3.Error: the write failed; nothing has changed.
+        Malformed: The entries before the gap are damaged.
+        sqlite3.Error: The write failed; nothing has changed.
     """
     # Recompute the epochs: the stored ones are those of the last entry, and may lack a change in
     # the gap.
@@ -167,9 +169,9 @@ def next_detached(database: sqlite3.Connection, first: int) -> StoredEntryRow | 
 
 
 def release(database: sqlite3.Connection, head: int) -> bool:
-    """Delete the entries up to number ``head`` from those that are set aside behind a gap.
+    """Delete the entries up to the given number from those that were set aside behind a gap in the ledger.
 
-    Return whether any remain. This runs within the caller's transaction.
+    Return whether any set-aside entries remain. This runs within the caller's transaction.
     """
     database.execute("DELETE FROM detached WHERE sequence_number <= ?", (head,))
     if next_detached(database, head) is not None:

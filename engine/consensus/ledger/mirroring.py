@@ -111,7 +111,7 @@ def append_transaction(
 ) -> list[dict[str, Any]]:
     """Return the DynamoDB transaction that appends the ledger entries in ``rows``.
 
-    It succeeds only if the last entry in the table is still ``head``.
+    The transaction succeeds only if the table's last entry is still the expected one (``head``).
     """
     pk = partition(cluster)
     last = rows[-1]

@@ -37,7 +37,7 @@ class Replay:
     """Feeds ledger entries to the state machine in order. Duplicate submissions are applied once."""
 
     def __init__(self, council: IncidentStateMachine) -> None:
-        """Start before the first ledger entry. The state machine ``council`` must be in its initial state."""
+        """Start before the first ledger entry. The given state machine must be in its initial state."""
         self.council = council
         self.epochs = Epochs(Committee(council.genesis, council.verifier))
         """The epochs so far, which determine the valid keys."""
@@ -69,7 +69,7 @@ class Replay:
         return happenings
 
     def _begin(self) -> list[StateEvent]:
-        """Start the epoch that the log has just reached in the state machine."""
+        """Switch the state machine to the new epoch that the ledger has just reached."""
         before, charter = self.council.genesis.agent_keys(), self.epochs.constitution
         assert isinstance(charter, EpochConfig), "every epoch after the first has an EpochConfig"
         happenings = self.council.begin(charter)

@@ -66,7 +66,7 @@ def read_snapshot(path: Path) -> SignedSnapshot | None:
 
 
 def verify_snapshot(snapshot: SignedSnapshot, committees: Sequence[Committee]) -> bytes:
-    """Return the snapshot's state after checking that a quorum of one epoch in ``committees`` signed it.
+    """Return the snapshot's state after checking that a quorum of one of the given epochs signed the snapshot.
 
     Raises:
         Malformed: The snapshot is corrupt, or no quorum signed it.

@@ -174,7 +174,7 @@ class SnapshotKeeper:
             )
 
     def _prove(self, held: UnconfirmedSnapshot) -> None:
-        """Mark the snapshot ``held`` as confirmed if a quorum has signed the same hash of the state."""
+        """Mark the given snapshot as confirmed if a quorum has signed the same hash of the state."""
         said = [it for it in self._replay.sums.values() if it.summed.number == held.summed.number]
         for one in said:
             alike = [it for it in said if (it.epoch, it.summed) == (one.epoch, one.summed)]
@@ -204,7 +204,7 @@ class SnapshotKeeper:
         return None if has_digest_quorum(council, held.summed.number) else held.summed
 
     def said(self, summed: StateDigestReported) -> None:
-        """Record that the snapshot hash ``summed`` has been submitted to the ledger."""
+        """Record that the given snapshot hash has been submitted to the ledger."""
         self._said = summed.number
 
     def settle(self) -> None:
@@ -257,10 +257,10 @@ def _snapshot_of(held: UnconfirmedSnapshot, sums: list[SignedStateDigest]) -> Si
 def start_ledger_from_snapshot(
     source: Path, store: SqliteLedger, constitutions: Sequence[Genesis]
 ) -> None:
-    """Start the empty ledger ``store`` from the snapshot of the ledger ``source``, if a quorum signed it.
+    """Initialize an empty ledger from another ledger's snapshot, if a quorum signed that snapshot.
 
-    ``constitutions`` are the cluster's verified epoch configurations. If the snapshot is unusable,
-    the ledger stays empty and all entries are fetched.
+    The signatures are checked against the cluster's verified epoch configurations. If the snapshot
+    is unusable, the ledger stays empty and all entries are fetched.
     """
     if store.head[0]:
         return

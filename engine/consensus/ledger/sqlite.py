@@ -242,7 +242,7 @@ class SqliteLedger:
     def begin_after(self, head: tuple[int, bytes], kept: SavedEpochState) -> None:
         """Make this empty ledger continue from a snapshot instead of starting at the first entry.
 
-        ``head`` is the snapshot's last entry number and ledger hash, and ``kept`` is its epoch state.
+        The caller passes the snapshot's last entry number and ledger hash, and its epoch state.
 
         Raises:
             ValueError: The ledger is not empty.
@@ -271,7 +271,7 @@ class SqliteLedger:
         return archiving.archive(self._shelf, self.begins[0], last)
 
     def forget(self, most: int) -> int:
-        """Delete all but the newest ``most`` archives. Return the number of entries deleted.
+        """Delete the oldest archives, keeping the given number. Return the number of entries deleted.
 
         Use this only if the full history is not needed. The ledger then starts after the deleted entries.
         """
@@ -296,7 +296,7 @@ class SqliteLedger:
 
     @property
     def genesis(self) -> Genesis:
-        """The genesis of this ledger's cluster."""
+        """The initial configuration (genesis) of this ledger's cluster."""
         return self._genesis
 
     def read_all(self, first: int = 1) -> Iterator[LedgerEntry]:
@@ -339,7 +339,7 @@ class SqliteLedger:
 
 
 def open_ledger(path: Path, *, detach_after_gap: bool = False) -> SqliteLedger:
-    """Open an existing ledger with the genesis that is stored in it. That genesis is not verified.
+    """Open an existing ledger, using the initial cluster configuration (genesis) stored in it, unverified.
 
     Raises:
         LedgerDamaged: The file is missing or is not a ledger.

@@ -52,10 +52,10 @@ class LedgerVerifier:
     def __init__(
         self, genesis: Genesis, trusted_keys: Mapping[AuthorId, bytes], verifier: Verifier
     ) -> None:
-        """Start at ``genesis``.
+        """Start verifying a ledger at the cluster's initial configuration (``genesis``).
 
         Raises:
-            InvalidProof: A member of the genesis does not have its trusted key.
+            InvalidProof: A member's public key in that configuration is not the trusted one.
         """
         verify_genesis(genesis, trusted_keys)
         self._cluster = genesis.cluster

@@ -129,7 +129,7 @@ def _describe_outcome(what: str, outcome: OutcomeKind, attempt: Attempt) -> str:
 def _find_by_certificate(
     docket: MachineState, name: Digest
 ) -> tuple[IncidentLifecycleState, Attempt, Certificate]:
-    """Return the incident, repair attempt and certificate for the certificate hash ``name``."""
+    """Return the incident, repair attempt and quorum certificate that the given certificate hash refers to."""
     for incident in docket.incidents.values():
         for attempt in incident.attempts:
             complete = attempt.certificate

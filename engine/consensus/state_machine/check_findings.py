@@ -51,7 +51,8 @@ def apply_cleared_findings(state: MachineState, operation: FindingsCleared) -> N
 def apply_identified_cause(state: MachineState, operation: CauseIdentified) -> None:
     """Count an agent's report of an incident's cause, which replaces that agent's earlier report.
 
-    The cause is confirmed when f+1 agents name it. It stays confirmed until f+1 name another one.
+    A cause is confirmed when f+1 agents (at least one of them honest) name it, and stays confirmed
+    until f+1 name another one.
     """
     incident = state.incident(operation.incident)
     own = findings_reported_by(state, state.author).get(operation.finding)
@@ -93,7 +94,7 @@ def forget_agents(state: MachineState, agents: Collection[AuthorId]) -> None:
 
 
 def _update_agreement(state: MachineState, digest: Digest) -> None:
-    """Recompute the agreed form of a finding, and emit an event if its severity has changed."""
+    """Recompute the version of a finding that the agents agree on, and emit an event if its severity changed."""
     entry = state.findings[digest]
     before, entry.agreed = entry.agreed, _agreed_finding(state, entry)
     if entry.agreed is None and before is not None:
@@ -107,7 +108,10 @@ def _update_agreement(state: MachineState, digest: Digest) -> None:
 
 
 def _agreed_finding(state: MachineState, entry: FindingState) -> Finding | None:
-    """Return the report with the median value, at the highest severity that f+1 agents reach."""
+    """Combine the agents' reports of one finding into the version that they agree on.
+
+    This is the report with the median value, at the highest severity that f+1 agents reach.
+    """
     for severity in sorted({it.severity for it in entry.reports.values()}, reverse=True):
         if state.says_enough(who for who, it in entry.reports.items() if it.severity >= severity):
             reports = [it for it in entry.reports.values() if it.severity == severity]

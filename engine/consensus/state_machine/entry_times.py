@@ -106,10 +106,10 @@ def with_timestamps(
 ) -> Iterator[tuple[LedgerEntry, Timestamp, T]]:
     """Yield consecutive ledger entries, each with the time that the agents agreed on for it.
 
-    ``stored`` has each entry with its time of receipt and a value that is passed through. It is
-    read ``HORIZON`` entries ahead, because agents report times in later entries. An entry without
-    an agreed time uses its time of receipt. A bookkeeping entry that follows a dated entry uses
-    that entry's time instead.
+    The input has each entry with its time of receipt and a value that is passed through. The input
+    is read ``HORIZON`` entries ahead, because agents report times in later entries. An entry
+    without an agreed time uses its time of receipt. A bookkeeping entry that follows a dated entry
+    uses that entry's time instead.
     """
     reports: Reports = {}
     waiting: deque[tuple[LedgerEntry, int, T]] = deque()

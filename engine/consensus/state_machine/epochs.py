@@ -83,7 +83,7 @@ def _subject_of(change: Change) -> str:
 
 
 def begin(docket: MachineState, charter: EpochConfig) -> None:
-    """Switch the state machine to the new epoch configuration ``charter``.
+    """Switch the state machine to a new epoch's configuration.
 
     An open incident gets a new repair attempt if the change invalidates its current plan.
     """

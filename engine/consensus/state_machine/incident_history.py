@@ -37,9 +37,9 @@ def signals_of(incident: IncidentLifecycleState) -> tuple[tuple[ServiceName, Sig
 def evidence_of(
     incident: IncidentKey, suspect: ServiceName, weight_permille: int
 ) -> HypothesisEvidence:
-    """Return evidence that ``suspect`` is the cause because it was in the similar past ``incident``.
+    """Return evidence that ``suspect`` is the cause, because it caused the similar past ``incident``.
 
-    It uses the signal kind of orchestrator events, which agents do not try to find in the logs.
+    The evidence has the signal kind of orchestrator events, so that agents do not try to find it in the logs.
     """
     return HypothesisEvidence(SignalId(suspect, SignalKind.EVENTS), weight_permille, incident)
 
@@ -55,8 +55,8 @@ def signature_of(
 ) -> IncidentSignature:
     """Summarize a closed incident: its symptoms, its diagnosis and the results of its actions.
 
-    ``at`` is the ledger entry that closed it. The repair attempts numbered in ``eased`` are left
-    out, because the service was already recovering before their action ran.
+    The summary records the ledger entry that closed the incident (``at``). Repair attempts in which
+    the service was already recovering before the action ran (``eased``) are left out.
     """
     diagnosis = incident.last_diagnosis
     first = diagnosis.hypotheses[0] if diagnosis is not None and diagnosis.hypotheses else None
@@ -88,7 +88,10 @@ def _repairs_of(
 
 
 def newest_results(memory: Iterable[IncidentSignature], most: int) -> dict[str, tuple[bool, ...]]:
-    """Return, by service and action, whether each of the last ``most`` executions helped, oldest first."""
+    """Return, by service and action, whether each of the latest executions helped, oldest first.
+
+    The number of executions is limited to the given maximum.
+    """
     found: dict[str, tuple[bool, ...]] = {}
     for it in memory:
         for service, repair, helped in it.repairs:
@@ -104,7 +107,7 @@ def record_closed_incident(
     records: dict[str, ActionTrackRecord],
     eased: Collection[int] = (),
 ) -> None:
-    """Add a closed incident to the history ``memory``, and update the success counts in ``records``."""
+    """Add a closed incident to the incident history, and update the success counts of its actions."""
     signature = signature_of(incident, at, eased)
     memory.append(signature)
     del memory[:-MAX_REMEMBERED]

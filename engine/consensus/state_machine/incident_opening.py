@@ -140,9 +140,9 @@ def subject_of(docket: MachineState, key: IncidentKey) -> str:
 
 
 def machine_subjects(docket: MachineState) -> dict[str, str]:
-    """Return the node for each incident subject that stands for a machine and not for a service.
+    """Return a mapping from each name under which a machine can have an incident to that machine's node.
 
-    The engine's own machine is the node ``""``. There are none before revision 1 of format 4.
+    The engine's own machine is the node ``""``. The mapping is empty before ledger format 4, revision 1.
     """
     if not docket.law.catalogue.allows(Finding):
         return {}

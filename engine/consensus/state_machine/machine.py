@@ -137,7 +137,7 @@ class IncidentStateMachine(MachineState):
         convict: EvidenceChecker = _reject_all_evidence,
         period: int | None = None,
     ) -> None:
-        """Start at the genesis, with the cluster's initial policy rules and fleet manifest.
+        """Create the state for an empty ledger, with the cluster's initial policy rules and fleet manifest.
 
         ``period`` overrides the default number of ledger entries between checkpoints.
         """
@@ -148,8 +148,8 @@ class IncidentStateMachine(MachineState):
     ) -> list[StateEvent]:
         """Apply one ordered submission, already verified by consensus, and return the resulting events.
 
-        ``signed`` is its encoded ``Signed`` form, which is kept if the actuator needs it as proof.
-        Invalid operations are ignored and never raise, because the log may contain anything.
+        Its signed encoding (``signed``) is kept if the actuator needs that as proof. Invalid
+        operations are ignored and never raise, because the log may contain anything.
         """
         self.sequence_number = sequence_number
         self.author, self.signed = submission.author, signed
@@ -159,7 +159,7 @@ class IncidentStateMachine(MachineState):
         return happenings
 
     def begin(self, charter: EpochConfig) -> list[StateEvent]:
-        """Switch to the new epoch configuration ``charter``, and return the resulting events.
+        """Switch the state machine to a new epoch's configuration, and return the resulting events.
 
         The previous epoch's last entry must already be applied.
         """

@@ -78,7 +78,7 @@ class MachineState:
         convict: EvidenceChecker,
         period: int | None = None,
     ) -> None:
-        """Start at the genesis, with the cluster's initial policy rules and fleet manifest.
+        """Create the state for an empty ledger, with the cluster's initial policy rules and fleet manifest.
 
         ``period`` overrides the default number of ledger entries between checkpoints.
         """
@@ -146,7 +146,7 @@ class MachineState:
 
     @property
     def genesis(self) -> Genesis:
-        """The configuration of the current epoch, which is the genesis in epoch 0."""
+        """The cluster configuration (members, keys and policy) of the current epoch."""
         return self.constitutions[-1]
 
     @property
@@ -213,27 +213,30 @@ class MachineState:
         return next((name for name in about if name in self.planned), None)
 
     def says_enough(self, voices: Iterable[AuthorId]) -> bool:
-        """Check whether the agents in ``voices`` are enough to include at least one honest one.
+        """Check whether the given agents are enough to include at least one honest one.
 
         That takes f+1 agents on different nodes, where f is the number of faulty agents tolerated.
         """
         return has_weak_quorum(voices, self.genesis)
 
     def case(self, incident: IncidentLifecycleState) -> IncidentExtension:
-        """Return the incident's ``IncidentExtension`` (state added in format 3), creating it if needed."""
+        """Return the incident's additional state, such as its failing checks, creating that state if needed.
+
+        This state exists from ledger format 3 on.
+        """
         return self.cases.setdefault(incident.key, IncidentExtension())
 
     # --- lookups that raise Ignored on failure ----------------------------------------------------
 
     def incident(self, key: IncidentKey) -> IncidentLifecycleState:
-        """Return the open incident ``key``."""
+        """Return the open incident with the given key."""
         incident = self.incidents.get(key)
         if incident is None or incident.status.is_closed:
             raise OperationIgnored("no such open incident")
         return incident
 
     def seen(self, key: IncidentKey, version: int) -> IncidentLifecycleState:
-        """Return the open incident ``key`` if it is still at the ``version`` that the operator saw."""
+        """Return the open incident with the given key, if it is still at the version that the operator saw."""
         incident = self.incident(key)
         if incident.version != version:
             raise OperationIgnored(

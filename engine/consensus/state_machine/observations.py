@@ -43,7 +43,7 @@ def check_impact(state: MachineState, operation: ImpactMeasured) -> None:
 
 
 def check_saved_evidence(state: MachineState, operation: EvidenceSaved) -> None:
-    """Validate an executor's record of a snapshot. An executor may name only its own node."""
+    """Validate an executor's record that it saved an evidence snapshot. An executor may name only its own node."""
     if operation.incident not in state.incidents:
         raise OperationIgnored("no such incident")
     if operation.node != amendments_of(state.genesis).places.get(state.author, ""):

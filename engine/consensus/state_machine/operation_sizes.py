@@ -76,5 +76,5 @@ def format_of(value: object) -> int:
 
 
 def needs_newer_format(value: object, fold: int = 1) -> bool:
-    """Check whether an operation, or a part of one, needs a ledger format newer than version ``fold``."""
+    """Check whether an operation, or a part of one, needs a newer ledger format than the given version."""
     return format_of(value) > fold

@@ -70,7 +70,7 @@ class Packer:
 
 
 def make_unpacker(kinds: dict[str, tuple[str, ...]]) -> Callable[[object], object]:
-    """Return a function that restores the values that a ``Packer`` with the type table ``kinds`` packed.
+    """Return a function that deserializes the values that a ``Packer`` serialized, given its table of types.
 
     Raises:
         Malformed: This release lacks one of the classes, or its fields differ.

@@ -284,7 +284,7 @@ class ActionTrackRecord(msgspec.Struct):
 
 
 def record_key(service: str, repair: str) -> str:
-    """Return the dict key for the success counts of the action ``repair`` on ``service``."""
+    """Return the dict key for the success counts of the given action on ``service``."""
     return f"{service} {repair}"
 
 

@@ -58,9 +58,9 @@ def _names_in(docket: MachineState, version: tuple[int, int]) -> frozenset[str]:
 def restore_state(
     docket: MachineState, standing: Mapping[str, Any], charters: Iterable[EpochConfig]
 ) -> None:
-    """Load the exported state ``standing`` into the fresh state machine ``docket``.
+    """Load an exported state into a fresh state machine.
 
-    ``charters`` holds the configurations of all epochs after the first, in order.
+    The configurations of all epochs after the first must be passed too, in order.
 
     Raises:
         Malformed: The state is from a release with different fields. Nothing was changed.

@@ -85,7 +85,7 @@ def try_to_decide(
 def _choose(
     docket: MachineState, incident: IncidentLifecycleState, carried: list[ProposalState]
 ) -> None:
-    """Pick the best of the plans that passed the vote (``carried``), and apply the policy to it.
+    """Pick the best of the plans that passed the vote, and apply the policy to it.
 
     Depending on its automation mode, the plan goes ahead, waits for approval or is only shown.
     """

@@ -62,7 +62,7 @@ class AwsInstanceReader:
         return self._clients[service]
 
     def live(self, binding: Binding) -> AwsInstance | None:
-        """Return the running instance of the AWS resource ``binding``.
+        """Return the running instance of the given AWS resource.
 
         If none is running, return the one that ran last, or None if there is none.
 
@@ -148,7 +148,7 @@ class AwsInstanceReader:
     def _follow(
         self, cluster: str, services: Mapping[str, EcsService], fleet: AwsFleetStatus
     ) -> None:
-        """Refresh the status of the tasks that are already known."""
+        """Refresh the status of the ECS tasks that earlier polls found."""
         known = [(name, it, run) for name, it in services.items() if (run := self._known.get(it))]
         for first in range(0, len(known), MAX_TASKS_PER_DESCRIBE):
             part = known[first : first + MAX_TASKS_PER_DESCRIBE]
@@ -164,7 +164,7 @@ class AwsInstanceReader:
                 fleet.runs[name] = self._known[binding] = now
 
     def _search(self, cluster: str, gone: Mapping[str, EcsService], fleet: AwsFleetStatus) -> None:
-        """Find the ECS tasks that have replaced the stopped tasks of the services in ``gone``."""
+        """Find the ECS tasks that have replaced the stopped tasks of the given services."""
         names, by_service = list(gone), None
         try:
             if len(names) > MAX_LOOKUPS_BY_NAME:

@@ -37,7 +37,10 @@ class LogGroupCursor:
         return bool(self._token)
 
     def question(self, now_ms: int) -> dict[str, Any]:
-        """Return the arguments for ``FilterLogEvents``. Pass the response to ``news_in`` to advance."""
+        """Return the arguments for the next CloudWatch ``FilterLogEvents`` request.
+
+        Pass the response to ``news_in()`` to advance the read position.
+        """
         if not self._token:
             begin_ms = max(self._read_to_ms - LATE_MS, now_ms - MAX_LOOKBACK_MS)
             self._span_ms = (begin_ms, now_ms)

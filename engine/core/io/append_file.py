@@ -61,7 +61,7 @@ class AppendFile:
         self._reopen()
 
     def _reopen(self) -> None:
-        """Reopen the file if ``replace`` has put a new file at its path, even if that call then failed.
+        """Reopen the file if ``replace()`` has put a new file at its path, even if that call then failed.
 
         Records written to the old file descriptor would be lost.
         """

@@ -15,11 +15,11 @@ def format_size(size: int) -> str:
 
 
 def read_bounded_bytes(path: Path, most: int, remedy: str) -> bytes:
-    """Read a file of at most ``most`` bytes. Reading stops just past that limit.
+    """Read a file, up to the given size limit in bytes. Reading stops just past that limit.
 
     Raises:
         OSError: The file cannot be read.
-        Malformed: The file is too large. The message gives the file, the limit and ``remedy``.
+        Malformed: The file is too large. The message gives the file, the limit and the given fix.
     """
     with path.open("rb") as file:
         data = file.read(most + 1)
@@ -29,7 +29,7 @@ def read_bounded_bytes(path: Path, most: int, remedy: str) -> bytes:
 
 
 def read_bounded_text(path: Path, most: int, remedy: str) -> str:
-    """Read a text file of at most ``most`` bytes, in any Unicode encoding, and normalize line endings.
+    """Read a text file in any Unicode encoding, up to a size limit in bytes, and normalize line endings.
 
     Raises:
         OSError: The file cannot be read.

@@ -31,10 +31,10 @@ _BRACKETS = bytes.maketrans(b"{}", b"[]")
 
 
 def check(data: bytes, most_values: int, most_depth: int = MAX_DEPTH) -> None:
-    """Reject ``data`` if it exceeds the limits. The JSON syntax is not checked.
+    """Reject JSON data that is too large or too deeply nested. The JSON syntax is not checked.
 
     Raises:
-        JsonLimitExceeded: There are more than ``most_values`` values, or more than ``most_depth`` levels.
+        JsonLimitExceeded: The number of values or of nesting levels exceeds its given limit.
     """
     begun = data.count(b"[") + data.count(b"{")
     if begun <= most_depth and begun + data.count(b",") <= most_values:
@@ -79,11 +79,11 @@ def gc_paused() -> Generator[None]:
 
 
 def read(data: bytes | str, kind: type[T], most_values: int, most_depth: int = MAX_DEPTH) -> T:
-    """Decode ``data`` as a value of type ``kind``.
+    """Decode JSON data as a value of the given type, with limits on size and nesting.
 
     Raises:
-        JsonLimitExceeded: There are more than ``most_values`` values, or more than ``most_depth`` levels.
-        Malformed: The data is not JSON or does not match ``kind``.
+        JsonLimitExceeded: The number of values or of nesting levels exceeds its given limit.
+        Malformed: The data is not JSON or does not match the type.
     """
     if isinstance(data, str):
         data = data.encode(errors="replace")

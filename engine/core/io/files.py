@@ -75,7 +75,7 @@ def open_to_group(socket: Path) -> None:
 
 
 def fsync_directory(folder: Path) -> None:
-    """Sync the entries of the directory ``folder`` to disk."""
+    """Sync the entries of the given directory to disk."""
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         os.fsync(descriptor)

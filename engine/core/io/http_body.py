@@ -17,7 +17,7 @@ class AsyncByteStream(Protocol):
 
 
 async def read_up_to(most_bytes: int, pieces: AsyncByteStream) -> bytes:
-    """Read the stream to its end, or until ``most_bytes`` bytes have been read."""
+    """Read the stream to its end, or until the given maximum number of bytes has been read."""
     whole = bytearray()
     while len(whole) < most_bytes and (piece := await pieces.read(most_bytes - len(whole))):
         whole += piece

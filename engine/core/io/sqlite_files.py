@@ -9,10 +9,10 @@ from urllib.parse import quote
 
 @contextmanager
 def open_sqlite_readonly(path: Path, most: int) -> Generator[sqlite3.Connection]:
-    """Open a consistent, read-only view of the file at ``path``. Other processes may keep writing to it.
+    """Open a consistent, read-only view of an SQLite file. Other processes may keep writing to the file.
 
     Raises:
-        sqlite3.Error: The file is unreadable, has a view or trigger, or has a row over ``most`` bytes.
+        sqlite3.Error: The file is unreadable, has a view or trigger, or has a row over the given size limit.
     """
     address = f"file:{quote(str(path.absolute()))}?mode=ro"
     with closing(sqlite3.connect(address, uri=True, isolation_level=None)) as database:
@@ -33,7 +33,7 @@ def disk_error_message(path: Path, error: BaseException) -> str:
 
 
 def apply_sqlite_limits(database: sqlite3.Connection, most: int) -> None:
-    """Limit rows to ``most`` bytes, and reject a database that has views or triggers.
+    """Limit rows to the given number of bytes, and reject a database that has views or triggers.
 
     Raises:
         sqlite3.Error: The database has a view or a trigger, which might never terminate.

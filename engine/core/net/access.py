@@ -103,7 +103,7 @@ def sign(root: str, grant: Grant) -> str:
 
 
 def check(root: str, shown: str, now_ms: int) -> Grant | None:
-    """Verify the access token ``shown`` against the root token, and return the permissions it grants.
+    """Verify a client's access token against the root token, and return the permissions that it grants.
 
     Returns None if the token is invalid or expired.
     """

@@ -37,7 +37,7 @@ def read_child_config(path: Path, kind: type[ConfigT]) -> ConfigT:
 
 
 def read_secret_file(path: Path, called: str, *, may_be_missing: bool = False) -> str:
-    """Read the secret in the file ``path``. ``called`` is the secret's name in error messages.
+    """Read a secret from a file. Error messages refer to the secret by the given name.
 
     Raises:
         Malformed: The file is readable by other users, or cannot be read.

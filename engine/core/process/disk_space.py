@@ -20,7 +20,7 @@ log = structlog.get_logger()
 
 
 def free_bytes(folder: Path) -> int:
-    """Return the bytes that this user can still write on the file system of ``folder``."""
+    """Return the bytes that this user can still write on the file system of the given directory."""
     found = os.statvfs(folder)
     return found.f_bavail * found.f_frsize
 
@@ -38,7 +38,7 @@ class RetriedWrites:
         self._failed: dict[str, Callable[[], None]] = {}
 
     def write(self, name: str, writing: Callable[[], None]) -> None:
-        """Run the file write ``writing`` now, and schedule a retry if it fails.
+        """Call the given function that writes a file, and schedule a retry if the write fails.
 
         ``name`` identifies the file. A pending retry for the same file is dropped.
         """
@@ -79,7 +79,9 @@ class DiskSpaceGuard:
         self._found()
 
     async def write(self, writing: Callable[[], None]) -> None:
-        """Wait for free space, then call ``writing``, which must leave nothing behind if it fails.
+        """Wait for free disk space, then call the given write function.
+
+        That function must leave nothing behind if it fails.
 
         Raises:
             OSError, sqlite3.Error: The write failed for a reason other than a full disk.
@@ -88,7 +90,7 @@ class DiskSpaceGuard:
         await self.finish(writing)
 
     async def finish(self, writing: Callable[[], None]) -> None:
-        """Run the write ``writing`` without first checking for free space, and retry while the disk is full.
+        """Call the given write function without first checking for free space, and retry while the disk is full.
 
         This lets work in progress use the last ``MIN_FREE_BYTES`` of the disk.
         """

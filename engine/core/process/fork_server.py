@@ -47,8 +47,8 @@ class ForkedProcess:
     def __init__(self, told: int, stdin: int) -> None:
         """Wrap a forked child process, given two file descriptors.
 
-        ``told`` is the pipe on which the fork server reports the child's PID and exit code.
-        ``stdin`` is the pipe to the child's standard input.
+        One is the pipe on which the fork server reports the child's PID and exit code. The other is
+        the pipe to the child's standard input.
         """
         loop = asyncio.get_running_loop()
         self.pid = 0
@@ -186,7 +186,7 @@ def main() -> None:
 
 
 def _serve(owner: socket.socket) -> tuple[str, list[str]]:
-    """Fork a child for each request on the socket ``owner``, until that socket is closed.
+    """Fork a child for each request on the given socket, until that socket is closed.
 
     This function returns only in a child, with the child's working directory and arguments.
     """

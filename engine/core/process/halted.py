@@ -12,7 +12,7 @@ MAX_PROCESSES = 256
 
 
 def is_halted(first: int, proc: Path = PROC) -> bool:
-    """Check whether the process with the PID ``first`` is suspended by a signal such as SIGSTOP.
+    """Check whether the process with the given PID is suspended by a signal such as SIGSTOP.
 
     If it has descendants, those without children must all be suspended. Their parents are assumed
     to be only waiting.
@@ -34,7 +34,7 @@ def is_stopped(pid: int, proc: Path = PROC) -> bool:
 def tree_of(
     first: int, proc: Path = PROC, limit: int = MAX_PROCESSES
 ) -> Iterator[tuple[int, bool]]:
-    """Yield (PID, has children) for the process with the PID ``first`` and each of its descendants."""
+    """Yield (PID, has children) for the given process and each of its descendants."""
     rest = [first]
     for _ in range(limit):
         if not rest:

@@ -28,7 +28,7 @@ __all__ = [
 
 
 def is_locked(folder: Path) -> bool:
-    """Check whether a process holds the lock on ``folder``, without acquiring it."""
+    """Check whether a process holds the lock on the given directory, without acquiring the lock."""
     try:
         descriptor = os.open(folder / "lock", os.O_RDONLY)
     except OSError:
@@ -43,7 +43,7 @@ def is_locked(folder: Path) -> bool:
 
 
 def lock_holder_pid(folder: Path) -> int:
-    """Return the PID that holds the lock on ``folder``, or 0 if ``/proc/locks`` does not show one (proc(5))."""
+    """Return the PID that holds the lock on a directory, or 0 if ``/proc/locks`` shows none (proc(5))."""
     try:
         number = (folder / "lock").stat().st_ino
         rows = Path("/proc/locks").read_text().splitlines()
@@ -54,7 +54,7 @@ def lock_holder_pid(folder: Path) -> int:
 
 
 def try_lock(folder: Path) -> bool:
-    """Lock ``folder`` for the life of this process. Return False if another process holds the lock."""
+    """Lock a directory for the life of this process. Return False if another process holds the lock."""
     descriptor = os.open(folder / "lock", os.O_RDWR | os.O_CREAT, 0o600)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -65,10 +65,10 @@ def try_lock(folder: Path) -> bool:
 
 
 async def acquire_instance_lock(folder: Path, who: str, within_s: float = 0.0) -> None:
-    """Lock ``folder`` for the life of this process, waiting for the current holder to exit.
+    """Lock a directory for the life of this process, waiting for the current holder to exit.
 
     Raises:
-        Malformed: Another process still held the lock after ``within_s``.
+        Malformed: Another process still held the lock when the timeout expired.
     """
     deadline = asyncio.get_running_loop().time() + within_s
     told = False
@@ -83,7 +83,7 @@ async def acquire_instance_lock(folder: Path, who: str, within_s: float = 0.0) -
 
 
 async def init_locked_process(folder: Path, who: str, within_s: float = 0.0) -> None:
-    """Set up logging for the process ``who``, then create ``folder`` and lock it with ``acquire_instance_lock``."""
+    """Set up logging for the named process, then create its directory and lock that directory exclusively."""
     log_to_stderr(who)
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     await acquire_instance_lock(folder, who, within_s)

@@ -37,10 +37,10 @@ def die_with_parent_hook(parent: int, death_signal: int = signal.SIGKILL) -> Cal
 def shutdown_event(orphaned: asyncio.Event | None = None) -> asyncio.Event:
     """Return an event that is set when this process should stop.
 
-    It is set on SIGTERM, SIGINT or SIGHUP, and when standard input is a pipe that the parent
+    The event is set on SIGTERM, SIGINT or SIGHUP, and when standard input is a pipe that the parent
     closes. Signals also work without such a pipe, as under a service manager that supplies
-    ``/dev/null``. If ``orphaned`` is given, a closed pipe sets that event instead. Call this in the
-    main thread, inside a running loop.
+    ``/dev/null``. If a second event is given (``orphaned``), a closed pipe sets that event instead.
+    Call this in the main thread, inside a running loop.
     """
     ended = asyncio.Event()
     loop = asyncio.get_running_loop()

@@ -24,8 +24,9 @@ async def serve_socket(
 ) -> AsyncGenerator[None]:
     """Listen on the Unix socket ``path`` within this context, and disconnect all clients on exit.
 
-    ``attend`` handles each connection. Only the socket's owner can connect. With ``shared``, the
-    group of the socket's directory can too, if it has write access there.
+    The given callback handles each connection. Only the socket's owner can connect. If ``shared``
+    is true, the group of the socket's directory can too, provided that the group has write access
+    there.
     """
     callers: set[asyncio.Task[None]] = set()
 
@@ -71,7 +72,8 @@ async def run_until_disconnect(
 ) -> None:
     """Run the coroutine ``work`` until it finishes or the client disconnects.
 
-    ``leaving`` is a coroutine that returns when the client disconnects. An error from ``work`` is re-raised.
+    The disconnect is detected by a second coroutine, which returns at that moment. An error from
+    ``work`` is re-raised.
     """
     tasks = asyncio.create_task(work), asyncio.create_task(leaving)
     try:

@@ -77,7 +77,7 @@ class Supervisor:
     ) -> None:
         """Create a supervisor that calls ``on_change`` whenever a child process starts or exits.
 
-        If the fork server ``forks`` is given, it is used to start children that run this Python interpreter.
+        If a fork server is given, it is used to start children that run this Python interpreter.
         """
         self._clock = clock
         self._on_change = on_change

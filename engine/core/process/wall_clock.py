@@ -21,7 +21,7 @@ log = structlog.get_logger()
 
 
 async def watch_wall_clock(clock: Clock, begin_anew: Callable[[], None]) -> None:
-    """Call ``begin_anew`` whenever the wall clock is stepped back significantly, until cancelled."""
+    """Call the given callback whenever the wall clock is stepped back significantly, until cancelled."""
     known_ms = _wall_clock_offset_ms(clock)
     while True:
         await asyncio.sleep(POLL_INTERVAL_S)

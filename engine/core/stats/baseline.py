@@ -20,10 +20,10 @@ class Baseline:
         self._seen = self._new = 0
 
     def surprise(self, situation: float, place: float) -> float:
-        """Add a sample to the baseline and return how unusual it is.
+        """Add a sample to the baseline and return how unusual the sample is.
 
-        ``place`` is the normalized value, and ``situation`` is the context in which it occurred.
-        The score is 0 inside the range known for that context. Outside, it is -log10 of the
+        The inputs are the normalized value and the context in which it occurred, such as the time
+        of day. The score is 0 inside the range known for that context. Outside, it is -log10 of the
         fraction of all samples that were outside their range.
         """
         self._seen += 1

@@ -17,14 +17,14 @@ def _log_beta(a: float, b: float) -> float:
 
 
 def log_bayes_factor(bad: int, total: int, habit_share: float, habit_weight: float) -> float:
-    """Return how strongly ``bad`` failures in ``total`` requests indicate a raised failure ratio.
+    """Return how strongly the given counts of failed and total requests indicate a raised failure ratio.
 
     The result is the natural log of the Bayes factor of "a new ratio" against "the baseline ratio".
     It is 0 or less if the ratio is not above the baseline.
 
     Both models are beta-binomial (Jeffreys 1961, Kass & Raftery 1995). The baseline is a Beta
-    distribution with the mean ``habit_share`` and the weight ``habit_weight``, in requests, which
-    is capped. The new ratio is uniformly distributed.
+    distribution with the given mean and weight. The weight is a number of requests, and is capped.
+    The new ratio is uniformly distributed.
     """
     if total <= 0 or bad <= 0 or bad / total <= habit_share:
         return 0.0

@@ -72,7 +72,7 @@ class _TrackedResource:
             self._look_back(share)
 
     def _look_back(self, share: float) -> None:
-        """Cancel the exhaustion forecast if the usage ``share`` has fallen back towards its usual level.
+        """Cancel the exhaustion forecast if the resource's usage has fallen back towards its usual level.
 
         The samples of the rise are also erased from the history, so that the same leak is detected again.
         """
@@ -106,7 +106,7 @@ class ExhaustionForecaster:
         """Number of samples dropped because they were invalid or exceeded ``MAX_WATCHED`` signals."""
 
     def add(self, at_s: float, service: str, kind: str, share: float) -> bool:
-        """Add a sample of how much of the resource ``kind`` a service uses, as a fraction of its limit.
+        """Add a sample of how much of one resource a service uses, as a fraction of its limit.
 
         Returns False if the sample is dropped because it is invalid or too many resources are tracked.
         """

@@ -25,7 +25,7 @@ class NormalRange:
         return self._seen >= WARM_UP
 
     def learn(self, value: float) -> None:
-        """Update the estimate with one value."""
+        """Update the estimate of the signal's normal range with one sample."""
         self._seen += 1
         low, high = self._low, self._high
         if self._seen > WARM_UP:

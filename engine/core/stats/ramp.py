@@ -61,7 +61,7 @@ class RampFitter:
         return self._count
 
     def add(self, value: float) -> None:
-        """Add the next sample."""
+        """Add the signal's next sample to the history in which trends are detected."""
         if self._count == _CAPACITY:
             self._forget()
         place = self._count
@@ -143,7 +143,7 @@ class RampFitter:
     def _lines(
         self, begins: NDArray[np.int64], end: int
     ) -> tuple[NDArray[np.float64], NDArray[np.float64], NDArray[np.float64]]:
-        """Fit a straight line to the samples from each index in ``begins`` to the index ``end``.
+        """Fit a straight line to the samples from each of the given start indexes to one end index.
 
         Returns the lines' slopes, their values at the midpoint and their squared errors.
         """
@@ -158,7 +158,7 @@ class RampFitter:
     def _levels(
         self, begin: int, ends: NDArray[np.int64]
     ) -> tuple[NDArray[np.float64], NDArray[np.float64]]:
-        """Return the mean and the squared error of the samples from ``begin`` to each index in ``ends``."""
+        """Return the mean and the squared error of the samples from one start index to each given end index."""
         count = ends - begin
         mean = (self._sums[0, ends] - self._sums[0, begin]) / count
         squares = self._sums[2, ends] - self._sums[2, begin]

@@ -33,8 +33,8 @@ class IntervalCount(NamedTuple):
 class StallGuard(NamedTuple):
     """Thresholds that keep one brief stall of the machine from being reported as an anomaly.
 
-    At least ``least_steps`` polling intervals must have bad requests, and the ``worst_left_out``
-    worst intervals are ignored.
+    A minimum number of polling intervals must have bad requests (``least_steps``), and a number of
+    the worst intervals are ignored (``worst_left_out``).
     """
 
     least_steps: int
@@ -107,7 +107,7 @@ def permille_from_log_odds(log_odds: float) -> int:
 def is_significantly_greater(
     bad: int, total: int, than_bad: int, than_total: int, margin: float
 ) -> bool:
-    """Check whether ``bad / total`` exceeds ``than_bad / than_total`` by more than ``margin``.
+    """Check whether one failure ratio is significantly higher than another, by more than ``margin``.
 
     The test uses a smoothed normal approximation at 99 % confidence.
     """

@@ -28,7 +28,7 @@ _MIN_SEASON_SAMPLES = 3
 
 
 def season_of(past: NDArray[np.float64]) -> int:
-    """Return the length, in samples, of the repeating cycle in the time series ``past``.
+    """Return the length, in samples, of the repeating cycle in the given time series.
 
     Returns 0 if no pattern repeats at least three times.
     """
@@ -56,7 +56,7 @@ def season_of(past: NDArray[np.float64]) -> int:
 
 
 def _peaks(values: NDArray[np.float64], least: float) -> NDArray[np.bool_]:
-    """Return a mask of the local maxima of ``values`` that are at least ``least``."""
+    """Return a mask of the local maxima of ``values`` that reach the given minimum height."""
     peaks = np.zeros(len(values), dtype=np.bool_)
     inner = values[1:-1]
     peaks[1:-1] = (inner >= values[:-2]) & (inner > values[2:]) & (inner >= least)
@@ -79,7 +79,7 @@ class SeasonalBaseline:
         """The period in samples, or 0 while none is known."""
 
     def surprise(self, place: float) -> float:
-        """Add the normalized sample ``place``, and return how unusual it is for this part of the cycle.
+        """Add a normalized sample to the baseline, and return how unusual it is for this part of the cycle.
 
         The score is on a log10 scale. It is 0 if no cycle has been detected in the signal.
         """

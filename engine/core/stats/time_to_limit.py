@@ -104,7 +104,7 @@ class TimeToLimitForecaster:
         return self._crossing(ramp, left)
 
     def _believed(self, ramp: Ramp) -> float | None:
-        """Return the number of samples until the trend ``ramp`` reaches the limit.
+        """Return the number of samples until the given trend reaches the resource's limit.
 
         Returns None if the trend is not yet reliable enough for a warning.
         """
@@ -121,7 +121,7 @@ class TimeToLimitForecaster:
         return left if _is_close(ramp, bend) or self._shown >= PERSISTENCE else None
 
     def _is_news(self, ramp: Ramp) -> bool:
-        """Check whether the trend ``ramp`` is gradual, fits the data and reaches values not seen before."""
+        """Check whether the given trend is gradual, fits the data and reaches values not seen before."""
         consumed = ramp.usual - ramp.end
         if ramp.explained < MIN_EXPLAINED or consumed <= 0.0:
             return False
@@ -192,7 +192,7 @@ def _is_close(ramp: Ramp, bend: float) -> bool:
 def _is_near(ramp: Ramp, bend: float, left: float) -> bool:
     """Check whether the trend will reach the limit soon enough for the forecast to be trusted.
 
-    ``left`` is the forecast number of samples until the limit. A trend is not extrapolated much
+    The forecast is given as the number of samples until the limit. A trend is not extrapolated much
     further than it has lasted.
     """
     if bend > ACCELERATING_BEND:

@@ -179,7 +179,7 @@ class CommandExpired(Grown, frozen=True, tag="lapsed"):
 
 
 class StateDigestReported(Grown, frozen=True, tag="summed"):
-    """An agent's hash of its replicated state after applying the ledger entry ``number``.
+    """An agent's hash of its replicated state after applying a given ledger entry.
 
     Matching hashes from a quorum of agents prove that state.
     """

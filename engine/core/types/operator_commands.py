@@ -149,9 +149,9 @@ class FleetReplaced(Grown, frozen=True, tag="arranged"):
 
 
 class RoleGranted(Grown, frozen=True, tag="appointed"):
-    """An operator's command to register another person's or the notifier's key, or change its role.
+    """An operator's command to register the key of another person or of the notifier, or to change a key's role.
 
-    It takes effect in the next epoch (version of the cluster configuration).
+    The command takes effect in the next epoch (version of the cluster configuration).
     """
 
     command: CommandId

@@ -49,7 +49,7 @@ class AgentFormatSupport(msgspec.Struct, frozen=True, array_like=True):
 
 
 class AgentCatalogueSupport(msgspec.Struct, frozen=True, array_like=True):
-    """An agent's periodic report of the catalogues that its software version supports, by digest."""
+    """An agent's periodic report of the action catalogues that its software version supports, by hash."""
 
     agent: AgentId
     catalogues: tuple[Digest, ...]

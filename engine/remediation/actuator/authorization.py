@@ -67,7 +67,7 @@ class ExecutionConditions(msgspec.Struct, frozen=True):
 
 
 def steps_of(order: ActionRequest) -> list[tuple[ActionKey, Repair]]:
-    """Return the key and action of each step of the action request ``order``, in execution order."""
+    """Return the idempotency key and the action of each step of an action request, in execution order."""
     undo = bool(order.undo_orders)
     plan = order.certificate.plan
     digest = certificate_digest(order.certificate.body)
@@ -82,11 +82,11 @@ def authorization_objection(
     verifier: Verifier,
     catalogue: Catalogue = NEWEST,
 ) -> str:
-    """Return why the action request ``order`` is not authorized, or an empty string if it is.
+    """Return why an action request is not authorized, or an empty string if it is authorized.
 
-    ``constitutions`` holds the configurations of all epochs that the actuator has verified. Only
-    the newest epoch can authorize new actions, but actions of older epochs can still be undone.
-    ``manifest`` and ``catalogue`` belong to the epoch that the request names.
+    The request is checked against the configurations of all epochs that the actuator has verified.
+    Only the newest epoch can authorize new actions, but actions of older epochs can still be
+    undone. ``manifest`` and ``catalogue`` belong to the epoch that the request names.
     """
     newest, epoch = constitutions[-1], order.certificate.body.epoch
     older = 0 <= epoch < newest.epoch and bool(order.undo_orders)
@@ -148,7 +148,7 @@ def _undo_timing_objection(rules: Rules, conditions: ExecutionConditions) -> str
 def is_operator_undo(
     order: ActionRequest, constitutions: Sequence[Genesis], verifier: Verifier
 ) -> bool:
-    """Check whether an operator has validly signed a request to undo the plan in ``order``."""
+    """Check whether an operator has validly signed a request to undo the plan in the given action request."""
     operators = constitutions[-1].operators
     return any(author in operators for author in _undo_signers(order, constitutions, verifier))
 
@@ -170,7 +170,7 @@ def _undo_objection(
 def _undo_signers(
     order: ActionRequest, constitutions: Sequence[Genesis], verifier: Verifier
 ) -> set[AuthorId]:
-    """Return the agents and operators who validly signed a request to undo the plan in ``order``.
+    """Return the agents and operators who validly signed a request to undo the given request's plan.
 
     A signature counts only if its author had that key in the request's epoch and still has it.
     """

@@ -93,7 +93,7 @@ class AwsExecutor:
         return await self._settled(key, action, binding)
 
     async def observe(self, key: ActionKey, action: Action) -> ExecutorReport:
-        """Return the outcome of the action ``key``: done, not done (safe to execute) or unknown.
+        """Look up an action's outcome by its idempotency key: done, not done (safe to execute) or unknown.
 
         Raises:
             OSError: AWS is unreachable or denies the request. The outcome is unknown.
@@ -277,12 +277,12 @@ def _is_replaced(binding: Binding, action: Action) -> bool:
 
 
 def _is_live(run: AwsInstance, release: str) -> bool:
-    """Check whether the AWS instance ``run`` is on ``release`` and that release gets all traffic."""
+    """Check whether the given AWS instance runs ``release`` and that release gets all traffic."""
     return run.generation.release == release and run.takes_all
 
 
 def _matches_precondition(run: AwsInstance | None, meant: InstanceId, binding: Binding) -> bool:
-    """Check whether the running instance ``run`` is still ``meant``, the one that the action targets."""
+    """Check whether the running AWS instance is still the one that the action targets."""
     if isinstance(binding, SsmDocument):
         return True  # An SSM document is not tied to a process instance.
     if isinstance(binding, LambdaAlias):

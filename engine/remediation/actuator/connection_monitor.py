@@ -123,7 +123,7 @@ class ConnectionMonitor:
         self._halted, self._waits_for = frozenset(), {}
 
     def look(self) -> None:
-        """Count the waiting connections once.
+        """Poll the kernel once, and count the connections that wait for a response from each service.
 
         Raises:
             OSError: The kernel request failed or timed out.
@@ -181,7 +181,7 @@ class ConnectionMonitor:
 def _read_tcp_sockets(held: Container[int] | None = None) -> tuple[list[TcpSocketInfo], bool]:
     """Return the kernel's TCP sockets, and whether the list is truncated.
 
-    If ``held`` gives the inodes of the monitored services' sockets, unrelated connections are skipped.
+    If the inodes of the monitored services' sockets are given, unrelated connections are skipped.
     """
     found: list[TcpSocketInfo] = []
     is_cut = False

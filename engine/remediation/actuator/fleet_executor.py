@@ -60,7 +60,7 @@ class FleetExecutor:
         return await self._ask(RepairVerb.PERFORM, key, action, PERFORM_TIMEOUT_S)
 
     async def observe(self, key: ActionKey, action: Repair) -> ExecutorReport:
-        """Return the outcome of the action ``key``: done, not done (safe to execute) or unknown.
+        """Look up an action's outcome by its idempotency key: done, not done (safe to execute) or unknown.
 
         Raises:
             OSError: The demo shop's supervisor is unreachable or refuses. The outcome is unknown.

@@ -65,7 +65,7 @@ def serve_freeze_socket(
 ) -> AbstractAsyncContextManager[None]:
     """Accept freeze and unfreeze commands on the Unix socket ``path``.
 
-    The callback ``obey`` applies each command and returns the reply text.
+    The given callback applies each command and returns the reply text.
     """
     return serve_socket(path, make_freeze_handler(obey), MAX_LINE_BYTES, shared=True)
 
@@ -81,7 +81,7 @@ async def _read_request(reader: asyncio.StreamReader) -> bytes | None:
 
 
 async def send_freeze_command(path: Path, signed: bytes) -> str:
-    """Send an encoded ``Signed`` freeze or unfreeze to the socket ``path`` and return the reply.
+    """Send a signed freeze or unfreeze command to the actuator's Unix socket, and return the reply.
 
     Raises:
         OSError: Nothing listens on the socket.

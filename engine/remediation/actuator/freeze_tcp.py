@@ -30,9 +30,9 @@ MAX_CONNECTIONS_PER_HOST = 4
 async def serve_freeze_port(
     at: Address, obey: Callable[[bytes], str], signer: Signer
 ) -> AsyncGenerator[None]:
-    """Accept freeze and unfreeze commands on the TCP address ``at``, and sign each reply.
+    """Accept freeze and unfreeze commands on the given TCP address, and sign each reply.
 
-    The callback ``obey`` applies each command and returns the reply text.
+    The given callback applies each command and returns the reply text.
     """
 
     def say(request: bytes, answer: str) -> bytes:
@@ -49,7 +49,7 @@ async def serve_freeze_port(
 async def send_remote_freeze_command(
     at: Address, signed: bytes, public_key: bytes, verifier: Verifier
 ) -> str:
-    """Send an encoded ``Signed`` freeze or unfreeze to a remote actuator and return the reply.
+    """Send a signed freeze or unfreeze command to a remote actuator, and return the reply.
 
     Raises:
         OSError: The connection failed, or the reply is not signed with ``public_key``.

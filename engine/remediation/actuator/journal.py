@@ -172,7 +172,7 @@ class ActionJournal:
     def conditions(
         self, order: ActionRequest, now_ms: int, *, by_operator: bool = False
     ) -> ExecutionConditions:
-        """Return the freeze state and past actions that decide whether the request ``order`` may run now."""
+        """Return the freeze state and past actions that decide whether the given action request may run now."""
         body = order.certificate.body
         name = certificate_digest(body)
         newest, begun_ms = self._one(
@@ -211,7 +211,10 @@ class ActionJournal:
 
     @property
     def freeze_state(self) -> FreezeState:
-        """The freeze state to publish to other nodes. Reading it retries storing an unsaved freeze."""
+        """The freeze state to publish to other nodes.
+
+        If an earlier freeze could not be written to disk, reading this property retries that write.
+        """
         with suppress(sqlite3.OperationalError):
             self._save_freeze()
         if self._unsaved is not None:
@@ -224,10 +227,10 @@ class ActionJournal:
     def freeze(self, counter: int, word: bytes, signed: bytes = b"") -> bool:
         """Freeze automation, and return whether the command was accepted.
 
-        ``word`` is the hash that identifies the freeze command. A new command always takes effect.
-        Return False and change nothing if the same command was applied before and an unfreeze
-        followed. The ledger keeps every freeze, so this prevents replays. A freeze also takes
-        effect if the disk fails. It is then kept in memory until it can be stored.
+        The command is identified by its hash. A new command always takes effect. Return False and
+        change nothing if the same command was applied before and an unfreeze followed. The ledger
+        keeps every freeze, so this prevents replays. A freeze also takes effect if the disk fails.
+        It is then kept in memory until it can be stored.
         """
         if not self.frozen and self._one("SELECT 1 FROM freezes WHERE word=?", word):
             return False

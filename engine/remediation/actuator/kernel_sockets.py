@@ -87,8 +87,8 @@ def parse_tcp_sockets(
 ) -> Iterator[TcpSocketInfo]:
     """Yield the TCP sockets in one part of the kernel's response.
 
-    If ``held`` gives the inodes of the services' sockets, irrelevant connections are skipped. A
-    machine has many connections, and few of them are waiting.
+    If the inodes of the services' sockets are given, irrelevant connections are skipped. A machine
+    has many connections, and few of them are waiting.
     """
     for kind, at, end in _messages(part):
         if kind != _BY_FAMILY or end - at < _TCP_RESPONSE.size:
@@ -128,7 +128,7 @@ def parse_unix_sockets(part: bytes) -> Iterator[UnixSocketInfo]:
 def count_unanswered(sockets: Iterable[TcpSocketInfo], held: Mapping[int, str]) -> dict[str, int]:
     """Count each service's connections that have waited long for a response.
 
-    ``held`` maps socket inodes to service names.
+    Sockets are matched to services by the given mapping from inodes to service names.
     """
     found: dict[str, int] = {}
     for service, it in _service_connections(sockets, held):
@@ -140,9 +140,10 @@ def count_unanswered(sockets: Iterable[TcpSocketInfo], held: Mapping[int, str]) 
 def find_waiting_services(
     sockets: Iterable[TcpSocketInfo], held: Mapping[int, str], stuck: Container[str]
 ) -> dict[str, set[str]]:
-    """Return, for each service, the services from which it awaits a response.
+    """Return, for each service, the other services from which it awaits a response.
 
-    ``held`` maps socket inodes to service names. ``stuck`` lists the services that do not accept connections.
+    The inputs include a mapping from socket inodes to service names (``held``), and the services
+    that do not accept connections (``stuck``).
     """
     known = list(sockets)
     at = {(it.address, it.port): held[it.inode] for it in known if it.inode in held}

@@ -58,7 +58,7 @@ class LocalExecutor:
         clock: Clock,
         settling: SettlingPolicy = DEFAULT_SETTLING,
     ) -> None:
-        """Read service state only from ``reader``, and record started actions in ``memory``."""
+        """Create the executor, given the reader of service state and the store that records started actions."""
         self._bindings = bindings
         self._reader = reader
         self._memory = memory
@@ -101,7 +101,7 @@ class LocalExecutor:
         return report
 
     async def observe(self, key: ActionKey, action: Action) -> ExecutorReport:
-        """Return the outcome of the action ``key``: done, not done (safe to execute) or unknown."""
+        """Look up an action's outcome by its idempotency key: done, not done (safe to execute) or unknown."""
         binding = self._bindings.get(action.service)
         if binding is None:
             return ExecutorReport(OutcomeKind.NOT_DONE, None, NOT_BOUND)

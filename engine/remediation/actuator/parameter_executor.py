@@ -54,7 +54,7 @@ class ParameterExecutor:
         memory: ExecutorStore,
         clock: Clock,
     ) -> None:
-        """Read service state only from ``reader``, and record started actions in ``memory``."""
+        """Create the executor, given the reader of service state and the store that records started actions."""
         self._bindings = bindings
         self._reader = reader
         self._memory = memory
@@ -77,7 +77,7 @@ class ParameterExecutor:
             return await self._turn(key, action, handle)
 
     async def observe(self, key: ActionKey, action: SetParameter) -> ExecutorReport:
-        """Return the outcome of the action ``key``: done, not done (safe to execute) or unknown."""
+        """Look up an action's outcome by its idempotency key: done, not done (safe to execute) or unknown."""
         async with self._one_at_a_time[action.service]:
             return await self._observed(key, action)
 
@@ -157,7 +157,7 @@ class ParameterExecutor:
     ) -> ExecutorReport:
         """Poll until the runtime parameter has its new value or time runs out, and report the outcome.
 
-        If ``failure`` holds an error message from the attempt to set the value, read it only once.
+        If the attempt to set the value returned an error (``failure``), the parameter is read only once.
         """
         over_s = self._clock.monotonic_ns() / 1e9 + handle.within_s
         while True:
@@ -210,7 +210,7 @@ class ParameterExecutor:
     # --- Automatic revert -------------------------------------------------------------------------
 
     async def _lapse(self, key: ActionKey, turned: SetParameter) -> None:
-        """Revert the expired parameter change ``turned``, unless the value has changed again since."""
+        """Revert an expired temporary parameter change, unless the value has changed again since."""
         handle = self._handle(turned)
         if handle is None:
             log.warning(
@@ -245,7 +245,7 @@ class ParameterExecutor:
         self._memory.keep_lapse(key, ScheduledRevert(turned, due_ms))
 
     def _was_turned_on(self, turned: SetParameter) -> bool:
-        """Check whether a later temporary change builds on the parameter change ``turned``.
+        """Check whether a later temporary change builds on the given parameter change.
 
         The later change must be reverted first.
         """

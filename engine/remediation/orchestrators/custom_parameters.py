@@ -121,7 +121,7 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     def allows(self, value: str, stood: "Sequence[ObservedValue]") -> bool:
         """Check whether the parameter may be set to ``value``.
 
-        The value must be a configured one, or appear in ``stood``, the history of the parameter's values.
+        The value must be a configured one, or appear in the given history of the parameter's values.
         """
         known = value in self.steps or any(it.value == value for it in stood)
         return known and is_release(value)
@@ -134,9 +134,10 @@ class ParameterizedBinding(msgspec.Struct, frozen=True, kw_only=True):
     """The service's runtime parameters that a fix may set."""
 
     def own_dial(self, knob: RuntimeParameterKind, about: str) -> CustomParameter | None:
-        """Return the user-defined runtime parameter of kind ``knob``, or None if there is none.
+        """Return the user-defined runtime parameter of the given kind, or None if there is none.
 
-        ``about`` names the calling service for a ``route`` parameter, and is empty otherwise.
+        A ``route`` parameter is also identified by its calling service (``about``), which is empty
+        for other kinds.
         """
         return next((it for it in self.dial if (it.knob, it.caller) == (knob, about)), None)
 
@@ -152,7 +153,7 @@ class ObservedValue(msgspec.Struct, frozen=True):
 def record_value(
     stood: Sequence[ObservedValue], value: str, now_ms: int
 ) -> tuple[ObservedValue, ...]:
-    """Return the parameter's value history ``stood``, with ``value`` appended if it has changed."""
+    """Return a parameter's value history, with ``value`` appended if it differs from the latest value."""
     if stood and stood[-1].value == value:
         return tuple(stood)
     return (*stood, ObservedValue(value, now_ms if stood else 0))[-MAX_VALUES:]
@@ -192,9 +193,9 @@ def parameter_state(
 
 
 def _next_value(steps: Sequence[str], now: str) -> tuple[str, ...]:
-    """Return the value that follows ``now`` in the list of allowed values ``steps``, as a tuple.
+    """Return the value that follows the current one in the list of allowed values, as a tuple.
 
-    The tuple is empty if ``now`` is the last value or is not in the list.
+    The tuple is empty if the current value is the last one or is not in the list.
     """
     at = steps.index(now) + 1 if now in steps else len(steps)
     return tuple(steps[at : at + 1])
@@ -203,7 +204,7 @@ def _next_value(steps: Sequence[str], now: str) -> tuple[str, ...]:
 def _earlier_values(stood: Sequence[ObservedValue]) -> tuple[str, ...]:
     """Return the values to which a parameter can be reverted, newest first.
 
-    These are the values in the history ``stood`` from before the current value first appeared.
+    These are the values in the parameter's history from before the current value first appeared.
     After a revert, the second-newest value is the bad one. Going "back" to it would apply it again,
     so it is left out.
     """
@@ -212,9 +213,9 @@ def _earlier_values(stood: Sequence[ObservedValue]) -> tuple[str, ...]:
 
 
 def replicas_parameter(replicas: int, most: int) -> tuple[RuntimeParameter, ...]:
-    """Return the replica count as a runtime parameter that a fix may raise by one.
+    """Return the replica count as a runtime parameter that a fix may raise by one, up to a given maximum.
 
-    ``most`` is the maximum number of replicas. The result is empty if it or ``replicas`` is 0.
+    The result is empty if the maximum or the current count is 0.
     """
     if not most or not replicas:
         return ()  # Scaling is disabled, or the service was scaled to zero on purpose.

@@ -116,13 +116,14 @@ class StartupSettings:
     def names(self, host: str, port: int = 0, unlike: "StartupSettings | None" = None) -> bool:
         """Check whether the service's startup settings mention ``host``, with ``port`` if one is given.
 
-        Arguments and variables that also appear verbatim in the other settings ``unlike`` do not count.
+        Arguments and variables that also appear verbatim in a second set of settings (``unlike``)
+        do not count.
         """
         alike = unlike.marks(host, port) if unlike is not None else frozenset()
         return not self.marks(host, port) <= alike
 
     def without(self, variables: frozenset[int]) -> "StartupSettings":
-        """Return a copy without the variables whose hashes are in ``variables``."""
+        """Return a copy of these startup settings without the variables that have the given hashes."""
         rest = StartupSettings()
         rest.variables = self.variables - variables
         rest._named = {place: left for place, it in self._named.items() if (left := it - variables)}
@@ -241,7 +242,7 @@ class CallEvidence(StrEnum):
 
     @property
     def in_words(self) -> str:
-        """A human-readable description."""
+        """A human-readable description of this evidence for a call."""
         return _EVIDENCE[self]
 
 

@@ -75,11 +75,10 @@ _NUMBER = re.compile(rb"\d+(\.\d+)?")
 
 
 def is_proxied_response(program: str, mine: PageResponse, behind: PageResponse) -> bool:
-    """Check whether ``program`` only proxies another service, by comparing their responses.
+    """Check whether ``program`` only proxies another service, by comparing the responses of the two.
 
-    ``mine`` is the response of ``program``, and ``behind`` that of the other service. The bodies
-    must be equal except for numbers, such as the time. Two instances of one application also match
-    that way, but then neither is a proxy and both send the same Server header.
+    The bodies must be equal except for numbers, such as the time. Two instances of one application
+    also match that way, but then neither is a proxy and both send the same Server header.
     """
     same = behind.status == mine.status and _mask_numbers(behind) == _mask_numbers(mine)
     return same and (is_proxy(program) or behind.server != mine.server)

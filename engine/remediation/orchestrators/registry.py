@@ -50,7 +50,7 @@ class DiscoveryModule(Protocol):
     ) -> "list[Awaitable[DiscoveryResult]]":
         """Return the awaitable queries that discover this orchestrator's services.
 
-        If no query is possible, pass the reason to the callback ``tell`` at once.
+        If no query is possible, pass the reason to the given callback at once.
         """
         ...
 
@@ -117,10 +117,11 @@ class LogsModule(Protocol):
         binding: Any,  # noqa: ANN401 -- of its own kind
         speaks: "Callable[[], str] | None" = None,
     ) -> "tuple[str, Callable[[int], Sequence[str]]]":
-        """Return the log's display name and a function that builds the command to follow it.
+        """Return the log's display name and a function that builds the command to follow that log.
 
-        That function takes a start time in Unix seconds, where 0 means now. The callback ``speaks``
-        returns the name of the replica to follow. If it returns no name, the command is empty.
+        That function takes a start time in Unix seconds, where 0 means now. The given callback
+        returns the name of the replica to follow. If the callback returns no name, the command is
+        empty.
         """
         ...
 

@@ -60,10 +60,10 @@ class CompletedTool(msgspec.Struct, frozen=True):
 async def run(
     argv: Sequence[str], within_s: float, begun: Callable[[int], None] | None = None
 ) -> CompletedTool:
-    """Run ``argv`` to completion, with a timeout of ``within_s`` seconds.
+    """Run a command to completion, with a timeout in seconds.
 
-    Pass the callback ``begun`` for a command that makes a change. It is called with the PID, and
-    the command keeps running if this call is cancelled.
+    For a command that makes a change, pass a callback (``begun``). The callback receives the PID,
+    and the command keeps running if this call is cancelled.
 
     Raises:
         StateUnavailableError: The tool is not installed or timed out.
@@ -95,7 +95,7 @@ async def run(
 
 
 async def tool_stdout(argv: Sequence[str], within_s: float = 10.0, mend: str = "") -> str:
-    """Run ``argv`` and return its output. ``mend`` is the command to suggest if it fails.
+    """Run a command and return its output. If it fails, the error suggests the given fix command.
 
     Raises:
         StateUnavailableError: The tool is not installed, failed or timed out.

@@ -54,7 +54,7 @@ async def look(binding: CommandBinding) -> ObservedState:
 
 
 async def change(argv: Sequence[str], within_s: float, begun: Callable[[int], None]) -> int:
-    """Run ``argv`` and return its exit code. ``begun`` is called with its PID at once.
+    """Run a user-defined command and return its exit code. The given callback receives its PID at once.
 
     Processes that the command starts keep running. So does the command if this call is cancelled.
 
@@ -94,7 +94,7 @@ async def run_change_command(
 
 
 async def wait_for_orphaned_command(service: str, pid: int, start: str, within_s: float) -> None:
-    """Wait for a command that outlived a previous actuator, and kill it after ``within_s``."""
+    """Wait for a command that outlived a previous actuator process, and kill the command after the timeout."""
     if pid and process_start_time(pid)[0] == start:
         log.warning("command_left_behind", service=service, pid=pid)
         if not await ended_within(pid, within_s):

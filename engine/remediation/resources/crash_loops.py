@@ -40,7 +40,7 @@ class CrashLoopState(msgspec.Struct, frozen=True):
 def track_crash_loop(
     known: CrashLoopState | None, seen: ObservedState, now_ms: int
 ) -> tuple[CrashLoopState, ObservedState]:
-    """Update a service's crash-loop state ``known`` with the latest poll result ``seen``.
+    """Update a service's crash-loop state with the latest poll result.
 
     Return the new state and the poll result, which is marked as down if the service is in a crash loop.
     """
@@ -78,10 +78,10 @@ def _backoff_ms(seen: ObservedState) -> int:
 
 
 def with_restart_count(before: ObservedState | None, seen: ObservedState) -> ObservedState:
-    """Return the poll result ``seen`` with a restart count, which supervisord does not keep.
+    """Return the latest poll result with a restart count added, which supervisord does not keep.
 
-    ``before`` is the previous poll result. The last exit is read from the log only while a process
-    is new, so it is copied from ``before`` for as long as that process lives.
+    The last exit is read from the log only while a process is new, so the exit is copied from the
+    previous poll result for as long as that process lives.
     """
     if before is None:
         return seen

@@ -153,7 +153,7 @@ class ExecutorStore:
         return found
 
     def keep_lapse(self, key: ActionKey, lapse: ScheduledRevert | None) -> None:
-        """Store a scheduled revert, or delete it if ``lapse`` is None."""
+        """Store the scheduled revert of a temporary parameter change, or delete the revert if None is passed."""
         place = key.certificate, key.step
         if lapse is None:
             self._db.execute("DELETE FROM lapses WHERE certificate=? AND step=?", place)

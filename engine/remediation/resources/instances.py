@@ -34,7 +34,7 @@ class KnownInstance(msgspec.Struct, frozen=True):
 def track_instance(
     known: KnownInstance | None, look: ObservedState, binding: LocalBinding, now_ms: int
 ) -> KnownInstance:
-    """Return the record of a service's latest process: ``known``, updated with the poll ``look``."""
+    """Return the record of a service's latest process, updated with the result of the latest poll."""
     last = known or KnownInstance(bound=binding.identity)
     if not look.alive and (not look.started_ms or look.started_ms == last.started_ms):
         return msgspec.structs.replace(last, alive=False)
@@ -60,9 +60,10 @@ def track_instance(
 
 
 def instance_id_of(known: KnownInstance, binding: LocalBinding) -> InstanceId:
-    """Return the ID by which a remediation plan refers to the service's process ``known``.
+    """Return the ID by which a remediation plan refers to the given process of a service.
 
-    The ID changes with the binding, so an approval expires if the commands that would run have changed.
+    The ID changes with the service's binding, so an approval expires if the commands that would run
+    have changed.
     """
     if isinstance(binding, Supervisord) and known.bound == binding.identity:
         number = known.pid

@@ -35,7 +35,7 @@ class ParameterReader:
     def __init__(
         self, bindings: Mapping[str, LocalBinding], memory: ExecutorStore, clock: Clock
     ) -> None:
-        """Create the reader, which loads each parameter's earlier values from the store ``memory``."""
+        """Create the reader, which loads each parameter's earlier values from the given store."""
         self._own = {name: it.dial for name, it in bindings.items() if it.dial}
         self._memory = memory
         self._clock = clock
@@ -111,7 +111,7 @@ class ParameterReader:
 
 
 async def read_parameter(own: CustomParameter) -> tuple[str, bool]:
-    """Run the user's command that reads the runtime parameter ``own``.
+    """Run the user's command that reads the given runtime parameter.
 
     Return the value, and whether the command reports that the limit set by this value is used up.
 

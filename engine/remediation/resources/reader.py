@@ -55,10 +55,10 @@ class ServiceStateReader:
         look: Callable[[LocalBinding], Awaitable[ObservedState]] = read_service_state,
         upgrades: PackageUpgrades | None = None,
     ) -> None:
-        """Create the reader and load the known processes and releases from the store ``memory``.
+        """Create the reader and load the known processes and releases from the given store.
 
-        ``look`` polls a service that is not read in a batch. Without ``upgrades``, the host's
-        package manager is not watched.
+        A callback (``look``) polls each service that is not read in a batch. The host's package
+        manager is watched only if a tracker is given (``upgrades``).
         """
         self._upgrades = upgrades
         self._asked_ms: dict[str, int] = {}

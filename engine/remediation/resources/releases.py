@@ -16,7 +16,7 @@ class ReleaseHistory:
     """
 
     def __init__(self, known: Mapping[str, tuple[ReleaseChange, ...]] | None = None) -> None:
-        """Start with ``known``, the previously stored release history of each service."""
+        """Start with the previously stored release history of each service."""
         self._changes = dict(known or {})
 
     def changes(self, service: str) -> tuple[ReleaseChange, ...]:
@@ -36,9 +36,9 @@ class ReleaseHistory:
     def status(
         self, service: str, run: AwsInstance | None, now_ms: int, ended: str = "stopped"
     ) -> ServiceStatus:
-        """Record the release of ``run``, the latest process instance, and return the service's status.
+        """Record the release of a service's latest process instance, and return the service's status.
 
-        ``ended`` describes the exit if the process is not running.
+        If the process is not running, the caller passes a description of its exit.
         """
         changes = self.changes(service)
         if run is None:

@@ -49,11 +49,11 @@ class SettlingPolicy(msgspec.Struct, frozen=True):
         clock: Clock,
         failure: str,
     ) -> ExecutorReport:
-        """Poll a service after an action, and report whether it reached the state ``wanted``.
+        """Poll a service after an action, and report whether the service reached the expected state.
 
-        The state must hold for ``stays_s`` seconds before the timeout. ``look`` returns the
-        service's status. ``failure`` is the error of the action's command, or empty if it
-        succeeded.
+        The state must hold for ``stays_s`` seconds before the timeout. The given callback returns
+        the service's status. ``failure`` is the error of the action's command, or empty if the
+        command succeeded.
         """
         began_s = clock.monotonic_ns() / 1e9
         run, since_s = None, began_s

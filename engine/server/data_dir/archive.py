@@ -159,10 +159,10 @@ class BackupReader:
         return b"" if file is None else file.read()
 
     def unpack(self, folder: Path, told: BytesCallback, only: str = "") -> None:
-        """Extract the backup's files into ``folder``, where they must not exist yet.
+        """Extract the backup's files into the given directory, where they must not exist yet.
 
-        ``only`` limits extraction to paths with that prefix, but the checksum is always verified
-        over all files. The callback ``told`` receives the size of each chunk written.
+        Extraction can be limited to paths with a prefix (``only``), but the checksum is always
+        verified over all files. A progress callback receives the size of each chunk written.
 
         Raises:
             Malformed: The archive is damaged, is larger than declared, or has a path outside the directory.

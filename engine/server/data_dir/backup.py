@@ -39,7 +39,7 @@ _LEDGER_FILES = "engine/ledger."
 
 
 def back_up(paths: DataPaths, target: Path, now_ms: int, told: Progress) -> BackupHeader:
-    """Back up the data directory ``paths`` to the file ``target``, atomically.
+    """Back up a data directory to the file ``target``, atomically.
 
     The new file is read back and verified before it replaces an older backup.
 
@@ -147,10 +147,10 @@ def _check_target(root: Path, target: Path) -> None:
 
 
 def check_free_space(folder: Path, needed: int) -> None:
-    """Check that the disk of ``folder`` has room for ``needed`` bytes.
+    """Check that the disk that holds the given directory has room for the given number of bytes.
 
     Raises:
-        Malformed: It does not. The message gives the free and the required space.
+        Malformed: There is not enough room. The message gives the free and the required space.
     """
     free = shutil.disk_usage(folder).free
     if free < needed + SPARE_BYTES:
@@ -162,7 +162,7 @@ def check_free_space(folder: Path, needed: int) -> None:
 
 
 def cumulative_progress(total: int, told: Progress) -> Callable[[int], None]:
-    """Return a callback that adds up byte counts and calls ``told(bytes_done, total)`` each time."""
+    """Return a function that adds up byte counts and passes the sum and the total to a progress callback."""
     done = 0
 
     def heard(more: int) -> None:

@@ -58,7 +58,7 @@ def describe_low_disk(space: DiskCapacity, root: str) -> str:
 
 
 def describe_disk_remedy(uses: Sequence[FileUsage], root: str) -> str:
-    """Return advice for freeing disk space. ``uses`` must be sorted with the largest file first."""
+    """Return advice for freeing disk space. The given file sizes must be sorted with the largest first."""
     total = sum(it.size for it in uses)
     largest = (
         f", and the largest part is {uses[0].name} ({format_bytes(uses[0].size)})" if uses else ""

@@ -9,9 +9,9 @@ from engine.server.data_dir.contents import LOG_BYTES, ROTATED_SUFFIX, kind_of
 
 
 def rotate_logs(root: Path, sizes: Iterable[tuple[str, int]], most: int = LOG_BYTES) -> list[str]:
-    """Rotate each log in the data directory that is larger than ``most`` bytes, and return their names.
+    """Rotate each log in the data directory that exceeds the given size in bytes, and return their names.
 
-    The writer has the file open for appending, so it is copied and truncated instead of renamed.
+    The writer has the file open for appending, so the file is copied and truncated instead of renamed.
     """
     cut = []
     for name, size in sizes:

@@ -42,7 +42,7 @@ def reclaim_ownership(paths: DataPaths) -> None:
 
 
 def _chown_tree(folder: Path, user: int, group: int, kept: set[Path]) -> None:
-    """Change the owner of everything below ``folder``, except the paths in ``kept``.
+    """Change the owner of everything below a directory, except the given paths.
 
     Symbolic links are not followed.
     """

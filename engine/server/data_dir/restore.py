@@ -41,7 +41,7 @@ class RestoreResult(NamedTuple):
 def restore(
     archive: Path, run: Path, now_ms: int, told: Progress, *, force: bool = False
 ) -> RestoreResult:
-    """Create the data directory ``run`` from the backup ``archive``, atomically.
+    """Create a data directory from a backup archive, atomically.
 
     With ``force``, the backup is restored even if the engine's ledger in it has a gap or other damage.
 

@@ -56,7 +56,7 @@ def _root_url(url: str) -> str:
 
 
 async def has_connectivity(session: aiohttp.ClientSession, others: tuple[str, ...]) -> bool:
-    """Check whether this machine is online: whether any URL in ``others`` responds, with any status.
+    """Check whether this machine is online: whether any of the given URLs responds, with any status.
 
     The timeout is that of ``session``.
     """

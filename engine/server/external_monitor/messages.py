@@ -46,9 +46,9 @@ def short_failure_reason(why: str, url: str) -> str:
 def situation_of(
     outage: Outage | None, fleet: str, watcher: str, now_ms: int
 ) -> EngineStatusReport:
-    """Return the status report that tells the notifier about ``outage``, as of Unix time ``now_ms``.
+    """Return the status report about ``outage`` for the notifier, as of Unix time ``now_ms``.
 
-    ``watcher`` is this monitor's unique ID in hexadecimal.
+    The report includes this monitor's unique ID in hexadecimal (``watcher``).
     """
     if outage is None:
         return EngineStatusReport(now_ms, fleet, watcher, 0)

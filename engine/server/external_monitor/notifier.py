@@ -50,8 +50,8 @@ async def run_monitor_notifier(
 ) -> None:
     """Send the external monitor's notifications until cancelled.
 
-    ``look`` returns the current outage status, ``ways`` configures the channels, and the delivery
-    journal is kept in ``folder``.
+    The caller passes a function that returns the current outage status, the channel settings, and
+    the directory for the delivery journal.
     """
     paths = DataPaths(folder)
     paths.make_private(paths.teller)

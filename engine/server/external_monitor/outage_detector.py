@@ -46,10 +46,9 @@ class OutageDetector:
     def __init__(
         self, subject: str, memory: MonitorState, now_ms: int, *, knows_site: bool
     ) -> None:
-        """Resume from ``memory``, the outage state saved before the monitor last stopped.
+        """Resume from the outage state that was saved before the monitor last stopped.
 
-        ``knows_site`` means that the site has responded correctly at least once. Only then can it
-        count as down.
+        The site can count as down only if it has responded correctly at least once (``knows_site``).
         """
         self.memory = memory
         self.knows_site = knows_site
@@ -74,7 +73,7 @@ class OutageDetector:
     # --- Observations -----------------------------------------------------------------------------
 
     def answered(self, answer: SiteProbeResult) -> None:
-        """Record a probe result."""
+        """Record the result of the latest probe of the monitored site."""
         if self._answer is not None and not (
             self._sees or _is_recent(answer.at_ms, self._company_ms)
         ):

@@ -128,7 +128,7 @@ class _ExternalMonitor:
             await asyncio.sleep(POLL_INTERVAL_S)
 
     def situation(self, watcher: str) -> EngineStatusReport:
-        """Return the current outage status for the notifier. ``watcher`` is this monitor's ID."""
+        """Return the current outage status for the notifier, labelled with this monitor's ID."""
         outage = self._judge.memory.outage
         return situation_of(outage, self._watched.fleet, watcher, self._clock.unix_ms())
 
@@ -168,7 +168,7 @@ def to_probe_result(
 ) -> SiteProbeResult:
     """Combine a site probe and its retry, if any, into one result.
 
-    ``heard`` holds the outcome of each attempt, and ``said`` is the response to the last one.
+    The inputs are the outcome of each attempt and the response to the last one.
     """
     newest = heard[-1]
     asked_ms = [now_ms - it.ago_ms - it.took_ms for it in heard]

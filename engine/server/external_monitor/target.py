@@ -52,5 +52,5 @@ class SwarmLink(Protocol):
         ...
 
     def say(self, operation: SloProbeReported) -> None:
-        """Queue the site status report ``operation``, to be written to the ledger when that is possible."""
+        """Queue a report on the site's status, to be written to the ledger when that is possible."""
         ...

@@ -27,7 +27,7 @@ class NodeAbsenceTracker:
         self._did: dict[AuthorId, list[ActedWhilePartitioned]] = {}
 
     def hear(self, place: AuthorId, now_ms: int) -> None:
-        """Record a contact with the node ``place``."""
+        """Record that a message has arrived from the given node."""
         away_ms = now_ms - self._heard.get(place, now_ms)
         self._heard[place] = now_ms
         if away_ms > PARTITION_AFTER_MS:
@@ -38,7 +38,7 @@ class NodeAbsenceTracker:
     ) -> Iterator[UnreachableNode]:
         """Yield the nodes that run monitored services and have sent nothing for over a minute.
 
-        ``places`` maps each node's author ID to its name in the fleet.
+        The caller passes a mapping from each node's author ID to its name in the fleet.
         """
         for author, place in places.items():
             services = tuple(str(it.name) for it in fleet.service if place and it.place == place)

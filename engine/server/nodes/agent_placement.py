@@ -14,7 +14,7 @@ ENGINE_HOST = ""
 def plan_agent_moves(stands: Mapping[AgentId, str], places: Sequence[str]) -> dict[AgentId, str]:
     """Return the fewest moves that spread the agents evenly over the machines, as agent to new node.
 
-    ``stands`` gives each agent's current node. ``places`` lists the nodes other than the engine's host.
+    The inputs are each agent's current node, and the nodes other than the engine's host.
     """
     machines = [ENGINE_HOST, *places]
     count = Counter(dict.fromkeys(machines, 0))
@@ -39,9 +39,8 @@ def single_points_of_failure(
 ) -> list[str]:
     """Return the machines whose failure would leave the agents unable to decide anything.
 
-    Such a machine hosts so many agents that the rest are no quorum, or it has the only message bus
-    server. ``stands`` gives each agent's machine, and ``buses`` lists the machines with a bus
-    server.
+    Such a machine hosts so many agents that the rest are no quorum, or has the only message bus
+    server. The inputs are each agent's machine, and the machines with a bus server.
     """
     count = Counter(stands.values())
     machines = dict.fromkeys([*stands.values(), *buses])

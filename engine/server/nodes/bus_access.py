@@ -60,8 +60,8 @@ async def sync_bus_access(
 ) -> None:
     """Keep the message bus's list of allowed remote clients up to date, until cancelled.
 
-    It also publishes ``has_trouble()``, from which external monitors learn whether the swarm is
-    already notifying about a failure.
+    Also publish whether the swarm is already notifying about a failure (``has_trouble``), for
+    external monitors.
     """
     told, looks, changed_at, unapplied = None, 0, 0, None
     while True:
@@ -101,10 +101,9 @@ def _signal_bus_server(supervisor: "Supervisor", number: signal.Signals) -> None
 
 
 def _wanted(paths: "DataPaths", now: "Genesis", before: RemoteBusConfig) -> RemoteBusConfig:
-    """Return the message bus's remote access settings for the cluster configuration ``now``.
+    """Return the message bus's remote access settings for the current cluster configuration.
 
-    If the engine's own remote port failed to open, the bus keeps its address from the previous
-    settings ``before``.
+    If the engine's own remote port failed to open, the bus keeps its address from the previous settings.
     """
     outside = read_remote_listener_status(paths)
     members: dict[str, RemoteBusMember] = dict(_members(paths, now))

@@ -61,9 +61,9 @@ class DuplicateServiceDetector:
                 self._since_ms.pop(key, None)
 
     def forget_unbound(self, node: str, bound: Collection[str]) -> None:
-        """Stop reporting duplicates on ``node`` for services that it no longer monitors.
+        """Stop reporting duplicates on ``node`` for services that the node no longer monitors.
 
-        ``bound`` lists the services that it still monitors.
+        The caller passes the services that the node still monitors.
         """
         for at, service in list(self._since_ms):
             if at == node and service not in bound and _renamed(service, node) not in bound:

@@ -33,7 +33,7 @@ def reporting_key(paths: DataPaths) -> Ed25519Signer:
 class EngineHostReporter:
     """A publisher of telemetry from the engine's host, for agents that run on other nodes.
 
-    It starts once an operator has registered its signing key.
+    Publishing starts once an operator has registered the engine's signing key.
     """
 
     def __init__(self, paths: DataPaths, constitution: Callable[[], Genesis], clock: Clock) -> None:

@@ -87,7 +87,7 @@ class Enrolment:
         self._bus_servers = BusServers(paths)
 
     def answer(self, raw: bytes) -> SocketReply:
-        """Handle the signed request ``raw``. The reply is a ``NodeResponse`` as JSON, or the reason for rejection."""
+        """Handle a node's signed request. Return a ``NodeResponse`` as JSON, or the reason for rejection."""
         try:
             progress = progress_in(raw)
             welcome = self._welcome(raw) if progress is None else self._note_progress(raw, progress)
@@ -212,7 +212,10 @@ class Enrolment:
         return NodeResponse()
 
     def _far(self, name: AuthorId) -> RemoteBusConfig:
-        """Return the bus settings for node ``name``. Only bus servers get the client list and the password."""
+        """Return the message bus settings for the named node.
+
+        Only a node that runs a bus server gets the client list and the password.
+        """
         far = read_remote_bus(self._paths)
         if server_at(self._paths, name) in far.servers:
             return far

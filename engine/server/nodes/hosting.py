@@ -56,7 +56,11 @@ class HostedProcesses:
 
     @property
     def hosted(self) -> tuple[HostedAgent, ...]:
-        """The agents that run on this node, each with its bus key and signed proof of its signing key."""
+        """The agents that run on this node, each with its credentials.
+
+        These are the public key with which the agent connects to the message bus, and a signature
+        that proves that the agent holds its voting key.
+        """
         return tuple(
             HostedAgent(agent, generation, _bus_key(self._paths, agent).public, self._claim(agent))
             for agent, generation in self._agents.items()
@@ -70,7 +74,7 @@ class HostedProcesses:
             return b""
 
     async def follow(self, welcome: NodeResponse) -> None:
-        """Start and stop this node's agents and bus server to match the engine's response ``welcome``."""
+        """Start and stop this node's agents and bus server to match the configuration that the engine sent."""
         if welcome.bus_denied and not self._bus_denied:
             fix = f"on the engine's host: {COMMAND} node bus {self._papers.known.person}"
             log.warning("bus_server_not_allowed", fix=fix)

@@ -169,7 +169,7 @@ class NodeResponse(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def signed_request(request: NodeRequest | AgentProgress, signer: Signer) -> bytes:
-    """Sign ``request`` and return the encoded ``Signed`` envelope."""
+    """Sign a node's request to the engine, and return it as an encoded message."""
     payload = encode(request)
     return encode(Signed(payload, signer.sign(Domain.PLACE, payload)))
 
@@ -183,17 +183,17 @@ def token_refusal(token: str) -> str:
 
 
 def is_signed_by(raw: bytes, key: bytes, verifier: Verifier) -> bool:
-    """Check whether the holder of ``key`` has signed the node's message in ``raw``.
+    """Check whether the holder of ``key`` has signed the given message from a node.
 
     Raises:
-        Malformed: it is not a signed message.
+        Malformed: The data is not a signed message.
     """
     signed = decode(raw, Signed)
     return bool(key) and verifier.verify(key, Domain.PLACE, signed.payload, signed.signature)
 
 
 def progress_in(raw: bytes) -> AgentProgress | None:
-    """Decode the message ``raw`` as a node's report on a starting agent, without checking the signature.
+    """Decode a message as a node's report on a starting agent, without checking the signature.
 
     Return None if it is a different kind of message.
     """
@@ -206,7 +206,7 @@ def progress_in(raw: bytes) -> AgentProgress | None:
 def read_request(
     raw: bytes, key: bytes, cluster: Digest, verifier: Verifier, now_ms: int
 ) -> NodeRequest:
-    """Decode the request in ``raw`` and check that ``key`` has recently signed it for this cluster.
+    """Decode a node's request, and check that it was recently signed with ``key`` for this cluster.
 
     Raises:
         Malformed: The request is invalid, stale, or signed by another key or for another cluster.
@@ -225,9 +225,9 @@ def read_request(
 
 
 def decode_unverified_request(raw: bytes) -> NodeRequest:
-    """Decode the request in ``raw`` without checking its signature.
+    """Decode a node's request without checking its signature.
 
     Raises:
-        Malformed: ``raw`` is not a node's request.
+        Malformed: The data is not a node's request.
     """
     return decode(decode(raw, Signed).payload, NodeRequest)

@@ -53,7 +53,7 @@ class NodeCredentials:
         return self._known.exists()
 
     def begin(self, known: SavedEngine) -> None:
-        """Start joining a swarm: save the engine's connection details ``known`` and create the node's keys."""
+        """Start joining a swarm: save the engine's connection details and create the node's keys."""
         genesis, root = self.paths.genesis, self.paths.root
         if genesis.exists() and (former := genesis_file.read(genesis).cluster) != known.cluster:
             # ``leave`` keeps the old swarm's journal, and a new swarm may have the same name.
@@ -187,17 +187,19 @@ class NodeCredentials:
             raise Malformed(f"{known.url}: invalid response from the engine: {error}") from None
 
     async def report(self, progress: AgentProgress) -> None:
-        """Send ``progress`` to the engine. An engine of an older release rejects it, which does no harm.
+        """Send the engine a report on the startup progress of one of this node's agents.
+
+        An engine of an older release rejects the report, which does no harm.
 
         Raises:
-            NotFound: the engine does not answer, or does not know the key.
+            NotFound: The engine does not respond, or does not know the key.
         """
         signed = signed_request(progress, self.signer)
         command = SignedCommand(secrets.token_hex(8), signed, about=ABOUT)
         await RemoteEngine(self.known, self.signer).say(lambda: command)
 
     def take(self, welcome: NodeResponse) -> None:
-        """Save the cluster configuration from the engine's response ``welcome`` in the node's data directory.
+        """Save the cluster configuration from the engine's response in the node's data directory.
 
         Raises:
             Malformed: The configuration is for a different cluster than the invitation.
@@ -231,7 +233,7 @@ class NodeCredentials:
     def follow_names(self, welcome: NodeResponse) -> bool:
         """Rename services in this node's settings so that they do not clash with those on other nodes.
 
-        The engine's response ``welcome`` lists the names in use. Return whether any service was renamed.
+        The engine's response lists the names in use. Return whether any service was renamed.
         """
         file = self.paths.settings
         if not file.exists():
@@ -256,9 +258,9 @@ class NodeCredentials:
         return self.paths.bus / "welcome.json"
 
     def show_way(self, user: str, far: RemoteBusConfig) -> None:
-        """Write the file that tells ``user``, the node or one of its agents, how to reach the message bus.
+        """Write the message bus connection file for the given bus user: this node or one of its agents.
 
-        The file lists the bus servers in ``far``, with this node's own server first.
+        The file lists the swarm's bus servers, with this node's own server first.
         """
         if not far.servers:
             return

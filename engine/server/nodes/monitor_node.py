@@ -58,12 +58,12 @@ class MonitorSettings(msgspec.Struct, frozen=True):
 
 
 def save_monitor_settings(paths: DataPaths, watching: MonitorSettings) -> None:
-    """Save the monitor settings ``watching``, which makes the node at ``paths`` an external monitor."""
+    """Save the given monitor settings in a node's data directory, which makes the node an external monitor."""
     replace_file(_file(paths), msgspec.json.encode(watching), mode=PRIVATE)
 
 
 def check_monitor_settings(watching: MonitorSettings) -> None:
-    """Check that an external monitor could start with the settings ``watching``. The URL may be empty.
+    """Check that an external monitor could start with the given settings. The URL may be empty.
 
     Raises:
         Malformed: An option is missing. The message names it.

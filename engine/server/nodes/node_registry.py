@@ -36,7 +36,7 @@ class NodeRegistry:
     """The newest status of every node. Callers have checked the signatures."""
 
     def __init__(self, founding: Manifest, version: str) -> None:
-        """Start with ``founding``, the cluster's initial service list, and the engine's software ``version``."""
+        """Start with the cluster's initial service list and the engine's software version."""
         self._founding = self._fleet = founding
         self._version = version
         self._epochs = 0
@@ -70,11 +70,11 @@ class NodeRegistry:
     # --- Input ------------------------------------------------------------------------------------
 
     def contact(self, author: AuthorId, now_ms: int) -> None:
-        """Record that a message has just come from ``author``."""
+        """Record that a message has just arrived from the given node."""
         self._contact_ms[author] = now_ms
 
     def earlier_contact(self, author: AuthorId, at_ms: int) -> None:
-        """Record that the node ``author`` was in contact at ``at_ms``, unless a later contact is known."""
+        """Record that the given node was in contact at ``at_ms``, unless a later contact is known."""
         self._contact_ms[author] = max(at_ms, self._contact_ms.get(author, 0))
 
     def take_freeze(self, status: FreezeStatus, now_ms: int) -> None:
@@ -95,7 +95,7 @@ class NodeRegistry:
         self._duplicates.forget_unbound(node, bindings)
 
     def take_services(self, author: AuthorId, status: FleetStatus, now_ms: int) -> None:
-        """Record which services run on the node ``author``, to detect copies left behind after a move."""
+        """Record which services run on the given node, to detect copies left behind after a move."""
         node = "" if author == ENGINE else self._place(author)
         shared = [
             name

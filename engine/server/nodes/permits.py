@@ -22,7 +22,7 @@ class AgentContacts:
     """The time of the last message from each agent, used to detect a network partition."""
 
     def __init__(self, agents: Collection[AgentId], enough: int, now_ms: int) -> None:
-        """Track contact with ``agents``. The node counts as connected while ``enough`` of them are heard.
+        """Track contact with ``agents``. The node counts as connected while the given number of them respond.
 
         Callers pass either a quorum or one more than the number of faulty agents tolerated.
         """
@@ -30,7 +30,7 @@ class AgentContacts:
         self._enough = enough
 
     def hear(self, agent: AgentId, now_ms: int) -> None:
-        """Record a message from ``agent``."""
+        """Record the time of the latest message from ``agent``, to detect a network partition."""
         if agent in self._heard:
             self._heard[agent] = now_ms
 
@@ -52,10 +52,10 @@ def permitted_restarts(
     gone: Mapping[str, int],
     done: Sequence[ActedWhilePartitioned],
 ) -> list[RestartService]:
-    """Return the restarts that are needed and permitted on the node ``place`` while it is cut off.
+    """Return the restarts that are needed and permitted on a node while it is cut off from the swarm.
 
-    ``gone`` gives the time since which each service has had no process. ``done`` lists the earlier
-    actions under permits.
+    The inputs include the time since which each service has had no process (``gone``), and the
+    earlier actions under permits (``done``).
     """
     permits = {it.service: it for it in fleet.permit if it.repair == "restart-service"}
     found = []

@@ -48,9 +48,10 @@ class ReportIntake:
         register: SourceRegister | None = None,
         listener: AuthorId = ENGINE,
     ) -> None:
-        """Set up to receive nodes' telemetry in the agent or engine whose ID is ``listener``.
+        """Set up to receive nodes' telemetry in the agent or engine with the given ID.
 
-        ``law`` returns the effective configuration, which determines who may report on which services.
+        The given function returns the effective configuration, which determines which node may
+        report on which services.
         """
         self._law = law
         self._verifier = verifier

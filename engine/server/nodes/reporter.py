@@ -41,7 +41,7 @@ class NodeTelemetryReporter:
         self._news = asyncio.Event()
 
     def see(self, seen: Observation) -> None:
-        """Queue one observation and trigger a report."""
+        """Queue one telemetry observation, and trigger an immediate report to the swarm."""
         self._dropped += len(self._seen) == MAX_REPORT_ITEMS
         self._seen.append(seen)
         self._news.set()
@@ -70,7 +70,7 @@ class NodeTelemetryReporter:
     def _reports(
         self, seen: list[Observation], records: list[MetricPoint | TraceSpan]
     ) -> Iterator[bytes]:
-        """Yield signed telemetry reports for the observations ``seen`` and the metrics and spans ``records``.
+        """Yield signed telemetry reports for the given observations, metric samples and spans.
 
         The data is split over several reports if it exceeds the maximum message size.
         """

@@ -86,13 +86,13 @@ def encode_observations(seen: Iterable[Observation]) -> tuple[tuple[int, bytes],
 
 
 def signed_report(report: NodeTelemetryReport, signer: Signer) -> bytes:
-    """Sign ``report`` and return the encoded ``Signed`` envelope."""
+    """Sign a node's telemetry report, and return it as an encoded message."""
     payload = encode(report)
     return encode(Signed(payload, signer.sign(Domain.REPORT, payload)))
 
 
 def read_report(raw: bytes, constitution: Genesis, verifier: Verifier) -> NodeTelemetryReport:
-    """Decode the report in ``raw`` and check that a node of this cluster has signed it.
+    """Decode a telemetry report, and check that a node of this cluster has signed it.
 
     Raises:
         Malformed: The report is invalid. The message gives the reason.
@@ -195,10 +195,9 @@ def statuses_in(report: NodeTelemetryReport) -> list[StatusObservation]:
 
 
 def without_moved(seen: Observation, fleet: Manifest, place: str) -> Observation:
-    """Return the observation ``seen`` without the status of services assigned to other nodes.
+    """Return a node's observation without the status of services that are assigned to other nodes.
 
-    ``place`` is the observing node. The stopped old copy of a moved service would otherwise make
-    the service look dead.
+    The stopped old copy of a moved service would otherwise make the service look dead.
     """
     if not isinstance(seen, StatusObservation):
         return seen
@@ -241,9 +240,9 @@ def _if_local(seen: Observation, here: set[str], at_ms: int) -> Observation | No
 def _checks_of_node(
     seen: ChecksObservation, node: str, here: set[str], at_ms: int
 ) -> ChecksObservation:
-    """Label a node's check results with its name, and convert their times to the local clock.
+    """Label a node's check results with the node's name, and convert their times to the local clock.
 
-    Results about services that are not in ``here``, the node's own services, are dropped.
+    Results about services that do not belong to the node are dropped.
     """
     report, shift_ms, own = seen.report, at_ms - seen.at_ms, {"", *here}
     findings = tuple(

@@ -30,7 +30,7 @@ log = structlog.get_logger()
 
 
 class AwsStatus:
-    """Polls the status of all services on AWS and passes it to the callback ``see``."""
+    """Polls the status of all services on AWS and passes each result to a callback."""
 
     def __init__(
         self,

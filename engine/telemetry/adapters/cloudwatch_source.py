@@ -59,7 +59,7 @@ log = structlog.get_logger()
 
 
 class CloudWatch:
-    """Polls one AWS account's CloudWatch metrics, logs and alarms into the ingest queue ``intake``."""
+    """Polls one AWS account's CloudWatch metrics, logs and alarms, and adds them to the ingest queue."""
 
     def __init__(
         self,
@@ -109,7 +109,7 @@ class CloudWatch:
         ask: Callable[[Client], Awaitable[None]],
         pause_s: float | None = None,
     ) -> None:
-        """Call the polling function ``ask`` in a loop, and back off while AWS returns errors."""
+        """Call the given polling function in a loop, and back off while AWS returns errors."""
         circuit = self.circuits[what]
         client = await run_in_daemon_thread(self._client, service)
         pause_s = self._settings.poll_s if pause_s is None else pause_s

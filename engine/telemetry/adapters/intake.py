@@ -44,7 +44,7 @@ class Intake:
         return True
 
     def take(self, most: int = MAX_WAITING) -> list[Record]:
-        """Remove and return all urgent records, then up to ``most`` others, oldest first."""
+        """Remove and return all urgent records from the queue, then up to the given number of others, oldest first."""
         urgent = list(self._urgent)
         self._urgent.clear()
         return urgent + [self._waiting.popleft() for _ in range(min(most, len(self._waiting)))]

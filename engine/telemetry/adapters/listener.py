@@ -71,7 +71,7 @@ log = structlog.get_logger()
 
 
 class IngestServer:
-    """HTTP server that parses telemetry requests and adds their records to the queue ``intake``."""
+    """HTTP server that parses telemetry requests and adds their records to the ingest queue."""
 
     def __init__(
         self,
@@ -225,7 +225,7 @@ class IngestServer:
         )
 
     async def _received(self, request: web.BaseRequest, packed: bytearray) -> RawIngestRequest:
-        """Validate the request, read its body into ``packed``, and return it unparsed."""
+        """Validate an HTTP request, read its body into the given buffer, and return the request unparsed."""
         if request.path not in PATHS:
             last = request.path.rpartition("/")[2]
             raise IngestRejection(
@@ -243,7 +243,11 @@ class IngestServer:
         return RawIngestRequest(request.path, media == JSON, encoding, bytes(packed))
 
     async def _fill(self, packed: bytearray, request: web.BaseRequest) -> None:
-        """Read the body into ``packed``. Raise ``IngestRejection`` if it is too large, too slow or corrupt."""
+        """Read the HTTP request's body into the given buffer.
+
+        Raises:
+            IngestRejection: The body is too large, arrives too slowly or is corrupt.
+        """
         try:
             async with asyncio.timeout(READ_S):
                 async for chunk in request.content.iter_any():
@@ -268,7 +272,7 @@ class IngestServer:
             raise IngestRejection(503, f"{OVERLOAD_MESSAGE}; retry later")
 
     def _tell(self, batch: Batch, door: str) -> None:
-        """Count the records received at the URL path ``door``, and log why any were rejected.
+        """Count the records received at the given URL path, and log why any were rejected.
 
         The reason is logged because few senders show the HTTP response.
         """
@@ -369,7 +373,7 @@ async def serve_ingest(
     The arguments are those of ``IngestServer``.
 
     Raises:
-        Malformed: ``listen`` would expose the token on the network without TLS.
+        Malformed: The listen address would expose the token on the network without TLS.
         OSError: The address is in use or is not local.
     """
     listen.check()

@@ -181,7 +181,7 @@ class LogReader:
         return LogRecord(said.at_s, service, severity, body, said.trace_id, stack)
 
     def _with_announced_level(self, said: _ParsedLine) -> _ParsedLine:
-        """Return the line ``said`` with the log level of a preceding error line that had no message.
+        """Return a parsed log line with the level of a preceding error line that had no message.
 
         Rails logs an exception that way. Both lines must come from the same process.
         """

@@ -41,12 +41,12 @@ class _MessageSchema(dict[str, _Field]):
 
 
 def fields_of(kind: Descriptor, found: object) -> dict[str, Any]:
-    """Convert a decoded JSON object to constructor arguments for the message type ``kind``.
+    """Convert a decoded JSON object to constructor arguments for the given protobuf message type.
 
     Unknown fields are ignored. The caller must limit the nesting depth.
 
     Raises:
-        Malformed: ``found`` is not an object, or a value has the wrong type.
+        Malformed: The input is not a JSON object, or a value has the wrong type.
     """
     return _object(_schema_of(kind), found)
 

@@ -133,8 +133,8 @@ def _flatten_attributes(
 ) -> dict[str, str]:
     """Return OTLP attributes as a flat dict of strings, keyed by lower-case name.
 
-    Only the first ``MAX_SPAN_ATTRIBUTES`` are read, and only the names in ``wanted`` if it is
-    given. Attributes of nested maps are named ``outer.inner``.
+    Only the first ``MAX_SPAN_ATTRIBUTES`` are read, optionally limited to certain names
+    (``wanted``). Attributes of nested maps are named ``outer.inner``.
     """
     found: dict[str, str] = {}
     for pair in pairs[:MAX_SPAN_ATTRIBUTES]:

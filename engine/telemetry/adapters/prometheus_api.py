@@ -120,7 +120,7 @@ def _points(row: _Row, query: Query, names: ServiceNames | None) -> list[MetricP
 
 
 class PrometheusQueries:
-    """Polls one Prometheus server and adds the results to the ingest queue ``intake``."""
+    """Polls one Prometheus server and adds the results to the ingest queue."""
 
     def __init__(
         self,
@@ -130,7 +130,7 @@ class PrometheusQueries:
         names: ServiceNames | None = None,
         register: SourceRegister | None = None,
     ) -> None:
-        """Create the poller. ``register`` records each query's outcome and any unknown services."""
+        """Create the poller. Each query's outcome and any unknown services are recorded in the given register."""
         self.failures = 0
         """Number of queries without a usable response."""
         self.last_failure = ""
@@ -227,7 +227,7 @@ async def read_limited_body(response: aiohttp.ClientResponse, most_bytes: int) -
     """Read and return the response body.
 
     Raises:
-        Malformed: The body is larger than ``most_bytes``. The rest is not read.
+        Malformed: The body exceeds the given size limit. The rest is not read.
     """
     body = bytearray()
     async for chunk in response.content.iter_any():

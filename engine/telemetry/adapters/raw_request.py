@@ -59,9 +59,9 @@ class RawIngestRequest(msgspec.Struct, frozen=True, array_like=True):
 
 
 def read(sent: RawIngestRequest, names: ServiceNames | None) -> Batch:
-    """Parse the OTLP or Alertmanager request ``sent`` into telemetry records.
+    """Parse an OTLP or Alertmanager request into telemetry records.
 
-    If ``names`` gives the monitored services, alerts and logs of other services are rejected.
+    If the monitored services' names are given, alerts and logs of other services are rejected.
 
     Raises:
         IngestRejection: The request is corrupt, too large or invalid.

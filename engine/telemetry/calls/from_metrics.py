@@ -103,7 +103,7 @@ class MetricCalls:
     ) -> None:
         """Create the tracker. Calls that take longer than ``latency_ms`` count as slow.
 
-        ``link`` returns the counters for a caller and a callee.
+        The given function (``link``) returns the counters for a caller and a callee.
         """
         self.unknown = 0
         """Number of samples about services that are not in the manifest."""
@@ -204,9 +204,9 @@ class MetricCalls:
         return point.value if point.source or len(series.source) > 1 else 0.0
 
     def _has_room(self, kept: Sized, now_ms: int) -> bool:
-        """Check whether ``kept``, a table of tracked series or senders, has room for another entry.
+        """Check whether the given table of tracked series or senders has room for another entry.
 
-        If it is full, the inactive entries are dropped first.
+        If the table is full, the inactive entries are dropped first.
         """
         if len(kept) < MAX_SERIES:
             return True

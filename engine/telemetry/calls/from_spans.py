@@ -69,7 +69,7 @@ class SpanCalls:
         self._count = 0
 
     def add(self, span: TraceSpan, now_ms: int) -> None:
-        """Add one span. Spans may arrive in any order."""
+        """Add one trace span, to be paired with its counterpart into a call. Spans may arrive in any order."""
         service = self._names.match(span.service)
         if service is None:
             self.unknown += 1

@@ -36,7 +36,7 @@ class SpanWaitTime:
         return round(self._wait_ms)
 
     def hear(self, late_ms: int) -> None:
-        """Record that a span arrived ``late_ms`` after its end."""
+        """Record how many milliseconds after its end a span arrived, to adapt the wait for late spans."""
         self._heard += 1
         if MIN_WAIT_MS < late_ms <= MAX_WAIT_MS - SLACK_MS:
             self._late += 1

@@ -54,7 +54,7 @@ class CallMeter:
         return self._overflowed + self._spans.dropped + self._metrics.dropped
 
     def take(self, record: TraceSpan | MetricPoint) -> None:
-        """Buffer one span or metric point until the next call of ``readings``."""
+        """Buffer one span or metric point until the call counters are next read."""
         if len(self._waiting) >= MAX_WAITING:
             self._overflowed += 1
         else:
@@ -63,7 +63,8 @@ class CallMeter:
     def readings(self, now_ms: int) -> list[LinkObservation]:
         """Process the buffered spans and metrics, and return the counters of each caller-callee pair.
 
-        Counters are returned once per second. Other calls within that second return an empty list.
+        Counters are returned once per second. If invoked again within that second, this method
+        returns an empty list.
         """
         waiting, self._waiting = self._waiting, []
         for record in waiting:

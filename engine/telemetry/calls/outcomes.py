@@ -92,7 +92,7 @@ KEYS = frozenset(
 
 
 def failed(told: Mapping[str, str]) -> bool | None:
-    """Return whether a call failed, from its span attributes or metric labels ``told``.
+    """Return whether a call failed, based on its span attributes or metric labels.
 
     Return None if they contain no outcome.
     """

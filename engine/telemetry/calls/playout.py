@@ -47,18 +47,18 @@ class SmoothedCounters:
         """Pending increments, by the start and end of the interval over which they are spread."""
 
     def add(self, first: float, second: float) -> None:
-        """Add ``first`` and ``second`` to the two counters immediately, without smoothing."""
+        """Add the two given amounts to the two counters, such as calls and errors, immediately and without smoothing."""
         self._done[0] += first
         self._done[1] += second
 
     def grow(self, first: float, second: float, begin_ms: int, end_ms: int) -> None:
-        """Add ``first`` and ``second`` to the two counters, spread evenly from ``begin_ms`` to ``end_ms``."""
+        """Add the two given amounts to the two counters, spread evenly from ``begin_ms`` to ``end_ms``."""
         growing = self._growing.setdefault((begin_ms, end_ms), [0.0, 0.0])
         growing[0] += first
         growing[1] += second
 
     def at(self, now_ms: int) -> tuple[float, float]:
-        """Return the values of the two counters at ``now_ms``, which must not decrease between calls."""
+        """Return the values of the two counters at ``now_ms``. Successive queries must not go back in time."""
         first, second = 0.0, 0.0
         for (begin_ms, end_ms), (more, others) in list(self._growing.items()):
             if end_ms <= now_ms:
@@ -86,9 +86,9 @@ class PreferredCounters:
         self._last = (0.0, 0.0)
 
     def track(self, key: Key, pulse: SourceLiveness) -> SmoothedCounters:
-        """Return the call counters of the telemetry source ``key``, creating them if necessary.
+        """Return the call counters of the given telemetry source, creating them if necessary.
 
-        ``pulse`` shows how long that source counts as active.
+        The caller also passes the record of how long that source counts as active.
         """
         track = self._tracks.get(key)
         if track is None:
@@ -148,7 +148,7 @@ class LinkCounters:
 
 
 def _next(told: tuple[int, int, int, int], counted: Sequence[float]) -> tuple[int, int, int, int]:
-    """Round the smoothed call counts ``counted`` to integers that follow on from the previous ``told``.
+    """Round the smoothed call counts to integers that follow on from the previously reported counts.
 
     The counts never decrease, and errors and slow calls grow by no more than requests do. Rounding
     down could make an error appear before its request, so such an error is deferred.

@@ -116,9 +116,9 @@ class ContainerReader:
         return looks
 
     def _remember(self, seen: Mapping[str, DockerContainer], listed: str, now_ms: int) -> None:
-        """Record which containers in ``seen`` have passed a health check or are suspended.
+        """Record which of the inspected containers have passed a health check or are suspended.
 
-        Forget the containers that are no longer in ``listed``, the output of ``docker ps``.
+        Forget the containers that are no longer in the output of ``docker ps``.
         """
         existing = {line.partition("\t")[0] for line in listed.splitlines()}
         self._passed &= existing

@@ -44,7 +44,7 @@ MIN_UPTIME_S = 1.0
 
 
 async def release(binding: Compose, to_release: str, effect: ActionContext) -> str:
-    """Deploy ``to_release``. Return the failure reason, or an empty string on success.
+    """Deploy the given release of a Compose service. Return the failure reason, or "" on success.
 
     Raises:
         ActionRefusedError: The action was refused and nothing was changed.

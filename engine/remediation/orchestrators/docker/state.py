@@ -270,9 +270,9 @@ def state_from_docker(
 ) -> ObservedState:
     """Return the state of the service that consists of ``containers``.
 
-    ``ends`` maps container IDs to their last exits. Set ``grows`` if the service may be scaled. The
-    oldest container then identifies the process instance, so that scaling does not look like a
-    restart.
+    The caller also passes each container's last exit, by ID (``ends``). If the service may be
+    scaled (``grows``), the oldest container identifies the process instance, so that scaling does
+    not look like a restart.
     """
     hold = ActionHold.DEPLOYMENT if any(it.is_held_back for it in containers) else ActionHold.NONE
     if hold and not any(it.alive for it in containers):
@@ -349,7 +349,7 @@ def unix_ms(at: str) -> int:
 
 
 def sharing_network(owner: DockerContainer, others: Iterable[DockerContainer]) -> list[str]:
-    """Return the names of the containers that would lose their network if ``owner`` restarted."""
+    """Return the names of the containers that would lose their network if the given container restarted."""
     modes = {f"container:{owner.id}", f"container:{owner.name.lstrip('/')}"}
     return sorted(
         it.name.lstrip("/") for it in others if it.alive and it.host_config.network_mode in modes

@@ -32,9 +32,9 @@ class _Probe(NamedTuple):
 def addresses(
     workload: Mapping[str, Any], fronts: Sequence[Mapping[str, Any]], ways: Iterable[Any]
 ) -> tuple[ExposedAddress, ...]:
-    """Return the addresses of ``workload``, best first.
+    """Return the addresses at which a Kubernetes workload can be reached, best first.
 
-    ``fronts`` are the Services that select the workload. ``ways`` contains the Ingresses and Nodes.
+    They are derived from the Services that select the workload, and from the given Ingresses and Nodes.
     """
     ways = tuple(ways)
     pod = workload["spec"].get("template", {}).get("spec", {})
@@ -82,9 +82,9 @@ def count_address_owners(ways: Iterable[Mapping[str, Any]]) -> Counter[str]:
 def service_endpoints(
     fronts: Iterable[Mapping[str, Any]], shared: Mapping[str, int]
 ) -> Iterator[tuple[str, int]]:
-    """Yield the (host, port) pairs at which the Kubernetes Services ``fronts`` are reachable.
+    """Yield the (host, port) pairs at which the given Kubernetes Services are reachable.
 
-    Port 0 means all ports. ``shared`` gives the number of Services at each address, as
+    Port 0 means all ports. The caller also passes the number of Services at each address, as
     ``count_address_owners`` returns it.
     """
     for front in fronts:
@@ -184,7 +184,7 @@ def _ports(service: Mapping[str, Any]) -> list[Mapping[str, Any]]:
 
 
 def _base_url(host: str, port: Mapping[str, Any], at: int = 0) -> str:
-    """Return the base URL for a Service's ``port``, using the port number ``at`` if given."""
+    """Return the base URL for a Kubernetes Service's port, optionally with a different port number."""
     number = at or port["port"]
     is_secure = port["port"] == HTTPS or "https" in (port.get("name"), port.get("appProtocol"))
     scheme, usual = ("https", HTTPS) if is_secure else ("http", HTTP)

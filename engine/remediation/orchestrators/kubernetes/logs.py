@@ -11,9 +11,10 @@ __all__ = ["follow", "kubectl_logs"]
 def follow(
     binding: Kubernetes, speaks: Callable[[], str] | None = None
 ) -> tuple[str, Callable[[int], Sequence[str]]]:
-    """Return the name of a workload's log and a function that builds the command to follow it.
+    """Return the name of a workload's log, and a function that builds the command to follow that log.
 
-    The callback ``speaks`` returns the name of the pod to follow. Without it, ``kubectl`` chooses a pod.
+    An optional callback returns the name of the pod to follow. Without the callback, ``kubectl``
+    chooses a pod.
     """
     kind, name = binding.kind.lower(), binding.deployment
 

@@ -179,12 +179,11 @@ class WorkloadReader:
         return why
 
     def _is_due(self, name: str, now_s: float, *, ail: bool) -> bool:
-        """Check whether it is time to rerun the diagnostic query ``name``, such as events or nodes.
+        """Check whether it is time to rerun the named diagnostic query, such as events or nodes.
 
-        ``ail`` is true while any pod is failing. Most queries run once a minute, and on every poll
-        during a new failure. ConfigMaps may be megabytes, so they are read when a failure begins
-        and then once a minute. Other workloads and webhooks are read only while pods fail, and at
-        most once a minute.
+        Most queries run once a minute, and on every poll during a new pod failure. ConfigMaps may
+        be megabytes, so they are read when a failure begins and then once a minute. Other workloads
+        and webhooks are read only while pods fail, and at most once a minute.
         """
         if name == _OTHERS:
             return (
@@ -196,9 +195,9 @@ class WorkloadReader:
         return now_s - self._asked_s.setdefault(name, now_s) >= CONTEXT_INTERVAL_S
 
     async def _ask_around(self, one: Kubernetes, name: str) -> str:
-        """Run the diagnostic ``kubectl get`` query ``name``, such as events, and return its output.
+        """Run the named diagnostic ``kubectl get`` query, such as events, and return its output.
 
-        Return an empty string if it fails, because these queries are optional.
+        Return an empty string if the query fails, because these queries are optional.
         """
         asked, *flags = CONTEXT_QUERIES[name]
         kinds = [it for it in asked.split(",") if _without_groups(it).isdisjoint(self._own)]
@@ -214,9 +213,9 @@ class WorkloadReader:
         return said.output  # If only some kinds are readable, this contains those.
 
     def _say(self, name: str, why: str) -> None:
-        """Log once that the cluster data ``name`` cannot be read, with the reason ``why``.
+        """Log once that the named kind of cluster data cannot be read, with the given reason.
 
-        An empty ``why`` marks the data as readable, so that the next failure is logged again.
+        An empty reason marks the data as readable, so that the next failure is logged again.
         """
         if why and name not in self._unread:
             mend = f"{COMMAND} connect --print-permissions"
@@ -289,7 +288,7 @@ def _diagnose_output(
     is_whole: bool,
     unheeded: Mapping[str, int],
 ) -> tuple[dict[str, tuple[OrchestratorFinding, ...]], int]:
-    """Diagnose a namespace from the ``kubectl`` outputs in ``printed``.
+    """Diagnose a namespace from the given ``kubectl`` outputs.
 
     Return the findings for each service, and the number of Kubernetes objects that were skipped.
     """

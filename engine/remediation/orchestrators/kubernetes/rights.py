@@ -102,10 +102,10 @@ def role(namespace: str, deployments: Iterable[str]) -> str:
 
 
 def role_for(bindings: Sequence[Kubernetes], home: str = "") -> str:
-    """Return the YAML for a service account and the Roles that it needs for ``bindings``.
+    """Return the YAML for a service account and the Roles that it needs for the given workloads.
 
-    The workloads may be of any kind and in several namespaces. The account is created in the
-    namespace ``home``, or else in that of the first binding.
+    The workloads may be of any kind and in several namespaces. The account is created in the given
+    namespace, or else in that of the first workload.
     """
     names: dict[str, dict[str, list[str]]] = {}
     for it in bindings:
@@ -116,7 +116,7 @@ def role_for(bindings: Sequence[Kubernetes], home: str = "") -> str:
 
 
 def _roles(places: Mapping[str, Mapping[str, Iterable[str]]], home: str) -> str:
-    """Return the manifests for one account and its Role in each namespace of ``places``."""
+    """Return the manifests for one service account and its Role in each of the given namespaces."""
     own = [
         _NAMESPACE_ROLE.format(
             account=ACCOUNT, namespace=place, home=home, workloads=_rules(workloads)

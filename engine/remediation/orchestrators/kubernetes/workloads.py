@@ -127,9 +127,9 @@ class NormalizedWorkload(NamedTuple):
 def as_rollouts(
     kind: str, counted: Iterable[NonDeploymentObject], pods: Sequence[Pod]
 ) -> Iterator[NormalizedWorkload]:
-    """Yield each workload of ``kind`` as a Deployment with its revisions and pods.
+    """Yield each workload of the given kind, represented as a Deployment with its revisions and pods.
 
-    ``counted`` holds the listed StatefulSets, DaemonSets, ReplicationControllers and their revisions.
+    The input is the listed StatefulSets, DaemonSets, ReplicationControllers and their revisions.
     """
     things = list(counted)
     if kind == "ReplicationController":

@@ -40,8 +40,8 @@ async def restart(binding: Supervisord, runs: Sequence[PastInstance] = ()) -> st
     """Stop and start the program. Return the failure reason, or an empty string on success.
 
     It is not an error if either step has already happened. supervisord kills a process that does
-    not stop, but not its children. So the children left by ``runs``, the program's earlier
-    processes, are killed before the start.
+    not stop, but not its children. So the children left by the program's earlier processes are
+    killed before the start.
 
     Raises:
         StateUnavailableError: supervisord does not respond.

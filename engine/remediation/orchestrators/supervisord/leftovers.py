@@ -33,7 +33,7 @@ class LocalProcess(msgspec.Struct, frozen=True):
 def find_leftovers(
     runs: Iterable[PastInstance], processes: Sequence[LocalProcess]
 ) -> dict[int, list[int]]:
-    """Return the PIDs of the children that outlived a program's processes ``runs``, by process group."""
+    """Return the PIDs of the children that outlived a program's given processes, by process group."""
     alive = {it.pid for it in processes}
     found = {}
     for run in runs:
@@ -44,7 +44,7 @@ def find_leftovers(
 
 
 def prune_instances(runs: Sequence[PastInstance], most: int) -> list[PastInstance]:
-    """Trim ``runs``, the history of a program's processes, to at most ``most`` entries.
+    """Trim the history of a program's processes to the given maximum number of entries.
 
     Keep the newest entries, and older ones whose child processes are still running.
     """
@@ -59,12 +59,12 @@ def _prune_instances(
 
 
 def has_leftovers(runs: Sequence[PastInstance]) -> bool:
-    """Check whether any of a program's exited processes in ``runs`` left child processes running."""
+    """Check whether any of a program's exited processes left child processes running."""
     return bool(find_leftovers(runs, _processes({run.pid for run in runs})))
 
 
 async def end_leftovers(runs: Sequence[PastInstance]) -> str:
-    """Kill the child processes that outlived a program's earlier processes ``runs``.
+    """Kill the child processes that outlived a program's earlier processes.
 
     If that is not permitted, return a message with the command that kills them. Otherwise return an
     empty string.

@@ -9,7 +9,7 @@ __all__ = ["rights"]
 
 
 def rights(bindings: Iterable[Supervisord], user: str) -> Iterator[RequiredPermission]:
-    """Yield the setting that gives ``user`` the socket. supervisord has no finer permissions."""
+    """Yield the setting that gives ``user`` access to supervisord's socket. There are no finer permissions."""
     what = "restart supervisord programs (access to the socket gives full control of supervisord)"
     for socket in sorted({it.socket for it in bindings}) if user != "root" else ():
         text = f"[unix_http_server]\nfile={socket}\nchmod=0700\nchown={user}\n"

@@ -67,7 +67,7 @@ class UnitReader:
         return found
 
     async def _complete(self, binding: Systemd, seen: ObservedState) -> ObservedState:
-        """Return the unit state ``seen`` with its release and the details of its last exit added.
+        """Return the given unit state with the unit's release and the details of its last exit added.
 
         The release comes from the symlink. The exit comes from the journal, because systemd resets
         it at each start.
@@ -106,7 +106,7 @@ class UnitReader:
 
 
 async def _triggers_down(systemctl: Sequence[str], shown: Sequence[Mapping[str, str]]) -> set[str]:
-    """Return the socket and path units of idle services that are down and cannot start them.
+    """Return the stopped or failed socket and path units that should start idle services on demand.
 
     Raises:
         StateUnavailableError: systemd does not respond.
@@ -121,7 +121,7 @@ async def _triggers_down(systemctl: Sequence[str], shown: Sequence[Mapping[str, 
 
 
 async def _journal(binding: Systemd, lines: int, *wanted: str) -> str:
-    """Return a unit's newest journal entries. ``wanted`` has message IDs or ``FIELD=value`` filters."""
+    """Return a unit's newest journal entries that match the given message IDs or ``FIELD=value`` filters."""
     whose = "--user-unit" if binding.user else "--unit"
     fields = (it if "=" in it else f"MESSAGE_ID={it}" for it in wanted)
     options = ("--quiet", "--no-pager", "--output=json", f"--lines={lines}")
@@ -132,7 +132,7 @@ async def _journal(binding: Systemd, lines: int, *wanted: str) -> str:
 
 
 def _live_release(binding: Systemd, started_ms: int) -> str:
-    """Return the release that the symlink points to, or "" if it changed after the unit started."""
+    """Return the release that the symlink points to, or "" if the symlink changed after the unit started."""
     link = Path(binding.release_link)
     try:
         changed_ms = link.lstat().st_mtime_ns // 1_000_000

@@ -37,7 +37,7 @@ class AdmissionDiagnoser:
     """Diagnoses why pods are not created in a snapshot of a namespace."""
 
     def __init__(self, cluster: NamespaceSnapshot, pods: PodDiagnoser) -> None:
-        """Use ``pods`` to diagnose the pods behind a webhook's Service."""
+        """Create the diagnoser. The given pod diagnoser examines the pods behind an admission webhook's Service."""
         self._cluster = cluster
         self._pods = pods
 

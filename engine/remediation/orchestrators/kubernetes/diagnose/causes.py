@@ -34,7 +34,7 @@ class CauseAnalyzer:
     def __init__(
         self, cluster: NamespaceSnapshot, routes: RouteDiagnoser, told: Mapping[str, _Findings]
     ) -> None:
-        """Store ``told``, the findings of each workload under a title such as ``Deployment orders``."""
+        """Store the findings of each workload, keyed by kind and name, such as ``Deployment orders``."""
         self._cluster = cluster
         self._routes = routes
         self._told = told
@@ -127,7 +127,7 @@ class CauseAnalyzer:
                 yield title
 
     def _rights(self, maker: KubernetesObject) -> Iterator[str]:
-        """Yield the RBAC objects that may deny the workload ``maker`` a permission that it needs.
+        """Yield the RBAC objects that may deny the given workload a permission that it needs.
 
         These are bindings with a missing role or the wrong account, and roles that allow ``list``
         but not ``watch``.

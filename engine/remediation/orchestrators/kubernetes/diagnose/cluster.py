@@ -66,7 +66,7 @@ class NamespaceSnapshot:
                 self._events[event.about].append(event)
 
     def maker(self, metadata: Metadata, title: str) -> str:
-        """Return an object's top-level owner, such as ``Deployment orders``, or ``title`` if none."""
+        """Return an object's top-level owner, such as ``Deployment orders``, or the object itself if it has none."""
         for _ in range(MAX_OWNERS):
             owner = next(iter(metadata.owner_references), None)
             if owner is None or (owner.uid not in self._by_uid and not title.startswith("Pod")):
@@ -92,7 +92,7 @@ class NamespaceSnapshot:
         return self.now_ms - at_ms <= RECENT_MS
 
     def lacks(self, title: str) -> bool:
-        """Check whether the object ``title``, such as ``Secret db``, is known not to exist.
+        """Check whether the named Kubernetes object, such as ``Secret db``, is known not to exist.
 
         That is known only if objects of its kind could be listed.
         """
@@ -101,9 +101,9 @@ class NamespaceSnapshot:
         return is_read and title not in self.named
 
     def is_there(self, found: ObjectFault, said_ms: int = 0) -> bool:
-        """Check whether the object that ``found`` reports as missing exists by now.
+        """Check whether an object that was reported as missing exists by now.
 
-        It must have been created after ``said_ms``, the time of the report.
+        The object must have been created after the time of the report.
         """
         it = self.named.get(found.thing)
         is_absent = found.kind is OrchestratorFindingKind.MISSING and not found.detail
@@ -159,7 +159,8 @@ class NamespaceSnapshot:
     def lacking_on(self, node: str, text: str, maker: str) -> str:
         """Return a DaemonSet that has pods on other nodes but none on ``node``, or an empty string.
 
-        One that the event message ``text`` mentions is preferred. The workload ``maker`` is excluded.
+        A DaemonSet that the given event message mentions is preferred. The workload being diagnosed
+        is excluded.
         """
         absent = []
         for it in self.kinds["DaemonSet"] if node in self.nodes else ():

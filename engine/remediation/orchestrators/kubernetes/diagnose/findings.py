@@ -54,7 +54,7 @@ class _NamespaceDiagnoser:
         return self._causes.explained(first) if first in self._told else ()
 
     def _of(self, maker: KubernetesObject) -> tuple[OrchestratorFinding, ...]:
-        """Return the problems of the workload ``maker``, without tracing them to other workloads."""
+        """Return the problems of one workload, without tracing them to other workloads."""
         if maker.replicas == 0:
             names = (it.metadata.name for it in self._routes.leading[maker.title])
             off = OrchestratorFinding(

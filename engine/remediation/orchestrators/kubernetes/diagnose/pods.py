@@ -137,9 +137,10 @@ class PodDiagnoser:
         return "the probe times out" if is_silent else ""
 
     def _end(self, status: ContainerStatus, *, may_end: bool) -> Terminated | None:
-        """Return how a container exited unexpectedly, or None if it did not.
+        """Return a description of a container's unexpected exit, or None if there was no such exit.
 
-        An old exit is ignored if the container is running again. With ``may_end``, exit code 0 is expected.
+        An old exit is ignored if the container is running again. If the container is allowed to
+        finish (``may_end``), exit code 0 is expected.
         """
         end = status.state.terminated or status.last_state.terminated
         if end is None or (may_end and status.state.terminated and not end.exit_code):
@@ -172,7 +173,7 @@ class PodDiagnoser:
         return ObjectFault(OrchestratorFindingKind.ENDS, "", code)
 
     def _named(self, texts: Sequence[str], said_ms: int = 0) -> ObjectFault | None:
-        """Return the Kubernetes object that the messages ``texts`` report as missing, if it still is."""
+        """Return the Kubernetes object that the given messages report as missing, if it is still missing."""
         found = (it for it in map(parse_object_fault, texts) if it)
         return next((it for it in found if not self._cluster.is_there(it, said_ms)), None)
 
@@ -208,7 +209,7 @@ class PodDiagnoser:
             yield found or _node_finding(pod, ails)
 
     def _holding(self, pod: Pod, claim: str) -> ObjectFault | None:
-        """Return why the volume of ``claim`` is still attached to another node, or None.
+        """Return why the volume of a PersistentVolumeClaim is still attached to another node, or None.
 
         The cause is either a terminating pod or a pod of the previous release.
         """

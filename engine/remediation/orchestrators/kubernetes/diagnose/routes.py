@@ -32,7 +32,7 @@ class RouteDiagnoser:
     """Diagnoses how traffic reaches the pods in a snapshot of a namespace."""
 
     def __init__(self, cluster: NamespaceSnapshot, makers: Sequence[KubernetesObject]) -> None:
-        """Build the call graph of ``makers``, the top-level workloads."""
+        """Build the call graph of the given top-level workloads."""
         self._cluster = cluster
         self.services = {it.metadata.name: it for it in cluster.kinds["Service"]}
         entries = (*cluster.kinds["Ingress"], *cluster.kinds["HTTPRoute"])
@@ -66,9 +66,9 @@ class RouteDiagnoser:
         return not any(map(self._cluster.works, self._cluster.found_by(service)))
 
     def astray(self, maker: KubernetesObject, well: Sequence[Pod]) -> Iterator[ObjectFault]:
-        """Yield why traffic to or from the workload ``maker`` fails, most certain first.
+        """Yield the reasons why traffic to or from a workload fails, most certain first.
 
-        ``well`` holds the workload's healthy pods.
+        The caller passes the workload and its healthy pods.
         """
         leading = self.leading[maker.title]
         if not leading:
@@ -122,7 +122,7 @@ class RouteDiagnoser:
         return there, all(self._has(*it) for it in named)
 
     def _has(self, name: str, port: object) -> bool:
-        """Check whether the Service ``name`` exists and exposes ``port``.
+        """Check whether the named Kubernetes Service exists and exposes ``port``.
 
         A headless or ExternalName Service counts as exposing every port.
         """
@@ -138,10 +138,10 @@ class RouteDiagnoser:
         return self._closing(pods, "Egress", called) if called else ""
 
     def _closing(self, pods: Sequence[Pod], way: str, others: Sequence[KubernetesObject]) -> str:
-        """Return the NetworkPolicy that blocks traffic between ``pods`` and the workloads ``others``.
+        """Return the NetworkPolicy that blocks traffic between ``pods`` and the given other workloads.
 
-        Return an empty string if there is none. ``way`` is ``Ingress`` or ``Egress``. A policy that
-        allows no traffic at all also counts.
+        Return an empty string if there is none. The direction is given as ``Ingress`` or
+        ``Egress``. A policy that allows no traffic at all also counts.
         """
         there = self._cluster.kinds["NetworkPolicy"] if pods else ()
         there = [it for it in there if way in (it.spec.get("policyTypes") or ("Ingress",))]

@@ -51,7 +51,7 @@ class SchedulingDiagnoser:
         return ObjectFault(OrchestratorFindingKind.NOT_STARTED, "", "no scheduler has processed it")
 
     def _by_count(self, pod: Pod, text: str) -> ObjectFault | None:
-        """Return why a pod cannot be scheduled, from the node counts in the scheduler message ``text``.
+        """Return why a pod cannot be scheduled, from the node counts in the scheduler's message.
 
         The reason that rules out the most nodes is chosen. Control-plane nodes are ignored.
         """
@@ -105,7 +105,7 @@ class SchedulingDiagnoser:
         return ObjectFault(OrchestratorFindingKind.NO_NODE_FITS)
 
     def _has_grown(self, maker: str) -> bool:
-        """Check whether the newest ReplicaSet of ``maker`` requests more resources than the one before."""
+        """Check whether a workload's newest ReplicaSet requests more resources than the one before."""
         sets = [it for it in self._cluster.parts[maker] if it.kind == "ReplicaSet"]
         sets.sort(key=lambda it: it.metadata.revision)
         asked: list[Mapping[str, float]] = [{}, {}, *(total_requests(it.pattern) for it in sets)]
