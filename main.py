@@ -700,7 +700,7 @@ def read_recording(ledger: Path, progress: Callable[[str], None]) -> object:
 
 
 def open_past(place: Path) -> object:
-    """Open the incident history of the data directory or ledger at ``place``, for the console."""
+    """Open the incident history of the given data directory or ledger, for the console."""
     past = importlib.import_module("engine.incidents.postmortem.history")
     return past.IncidentHistory(past.ledger_at(place), for_people=True)
 
@@ -708,10 +708,10 @@ def open_past(place: Path) -> object:
 def answer_question(
     place: "Path | RemoteEngine", text: str, width: int
 ) -> Generator[str, None, object]:
-    """Yield answers to the question ``text`` for the console. Each answer replaces the previous one.
+    """Yield answers to a user's question for the console. Each answer replaces the previous one.
 
-    ``place`` is a data directory, a ledger or a remote engine. If an LLM wrote the answer, the
-    generator returns a callback that records whether it helped.
+    The answers come from a data directory, a ledger or a remote engine. If an LLM wrote the answer,
+    the generator returns a callback that records whether it helped.
     """
     if not isinstance(place, Path):
         yield "waiting for the engine …"
@@ -728,8 +728,8 @@ def answer_question(
 def name_sender(place: Path, service: str, name: str) -> str:
     """Make ``name``, an unknown service name seen in telemetry, an alias of ``service``.
 
-    If ``service`` is empty, ignore the name instead. The console calls this with the data directory
-    ``place``, and shows the returned message.
+    If ``service`` is empty, ignore the name instead. The console calls this with the instance's
+    data directory, and shows the returned message.
     """
     try:
         return str(
@@ -831,7 +831,7 @@ def commands_of(group: str) -> dict[str, Command]:
 
 
 def find_command(words: Sequence[str]) -> Command | None:
-    """Return the command that the arguments ``words`` start with, by its new or old name, or None."""
+    """Return the command that the given arguments start with, by its new or old name, or None."""
     for command in COMMANDS:
         if command.name in (" ".join(words[:1]), " ".join(words[:2])):
             return command
@@ -1003,7 +1003,7 @@ def make_drills(paths: "DataPaths") -> "DrillController":
 
 
 def complain(chosen: str | None, message: str) -> None:
-    """Print an error as one line on stderr, prefixed with the name of the command ``chosen``.
+    """Print an error as one line on stderr, prefixed with the name of the command that failed.
 
     Control characters are removed, since the message may quote untrusted text.
     """

@@ -26,7 +26,7 @@ class SynthesisFailed(Exception):
 
 
 def synthesise(place: Environment, build: str, out: Path, *, unhealthy: bool = False) -> Path:
-    """Write the cloud assembly for the environment ``place`` to ``out`` and return that path.
+    """Write the CDK cloud assembly for an environment to the output directory and return that path.
 
     This takes 4 to 10 s. The CDK library and its Node process are not loaded until this call.
 

@@ -36,10 +36,9 @@ class BedrockModelAccess(NamedTuple):
 
 
 def required_model_access(models: Iterable[str], place: AccountRegion) -> BedrockModelAccess:
-    """Return the ARNs that an IAM policy must allow to call ``models`` on Bedrock.
+    """Return the ARNs that an IAM policy must allow to call ``models`` from an account and region.
 
-    ``place`` is the caller's account and region. Each model is given as a model ID, an inference
-    profile ID or an ARN.
+    Each Bedrock model is given as a model ID, an inference profile ID or an ARN.
     """
     called, behind, profiles = list[str](), list[str](), list[str]()
     for model in dict.fromkeys(models):

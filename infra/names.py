@@ -42,7 +42,7 @@ class ResourceNames:
         return f"{PREFIX}-{self.environment.name}"
 
     def of(self, what: str) -> str:
-        """Return the name of the resource ``what`` in this environment."""
+        """Return a resource's full name in this environment, given its short name."""
         return f"{self.prefix}-{what}"
 
     def stack(self, part: str) -> str:

@@ -12,7 +12,7 @@ __all__ = ["local_operator_entry"]
 
 
 def local_operator_entry(place: Environment, engines: SavedEngines) -> tuple[str, str]:
-    """Return the user's operator name and public key for the environment ``place``.
+    """Return the user's operator name and public key for the given deployment environment.
 
     The key is created on first use.
     """

@@ -41,8 +41,8 @@ class Placement:
 def place_agents(agents: int, traitors: int, zones: tuple[str, ...]) -> Placement:
     """Assign the agents to availability zones round-robin, as evenly as possible.
 
-    ``agents`` is the number of agents, and ``traitors`` is how many faulty ones must be tolerated.
-    Agents with the same role end up in different zones, unless there is one zone or five.
+    The arguments give the number of agents and how many faulty ones must be tolerated. Agents with
+    the same role end up in different zones, unless there is one zone or five.
 
     Raises:
         ValueError: The swarm size is invalid or has no safe and live quorum, or the zones are

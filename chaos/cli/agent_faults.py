@@ -13,8 +13,8 @@ AGENT_FAULTS = (KILL_PRIMARY, KILL_SHARE, *DISRUPTIONS, *(f"byzantine:{kind}" fo
 def swarm_size_for(agents: int | None, harm: str | None) -> int:
     """Return the number of agents to run.
 
-    This is ``agents`` if given, and otherwise a default that is large enough to survive the agent
-    fault named ``harm``.
+    This is ``agents`` if given. The default is large enough to survive the fault that will be
+    injected into the agents.
     """
     return agents or (
         KILL_SHARE_SWARM_SIZE if harm == KILL_SHARE else environment.DEFAULT_SWARM_SIZE
@@ -22,9 +22,9 @@ def swarm_size_for(agents: int | None, harm: str | None) -> int:
 
 
 def byzantine_agent_of(harm: str | None, size: int) -> ByzantineAgentSpec | None:
-    """Return which of ``size`` agents should misbehave, and how.
+    """Return which agent should misbehave, and how, for the given ``--agent-fault`` value.
 
-    ``harm`` is the value of ``--agent-fault``. Return None unless it is ``byzantine:KIND``.
+    Return None unless that value is ``byzantine:KIND``.
     """
     word, _, kind = (harm or "").partition(":")
     if word != "byzantine":

@@ -23,7 +23,7 @@ def print_experiments() -> int:
 def supported_experiments(asked: Sequence[str], *, every: bool) -> list[str]:
     """Return the requested experiments that this machine supports.
 
-    With ``every``, all experiments are considered. Unsupported ones are reported on stderr.
+    If ``every`` is true, all experiments count as requested. Unsupported ones are reported on stderr.
 
     Raises:
         CommandError: None of the requested experiments is supported.

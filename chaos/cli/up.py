@@ -219,7 +219,7 @@ async def _up(args: argparse.Namespace, *, plain: bool) -> int:
 def _automation_rules(why: str, *, dry_run: bool) -> Rules:
     """Return the rules for which fixes need approval, and print them if they are not the default.
 
-    A non-empty ``why`` turns approvals off, and is printed as the reason.
+    If a reason for turning approvals off is given (``why``), they are turned off and the reason is printed.
     """
     if dry_run:
         _print_line(

@@ -19,7 +19,7 @@ class _DrillMarker(msgspec.Struct, frozen=True):
 
 
 def mark_drill_active(paths: DataPaths) -> None:
-    """Record that this process is running a drill on the instance at ``paths``."""
+    """Write a marker file to the data directory to show that this process is running a drill."""
     replace_file(paths.drill_note, msgspec.json.encode(_DrillMarker(os.getpid())), mode=PRIVATE)
 
 
@@ -29,7 +29,7 @@ def clear_drill_marker(paths: DataPaths) -> None:
 
 
 def is_drill_active(paths: DataPaths) -> bool:
-    """Check whether a live process is running a drill on the instance at ``paths``."""
+    """Check whether the data directory has a drill marker file whose process is still alive."""
     return _marker_process_alive(paths.drill_note)
 
 

@@ -54,10 +54,10 @@ def partitioned_bus_config(configuration: str, groups: Iterable[Collection[str]]
 def partition_groups(
     kind: str, agents: Sequence[str], primary: str, seed: int
 ) -> tuple[list[str], ...]:
-    """Split the agents into the two sides of a network partition, the primary's side first.
+    """Split the agents into the two sides of a network partition, the primary agent's side first.
 
-    For the ``kind`` ``cut-off-primary``, the primary is alone. Otherwise the agents are split
-    roughly in half, so that neither side has a quorum.
+    The fault ``cut-off-primary`` isolates the primary. Any other splits the agents roughly in half,
+    so that neither side has a quorum.
     """
     others = [agent for agent in agents if agent != primary]
     count = 0 if kind == CUT_OFF_PRIMARY else len(agents) // 2 - 1
@@ -69,7 +69,7 @@ class AgentDisruptor:
     """Partitions the agents' network or starves one of CPU or memory, then tracks their recovery."""
 
     def __init__(self, paths: DataPaths, screen: EngineStateFollower) -> None:
-        """Store ``screen``, the source of the agents' status, which the caller keeps up to date."""
+        """Store the source of the agents' status, which the caller keeps up to date."""
         self._paths = paths
         self._screen = screen
         self._groups: tuple[list[str], ...] = ()
@@ -103,7 +103,7 @@ class AgentDisruptor:
     async def follow(self, harmed: AgentFaultResult) -> None:
         """Disrupt the selected agents for ``DISRUPTION_S`` seconds, then wait for them to recover.
 
-        The recovery times are stored in the result object ``harmed``.
+        The recovery times are stored in the fault's result object.
         """
         if self._kind == STARVE_PRIMARY:
             await _throttle_cpu(self._victim)

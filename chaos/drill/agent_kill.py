@@ -53,7 +53,7 @@ class TargetAgentUnavailable(RuntimeError):
 
 
 def choose_victims(kind: str, agents: Sequence[str], primary: str, seed: int) -> tuple[str, ...]:
-    """Return the agents to kill for the fault ``kind``: the primary, then any others drawn at random."""
+    """Return the agents to kill for the given fault: the primary, then any others drawn at random."""
     others = [agent for agent in agents if agent != primary]
     count = len(agents) * SHARE_PERCENT // 100 if kind == KILL_SHARE else 1
     drawn = random.Random(seed).sample(others, max(0, count - 1))
@@ -64,12 +64,12 @@ class AgentKiller:
     """Kills a set of agents once and tracks their recovery."""
 
     def __init__(self, paths: DataPaths, screen: EngineStateFollower) -> None:
-        """Store ``screen``, the source of the agents' status, which the caller keeps up to date."""
+        """Store the source of the agents' status, which the caller keeps up to date."""
         self._paths = paths
         self._screen = screen
 
     def strike(self, kind: str, seed: int) -> AgentFaultResult:
-        """Select the agents for the fault ``kind`` and kill them all at the same time.
+        """Select the agents that the given fault targets, and kill them all at the same time.
 
         Raises:
             TargetAgentUnavailable: One of them is already down.
@@ -92,7 +92,7 @@ class AgentKiller:
     async def follow(self, harmed: AgentFaultResult) -> None:
         """Wait until the killed agents have recovered, or until a timeout.
 
-        Store in the result object ``harmed`` how long it took to elect a new primary and to recover.
+        Record in the fault's result object how long it took to elect a new primary and to recover.
         """
         loop = asyncio.get_running_loop()
         while (passed_s := loop.time() - harmed.at_ns / 1e9) < RECOVERY_TIMEOUT_S:

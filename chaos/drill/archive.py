@@ -36,7 +36,7 @@ class DrillArchive:
     """The archive directory of one drill run."""
 
     def __init__(self, paths: DataPaths, watch: LedgerTail) -> None:
-        """Prepare to archive a drill's data directory ``paths``. ``watch`` is the reader of its ledger."""
+        """Prepare to archive a drill's data directory, given its paths and a reader of its ledger."""
         self._paths = paths
         self._watch = watch
         self._folder = results_dir() / paths.root.name
@@ -58,7 +58,7 @@ class DrillArchive:
         """Write each proof of an agent's misbehaviour from the ledger to its own file.
 
         Returns:
-            Whether every quarantined agent (``convicted``) has a proof, and all proofs are valid.
+            Whether every quarantined agent has a proof, and all proofs are valid.
         """
         held = []
         for culprit, proof in self._watch.proofs.items():
@@ -68,7 +68,7 @@ class DrillArchive:
         return all(held) and len(held) == len(convicted)
 
     async def keep_ledger(self) -> bool:
-        """Copy the engine's ledger into the archive once a quorum has signed its latest entry.
+        """Copy the engine's ledger into the archive once a quorum of agents has signed the latest entry.
 
         Return whether the copy passes verification.
         """
@@ -93,7 +93,7 @@ class DrillArchive:
 
 
 def oldest_over_limit(folder: Path, most: int) -> list[Path]:
-    """Return the entries of the directory ``folder`` to delete so that only the newest ``most`` remain.
+    """Return the oldest entries of a directory that must be deleted to stay within a maximum count.
 
     The oldest entry comes first.
     """

@@ -90,10 +90,10 @@ class ByzantineBehavior:
     def __init__(
         self, kind: str, me: AgentId, signer: Signer, genesis: Genesis, chance: random.Random
     ) -> None:
-        """Set up the misbehaviour ``kind``, using only the key of agent ``me``.
+        """Set up one kind of misbehaviour for an agent, using only that agent's own signing key.
 
         Raises:
-            ValueError: ``kind`` is unknown.
+            ValueError: The kind of misbehaviour is unknown.
         """
         if kind not in KINDS:
             raise ValueError(
@@ -110,7 +110,7 @@ class ByzantineBehavior:
         self._framed = 0
 
     def outgoing(self, subject: str, payload: bytes) -> Sequence[OutgoingBusMessage]:
-        """Return the messages to send in place of ``payload``."""
+        """Return the messages that the misbehaving agent sends in place of the given honest message."""
         honest = OutgoingBusMessage(subject, payload)
         word = subject.split(".", 1)[0]
         match self._kind:

@@ -34,7 +34,7 @@ class DrillProcessRequest(msgspec.Struct, frozen=True, forbid_unknown_fields=Tru
 
 
 async def run_requested_drill(paths: DataPaths, plan: ExperimentPlan) -> tuple[str, bool]:
-    """Run the drill on the instance at ``paths``. Return the result line and whether it passed."""
+    """Run the requested drill on a running instance. Return a result line and whether the drill passed."""
     stopped = asyncio.create_task(shutdown_event().wait())
     # Another process already runs the environment. This object only supplies its paths.
     drill = Drill(DrillEnvironment(paths, with_swarm=True), plan)

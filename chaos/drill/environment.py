@@ -204,9 +204,9 @@ async def running_environment(
     traitor: ByzantineAgentSpec | None = None,
     size: int = DEFAULT_SWARM_SIZE,
 ) -> AsyncGenerator[DrillEnvironment]:
-    """Run a fleet and its swarm inside the context, then delete the data directory.
+    """Run a demo fleet and its agents inside the context, then delete the data directory.
 
-    ``traitor`` is one of the swarm's ``size`` agents. It behaves honestly until
+    If one of the agents is chosen to misbehave (``traitor``), it behaves honestly until
     ``DrillEnvironment.begin_treason`` is called.
     """
     try:

@@ -81,7 +81,7 @@ class ExperimentFile(msgspec.Struct, frozen=True):
     extension: ExperimentExtension
 
     def fault_with(self, drawn: Mapping[str, Value]) -> Fault | None:
-        """Return the experiment's fault, with its placeholders replaced by the values in ``drawn``.
+        """Return the experiment's fault, with its placeholders replaced by the given parameter values.
 
         Raises:
             Malformed: The result is not a valid fault.
@@ -96,7 +96,7 @@ class ExperimentFile(msgspec.Struct, frozen=True):
 
 
 def fill_placeholders(template: Any, words: Mapping[str, Value]) -> Any:  # noqa: ANN401 -- any value of a YAML file
-    """Return ``template`` with each ``${name}`` replaced by its value in ``words``.
+    """Return ``template`` with each ``${name}`` placeholder replaced by the value given for that name.
 
     As in Chaos Toolkit, a string that is only a placeholder takes the type of the value.
     """
@@ -115,7 +115,7 @@ def fill_placeholders(template: Any, words: Mapping[str, Value]) -> Any:  # noqa
 
 
 def parse(text: bytes, name: str) -> ExperimentFile:
-    """Parse the file content ``text`` as the experiment ``name``. No I/O.
+    """Parse the content of an experiment file. No I/O.
 
     Raises:
         Malformed: The content is not a valid experiment. The message gives the location.
@@ -200,7 +200,7 @@ def read_experiment(path: Path) -> ExperimentFile:
 
 
 def read_experiments(folder: Path = EXPERIMENTS_DIR) -> dict[str, ExperimentFile]:
-    """Read all experiments in the directory ``folder``, keyed by name.
+    """Read all experiment files in a directory, and return the experiments by name.
 
     Raises:
         Malformed: A file is unreadable or is not a valid experiment.

@@ -150,7 +150,7 @@ def plan_experiment(name: str, seed: int) -> ExperimentPlan:
 def build_expectation(truth: ExperimentGroundTruth, drawn: Mapping[str, Value]) -> Expectation:
     """Return the diagnosis and fix that a drill expects.
 
-    ``truth`` is their template from the experiment file, and ``drawn`` has the values for its placeholders.
+    They are built from the experiment file's template, with this run's random values in its placeholders.
     """
     repair, *instead = (str(fill_placeholders(it, drawn)) for it in truth.repairs or ("",))
     service = ServiceName(str(fill_placeholders(truth.service, drawn)))

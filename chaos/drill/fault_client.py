@@ -26,7 +26,7 @@ class FaultRunnerClient:
     """Connection to the fault runner, the child process that injects and reverts a drill's fault."""
 
     def __init__(self, process: asyncio.subprocess.Process, onset_ms: int) -> None:
-        """Wrap the runner ``process``, which injects its fault after ``onset_ms``."""
+        """Wrap a started fault runner process, which injects its fault after a delay of ``onset_ms``."""
         self._process = process
         self._onset_s = onset_ms / 1_000
 

@@ -83,7 +83,7 @@ class FaultRunner:
     """Runs the life cycle of one fault, from the request to the revert."""
 
     def __init__(self, door: FaultSocketClient, order: InjectionRequest) -> None:
-        """Store the injection request ``order`` and the client ``door`` that sends faults to the demo shop."""
+        """Store the injection request and the client that sends faults to the demo shop."""
         self._faults = door
         self._order = order
         self._id = secrets.token_hex(8)
@@ -163,7 +163,7 @@ async def _read_commands(runner: FaultRunner) -> None:
 
 
 async def run_with_watchdog(run_dir: Path, order: InjectionRequest) -> None:
-    """Inject and revert the fault requested in ``order``.
+    """Inject the requested fault, and revert it when the drill ends.
 
     A watchdog process reverts the fault if this process dies first.
 

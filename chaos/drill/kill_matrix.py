@@ -83,7 +83,7 @@ class KillMatrixRunner:
     """Runs crash tests one at a time. Each kills one process in one phase of an incident."""
 
     def __init__(self, running: DrillEnvironment) -> None:
-        """Prepare to run crash tests on ``running``, a demo fleet and swarm that are already started."""
+        """Prepare to run crash tests on a demo fleet and agents that are already running."""
         self._world = running
         self._paths = running.paths
         self._faults = FaultSocketClient(running.paths)
@@ -348,7 +348,7 @@ def cell_line(record: CellRecord) -> str:
 
 
 async def run_cells(cells: list[KillMatrixCell], tell: Callable[[str], None]) -> list[CellRecord]:
-    """Run the crash test cases ``cells``, and pass a result line for each to ``tell``.
+    """Run the given crash test cases, and report a result line for each through a callback.
 
     The cases share one demo fleet and swarm, which are replaced after a case fails.
     """

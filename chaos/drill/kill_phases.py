@@ -82,5 +82,5 @@ class CellRecord(msgspec.Struct, frozen=True):
 
 
 def count_repeated(intents: Sequence[str]) -> int:
-    """Count the actions that were started again, given the keys of all started actions in ``intents``."""
+    """Count the remediation actions that were started more than once, given the key of every start."""
     return len(intents) - len(set(intents))

@@ -95,7 +95,7 @@ class RunRecord(msgspec.Struct, frozen=True):
 def aborted_run_record(
     experiment: str, policy: str, seed: int, target: str | None, why: str
 ) -> RunRecord:
-    """Return the record of a run that could not be carried out, with only the reason ``why``."""
+    """Return the record of a drill run that could not be carried out. It holds only the reason."""
     return RunRecord(
         experiment=experiment,
         policy=policy,
@@ -141,7 +141,7 @@ def impact_ns(seconds: Sequence[SloProbeSecond], injected_ns: int) -> int | None
 
 
 def recovery_ns(seconds: Sequence[SloProbeSecond], impact: int) -> int | None:
-    """Return when the shop recovered after the failure at time ``impact``, or None if it did not.
+    """Return when the demo shop recovered after its first failed request, or None if it did not.
 
     Recovery is the start of the first ten consecutive seconds in which the SLO probe was healthy.
     """

@@ -32,7 +32,7 @@ class LedgerTail:
     """Reads new entries from the engine's ledger and turns them into timestamped incident events."""
 
     def __init__(self, paths: DataPaths) -> None:
-        """Follow the instance at ``paths``, whose files need not exist yet."""
+        """Prepare to read the ledger in the given data directory. Its files need not exist yet."""
         self._paths = paths
         self._replay: Replay | None = None
         self._next = 1
@@ -85,7 +85,7 @@ class LedgerTail:
     async def until(
         self, wanted: Callable[[ReceivedStateEvent], bool], within_s: float
     ) -> ReceivedStateEvent | None:
-        """Wait for the next event that satisfies ``wanted``. Return None on timeout."""
+        """Wait for the next incident event that satisfies the given predicate. Return None on timeout."""
         deadline = asyncio.get_running_loop().time() + within_s
         while asyncio.get_running_loop().time() < deadline:
             for stamped in self.poll():
@@ -106,7 +106,7 @@ class EngineStateFollower:
     """Holds the latest state that the engine streams to UI clients."""
 
     def __init__(self, paths: DataPaths) -> None:
-        """Prepare to read the state stream of the engine whose data directory is ``paths``.
+        """Prepare to read the state stream of the engine that uses the given data directory.
 
         Nothing connects until ``run`` is called.
         """

@@ -35,5 +35,5 @@ REQUIREMENTS: Mapping[str, tuple[str, Callable[[], bool]]] = MappingProxyType(
 
 
 def missing_requirements(needs: Iterable[str]) -> str:
-    """Describe the requirements in ``needs`` that this machine does not meet, or return ``""``."""
+    """Describe which of the given requirements this machine does not meet, or return ``""``."""
     return " and ".join(REQUIREMENTS[name][0] for name in needs if not REQUIREMENTS[name][1]())

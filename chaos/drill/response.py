@@ -170,7 +170,7 @@ def _first(log: Iterable[ReceivedStateEvent], kind: str) -> int | None:
 
 
 def _diagnosed_truth(happening: StateEvent, truths: Sequence[Expectation]) -> Expectation | None:
-    """Return the injected failure in ``truths`` that the event ``happening`` names as the top cause.
+    """Return the injected failure that the given diagnosis event names as the most likely cause.
 
     Return None if the event is a wrong diagnosis or not a diagnosis.
     """
@@ -200,7 +200,7 @@ def _last_diagnosis_right(
 
 
 def _all_diagnosed(log: Sequence[ReceivedStateEvent], truths: Sequence[Expectation]) -> bool | None:
-    """Check whether every injected failure in ``truths`` was correctly diagnosed at some point.
+    """Check whether every injected failure was correctly diagnosed at some point.
 
     Return None if there was no diagnosis.
     """

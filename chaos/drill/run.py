@@ -115,8 +115,8 @@ class Drill:
     ) -> None:
         """Prepare the drill without starting it.
 
-        An agent fault named in ``plan`` is ignored here. The caller must set it up and pass it as
-        ``against_swarm``.
+        If the experiment plan includes a fault against the agents themselves, the caller must set
+        up that fault and pass it in (``against_swarm``). It is not read from the plan here.
         """
         self._world = world
         self._paths = world.paths
@@ -390,7 +390,7 @@ class Drill:
     # --- the record -----------------------------------------------------------------------------
 
     def not_carried_out(self, why: str) -> RunRecord:
-        """Return the record of an aborted drill, with its partial results and the failure reason ``why``."""
+        """Return the record of an aborted drill, with its partial results and the reason for the failure."""
         return msgspec.structs.replace(self._record(self._found), failure=why, carried_out=False)
 
     def _record(self, found: DrillObservations) -> RunRecord:

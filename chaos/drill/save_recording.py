@@ -17,11 +17,11 @@ TRUTH_DIR = "truth"
 def save_drill_recording(
     plan: ExperimentPlan, injected_s: float | None, paths: DataPaths, folder: str
 ) -> Path:
-    """Write the recording of a run and its ground truth under ``folder``.
+    """Save a drill's telemetry as a recording, and the true cause of its fault beside it.
 
     ``injected_s`` is when the fault took effect (Unix seconds), or None if there was no fault. The
-    ground truth goes to ``folder/truth`` and never into the recording, so that detection and
-    diagnosis cannot read it. Returns the recording's directory.
+    true cause goes to the subdirectory ``truth`` and never into the recording, so that detection
+    and diagnosis cannot read it. Returns the recording's directory.
 
     Raises:
         Malformed: The recording already exists, or the telemetry buffer is unreadable.

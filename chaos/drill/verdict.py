@@ -44,7 +44,7 @@ def _swarm_failure(record: RunRecord) -> str:
 def quarantine_failure(record: RunRecord, traitor: ByzantineAgentSpec | None) -> str:
     """Describe any agent that was wrongly quarantined or wrongly left in the swarm. No I/O.
 
-    ``traitor`` is the agent that the drill made misbehave, if any. Return ``""`` if all is correct.
+    Only the agent that the drill made misbehave, if any, may be quarantined. Return ``""`` if all is correct.
     """
     if record.policy != "swarm":
         return ""

@@ -23,9 +23,10 @@ RETRY_INTERVAL_S = 0.1
 
 
 def watch_runner(door: FaultSocketClient) -> bool:
-    """Wait for the fault runner process to close stdin, and revert all faults if it did not finish.
+    """Wait for the fault runner process to exit, and revert all faults if it died before finishing.
 
-    ``door`` is the client for the demo shop's fault socket. Return False if reverting failed.
+    The exit shows as the end of stdin. Faults are reverted through the given client for the demo
+    shop. Return False if reverting failed.
     """
     last = b""
     while data := os.read(sys.stdin.fileno(), 4_096):

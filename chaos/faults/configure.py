@@ -32,7 +32,7 @@ class BadConfigInjector:
         return mark
 
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
-        """Report whether the configuration made requests fail and whether it is still live."""
+        """Report whether the bad configuration made requests fail and is still in use."""
         took_effect = mark.took_effect_ns > 0
         measured = "a fifth of requests or more fail" if took_effect else "requests do not fail"
         live = ground.configuration(self._fault.service) == self._fault.configuration

@@ -19,19 +19,19 @@ class ExternalFaultTarget(Protocol):
         ...
 
     async def run_several(self, service: str, runs: int) -> bool:
-        """Scale the service to ``runs`` instances. Return whether that succeeded."""
+        """Scale the service to the given number of replicas. Return whether that succeeded."""
         ...
 
     def halt_run(self, service: str, number: int, *, on: bool) -> None:
-        """Suspend replica ``number`` of the service, or resume it if ``on`` is false.
+        """Suspend one replica of the service, or resume it if ``on`` is false.
 
-        Replicas are numbered from 1, and this applies only from the second on. Do nothing if the
+        Replicas are numbered from 1, and the first cannot be suspended this way. Do nothing if the
         replica does not exist.
         """
         ...
 
     def halted_run(self, service: str, number: int) -> bool:
-        """Check whether replica ``number`` of the service is suspended but still receives requests."""
+        """Check whether the given replica of the service is suspended but still receives requests."""
         ...
 
     def starve(self, service: str, percent: int) -> None:
@@ -43,7 +43,7 @@ class ExternalFaultTarget(Protocol):
         ...
 
     def limit_files(self, service: str, most: int) -> None:
-        """Limit the process to ``most`` open files and sockets. 0 restores the maximum."""
+        """Limit how many files and sockets the service's process may have open. 0 restores the maximum."""
         ...
 
     def bound_memory(self, service: str, megabytes: int) -> None:
@@ -73,7 +73,7 @@ class ExternalFaultTarget(Protocol):
         ...
 
     async def put_on(self, caller: str, service: str, toxic: Toxic) -> None:
-        """Add a toxic (a network fault) to the link from ``caller`` to ``service``."""
+        """Add a network fault to the link from ``caller`` to ``service``."""
         ...
 
     async def take_off(self, caller: str, service: str, name: str) -> None:
@@ -107,12 +107,15 @@ class ExternalFaultTarget(Protocol):
         ...
 
     async def crowd(self, rate: int, *, to_buy: bool = False) -> None:
-        """Generate extra traffic of ``rate`` simulated customers per second. A rate of 0 stops it.
+        """Add ``rate`` simulated customers per second on top of the normal load. A rate of 0 stops them.
 
-        With ``to_buy``, every extra customer places an order.
+        If ``to_buy`` is true, each of these customers places an order.
         """
         ...
 
     def crowding(self) -> int:
-        """Return the number of extra customer requests in the last second, including failed ones."""
+        """Return how many requests the drill added on top of the normal load in the last second.
+
+        Failed requests are included.
+        """
         ...

@@ -255,7 +255,11 @@ class FaultTarget(InternalFaultTarget, ExternalFaultTarget, Protocol):
     async def deploy(
         self, service: str, release: str, instead_of: InstanceId | None = None
     ) -> bool:
-        """Deploy a release. If ``instead_of`` is given, only replace that process instance."""
+        """Deploy a release of the service.
+
+        If a process instance is given (``instead_of``), deploy only if that instance is still the
+        current one.
+        """
         ...
 
     async def failing(self, service: str) -> tuple[int, int]:

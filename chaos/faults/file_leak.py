@@ -40,7 +40,7 @@ class FileLeakInjector:
         return InjectionState(mark.generation, began_ns)
 
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
-        """Report whether the release leaked files and whether it is still live."""
+        """Report whether the deployed release leaked file descriptors and is still running."""
         found = await self._deploy.effect(ground, mark)
         measured = "its open files grow" if found.took_effect else "its open files do not grow"
         return FaultEffect(found.took_effect, found.took_effect_ns, found.present, measured)

@@ -23,7 +23,7 @@ class FullCacheInjector:
         return mark
 
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
-        """Report whether the cache became full and whether it still is."""
+        """Report whether the cache became full, and whether the cache is still full."""
         took_effect = mark.took_effect_ns > 0
         measured = "the cache rejects writes" if took_effect else "the cache has free space"
         present = took_effect and await ground.cache_refuses()

@@ -41,7 +41,7 @@ class InstanceHangInjector:
         return mark
 
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
-        """Report whether an instance was suspended and whether it still receives requests."""
+        """Report whether a service replica was suspended, and whether that replica still gets requests."""
         took_effect = mark.took_effect_ns > 0
         measured = (
             f"one of {INSTANCE_COUNT} instances is suspended"

@@ -94,7 +94,7 @@ class ExtraTrafficInjector:
         self._fault = fault
 
     def mark(self, ground: FaultTarget) -> InjectionState:
-        """Return an empty state, because extra traffic replaces nothing."""
+        """Return an empty undo state, because adding customer traffic changes nothing that must be restored."""
         return InjectionState(None)
 
     async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:
@@ -106,7 +106,7 @@ class ExtraTrafficInjector:
         return replace(mark, took_effect_ns=began_ns) if came else mark
 
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
-        """Report whether the extra traffic started and whether it continues."""
+        """Report whether the additional customer traffic started and is still running."""
         took_effect = mark.took_effect_ns > 0
         now = ground.crowding()
         measured = f"{now} more customers in the last second"

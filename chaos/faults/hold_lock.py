@@ -25,7 +25,7 @@ class TableLockInjector:
         return replace(mark, took_effect_ns=ground.monotonic_ns() if locked else 0)
 
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
-        """Report whether the session acquired the lock and whether it still exists."""
+        """Report whether the table was locked, and whether the session that locked it is still open."""
         took_effect = mark.took_effect_ns > 0
         measured = f"{self._fault.table} is locked" if took_effect else "nothing is locked"
         present = took_effect and await ground.locked(self._fault.table)

@@ -24,11 +24,11 @@ class FaultSequenceInjector:
     def __init__(
         self, fault: FaultSequence, code_of: Callable[[SingleFault], FaultInjector]
     ) -> None:
-        """Create an injector for each fault in the sequence, using the factory function ``code_of``."""
+        """Create an injector for each fault in the sequence, using the given factory function."""
         self._parts = [(code_of(part.fault), part.after_s) for part in fault.parts]
 
     def mark(self, ground: FaultTarget) -> InjectionState:
-        """Record the prior state for each fault."""
+        """Record, for each fault in the sequence, the state needed to revert that fault later."""
         return InjectionState(None, parts=tuple(code.mark(ground) for code, _ in self._parts))
 
     async def inject(self, ground: FaultTarget, mark: InjectionState) -> InjectionState:

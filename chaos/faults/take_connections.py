@@ -22,7 +22,7 @@ class ConnectionExhaustionInjector:
         return replace(mark, took_effect_ns=began_ns) if await ground.turned_away() else mark
 
     async def effect(self, ground: FaultTarget, mark: InjectionState) -> FaultEffect:
-        """Report whether the database refused a service's connection and whether it still does."""
+        """Report whether the database refused a service's connection, and whether it is still refusing."""
         took_effect = mark.took_effect_ns > 0
         measured = "no connection is left" if took_effect else "there are connections left"
         present = took_effect and await ground.turned_away()

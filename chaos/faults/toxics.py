@@ -110,7 +110,7 @@ class ToxicPipeline:
     """Applies network faults ("toxics") to the data in one direction of one connection."""
 
     def __init__(self, chance: random.Random) -> None:
-        """Store the random generator ``chance``, which decides which faults apply and draws their jitter."""
+        """Store the random generator that decides which network faults apply and draws their jitter."""
         self._chance = chance
         self._concerned: dict[str, bool] = {}
         self._passed = 0
@@ -120,7 +120,7 @@ class ToxicPipeline:
         """Whether bytes were dropped, which makes the rest of the stream unusable."""
 
     def concerning(self, toxics: Mapping[str, Toxic]) -> list[Toxic]:
-        """Return the network faults in ``toxics`` that affect this connection.
+        """Return those of the given network faults that affect this connection.
 
         Each fault is selected once, at random, with its ``toxicity`` as the probability.
         """
@@ -132,9 +132,9 @@ class ToxicPipeline:
         return [toxic for name, toxic in toxics.items() if self._concerned[name]]
 
     def began(self, toxics: Mapping[str, Toxic], now_s: float) -> list[ScheduledDelivery]:
-        """Return when the timeout and reset faults in ``toxics`` will end this connection.
+        """Return when the link's timeout and reset faults will end this connection.
 
-        Call this when the connection opens and when its faults change.
+        Call this when the connection opens and when the link's faults change.
         """
         return [
             ScheduledDelivery(
@@ -240,7 +240,7 @@ def _chunks(data: bytes, size: int) -> list[bytes]:
 
 
 def _with_status(piece: ScheduledDelivery, status: int) -> ScheduledDelivery:
-    """Replace the status if ``piece`` starts an HTTP response. Return other data unchanged."""
+    """Replace the HTTP status code if the data starts a response. Return other data unchanged."""
     if not piece.data.startswith(b"HTTP/1."):
         return piece
     line, end, rest = piece.data.partition(b"\r\n")

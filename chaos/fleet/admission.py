@@ -17,8 +17,8 @@ class AdmissionControl:
     def __init__(self, service: str, fleet: Path, chance: random.Random, number: int = 1) -> None:
         """Start by admitting all requests.
 
-        ``chance`` is the random generator that later selects the requests to shed. ``number`` is
-        the replica's number; each replica has its own queue at the simulated third-party API.
+        The given random generator later selects the requests to shed. The replica's number is
+        needed because each replica has its own queue at the simulated third-party API.
         """
         self._service = service if number == 1 else f"{service} {number}"
         self._provider = provider_socket(fleet)
@@ -26,7 +26,7 @@ class AdmissionControl:
         self._tuning = ShopRuntimeSettings()
 
     def tune(self, tuning: ShopRuntimeSettings) -> None:
-        """Apply the admission settings in ``tuning`` to later requests."""
+        """Apply the given load shedding and queueing settings to later requests."""
         self._tuning = tuning
 
     async def enter(self) -> None:

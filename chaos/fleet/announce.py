@@ -105,7 +105,7 @@ class ProbeAnnouncer:
     """
 
     def __init__(self, paths: DataPaths, opener: SubmitterFactory = connect_submitter) -> None:
-        """Prepare to send SLO probe results to the agents. ``opener`` connects once the agents exist."""
+        """Prepare to send SLO probe results to the agents, given a function that connects to them."""
         self.dropped = 0
         self._paths = paths
         self._opener = opener
@@ -114,7 +114,7 @@ class ProbeAnnouncer:
         self._wake = asyncio.Event()
 
     def announce(self, probed: SloProbeReported) -> None:
-        """Queue the SLO probe result ``probed`` to be sent to the agents as soon as possible."""
+        """Queue an SLO probe result to be sent to the agents as soon as possible."""
         if len(self._waiting) >= MAX_WAITING:
             self._waiting.popleft()
             self.dropped += 1

@@ -53,9 +53,9 @@ class ShopServiceClient:
     def __init__(
         self, caller: str, wiring: Wiring, timeout_s: float, names: ShopHostsFile | None = None
     ) -> None:
-        """Create an HTTP client for the service ``caller``, with a timeout of ``timeout_s`` per call.
+        """Create the HTTP client with which one service calls others, with a timeout per call.
 
-        Host names are looked up in the hosts file ``names``, if given.
+        Host names are looked up in the demo shop's hosts file, if one is given.
         """
         self._names = names
         self._caller = caller
@@ -71,7 +71,7 @@ class ShopServiceClient:
     def tune(self, timeout_ms: int, retries: int, standby: Collection[str] = ()) -> None:
         """Set the timeout (0 restores the initial one) and the number of retries for later calls.
 
-        Services in ``standby`` are reached through their standby route.
+        Calls to the services listed in ``standby`` use the backup network route.
         """
         self._standby = standby
         self._patience = ClientTimeout(total=timeout_ms / 1_000 or self._timeout_s)

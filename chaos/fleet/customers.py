@@ -34,9 +34,8 @@ MAX_UNSETTLED_ORDERS = 10_000
 
 
 def next_batch_size(at_once: int, failed: int, took_s: float) -> int:
-    """Return how many orders to retry at once in the next batch.
+    """Return how many orders to retry at once, given the last batch's size, failures and duration.
 
-    The last batch had ``at_once`` orders, of which ``failed`` failed, and took ``took_s`` seconds.
     The size is one while the shop fails, grows while it responds quickly and shrinks when it is
     slow. Retries must neither prolong an outage nor cause a new one.
     """
@@ -56,7 +55,7 @@ class Customer:
     """A simulated shop customer that browses, places orders and logs each order's outcome."""
 
     def __init__(self, wiring: Wiring, notes: Path, seed: int) -> None:
-        """Send requests to the gateway and log orders to the file ``notes``."""
+        """Prepare to send requests to the shop's gateway and to log each order to a file."""
         self._base = f"http://{LOOPBACK}:{wiring.link('customers', 'gateway')}"
         self._chance = random.Random(f"request ids:{seed}")
         self._session = ClientSession(

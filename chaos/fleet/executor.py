@@ -23,7 +23,7 @@ class ShopActionExecutor:
     """Executes one action at a time on a shop service, after checking the action's precondition."""
 
     def __init__(self, floor: ShopServiceManager) -> None:
-        """Store the service manager ``floor``, on whose services the actions run."""
+        """Store the manager of the demo shop's services, on which the remediation actions run."""
         self._floor = floor
         self._lapsing: set[asyncio.Task[None]] = set()
 

@@ -40,7 +40,7 @@ class ShopExternalFaultTarget:
     """Fault operations on the demo shop's processes, links, names, logs and traffic."""
 
     def __init__(self, floor: ShopServiceManager, customers: ShopTrafficController) -> None:
-        """Store the service manager ``floor`` and the traffic controller ``customers`` that faults act on."""
+        """Store the demo shop's service manager and traffic controller, which the faults act on."""
         self._outside = floor
         self._customers = customers
         self._names = ShopHostsFile(hosts_path(customers.paths.fleet))
@@ -66,7 +66,7 @@ class ShopExternalFaultTarget:
         return run is not None and run.alive and process_state(run.pid) == "T"
 
     async def run_several(self, service: str, runs: int) -> bool:
-        """Scale the service to ``runs`` instances. Return whether that succeeded."""
+        """Scale the service to the given number of replicas. Return whether that succeeded."""
         slot = self._outside.slot(service)
         if slot is None:
             return False
@@ -74,16 +74,16 @@ class ShopExternalFaultTarget:
             return await self._outside.instances.scale(service, str(runs)) is True
 
     def halt_run(self, service: str, number: int, *, on: bool) -> None:
-        """Suspend replica ``number`` of the service, or resume it if ``on`` is false.
+        """Suspend one replica of the service, or resume it if ``on`` is false.
 
-        Replicas are numbered from 1, and this applies only from the second on. Do nothing if the
+        Replicas are numbered from 1, and the first cannot be suspended this way. Do nothing if the
         replica does not exist.
         """
         for run in self._outside.instances.more(service)[number - 2 : number - 1]:
             run.signal(signal.SIGSTOP if on else signal.SIGCONT)
 
     def halted_run(self, service: str, number: int) -> bool:
-        """Check whether replica ``number`` of the service is suspended but still receives requests."""
+        """Check whether the given replica of the service is suspended but still receives requests."""
         runs = self._outside.instances.more(service)[number - 2 : number - 1]
         is_asked = self._outside.instances.is_asked(service, number)
         return is_asked and any(process_state(run.pid) == "T" for run in runs)
@@ -102,7 +102,7 @@ class ShopExternalFaultTarget:
         return service in self._starving
 
     def limit_files(self, service: str, most: int) -> None:
-        """Limit the process to ``most`` open files and sockets. 0 restores the maximum."""
+        """Limit how many files and sockets the service's process may have open. 0 restores the maximum."""
         run = self._run(service)
         if run is not None and run.alive:
             _, hard = resource.prlimit(run.pid, resource.RLIMIT_NOFILE)
@@ -139,7 +139,7 @@ class ShopExternalFaultTarget:
         return link_name(caller, service) in self._outside.wiring.links
 
     async def put_on(self, caller: str, service: str, toxic: Toxic) -> None:
-        """Add a toxic (a network fault) to the route that ``caller`` currently uses to ``service``."""
+        """Add a network fault to the route over which ``caller`` currently reaches ``service``."""
         await self._control("POST", f"{self._taken(caller, service)}/toxics", toxic)
 
     async def take_off(self, caller: str, service: str, name: str) -> None:
@@ -225,14 +225,17 @@ class ShopExternalFaultTarget:
         log.close()
 
     async def crowd(self, rate: int, *, to_buy: bool = False) -> None:
-        """Generate extra traffic of ``rate`` simulated customers per second. A rate of 0 stops it.
+        """Add ``rate`` simulated customers per second on top of the normal load. A rate of 0 stops them.
 
-        With ``to_buy``, every extra customer places an order.
+        If ``to_buy`` is true, each of these customers places an order.
         """
         await self._customers.crowd(rate, 1_000 if to_buy else CHECKOUT_PERMILLE)
 
     def crowding(self) -> int:
-        """Return the number of extra customer requests in the last second, including failed ones."""
+        """Return how many requests the drill added on top of the normal load in the last second.
+
+        Failed requests are included.
+        """
         return self._customers.crowding()
 
 
@@ -265,7 +268,7 @@ async def _throttle_cpu(slot: ShopServiceSlot, share: float) -> None:
 
 
 async def _store_responds(port: int, greeting: bytes) -> bool:
-    """Check whether a database or cache sends any reply to ``greeting``."""
+    """Check whether a database or cache sends any reply to the given test message."""
     async with asyncio.timeout(LINK_TIMEOUT_S):
         reader, writer = await asyncio.open_connection(LOOPBACK, port)
         try:

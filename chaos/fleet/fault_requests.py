@@ -117,7 +117,7 @@ class FaultSocketClient:
     """
 
     def __init__(self, paths: DataPaths) -> None:
-        """Use the fault socket and token of the instance at ``paths``."""
+        """Use the fault injection socket and its token in the given data directory."""
         self._socket = paths.chaos_socket
         self._token_file = paths.chaos_token
 

@@ -58,9 +58,9 @@ class ShopFaultTarget(ShopInternalFaultTarget, ShopExternalFaultTarget):
         clock: Clock,
         customers: ShopTrafficController | None = None,
     ) -> None:
-        """Store the service manager ``floor``, whose services the faults act on.
+        """Store the manager of the demo shop's services, which the faults act on.
 
-        ``customers`` controls the shop's traffic. If it is None, a new controller is created.
+        A new controller for the shop's customer traffic is created unless one is given.
         """
         ShopInternalFaultTarget.__init__(self, floor)
         ShopExternalFaultTarget.__init__(self, floor, customers or floor.customers())
@@ -96,7 +96,11 @@ class ShopFaultTarget(ShopInternalFaultTarget, ShopExternalFaultTarget):
     async def deploy(
         self, service: str, release: str, instead_of: InstanceId | None = None
     ) -> bool:
-        """Deploy a release. If ``instead_of`` is given, only replace that process instance."""
+        """Deploy a release of the service.
+
+        If a process instance is given (``instead_of``), deploy only if that instance is still the
+        current one.
+        """
         return await self._floor.deploy(self._slot(service), release, instead_of) is True
 
     async def failing(self, service: str) -> tuple[int, int]:
@@ -135,7 +139,7 @@ class FaultManager:
     """Manages the faults on one fleet, and records each in the undo ledger before injecting it."""
 
     def __init__(self, ground: ShopFaultTarget, ledger: UndoLedger) -> None:
-        """Store the fault target ``ground`` and the undo ``ledger`` in which injected faults are recorded."""
+        """Store the fleet into which faults are injected, and the undo log that records them."""
         self._ground = ground
         self._ledger = ledger
         self._lock = asyncio.Lock()

@@ -39,9 +39,9 @@ class ShopReplicas:
     def __init__(
         self, fleet: Path, wiring: Wiring, start: Callable[[str, int], Awaitable[ForkedShopProcess]]
     ) -> None:
-        """Start with no extra replicas.
+        """Start with one replica per service.
 
-        ``start`` is the function that launches a replica, given the service name and the replica number.
+        The given function launches another replica from the service's name and the replica's number.
         """
         self._path = instances_path(fleet)
         self._wiring = wiring
@@ -93,7 +93,7 @@ class ShopReplicas:
         return [it for it in range(1, self.count(service) + 1) if it not in self._out[service]]
 
     def is_asked(self, service: str, number: int) -> bool:
-        """Check whether the service's replica ``number`` is in the load balancing rotation."""
+        """Check whether the given replica of the service is in the load balancing rotation."""
         return number in self._asked(service)
 
     def port(self, service: str, number: int) -> int:
@@ -103,9 +103,9 @@ class ShopReplicas:
     # --- actions ----------------------------------------------------------------------------------
 
     async def scale(self, service: str, runs: str) -> bool | None:
-        """Scale a service to ``runs`` replicas.
+        """Scale a service to the given number of replicas.
 
-        Return whether that succeeded, or None if ``runs`` is not a valid count.
+        Return whether that succeeded, or None if the number is not valid.
         """
         most = 1 + len(self._wiring.more.get(service, ()))
         if not runs.isdecimal() or not 1 <= int(runs) <= most:
@@ -128,9 +128,9 @@ class ShopReplicas:
         return True
 
     def take(self, service: str, number: str, place: str) -> bool | None:
-        """Put replica ``number`` into the load balancing rotation, or take it out.
+        """Put a service's replica into the load balancing rotation (``in``), or take it out (``out``).
 
-        ``place`` is ``in`` or ``out``. Return True, or None if the change is not possible.
+        Return True, or None if the change is not possible.
         """
         if not number.isdecimal() or not 1 <= int(number) <= self.count(service):
             return None

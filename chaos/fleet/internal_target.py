@@ -40,7 +40,7 @@ class ShopInternalFaultTarget:
     """Fault operations on the demo shop's configuration, database sessions and cache."""
 
     def __init__(self, floor: ShopServiceManager) -> None:
-        """Store the service manager ``floor``, whose services the faults act on."""
+        """Store the manager of the demo shop's services, which the faults act on."""
         self._inside = floor
         self._sessions: dict[str, Any] = {}  # asyncpg has no types
         self._outsiders: list[Any] = []

@@ -45,7 +45,7 @@ class LineServer:
         return hmac.compare_digest(token.encode(), self._token.encode())
 
     async def listen(self, answer: LineHandler) -> None:
-        """Start listening, and reply to each request line with the result of ``answer``."""
+        """Start listening, and reply to each request line with the result of the given handler."""
 
         def admit(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             if len(self._open) >= MAX_OPEN_CONNECTIONS:

@@ -20,9 +20,9 @@ class LivenessSupervisor:
     def __init__(
         self, floor: ShopServiceManager, note: Callable[[RestartService], None] | None = None
     ) -> None:
-        """Prepare to supervise the services of the service manager ``floor``, initially disabled.
+        """Prepare to supervise the demo shop's services, initially disabled.
 
-        ``note`` is a callback that receives each restart.
+        Each restart is reported to the given callback.
         """
         self.on = False
         self.restarts = 0

@@ -34,7 +34,7 @@ class ShopLoadGenerator:
     """Sends customer visits and logs a summary for each second."""
 
     def __init__(self, customer: Customer, log: Path) -> None:
-        """Send visits through ``customer`` and write one line per second to ``log``."""
+        """Store the simulated customer that sends the requests, and the log for per-second summaries."""
         self._customer = customer
         self._log = log.open("ab", buffering=0)
         self._took_ms: list[int] = []

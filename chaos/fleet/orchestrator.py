@@ -221,7 +221,7 @@ class ShopOrchestrator:
 
 
 async def run(run_dir: Path, rate: float, seed: int, *, lifeline: bool) -> None:
-    """Run the shop until a stop signal arrives or, with ``lifeline``, stdin closes.
+    """Run the demo shop until a stop signal arrives or, if ``lifeline`` is true, until stdin closes.
 
     Raises:
         Malformed: The manifest is invalid, the shop did not start, or an essential process exited.

@@ -35,7 +35,7 @@ class ShopSloProbe:
     """Sends five test requests per second to the shop, and checks each second's results against the SLO."""
 
     def __init__(self, customer: Customer, objective: Objective, log: Path) -> None:
-        """Send requests through ``customer``, evaluate them against ``objective`` and log to ``log``."""
+        """Store the simulated customer that sends the test requests, the SLO and the log for the results."""
         self._customer = customer
         self._objective = objective
         self._log = log.open("ab", buffering=0)

@@ -85,10 +85,7 @@ class ShopProcess:
             return None
 
     async def ended(self, within_s: float | None = None) -> bool:
-        """Wait for the process to exit, for at most ``within_s`` if given.
-
-        Return whether it has.
-        """
+        """Wait for the process to exit, with an optional timeout. Return whether the process has exited."""
         await asyncio.wait((self._ended,), timeout=within_s)
         return not self.alive
 
@@ -136,7 +133,7 @@ class ForkedShopProcess(ShopProcess):
     """A process that runs a module of this project and reports readiness on ``--ready-fd N``."""
 
     def __init__(self, process: ForkedProcess, generation: InstanceId, ready: int) -> None:
-        """Watch the file descriptor ``ready`` for the readiness signal."""
+        """Store the file descriptor on which the child process will signal that it is ready."""
         super().__init__(process, generation)
         loop = asyncio.get_running_loop()
         self._ready: asyncio.Future[bool] = loop.create_future()

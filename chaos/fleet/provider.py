@@ -17,7 +17,7 @@ class SimulatedExternalProvider:
     """A simulated third-party API, such as a bank, that shop services call over a Unix socket."""
 
     def __init__(self, socket: Path) -> None:
-        """Store the socket path. Listening starts when the first processing time is set with ``take``."""
+        """Store the socket path. The simulated API starts listening only once a processing time is set."""
         self._socket = socket
         self._takes_s: dict[str, float] = {}
         self._waiting: defaultdict[str, int] = defaultdict(int)
@@ -25,7 +25,7 @@ class SimulatedExternalProvider:
         self._server: asyncio.Server | None = None
 
     async def take(self, service: str, milliseconds: int) -> None:
-        """Set the processing time for each later request from ``service``."""
+        """Set how long the simulated third-party API takes for each later request from ``service``."""
         self._takes_s[service] = milliseconds / 1_000
         if self._server is None:
             self._server = await asyncio.start_unix_server(self._answer, str(self._socket))

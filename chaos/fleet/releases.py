@@ -97,7 +97,10 @@ def _stockroom_or_any(request_id: str) -> object:
 
 
 def _audit_hook(one_in: int) -> ReleaseHook:
-    """Return a hook that audits one in ``one_in`` requests and leaks a file descriptor each time."""
+    """Return a request hook that leaks a file descriptor once in every ``one_in`` requests.
+
+    It simulates a buggy audit feature.
+    """
 
     def step(request_id: str) -> object:
         if zlib.crc32(request_id.encode()) % one_in:

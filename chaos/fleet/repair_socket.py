@@ -73,7 +73,7 @@ class ShopRepairService:
     """Executes actions on the shop's services and reports their outcomes."""
 
     def __init__(self, floor: ShopServiceManager, journal: RepairJournal) -> None:
-        """Store the service manager ``floor`` that actions run on, and the ``journal`` that records them."""
+        """Store the manager of the services that actions run on, and the journal that records the actions."""
         self._hands = ShopActionExecutor(floor)
         self._journal = journal
         self._under_way: dict[ActionKey, asyncio.Task[ExecutorReport]] = {}

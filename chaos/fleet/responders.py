@@ -30,7 +30,7 @@ class BaselineResponders:
     def __init__(
         self, floor: ShopServiceManager, paths: DataPaths, manifest: Manifest, clock: Clock
     ) -> None:
-        """Create the repair strategies for the services of the service manager ``floor``, all disabled."""
+        """Create the simple repair strategies for the demo shop's services, all disabled."""
         self._clock = clock
         self._done: deque[Intervention] = deque(maxlen=MAX_RECORDED_ACTIONS)
         self._liveness = LivenessSupervisor(floor, self._note)

@@ -48,7 +48,7 @@ class ShopRouteSelector:
         return STANDBY_ROUTE if service in self._tunings.of(caller).standby else PRIMARY_ROUTE
 
     async def turn(self, service: str, caller: str, way: str) -> bool | None:
-        """Make ``caller`` reach ``service`` through the primary or the standby route, as ``way`` names.
+        """Switch the calls from ``caller`` to ``service`` to the given route, primary or standby.
 
         Return whether the caller applied the change, or None if the route or the caller is unknown.
         """

@@ -29,9 +29,9 @@ class RulebookResponder:
         clock: Clock,
         note: Callable[[Repair], None],
     ) -> None:
-        """Prepare to fix the services of the service manager ``floor``, initially disabled.
+        """Prepare to fix the demo shop's services by fixed rules, initially disabled.
 
-        ``note`` is a callback that receives each executed action.
+        Each executed action is reported to the given callback.
         """
         self._hands = ShopActionExecutor(floor)
         self._paths, self._manifest, self._clock, self._note = paths, manifest, clock, note

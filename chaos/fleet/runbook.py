@@ -46,9 +46,9 @@ class ScriptedRunbook:
     def step(
         self, seconds: Sequence[SloProbeSecond], status: FleetStatus, now_ms: int
     ) -> RollBack | RestartService | None:
-        """Return the next rollback or restart, or None if the SLO probe's failures would not page anyone.
+        """Return the runbook's next rollback or restart, given the SLO probe's per-second results.
 
-        ``seconds`` holds the probe's per-second results.
+        Return None if the probe's failures would not page anyone.
         """
         fresh = [second for second in seconds if second.monotonic_ns > self._since_ns][
             -WINDOW_SECONDS:
@@ -100,10 +100,10 @@ class RunbookResponder:
         clock: Clock,
         note: Callable[[RestartService | RollBack], None] | None = None,
     ) -> None:
-        """Prepare to run the runbook on the services of the service manager ``floor``, initially disabled.
+        """Prepare to run the scripted runbook on the demo shop's services, initially disabled.
 
-        The runbook reacts to the SLO probe's log in ``paths``. ``note`` is a callback that receives
-        each executed action.
+        The runbook reacts to the SLO probe's log in the data directory. Each executed action is
+        reported to the given callback.
         """
         self._floor = floor
         self._probe_log = paths.probe_log

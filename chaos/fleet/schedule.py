@@ -39,7 +39,7 @@ def generate_visits(
 
 
 def probe_visit(number: int) -> CustomerVisit:
-    """Return the SLO probe's request with the sequence number ``number``.
+    """Return the SLO probe's request with the given sequence number.
 
     There are five requests per second: four place an order and one only browses.
     """

@@ -107,8 +107,8 @@ def request_middleware(
 ) -> Middleware:
     """Return the middleware that wraps each customer request to a shop service.
 
-    It applies load shedding (``gate``), runs the release's simulated behaviour (``step``), counts
-    and traces the request, and logs failures.
+    It applies load shedding, runs the release's simulated behaviour, counts and traces the request,
+    and logs failures.
     """
 
     @web.middleware

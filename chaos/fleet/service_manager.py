@@ -181,9 +181,10 @@ class ShopServiceManager:
             return await self._start(slot, slot.release, STARTUP_TIMEOUT_S)
 
     async def restart(self, slot: ShopServiceSlot, named: InstanceId | None = None) -> bool | None:
-        """Stop the service's process and start a new one of the same release. Return whether it is ready.
+        """Restart the service with the same release. Return whether the new process is ready.
 
-        If ``named`` is given and is no longer the service's current process, do nothing and return None.
+        If the caller specifies the process to replace and that is no longer the current one, do
+        nothing and return None.
         """
         async with slot.lock:
             if named is not None and named != slot.generation:
@@ -206,8 +207,8 @@ class ShopServiceManager:
         """Deploy a release. The old process keeps serving until the new one is ready.
 
         Return False if the new process did not start, in which case the old one keeps running. If
-        ``named`` is given and is no longer the service's current process, do nothing and return
-        None.
+        the caller specifies the process to replace and that is no longer the current one, do
+        nothing and return None.
         """
         async with slot.lock:
             if named is not None and named != slot.generation:
@@ -225,9 +226,9 @@ class ShopServiceManager:
             return await self._answers(slot)
 
     async def kill(self, slot: ShopServiceSlot) -> tuple[InstanceId, bool] | None:
-        """Send SIGKILL to the service. Return the process instance and whether it has exited.
+        """Send SIGKILL to the service. Return the killed process instance and whether it has exited.
 
-        It counts as exited when the kernel reports signal 9 and connections are refused.
+        A process counts as exited when the kernel reports signal 9 and connections are refused.
         """
         async with slot.lock:
             run = slot.run

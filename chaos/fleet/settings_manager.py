@@ -107,9 +107,9 @@ class ShopSettingsManager:
         return tuple(dict.fromkeys(reversed(ran[: ran.index(ran[-1])])))
 
     async def turn(self, service: str, knob: RuntimeParameterKind, value: str) -> bool | None:
-        """Set a runtime parameter.
+        """Set one of a service's runtime parameters.
 
-        Return whether the service applied it, or None if it is invalid.
+        Return whether the service applied the value, or None if the parameter or the value is invalid.
         """
         tuning = self.of(service)
         match knob:
@@ -125,9 +125,9 @@ class ShopSettingsManager:
                 return None
 
     async def configure(self, service: str, name: str) -> bool | None:
-        """Switch to the configuration ``name``.
+        """Switch a service to the configuration with the given name.
 
-        Return whether it was applied, or None if it is unknown.
+        Return whether the service applied the change, or None if there is no such configuration.
         """
         if not configuration_exists(service, name):
             return None
@@ -138,9 +138,9 @@ class ShopSettingsManager:
     async def change(
         self, service: str, how: Callable[[ShopRuntimeSettings], ShopRuntimeSettings]
     ) -> bool:
-        """Update a service's runtime settings and make the service reload them.
+        """Update a service's runtime settings with the given function, and make the service reload them.
 
-        ``how`` is a function from the old settings to the new ones. Return whether the service applied them.
+        The function maps the old settings to the new ones. Return whether the service applied them.
         """
         before = self.of(service)
         tuning = _with(how(before), revision=before.revision + 1)

@@ -14,7 +14,7 @@ class ShopSettingsReloader:
     """Applies changed runtime settings to the service's components."""
 
     def __init__(self, name: str, fleet: Path, log: ShopServiceLog) -> None:
-        """Read the runtime settings of the service ``name`` from the directory ``fleet``."""
+        """Read the named service's runtime settings from the demo shop's directory."""
         self._name = name
         self._fleet = fleet
         self._log = log

@@ -85,7 +85,7 @@ class SloAnnouncementSchedule:
     """Decides when to report the SLO status to the agents: on a change, then at growing intervals."""
 
     def __init__(self, subject: str, counter: int) -> None:
-        """Prepare to report on the SLO named ``subject``. Reports are numbered from ``counter`` + 1."""
+        """Prepare to report the status of the named SLO. Report numbers continue after ``counter``."""
         self._subject = subject
         self._counter = counter
         self._green: bool | None = None

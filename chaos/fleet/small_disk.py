@@ -25,7 +25,7 @@ class SmallDisk:
     """A small tmpfs that holds one table of a database."""
 
     def __init__(self, fleet: Path, postgres: ShopPostgres) -> None:
-        """Use a mount point in the directory ``fleet``. Nothing is mounted yet."""
+        """Choose a mount point in the demo shop's directory. Nothing is mounted yet."""
         self._folder = fleet / "disk"
         self._postgres = postgres
 
@@ -99,7 +99,7 @@ class SmallDisk:
 
 
 def mounts_below(folder: Path, mountinfo: str) -> list[Path]:
-    """Return the mount points at or below ``folder``, deepest first. No I/O."""
+    """Return the mount points at or below the given directory, deepest first. No I/O."""
     # proc(5): the fifth field is the mount point, with spaces escaped in octal.
     points = [line.split(" ")[4] for line in mountinfo.splitlines() if line.count(" ") > 4]
     paths = [Path(point.replace("\\040", " ")) for point in points]
@@ -108,7 +108,7 @@ def mounts_below(folder: Path, mountinfo: str) -> list[Path]:
 
 
 def unmount_below(folder: Path) -> None:
-    """Unmount everything at or below ``folder``, such as mounts left by a killed fleet."""
+    """Unmount everything at or below the given directory, such as mounts left by a killed demo shop."""
     if os.geteuid() != 0:
         return
     with suppress(OSError):

@@ -55,11 +55,11 @@ def inaccessible_parent(path: Path) -> Path | None:
 
 
 def accessible_binaries(binaries: Path, fleet: Path) -> Path:
-    """Return ``binaries``, or a copy under ``fleet`` if the user ``nobody`` cannot access them.
+    """Return a directory of PostgreSQL binaries that the user ``nobody`` can access, copying if needed.
 
     A checkout owned by root is often inside a directory that other users cannot enter. The copy
-    takes 38 MB and 0.1 s. It preserves the relative location of the libraries, which the binaries
-    rely on.
+    goes to the demo shop's directory and takes 38 MB and 0.1 s. It preserves the relative location
+    of the libraries, which the binaries rely on.
     """
     if inaccessible_parent(binaries / "postgres") is None:
         return binaries
@@ -79,7 +79,7 @@ class ShopPostgres:
     """The shop's PostgreSQL server, with its data under the fleet's directory."""
 
     def __init__(self, fleet: Path, wiring: Wiring) -> None:
-        """Locate the binaries and use a data directory under ``fleet``.
+        """Locate the PostgreSQL binaries and choose a data directory inside the demo shop's directory.
 
         Raises:
             Malformed: PostgreSQL is not installed, or cannot access its files.
@@ -194,7 +194,7 @@ class ShopRedis:
     """The shop's Redis server, with its files under the fleet's directory."""
 
     def __init__(self, fleet: Path, wiring: Wiring) -> None:
-        """Locate the binary and use a configuration directory under ``fleet``.
+        """Locate the Redis binary and choose a configuration directory inside the demo shop's directory.
 
         Raises:
             Malformed: Redis is not installed.

@@ -54,7 +54,7 @@ class ShopTrafficController:
             run.tell("come" if on else "stay")
 
     async def crowd(self, rate: int, buying: int = CHECKOUT_PERMILLE) -> None:
-        """Replace any extra load with ``rate`` extra customers per second.
+        """Set how many simulated customers per second are added on top of the normal load.
 
         ``buying`` is the number of customers per thousand who place an order.
         """
@@ -74,7 +74,10 @@ class ShopTrafficController:
             run.tell("come")
 
     def crowding(self) -> int:
-        """Return the number of extra customer requests in the last second, including failed ones."""
+        """Return how many requests were sent on top of the normal load in the last second.
+
+        Failed requests are included.
+        """
         if not self._crowded:
             return 0
         _, log = load_log_paths(self.paths)

@@ -52,7 +52,7 @@ class Wiring(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return ways[link_name(caller, callee)]
 
     def port(self, service: str, number: int) -> int:
-        """Return the port of a service's instance ``number``, counted from 1."""
+        """Return the port of the given replica of a service. Replicas are numbered from 1."""
         return self.services[service] if number == 1 else self.more[service][number - 2]
 
 

@@ -39,7 +39,7 @@ class CalleeConnection(asyncio.Protocol):
     """The proxy's connection to the callee."""
 
     def __init__(self, inward: "CallerConnection") -> None:
-        """Attach to the caller's connection ``inward``."""
+        """Attach this connection to the caller's connection whose traffic it forwards."""
         self._inward = inward
         self._transport: asyncio.Transport | None = None
 
@@ -75,9 +75,9 @@ class CallerConnection(asyncio.Protocol):
     def __init__(
         self, link: ProxiedLink, open_now: "set[CallerConnection]", toxics: Toxics | None = None
     ) -> None:
-        """Create a proxied connection on ``link``.
+        """Create a proxied connection on a link between two services.
 
-        ``open_now`` is the proxy's set of open connections, which this one joins. ``toxics`` holds
+        The connection adds itself to the proxy's set of open connections. It keeps a reference to
         the link's network faults, which may change later.
         """
         self._toxics: Toxics = toxics if toxics is not None else no_toxics()
@@ -189,7 +189,7 @@ class CallerConnection(asyncio.Protocol):
         self._caller.write(data)
 
     def left(self, transport: asyncio.Transport | None) -> None:
-        """Handle the callee closing its connection ``transport``.
+        """Handle the called service closing its connection to the proxy.
 
         The caller's connection is closed too, unless it is an idle HTTP connection that can be reused.
         """
@@ -232,7 +232,7 @@ class CallerConnection(asyncio.Protocol):
             self._caller.resume_reading()
 
     def over(self, failure: LinkFailureReason) -> None:
-        """Close both connections and count pending requests as failed with ``failure``.
+        """Close the connections to both services, and count pending requests as failed for the given reason.
 
         Idempotent.
         """
@@ -268,7 +268,7 @@ class CallerConnection(asyncio.Protocol):
                 asyncio.get_running_loop().call_at(due.at_s, self._end, due, stream)
 
     def _send(self, stream: ToxicDirection, data: bytes, arrive: Callable[[bytes], None]) -> None:
-        """Deliver ``data`` to the callback ``arrive``, after applying any network faults on the link."""
+        """Pass ``data`` to the given delivery callback, after applying any network faults on the link."""
         toxics = self._toxics[stream]
         if not toxics and not self._on_way[stream]:
             arrive(data)

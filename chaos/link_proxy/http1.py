@@ -47,9 +47,9 @@ class HttpFramingParser:
     """Parses the message boundaries in one direction of one connection."""
 
     def __init__(self, asked: Sequence[str] | None = None) -> None:
-        """Create a parser for requests or, if ``asked`` is given, for responses.
+        """Create a parser for HTTP requests or for HTTP responses.
 
-        ``asked`` holds the HTTP methods of the requests that await a response, oldest first.
+        To parse responses, pass the methods of the requests that await one, oldest first (``asked``).
         """
         self._answers_to = asked
         self._at = _ParserState.HEAD

@@ -78,7 +78,7 @@ class ProxyListener:
             connection.abort()
 
     def put_on(self, toxic: Toxic) -> None:
-        """Add the network fault ``toxic`` to this proxy, replacing any with the same name.
+        """Add a network fault to this proxy, replacing any with the same name.
 
         Raises:
             InvalidToxic: The proxy already has the maximum number of faults.

@@ -42,7 +42,7 @@ class ProxiedLink:
         return ports[self._turn % len(ports)]
 
     def count(self, findings: Iterable[LinkRequestResult]) -> None:
-        """Add finished requests to the counters."""
+        """Add finished requests to this link's request and latency counters."""
         for finding in findings:
             self.requests += 1
             self.latency.observe(finding.seconds)

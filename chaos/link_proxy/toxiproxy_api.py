@@ -44,7 +44,7 @@ class ToxiproxyApiError(Exception):
     """A request was rejected. The exception carries the HTTP status for the response."""
 
     def __init__(self, status: HTTPStatus, why: str) -> None:
-        """Set the response's ``status`` and its error message ``why``."""
+        """Store the HTTP status and the error message for the response."""
         super().__init__(why)
         self.status = status
 
@@ -98,7 +98,7 @@ class ToxiproxyApi:
     """The control API for all proxies in this process."""
 
     def __init__(self, fronts: dict[str, ProxyListener]) -> None:
-        """Control the proxies in ``fronts``. Proxies created through the API are added to it."""
+        """Store the collection of proxies to control. Proxies created through the API are added to it."""
         self._fronts = fronts
 
     def application(self) -> web.Application:

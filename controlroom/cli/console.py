@@ -77,7 +77,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _show_all(args: argparse.Namespace, known: "KnownFleets") -> int:
-    """Show the list of all ``known`` fleets, from which the user can open each one."""
+    """Show the list of all known fleets, from which the user can open each one."""
     from controlroom.shared.fleet_poller import FleetPoller
 
     watch = FleetPoller(known, _unix_ms)
@@ -111,7 +111,7 @@ def _terminal_error() -> str:
 
 
 def _console_target(args: argparse.Namespace, place: StreamSource) -> "ConsoleTarget":
-    """Bundle the engine or recording ``place`` with the callbacks that the console needs.
+    """Bundle the engine or recording to display with the callbacks that the console needs.
 
     The callbacks open past incidents, answer the user's questions and set service aliases.
     """

@@ -125,7 +125,7 @@ class ConsoleApp(App[ExitChoice]):
         self._attend_to(ConsoleTarget(place, past, answer, name_sender))
 
     def look_at(self, sight: ConsoleTarget) -> None:
-        """Switch the console to the engine in ``sight`` and discard the previous engine's state.
+        """Switch the console to the given engine and discard the previous engine's state.
 
         This does not start the connection to the new engine.
         """
@@ -351,7 +351,7 @@ class ConsoleApp(App[ExitChoice]):
             self.store.pause()
 
     def action_step(self, by: int) -> None:
-        """Pause the display and move ``by`` state updates forward, or backward if negative."""
+        """Pause the display and step forward by the given number of state updates (backward if negative)."""
         self.store.step(by)
 
     def action_deploy(self) -> None:

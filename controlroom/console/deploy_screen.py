@@ -103,7 +103,7 @@ class DeployScreen(ClosesOnce[None]):
         self.set_class(self.size.height < COMPACT_BELOW_HEIGHT, "short")
 
     def paint(self, store: "ScreenStore", _now_ns: int) -> None:
-        """Draw the deployment status held in ``store``. Returns early if nothing has changed."""
+        """Draw the current deployment status. Returns early if nothing has changed."""
         state, chosen = store.shown, self.chosen
         if self._painted is not None and self._painted == (state, chosen):
             return

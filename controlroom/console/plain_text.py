@@ -198,7 +198,7 @@ class EventLineFormatter:
         """The last state that showed each incident, by incident key."""
 
     def take(self, event: LinkEvent, now_ms: int) -> list[str]:
-        """Return the lines to print for ``event``."""
+        """Return the lines to print for a state update from the engine or a change in the connection."""
         match event:
             case StateReceived(snapshot):
                 return self._tell(snapshot.state)
@@ -232,7 +232,7 @@ async def print_events(
     unix_ms: Callable[[], int],
     write: Callable[[str], object] | None = None,
 ) -> None:
-    """Connect to the engine or recording ``place`` and pass its events to ``write`` (default: stdout).
+    """Print the events of an engine or a recording, to stdout or through the given callback.
 
     A recording is printed to its end, and an engine is followed until the task is cancelled.
     Writing blocks if the reader is slow. The engine then skips updates, as it does for any slow

@@ -64,9 +64,9 @@ def is_frozen(state: ScreenState) -> bool:
 def stale_reason(shown: DisplayedPlan, live: ScreenState) -> str:
     """Return why an operator's command is outdated, or an empty string if it is not.
 
-    ``shown`` names the incident, its version and the plan that the operator saw. If the live state
-    has changed since, the operator would be acting on something they have not seen. Further votes
-    on the same plan do not count as a change.
+    The command names the incident, its version and the plan that the operator saw. If the live
+    state has changed since, the operator would be acting on something they have not seen. Further
+    votes on the same plan do not count as a change.
     """
     incident = live.incident
     if incident is None or incident.key != shown.incident:
@@ -79,10 +79,10 @@ def stale_reason(shown: DisplayedPlan, live: ScreenState) -> str:
 
 
 def at_current_version(shown: DisplayedPlan, live: ScreenState) -> DisplayedPlan:
-    """Return the plan reference ``shown``, updated to the incident's current version number.
+    """Update a reference to the plan that the operator saw to the incident's current version number.
 
     Each agent's vote increments the version, although the plan stays the same. If more than the
-    votes has changed, ``shown`` is returned unchanged.
+    votes has changed, the reference is returned unchanged.
     """
     incident = live.incident
     return (

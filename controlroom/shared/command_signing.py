@@ -34,7 +34,7 @@ class OperatorCommandSigner:
     """Signs the commands for one engine with the operator's key, and describes the replies."""
 
     def __init__(self, place: StreamSource, unix_ms: Callable[[], int]) -> None:
-        """Create a signer for the engine ``place``. ``unix_ms`` provides the commands' timestamps."""
+        """Create a signer for commands to the given engine, with a clock for their timestamps."""
         self._place = place
         self._unix_ms = unix_ms
         self._operator: tuple[int, Operator] | None = None
@@ -45,10 +45,10 @@ class OperatorCommandSigner:
         self._unanswered: dict[str, _PendingCommand] = {}
 
     def sign(self, what: str, order: CommandBuilder, epoch: int) -> SignedCommand:
-        """Build and sign a command by calling ``order``, and return the command.
+        """Create a signed operator command with the given builder function, and return it.
 
-        ``what`` is a short description, kept for the message about the engine's reply. The
-        operator's key is reloaded when ``epoch``, the ID of the engine's current start, changes.
+        The command's short description is kept for the message about the engine's reply. The
+        operator's key is reloaded if the engine has restarted since the last command.
 
         Raises:
             NotFound: No operator key is available.

@@ -43,7 +43,7 @@ def environment_rows(state: ScreenState) -> list[DeployRow]:
 
 
 def effective_verb(row: DeployRow | None, verb: DeployVerb) -> DeployVerb:
-    """Return the deployment command to send when the user chooses ``verb``.
+    """Return the deployment command to send for the one that the user chose.
 
     ``APPLY`` becomes ``APPROVE`` if a deployment plan awaits approval. Other commands are unchanged.
     """
@@ -52,7 +52,7 @@ def effective_verb(row: DeployRow | None, verb: DeployVerb) -> DeployVerb:
 
 
 def deploy_blocker(row: DeployRow | None, verb: DeployVerb) -> str:
-    """Return why the command ``verb`` is unavailable now, or an empty string if it is available."""
+    """Return why a deployment command is unavailable now, or an empty string if it is available."""
     if row is None:
         return "this engine cannot deploy"
     if row.busy and verb is not DeployVerb.HEALTH:
@@ -114,7 +114,7 @@ def describe_deploy(row: DeployRow, verb: DeployVerb) -> list[str]:
 def deploy_stale_reason(shown: DeployRow, verb: DeployVerb, live: ScreenState) -> str:
     """Return why a deployment command is outdated, or an empty string if it is not.
 
-    ``shown`` is the environment's status as the user saw it when choosing the command.
+    The check compares the environment's current status with what the user saw when choosing the command.
     """
     row = environment_row(live, shown.environment)
     if reason := deploy_blocker(row, verb):

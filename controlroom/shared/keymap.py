@@ -33,9 +33,9 @@ UTF16_MARKS = (b"\xff\xfe", b"\xfe\xff")
 
 
 def read_keymap(path: Path, known: Collection[str], table: str = "keys") -> dict[str, str]:
-    """Read the TOML table ``table`` of a keymap file and return the keys bound to each action.
+    """Read one table of a TOML keymap file and return the keys bound to each action.
 
-    Several keys for one action are separated by commas. ``known`` holds the valid action names.
+    Several keys for one action are separated by commas. Only the given action names are valid.
 
     Raises:
         BadKeymap: The file is unreadable, is not valid TOML or names an unknown action.

@@ -14,9 +14,9 @@ class Playback:
     """The recorded frames of one past incident, and the current playback position."""
 
     def __init__(self, recording: StreamRecording, incident: str = "") -> None:
-        """Start paused at the first frame that shows the incident with the key ``incident``.
+        """Start paused at the first recorded frame that shows the given incident.
 
-        If no frame shows it, start at the first timeline event.
+        If no frame shows the incident, start at the first timeline event.
         """
         frames = recording.frames
         assert frames, "a recording has at least one frame"
@@ -62,16 +62,16 @@ class Playback:
         return self._due_ns is not None
 
     def go(self, place: int) -> None:
-        """Seek to the frame with index ``place``, clamped to the valid range."""
+        """Seek to the frame with the given index, clamped to the valid range."""
         self.store.step(min(max(0, place), self.last) - self.place)
 
     def step(self, by: int) -> None:
-        """Pause and move ``by`` frames forward, or backward if negative."""
+        """Pause playback and step forward by the given number of frames (backward if negative)."""
         self._due_ns = None
         self.go(self.place + by)
 
     def next_thing(self, by: int) -> None:
-        """Pause and jump to the next event, or to the previous one if ``by`` is negative."""
+        """Pause playback and jump to the next event, or to the previous one if the step is negative."""
         self._due_ns = None
         if by > 0:
             found = bisect_right(self._things, self.place)

@@ -155,7 +155,7 @@ class ScreenStore:
             self.look_at(keys[(keys.index(shown.key) + 1) % len(keys)])
 
     def look_at(self, key: str) -> None:
-        """Display the open incident ``key``.
+        """Select the open incident with the given key for display.
 
         The selection is overridden if an incident that opens later affects users.
         """
@@ -219,7 +219,10 @@ class ScreenStore:
         self._held = None
 
     def step(self, by: int) -> None:
-        """Pause and move ``by`` updates forward (backward if negative), within the kept history."""
+        """Pause the display and step forward by the given number of updates (backward if negative).
+
+        The position stays within the stored history.
+        """
         self.pause()
         if self._held is None:
             return

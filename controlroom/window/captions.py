@@ -70,7 +70,7 @@ _ANIMATION_DELAY_S = {"certificate": FLY_S, "acted": CARRY_S, "recovered": FALL_
 
 
 def cues(marks: Sequence[TimelineMark]) -> list[Cue]:
-    """Return the captions for the timeline events ``marks``, in order."""
+    """Return the presentation captions for the given timeline events, in order."""
     found: list[Cue] = []
     said: set[tuple[str, str]] = set()
     agreed = 0

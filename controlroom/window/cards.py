@@ -70,7 +70,7 @@ def text(words: str, colour: Colour = INK, *, mono: bool = False, large: bool = 
 
 
 def wrapped(words: str, colour: Colour = INK, most: int = 6, wide: int = 44) -> list[Row]:
-    """Wrap text to at most ``most`` lines of ``wide`` characters, ending in an ellipsis if cut."""
+    """Wrap text to a given line width and maximum number of lines, ending in an ellipsis if cut."""
     lines: list[str] = []
     line = ""
     for word in cut(words, 400).split(" "):
@@ -86,7 +86,7 @@ def wrapped(words: str, colour: Colour = INK, most: int = 6, wide: int = 44) -> 
 
 
 def cut(words: str, most: int = MAX_LINE_CHARS) -> str:
-    """Replace the unprintable characters in ``words`` and truncate it to ``most`` characters."""
+    """Replace the unprintable characters in a text and truncate it to the given length."""
     said = "".join(letter if letter.isprintable() else "·" for letter in words)
     return said if len(said) <= most else said[: most - 1] + "…"
 

@@ -224,7 +224,7 @@ def _missing_message(lack: MissingDelivery) -> Card:
 
 
 def _contradicted(sent: TimedMessage, frame: SceneFrame) -> tuple[str, str] | None:
-    """Return the hashes of two conflicting consensus messages from the sender of ``sent``.
+    """Return the hashes of two conflicting consensus messages from the given message's sender.
 
     The hashes are hexadecimal. Returns None if the sender did not contradict itself in that consensus round.
     """

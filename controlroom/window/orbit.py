@@ -105,7 +105,7 @@ class Orbit:
         self.view = follows
 
     def home(self, width: int, height: int, now_s: float, reach: float = 5.2) -> None:
-        """Fly to the overview of the whole scene. ``reach`` is the radius of the ring of agents."""
+        """Fly the camera to the overview of the whole scene, given the radius of the ring of agents."""
         self._reach = reach
         self._fly(self._all(width, height, reach), now_s)
         self._overview = True
@@ -114,13 +114,13 @@ class Orbit:
     def go_to(
         self, thing: str, place: Point3D, now_s: float, distance: float = CLOSE_UP_DISTANCE
     ) -> None:
-        """Fly to the object ``thing`` and follow it when it moves."""
+        """Fly the camera to the given scene object, and follow that object when it moves."""
         pose = self.pose(now_s)
         self._fly(pose._replace(goal=place, distance=min(pose.distance, distance)), now_s)
         self.view = CameraFollow(thing)
 
     def keep_up(self, place: Point3D, now_s: float) -> None:
-        """Move the camera's target to ``place``, the new position of the followed object."""
+        """Move the camera's target to the new position of the object that the camera follows."""
         if now_s - self._since_s < FLIGHT_S:
             self._to = self._to._replace(goal=place)
         else:
@@ -176,7 +176,7 @@ class Orbit:
 
 
 def pose_of(eye: SceneCamera) -> Pose:
-    """Return the pose that has the same position and target as the camera ``eye``."""
+    """Return the orbit pose (angles, distance and target) that matches the given camera."""
     dx, dy, dz = (float(it) for it in eye.place - eye.goal)
     distance = math.sqrt(dx * dx + dy * dy + dz * dz)
     goal = (float(eye.goal[0]), float(eye.goal[1]), float(eye.goal[2]))
@@ -189,9 +189,9 @@ def _overview_pose(width: int, height: int, reach: float) -> Pose:
 
 
 def pose_above_overlay(pose: Pose, covered: float) -> Pose:
-    """Move the camera back and down so that a panel at the bottom does not hide the scene.
+    """Return a camera pose moved back and down so that a panel at the bottom does not hide the scene.
 
-    ``covered`` is the fraction of the view's height that the panel covers. Returns the new pose.
+    The panel's size is given as a fraction of the view's height.
     """
     distance = pose.distance / (1.0 - covered)
     down = covered * distance * math.tan(math.radians(ANGLE_DEG) / 2)

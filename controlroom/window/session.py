@@ -140,7 +140,7 @@ class Session:
     # --- selection --------------------------------------------------------------------------------
 
     def choose(self, thing: str) -> None:
-        """Select ``thing`` and dim all unrelated objects. An empty string clears the selection."""
+        """Select the scene object with the given ID and dim unrelated ones. "" clears the selection."""
         self.choice = SceneSelection(thing)
         focus = frozenset[str]()
         if thing and self._frame is not None:
@@ -148,7 +148,7 @@ class Session:
         self.scene.focus = focus
 
     def find(self, words: str) -> tuple[str, ...]:
-        """Return the IDs of the objects whose names contain ``words``, and dim all other objects."""
+        """Return the IDs of the scene objects whose names contain the search text, and dim all others."""
         found = tuple(search(self._frame, words)) if self._frame is not None else ()
         self.choice = SceneSelection(found=found)
         self.scene.focus = frozenset(found)
@@ -171,7 +171,10 @@ class Session:
             self.orbit.home(width, height, now_s)
 
     def next_agent(self, by: int) -> str:
-        """Return the ID of the agent ``by`` positions after the selected one, or else the first agent."""
+        """Return the ID of the agent that is a given number of positions after the selected one.
+
+        If no agent is selected, return the first agent.
+        """
         ids = self._frame.seats.ids if self._frame is not None else ()
         if not ids:
             return ""
@@ -194,7 +197,7 @@ class Session:
         return None
 
     def message(self, number: int) -> TimedMessage | None:
-        """Return the consensus message with the serial number ``number``, or None if it is not found.
+        """Return the consensus message with the given serial number, or None if it is not found.
 
         Only messages within 60 s of the playback position are searched.
         """

@@ -124,9 +124,9 @@ class Transport:
             self.mode = Mode.PAUSED
 
     def faster(self, by: int, now_s: float) -> None:
-        """Raise the playback speed by ``by`` steps in ``SPEEDS``, or lower it if ``by`` is negative.
+        """Raise the playback speed by the given number of steps, or lower it if the number is negative.
 
-        A speed below 1× switches from the live view to playback.
+        The steps are those in ``SPEEDS``. A speed below 1× switches from the live view to playback.
         """
         t_s = self.position(now_s)
         nearest = min(range(len(SPEEDS)), key=lambda place: abs(SPEEDS[place] - self.speed))
@@ -144,7 +144,7 @@ class Transport:
             self.mode = Mode.PLAYING
 
     def step(self, by: int, now_s: float) -> None:
-        """Pause at the next event, or at the previous one if ``by`` is negative."""
+        """Pause playback at the next event, or at the previous one if the step is negative."""
         t_s = self.position(now_s)
         self.mode = Mode.PAUSED
         times = sorted({mark.t_s for mark in self._timeline.marks()})

@@ -39,14 +39,14 @@ class _InvitationExpired(CommandError):
 
 
 async def accept(word: str, called: str | None) -> None:
-    """Accept an operator invitation: create a key for the invited user and register it.
+    """Accept an operator invitation: create a key for the invited user and register it with the engine.
 
-    ``word`` is the invitation text that the user pasted. ``called`` is the name under which to save
-    the connection to the engine, or None for the default name.
+    The invitation is the text that the user pasted. The connection to the engine is saved under the
+    given name, or under a default name if that is None.
 
     Raises:
         CommandError: The invitation is expired or used, or the engine is the wrong one or unreachable.
-        Malformed: ``word`` is not an invitation, or the connection name is already in use.
+        Malformed: The text is not an invitation, or the connection name is already in use.
     """
     invitation, engines = read_invitation(word), SavedEngines()
     try:
@@ -133,7 +133,7 @@ def certificate_of(invitation: OperatorInvitation, advice: str = "") -> str:
 async def _replace_one_time_key(
     invitation: OperatorInvitation, known: SavedEngine, own: Ed25519Signer
 ) -> None:
-    """Register the invited user's own key ``own`` with the engine.
+    """Register the invited user's personal key with the engine.
 
     The request is signed with the one-time key from the invitation.
     """

@@ -20,9 +20,9 @@ def apply_fleet_if_changed(config: Path, paths: DataPaths) -> None:
 
 
 def run_set_command(what: str, config: Path, paths: DataPaths) -> None:
-    """Run ``main.py fleet set`` or ``main.py policy set`` with the settings file ``config``.
+    """Apply a settings file to a running instance by running ``fleet set`` or ``policy set``.
 
-    ``what`` is "fleet" or "policy". ``paths`` selects the running instance.
+    The first word of the command, "fleet" or "policy", is passed as an argument.
     """
     argv = [sys.executable, str(MAIN), what, "set", str(config), "--run-dir", str(paths.root)]
     # The command prints its own errors, and the instance keeps its current settings.

@@ -196,7 +196,7 @@ def _print_answer(
     *,
     as_json: bool,
 ) -> None:
-    """Print the LLM's answer, or the rule-based answer ``ours`` if the LLM gives none.
+    """Print the LLM's answer, or the given rule-based answer if the LLM gives none.
 
     On a terminal, the rule-based answer is shown while the LLM is working.
     """
@@ -221,11 +221,11 @@ def _print_answer(
 
 
 def _ask_llm(order: "LlmRequest", scribe: Path | None, more: "More") -> "LlmAnswer | None":
-    """Send the request ``order`` to the LLM and return its response, or None if that fails.
+    """Send a request through the LLM worker's socket and return the response, or None on failure.
 
-    ``scribe`` is the LLM worker's socket, or None if there is no LLM. The reason for a failure goes
-    to standard error. ``more`` adds context to the request. It is slow, so it is called only after
-    the rule-based answer has been printed.
+    The socket is None if there is no LLM. The reason for a failure goes to standard error. The
+    callback that adds context to the request is slow, so it is called only after the rule-based
+    answer has been printed.
     """
     from engine.incidents.ask.flow import request_llm_answer
     from engine.llm.request import LlmAnswer

@@ -295,7 +295,7 @@ class _BacktestJob(NamedTuple):
 
 
 def _source_coverage(source: str, times: Iterable[float]) -> list["SourceCoverage"]:
-    """Return how far back an input such as alerts or releases goes: the earliest of its ``times``."""
+    """Return how far back a backtest input such as alerts or releases goes: its earliest timestamp."""
     from engine.incidents.backtest.source_coverage import SourceCoverage
 
     return [SourceCoverage(source, min(times, default=None))]

@@ -38,7 +38,7 @@ class BacktestInputs:
         self.read(ServiceNames(()))
 
     def read(self, names: "ServiceNames") -> tuple[list["ChangeEvent"], list["PastAlert"]]:
-        """Return the past releases and on-call pages, matched to the monitored services in ``names``."""
+        """Return the past releases and on-call pages, matched to the given monitored services."""
         from engine.incidents.backtest.tables import changes_in, pages_in
         from engine.incidents.backtest.tags import releases_in
 
@@ -138,7 +138,7 @@ def _path(said: str) -> Path:
 
 
 def _service_of_log(said: str, names: "ServiceNames") -> str:
-    """Return the service that writes the log file in the ``--log`` argument ``said``.
+    """Return the service that writes the log file named in a ``--log`` argument.
 
     The argument is ``SERVICE=PATH`` or ``PATH``. In the second form, the service is guessed from
     the file and directory names.

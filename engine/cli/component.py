@@ -174,7 +174,7 @@ def private_dir_of(args: argparse.Namespace) -> Path | None:
 
 
 def find_instance(run_dir: Path | None) -> DataPaths:
-    """Return the paths of the data directory ``run_dir``, by default the newest running instance's.
+    """Return the paths of the given data directory, by default that of the newest running instance.
 
     Raises:
         CommandError: No instance is running.
@@ -233,7 +233,7 @@ def run_component(
 async def _until_asked_to_stop(
     part: Coroutine[None, None, None], outlast: Callable[[], Awaitable[None]] | None
 ) -> None:
-    """Run the coroutine ``part`` until the process is asked to stop, then cancel it and await cleanup."""
+    """Run a coroutine until the process is asked to stop, then cancel it and wait for its cleanup."""
     from engine.core.process.parent_watch import shutdown_event
 
     orphaned = asyncio.Event() if outlast is not None else None

@@ -16,7 +16,7 @@ _NAME = "ledger"
 
 
 def ledger_faults(notices: Iterable[str]) -> Iterator[DoctorFinding]:
-    """Yield a finding if the engine's status messages ``notices`` say it cannot update its ledger."""
+    """Yield a ``doctor`` finding if the engine's status messages report that it cannot write its ledger."""
     if (fault := fault_in(notices)) is not None:
         yield DoctorFinding(_NAME, DoctorStatus.MISSING, fault.why, fault.remedy)
 

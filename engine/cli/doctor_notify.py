@@ -38,9 +38,9 @@ _CHANNEL_SECRETS = {
 def examine_notify(
     tell: NotifyConfig, handover: EscalationConfig | None = None
 ) -> Iterator[DoctorFinding]:
-    """Check each notification channel and the on-call schedule in the ``[notify]`` settings ``tell``.
+    """Check each notification channel and the on-call schedule in the ``[notify]`` settings.
 
-    A channel in the ``[handover]`` escalation settings, ``handover``, also counts as a way to page someone.
+    A channel in the escalation settings (``[handover]``) also counts as a way to page someone.
     """
     secrets, called = Secrets(tell.secrets), {step.by for step in tell.steps}
     for way in NotifierProcessConfig(tell).ways:

@@ -76,7 +76,7 @@ def run_remotely(args: argparse.Namespace) -> int | None:
 
 
 def remote_output(afar: RemoteEngine, words: Sequence[str], columns: int = 0) -> str:
-    """Run the command line ``words`` on the host of the remote engine ``afar`` and return its output.
+    """Run a command line on a remote engine's host and return the command's output.
 
     Raises:
         CommandError: The engine does not respond, or the command cannot run remotely.

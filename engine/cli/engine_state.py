@@ -17,10 +17,11 @@ TIMEOUT_S = 5.0
 async def read_state(
     engine: EngineLocator | RemoteEngine, until: Callable[[ScreenState], bool] = lambda _: True
 ) -> tuple[ScreenState | None, str]:
-    """Wait for a UI state from the engine that satisfies the predicate ``until``.
+    """Wait until the engine sends a UI state that satisfies the given predicate.
 
     Returns:
-        That state, or the newest one on timeout, or None if none arrived; and the last connection error.
+        A pair. The first item is that state, or the newest one on timeout, or None if none arrived.
+        The second is the last connection error.
     """
     newest: ScreenState | None = None
     reason, done = "", asyncio.Event()

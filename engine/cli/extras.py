@@ -103,9 +103,9 @@ def _distribution() -> importlib.metadata.Distribution | None:
 
 
 def _origin(ours: importlib.metadata.Distribution) -> str:
-    """Return the `` @ URL`` suffix with which pip reinstalls the distribution ``ours`` from its source.
+    """Return the `` @ URL`` suffix with which pip reinstalls this program from where it came from.
 
-    Return "" if it was installed from a package index.
+    Return "" if the program was installed from a package index.
     """
     text = ours.read_text("direct_url.json")
     if text is None:
@@ -198,7 +198,7 @@ def _use_extras_dir(extras: list[str], said: str, *, install: bool) -> None:
 
 
 def _install_into(folder: Path, pins: str, said: str, remedy: str) -> None:
-    """Install the pip requirements ``pins`` into ``folder`` atomically."""
+    """Install pinned pip requirements into the given directory atomically."""
     with tempfile.TemporaryDirectory(dir=folder.parent, prefix="part-") as scratch:
         whole = Path(scratch, "packages")
         _install(pins, said, remedy, "--no-deps", "--target", str(whole))
@@ -208,7 +208,7 @@ def _install_into(folder: Path, pins: str, said: str, remedy: str) -> None:
 
 
 def _install(pins: str, said: str, remedy: str, *options: str) -> None:
-    """Install the pip requirements ``pins`` and show the installer's output.
+    """Install pinned pip requirements and show the installer's output.
 
     Raises:
         CommandError: There is no installer, or it failed.

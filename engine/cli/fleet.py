@@ -118,10 +118,10 @@ def _add_change_arguments(
     operands: dict[str, str],
     config: str = argparse.SUPPRESS,
 ) -> None:
-    """Add the arguments of the ``fleet`` subcommand named ``word``.
+    """Add the arguments of the given ``fleet`` subcommand.
 
-    ``operands`` maps each positional argument's name to its help text. ``run`` reports missing and
-    extra arguments.
+    ``operands`` maps each positional argument's name to its help text. Missing and surplus
+    arguments are reported later, by ``run``.
     """
     parser.usage = f"%(prog)s [options] {' '.join(operands)}"
     shown = [*operands.items(), ("NAME", argparse.SUPPRESS)]
@@ -348,9 +348,9 @@ def format_fleet(fleet: Manifest) -> Iterator[str]:
 
 
 def _with_previous_modes(wanted: Manifest, before: Manifest) -> Manifest:
-    """Return the new service list ``wanted``, with automation modes filled in from the old one.
+    """Return the new service list, with missing automation modes filled in from the old list.
 
-    A service that has no modes (observe, ask or auto) in ``wanted`` keeps those it had in ``before``.
+    A service that has no modes (observe, ask or auto) in the new list keeps those it had before.
     """
     old = {spec.name: spec.may for spec in before.service}
     services = tuple(
@@ -385,9 +385,9 @@ async def _apply_fleet(
     wanted: Manifest,
     tell: Callable[[str], None],
 ) -> None:
-    """Change the running instance's service list to ``wanted``, and wait until that takes effect.
+    """Give the running instance a new service list, and wait until the change takes effect.
 
-    The settings text ``settings`` is first written to the data directory.
+    The text of the new settings is first written to the data directory.
     """
     former = paths.settings.read_bytes() if paths.settings.exists() else None
     # Write the settings first, because processes read them as soon as the new epoch begins.

@@ -60,7 +60,7 @@ class Confirmations:
     """A collector of the signed messages in which each node's actuator reports whether it is frozen."""
 
     def __init__(self, constitution: Genesis) -> None:
-        """Expect a freeze status from each actuator in the cluster configuration ``constitution``."""
+        """Expect a freeze status from each actuator listed in the given cluster configuration."""
         self._constitution = constitution
         self.statuses: dict[AuthorId, FreezeStatus] = {}
 
@@ -74,7 +74,10 @@ class Confirmations:
             self.statuses[status.author] = status
 
     def result(self, *, frozen: bool, counter: int) -> dict[str, bool]:
-        """Return, by node name, whether the node has confirmed the freeze or unfreeze numbered ``counter``."""
+        """Return, by node name, whether the node has confirmed the given freeze or unfreeze command.
+
+        The command is identified by its counter value.
+        """
         return {
             node_name(author): author in self.statuses
             and self.statuses[author].confirms(frozen=frozen, counter=counter)
@@ -84,7 +87,7 @@ class Confirmations:
     async def wait(self, *, frozen: bool, counter: int, known: AuthorId) -> dict[str, bool]:
         """Wait until all nodes confirm the freeze or unfreeze, or time out. Return which nodes confirmed.
 
-        The actuator ``known`` counts as confirmed, because it has already replied directly.
+        The actuator that has already replied directly (``known``) counts as confirmed.
         """
         deadline_s = asyncio.get_running_loop().time() + CONFIRM_TIMEOUT_S
         while True:

@@ -65,10 +65,10 @@ class NodeFreeze:
         """Whether this node's own actuator is frozen."""
 
     def freeze_here(self, after: int = 0) -> None:
-        """Freeze this node: sign a freeze command and write it to the local actuator's journal.
+        """Stop automation on this node: sign a freeze command and write it to the local actuator's journal.
 
-        The command gets a counter greater than ``after``. The journal is the actuator's only record
-        of a freeze, so this works whether or not the actuator is running.
+        The command's counter is greater than the given one. The journal is the actuator's only
+        record of a freeze, so this works whether or not the actuator is running.
         """
         self._sign(after)
         try:

@@ -70,7 +70,7 @@ def probe_for_target(
     services: Sequence[DiscoveredService],
     context: KubeContext | None,
 ) -> DiscoveredEntryPoint | None:
-    """Return the synthetic probe ``promise`` with a URL that the installed engine can reach.
+    """Return the synthetic probe's settings with a URL that the installed engine can reach.
 
     The URL changes only if the engine will be installed inside a Kubernetes cluster.
     """
@@ -103,7 +103,10 @@ def uninstall_engine(config: Path) -> int:
 
 
 def _how_to_remove(config: Path, left: Sequence[str]) -> str:
-    """Return advice on deleting the leftover files ``left``, or on first stopping an engine that uses them."""
+    """Return advice on deleting the files left after an uninstall.
+
+    If an engine still uses the files, the advice is to stop that engine first.
+    """
     engine = DataPaths(data_dir_for(config)).engine
     if not is_locked(engine):
         return f"to delete these files too, run: rm -r {shlex.join(left)}"

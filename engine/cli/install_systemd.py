@@ -108,7 +108,7 @@ def install_units(config: Path, questions: TerminalPrompter) -> int:
 
 
 def install_node(folder: Path, questions: TerminalPrompter) -> int:
-    """Install and start a systemd unit for the node whose data directory is ``folder``.
+    """Install and start a systemd unit for the node with the given data directory.
 
     The unit file is first shown to the user for confirmation.
 
@@ -141,7 +141,7 @@ def install_node(folder: Path, questions: TerminalPrompter) -> int:
 
 
 def uninstall_node(folder: Path) -> bool:
-    """Stop and remove the systemd unit of the node whose data directory is ``folder``.
+    """Stop and remove the systemd unit of the node with the given data directory.
 
     Return whether there was such a unit.
 
@@ -162,10 +162,7 @@ def uninstall_node(folder: Path) -> bool:
 
 
 def node_unit_path(folder: Path, units: Path) -> Path:
-    """Return the path of a node's systemd unit file in the directory ``units``.
-
-    ``folder`` is the node's data directory.
-    """
+    """Return the path of a node's systemd unit file, given the node's data directory and the unit directory."""
     return units / f"{PACKAGE}-place-{folder.name}.service"
 
 

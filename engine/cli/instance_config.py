@@ -97,10 +97,10 @@ def read_active_config(paths: DataPaths) -> ActiveConfig | None:
 
 
 def _comparable_manifest(manifest: Manifest, pinned: Container[str]) -> Manifest:
-    """Return the service list ``manifest`` without the fields that do not count as a settings change.
+    """Return the service list without the fields that do not count as a settings change.
 
-    These are releases, trust modes and how each call was discovered. Resource bindings are kept
-    only for the services in ``pinned``.
+    These are releases, automation modes and how each call was discovered. The link from a service
+    to its container or process is kept only for the services listed in ``pinned``.
     """
     services = tuple(
         msgspec.structs.replace(

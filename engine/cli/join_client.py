@@ -110,7 +110,7 @@ class JoinClient:
         *,
         outside: bool = False,
     ) -> None:
-        """Authenticate with the invitation or token ``credential`` until the node's own key is accepted.
+        """Authenticate with the given invitation or join token until the node's own key is accepted.
 
         Pass None for a node that has already joined.
         """
@@ -159,7 +159,7 @@ class JoinClient:
             await self._pause(state)
 
     async def ask(self, found: NodeInventory) -> NodeResponse:
-        """Send the engine a join request that lists this node's services ``found``, and return the response.
+        """Send the engine a join request that lists this node's services, and return the response.
 
         The request is signed with the node's own key or, if that is not accepted yet, the
         invitation's or token's key.
@@ -274,7 +274,7 @@ class JoinClient:
 
 
 def services_in_file(file: Path, place: str) -> NodeInventory:
-    """Return the services and calls in the settings ``file``, assigned to the node ``place``.
+    """Return the services and calls in a settings file, assigned to the given node.
 
     Raises:
         Malformed: The file is invalid.

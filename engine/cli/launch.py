@@ -39,10 +39,10 @@ PROGRESS_INTERVAL_S = 20.0
 
 
 def launch_engine(config: Path, args: argparse.Namespace, *, again: bool = False) -> int:
-    """Start monitoring with the settings file ``config``, and run until the user quits.
+    """Start monitoring with the given settings file, and run until the user quits.
 
-    ``args`` includes the factory functions that ``main.py`` injects. ``again`` is true if the
-    settings file already had the automation mode given with ``--mode``.
+    ``args`` includes the factory functions that ``main.py`` injects. The caller also states whether
+    the settings file already had the automation mode given with ``--mode`` (``again``).
 
     Raises:
         CommandError: The engine does not start.
@@ -131,8 +131,7 @@ async def _run_with_console(
 def _apply_mode(config: Path, paths: DataPaths, mode: str | None, *, again: bool) -> None:
     """Apply the ``--mode`` option (observe, ask or auto) to the running instance, and print the policy.
 
-    ``again`` is true if the settings file already had this mode. In that case, restrictions that an
-    operator has added since are kept.
+    If the settings file already had this mode, restrictions that an operator has added since are kept.
     """
     now = read_active_config(paths)
     if mode is None or now is None:

@@ -20,7 +20,7 @@ __all__ = ["instance_files", "shared_directories"]
 
 
 def instance_files(paths: DataPaths) -> list[Path]:
-    """Return the files outside the data directory that belong only to the instance at ``paths``."""
+    """Return the files that belong only to the given instance but are outside its data directory."""
     found = [*_databases(paths), *registered(paths)]
     if paths.genesis.exists():
         with suppress(Malformed):

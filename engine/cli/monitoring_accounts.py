@@ -31,7 +31,7 @@ GUIDE = "docs/how-to/datastores.md"
 def offer_monitoring_accounts(
     services: Sequence[DiscoveredService], file: Path, paths: DataPaths, args: argparse.Namespace
 ) -> None:
-    """Offer an account for each discovered store that the settings ``file`` monitors but gives no access to."""
+    """Offer to create a monitoring account in each monitored data store that the settings give no access to."""
     if getattr(args, "no_accounts", False):
         return
     try:
@@ -60,7 +60,10 @@ def _container_of(service: DiscoveredService) -> tuple[str, ...]:
 def offer_accounts(
     targets: Sequence[ServiceTarget], wanted: Container[str], paths: DataPaths, *, yes: bool
 ) -> None:
-    """Show the statements for each store in ``wanted``, and run them if the user agrees. This never fails."""
+    """Show the statements that create a monitoring account in each data store, and run them if the user agrees.
+
+    This never fails.
+    """
     for target in targets:
         if target.name in wanted and (server := find_server(target, targets)):
             try:

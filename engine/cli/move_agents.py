@@ -103,7 +103,7 @@ def _print_line(line: str) -> None:
 
 
 def _start(paths: DataPaths, standing: ClusterConfigStatus, agent: AgentId, place: str) -> int:
-    """Ask the node ``place`` to start a replacement process for ``agent``.
+    """Ask the given node to start a replacement process for ``agent``.
 
     Return the new process's generation number, which counts the agent's replacements.
     """
@@ -116,7 +116,7 @@ def _start(paths: DataPaths, standing: ClusterConfigStatus, agent: AgentId, plac
 
 
 def _host_of(standing: ClusterConfigStatus, place: str) -> AuthorId:
-    """Return the ID under which the node named ``place`` signs messages, or "" for the engine's host."""
+    """Return the ID under which the named node signs messages, or "" for the engine's host."""
     return next((name for name, at in standing.posts.items() if at and at == place), AuthorId(""))
 
 

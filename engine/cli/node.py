@@ -272,9 +272,9 @@ async def _move(where: DataPaths | RemoteEngine, service: str, place: str) -> No
 def _runs_at(
     paths: DataPaths, fleet: Manifest, service: str, twin: ServiceName, place: str
 ) -> bool:
-    """Check whether the node ``place`` has reported that it runs ``service``.
+    """Check whether the given node has reported that it runs ``service``.
 
-    The node may list the service under the name ``twin``, which has the node's name as a suffix.
+    The node may list the service under an alternative name, which has the node's name as a suffix.
     """
     if not place:
         settings = settings_of(paths)

@@ -139,10 +139,11 @@ async def _enrol(
     said: Callable[[], NodeRequest | None],
     public_key: bytes,
 ) -> None:
-    """Register the joining node's ``public_key`` in the ledger, and wait until it takes effect.
+    """Register the joining node's public key in the ledger, and wait until the key takes effect.
 
-    ``said`` returns the node's newest join request. Its proof of key ownership is valid for only
-    one epoch (configuration period), so the registration is retried when the epoch changes.
+    The given callback returns the node's newest join request. The request proves that the node owns
+    the key, but only for the current cluster configuration, so the registration is retried if that
+    configuration changes.
 
     Raises:
         CommandError: Another machine uses the same invitation, or the registration times out.
@@ -267,7 +268,7 @@ async def _wait_for_unique_names(
 
 
 def _on_other_nodes(fleet: Manifest, name: AuthorId, found: NodeInventory) -> list[str]:
-    """Return the names of the node's services ``found`` that are already in use on other nodes."""
+    """Return the names of the joining node's services that are already in use on other nodes."""
     elsewhere = {it.name for it in fleet.service if it.place != name}
     return [str(it.name) for it in found.service if it.name in elsewhere]
 

@@ -36,7 +36,7 @@ class OperatorClient:
         """Load the operator key of the local instance, or use the personal key for a remote engine.
 
         Raises:
-            Malformed: The genesis cannot be read.
+            Malformed: The cluster's initial configuration (genesis) cannot be read.
             KeyFileError: The operator key cannot be used.
         """
         self._where = paths
@@ -57,7 +57,7 @@ class OperatorClient:
         return self.operator.cluster, self.operator.name, self.now_ms
 
     def sign(self, make: Callable[[CommandId], Operation]) -> SignedCommand:
-        """Sign the operation that ``make`` builds from a command ID, and return the signed command.
+        """Create a command ID, build an operation for it with the given function, and return it signed.
 
         A command's ID is the millisecond in which it was signed. CLI commands on the engine's host
         share one key, so each holds a lock until that millisecond has passed, which keeps the IDs

@@ -20,7 +20,7 @@ def parallel_map(
     *,
     fresh: bool = False,
 ) -> Iterator[Result]:
-    """Call ``work`` on each item of ``pieces`` in worker processes, and yield results as they finish.
+    """Call a function on each item in worker processes, and yield the results as they finish.
 
     Items are read only as workers become free, so there can be any number of them. ``workers``
     defaults to the number of cores. Closing the iterator waits for running work. If ``fresh`` is

@@ -148,9 +148,9 @@ def _omitted_risks(file: Path) -> list[RiskLevel]:
 
 
 def _confirm_looser_defaults(before: Rules, wanted: Rules, left_out: Iterable[RiskLevel]) -> None:
-    """Ask the user to confirm if the new policy would allow more automation merely by omission.
+    """Ask the user to confirm if a new policy file would allow more automation merely by omission.
 
-    ``left_out`` lists the risk levels that the new policy file omits, which fall back to their default modes.
+    Risk levels that the file omits fall back to their default automation modes.
     """
     for risk in left_out:
         old, new = before.automation.mode(risk), wanted.automation.mode(risk)
@@ -254,10 +254,10 @@ class PolicyChangeRequest:
     def __init__(
         self, paths: DataPaths | RemoteEngine, wanted: Rules, tell: Callable[[str], None]
     ) -> None:
-        """Prepare to change the policy to ``wanted``. The callback ``tell`` receives progress messages.
+        """Prepare to apply the given policy, with a callback for progress messages.
 
         Raises:
-            Malformed: The genesis cannot be read.
+            Malformed: The cluster's initial configuration (genesis) cannot be read.
             KeyFileError: The operator key cannot be used.
         """
         self._asking = OperatorClient(paths)
@@ -334,7 +334,7 @@ class PolicyChangeRequest:
             await asyncio.sleep(POLL_INTERVAL_S)
 
     def _counts(self, standing: PolicyStatus, before: int) -> bool:
-        """Check whether the requested policy has taken effect since the epoch numbered ``before``."""
+        """Check whether the requested policy has taken effect since the given configuration version (epoch)."""
         return standing.epoch > before and standing.rules == self._wanted
 
     @staticmethod

@@ -72,7 +72,7 @@ async def resolve_remote_address(
 
 
 async def _open_listener(paths: DataPaths, wanted: str) -> RemoteListenerStatus:
-    """Make the engine accept remote connections at the address ``wanted``."""
+    """Make the engine accept remote connections at the given address."""
     if (now := read_remote_listener_status(paths)).url and not now.asked:
         raise CommandError(
             "the engine was started with --listen and already accepts remote connections "

@@ -44,7 +44,7 @@ CPU_STEP_S = 5
 
 
 def replace_agent(paths: DataPaths, agent: AgentId, within_s: float) -> int:
-    """Replace ``agent`` in the instance at ``paths``, printing each step. Return the exit code."""
+    """Replace one agent of a running instance, printing each step. Return the exit code."""
 
     def tell(line: str) -> None:
         print(line, flush=True)
@@ -75,14 +75,14 @@ class AgentReplacementRequest:
         start: Callable[[], int] | None = None,
         watch: SuccessorMonitor | None = None,
     ) -> None:
-        """Prepare to replace ``agent``. The callback ``tell`` receives progress messages.
+        """Prepare to replace ``agent``, with a callback for progress messages.
 
         ``start``, if given, starts the new process on another node and returns its generation
-        number. If the progress monitor ``watch`` is given, the timeout restarts whenever the
-        replacement makes progress.
+        number. If a progress monitor is given, the timeout restarts whenever the replacement makes
+        progress.
 
         Raises:
-            Malformed: The genesis cannot be read.
+            Malformed: The cluster's initial configuration (genesis) cannot be read.
             KeyFileError: The operator key cannot be used.
         """
         self._paths = paths
@@ -128,7 +128,10 @@ class AgentReplacementRequest:
         return int(msgspec.json.decode(answer, type=dict[str, int])["generation"])
 
     async def _claim(self, generation: int) -> SuccessorClaim:
-        """Wait for the replacement agent to publish its new public key with proof of ownership; return it."""
+        """Wait for the replacement agent to publish its new public key, and return what it published.
+
+        That includes a signature which proves that the agent holds the private key.
+        """
         while True:
             standing = await self._standing()
             found = read_claim(self._paths.claim(self._agent, generation))

@@ -63,7 +63,7 @@ async def revoke_operator(asking: OperatorClient, name: AuthorId) -> None:
 async def _void_unattributed(
     asking: OperatorClient, standing: ClusterConfigStatus, voided: set[AuthorId]
 ) -> ClusterConfigStatus | None:
-    """Revoke each open invitation whose issuer is unknown, and add the invitee's name to ``voided``.
+    """Revoke each open invitation whose issuer is unknown, and add the invitee's name to the given list.
 
     Return the cluster's status after the last revocation, or None if nothing was revoked.
     """

@@ -184,7 +184,7 @@ def _question(
 def _search_each_source(
     library: "InstanceRunbookSearch", question: "RunbookQuery", most: int
 ) -> "list[SearchMatch]":
-    """Search runbooks, past incidents and recurring patterns separately, for up to ``most`` matches each.
+    """Search runbooks, past incidents and recurring patterns separately, with a result limit for each.
 
     This keeps many matching incidents from crowding out a runbook.
     """

@@ -56,10 +56,10 @@ async def fetch_config_status(asking: OperatorClient, command: str = "") -> Clus
 
 
 def fleet_change(standing: ClusterConfigStatus, wanted: Manifest) -> OperationFactory:
-    """Return a function that builds the ledger operation for changing the service list to ``wanted``.
+    """Return a function that builds the ledger operation which changes the list of monitored services.
 
-    ``standing`` holds the current service list. From ledger format 3 on, the operation holds only
-    the differences, so concurrent changes do not overwrite each other.
+    From ledger format 3 on, the operation holds only the differences between the current list and
+    the new one, so concurrent changes do not overwrite each other.
     """
     if standing.fold < FleetEdited.SINCE:
         return lambda command: FleetReplaced(command, encode(wanted))
@@ -79,7 +79,7 @@ def role_name(role: OperatorRole) -> str:
 def require_role(
     standing: ClusterConfigStatus, operator: AuthorId, takes: OperatorRole | None
 ) -> None:
-    """Check that ``operator`` has the role ``takes`` or a higher one, so a command can fail early.
+    """Check that ``operator`` has at least the required role, so that a command can fail early.
 
     Raises:
         CommandError: The role is too low. The message names both roles.
@@ -93,14 +93,14 @@ def require_role(
 
 
 def is_postponed(objection: str) -> bool:
-    """Check whether the rejection reason ``objection`` is temporary, so the command can be retried later."""
+    """Check whether the reason for a command's rejection is temporary, so it can be retried later."""
     return any(it in objection for it in _POSTPONED)
 
 
 async def submit_and_wait(
     asking: OperatorClient, make: OperationFactory, within_s: float
 ) -> ClusterConfigStatus:
-    """Submit the operation that ``make`` builds, and wait until the ledger has recorded it.
+    """Build an operation with the given function, submit it and wait until the ledger has recorded it.
 
     Return the cluster's configuration status at that point.
 
@@ -155,10 +155,10 @@ async def wait_for_next_epoch(
 ) -> ClusterConfigStatus:
     """Wait until a submitted change takes effect, when the next epoch (configuration period) begins.
 
-    ``ordered`` is the status that ``submit_and_wait`` returned for the change.
+    Pass the status that ``submit_and_wait`` returned for the change.
 
     Raises:
-        CommandError: The ledger did not grow for ``within_s`` seconds. The change remains pending.
+        CommandError: The ledger did not grow within the timeout. The change remains pending.
     """
     # A nearly full epoch may have ended before the change was first seen in the log.
     before = ordered.epoch if ordered.ordered_in is None else ordered.ordered_in

@@ -84,7 +84,7 @@ def run(args: argparse.Namespace) -> int:
 
 
 def with_service_mode(fleet: Manifest, service: str, repair: str, mode: Policy) -> Manifest:
-    """Return a copy of ``fleet`` in which the fix type ``repair`` on ``service`` is limited to ``mode``.
+    """Return a copy of ``fleet`` with the automation mode set for one type of fix on one service.
 
     The mode is observe, ask or auto.
 
@@ -116,7 +116,7 @@ def format_trust(fleet: Manifest, results: Results, policy: str) -> Iterator[str
 
 
 def require_track_record(fleet: Manifest, results: Results, service: str, repair: str) -> None:
-    """Check that the fix type ``repair`` has worked on ``service`` before it may run without approval.
+    """Check that a type of fix has worked on ``service`` before allowing it to run without approval.
 
     The check applies only if the fleet's ``earns_trust`` setting is on.
 

@@ -39,7 +39,7 @@ class UnitMounts(msgspec.Struct, frozen=True):
 
 
 def mounts_for(read: Iterable[Path], write: Iterable[Path]) -> UnitMounts:
-    """Return the mounts that let another user read the paths in ``read`` and write those in ``write``."""
+    """Return the systemd mounts that give another user read or write access to the given paths."""
     closed: set[Path] = set()
     shown: tuple[set[Path], set[Path]] = set(), set()
     for wanted, found in zip((read, write), shown, strict=True):
@@ -60,11 +60,11 @@ def _is_closed(folder: Path) -> bool:
 
 
 def unit_text(argv: Sequence[str], user: str, places: Mapping[str, str]) -> str:
-    """Return the text of a systemd unit that runs ``argv`` with the environment variables ``places``.
+    """Return the text of a systemd unit that runs ``argv`` with the given environment variables.
 
     It is a system unit that runs as ``user``, or a user unit if ``user`` is empty. Stopping the
-    unit kills only the main process, because services that it restarted are in the same control
-    group.
+    unit kills only the main process, because services that this process restarted are in the same
+    control group.
     """
     owner = (f"User={user}", *PRIORITY) if user else ()
     return _text(
@@ -106,10 +106,10 @@ def engine_text(
 def actuator_text(
     prepare: Sequence[str], argv: Sequence[str], engine: str, places: Mapping[str, str]
 ) -> str:
-    """Return the text of the actuator's systemd unit, which starts and stops with the unit ``engine``.
+    """Return the text of the actuator's systemd unit, which starts and stops with the engine's unit.
 
-    The unit first runs the command ``prepare`` to set up the data directory for both units, because
-    the settings may be readable only by root.
+    The unit first runs the given setup command to prepare the data directory for both units,
+    because the settings may be readable only by root.
     """
     return _text(
         "executes the fixes that the agents agree on",

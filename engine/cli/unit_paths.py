@@ -11,7 +11,7 @@ SYSTEM = Path("/etc/systemd/system")
 
 
 def engine_unit_path(config: Path, folder: Path) -> Path:
-    """Return the path in ``folder`` of the engine's systemd unit for the settings file ``config``."""
+    """Return the path of the engine's systemd unit for a settings file, in the given unit directory."""
     stem = "".join(it if it.isalnum() or it in "-_." else "-" for it in config.stem)
     return folder / f"{'' if stem.startswith(PACKAGE) else f'{PACKAGE}-'}{stem}.service"
 

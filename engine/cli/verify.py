@@ -52,7 +52,7 @@ class VerificationFailed(Exception):
 
 
 class _NotSealedYet(VerificationFailed):
-    """The ledger's newest entries are valid, but the seal covers only earlier ones."""
+    """The ledger's newest entries are valid, but a quorum of agents has not yet signed for them."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -106,7 +106,10 @@ def run(args: argparse.Namespace) -> int:
 
 
 def _verify_when_sealed(path: Path, trust: Path | None, *, unsealed: bool) -> Iterator[str]:
-    """Yield the results of ``verify``, and repeat it while a running engine is about to seal the ledger."""
+    """Yield the results of verifying a ledger, and retry while its newest entries await signatures.
+
+    A running engine is about to store those signatures (the seal) from a quorum of agents.
+    """
     deadline, printed = time.monotonic() + SEAL_WAIT_S, set[str]()
     while True:
         try:
@@ -210,7 +213,7 @@ def _read(path: Path) -> LedgerStream | Certificate | ByzantineEvidence:
 def _trusted(trust: Path | None) -> tuple[list[Genesis], str]:
     """Return the trusted initial cluster configurations, and a phrase that says where they came from.
 
-    They are read from the file ``trust`` or, if that is None, from the keys pinned on this machine.
+    They are read from the given file or, if that is None, from the keys pinned on this machine.
     """
     if trust is not None:
         return read_keys(trust), f"in {trust}"
@@ -224,9 +227,9 @@ def _trusted(trust: Path | None) -> tuple[list[Genesis], str]:
 
 
 def _trusted_genesis(cluster: bytes, trust: Path | None) -> tuple[Genesis, str]:
-    """Return the trusted genesis (initial configuration) with the ID ``cluster``, and a summary line.
+    """Return the trusted initial configuration of the cluster with the given ID, and a summary line.
 
-    A cluster's ID is the hash of its whole genesis.
+    A cluster's ID is the hash of that whole configuration.
     """
     geneses, source = _trusted(trust)
     for genesis in geneses:
@@ -243,7 +246,7 @@ def _trusted_genesis(cluster: bytes, trust: Path | None) -> tuple[Genesis, str]:
 
 
 def _epoch_configs(genesis: Genesis, path: Path) -> Sequence[Genesis]:
-    """Return the cluster's configurations in order: ``genesis``, then each verified later one.
+    """Return the cluster's configurations in order: the initial one, then each verified later one.
 
     The later ones are read from the epochs file in the directory of ``path`` or its parent.
     """
@@ -273,7 +276,7 @@ def _seal_of(ledger: LedgerStream, *, unsealed: bool) -> Seal | None:
     """Return the seal, a quorum's signed statement of where the ledger ends, or None if there is none.
 
     Raises:
-        VerificationFailed: The seal covers only earlier entries, and ``unsealed`` is not set.
+        VerificationFailed: The ledger has entries after the seal, and the caller does not allow that.
     """
     seal = ledger.seal
     if seal is None or seal.sequence_number >= ledger.count:

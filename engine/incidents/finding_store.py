@@ -29,7 +29,7 @@ log = structlog.get_logger()
 
 
 class StoredFinding(msgspec.Struct, frozen=True):
-    """Two states of one finding during an incident."""
+    """One health check finding of an incident, both as first reported and at its most severe."""
 
     first: ShownFinding
     """The state that notifications show, so that a changing number does not edit them."""
@@ -37,10 +37,10 @@ class StoredFinding(msgspec.Struct, frozen=True):
 
 
 class FindingStore:
-    """Stores the texts of findings by incident."""
+    """Stores the text of each health check finding, by incident."""
 
     def __init__(self, ledger: Path) -> None:
-        """Use the file next to the ledger file ``ledger``. It is created by the first ``save``."""
+        """Use the findings file next to the given ledger file. It is created by the first ``save``."""
         self._path = ledger.with_name(FILE_NAME)
         self._db: sqlite3.Connection | None = None
 

@@ -81,7 +81,7 @@ class _Git:
         self._until_s = time.monotonic() + GIT_TIMEOUT_S
 
     def ask(self, *words: str, told: str = "") -> str:
-        """Run git with the arguments ``words`` and the input ``told``, and return its output.
+        """Run git with the given arguments and standard input, and return its output.
 
         Raises:
             Malformed: Git failed or timed out.

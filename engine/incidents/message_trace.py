@@ -52,7 +52,7 @@ class MessageTrace:
         self._db = open_or_recreate_database(path, _SCHEMA)
 
     def add(self, events: Sequence[TraceEvent]) -> list[TraceEvent]:
-        """Store the trace events ``events``, given oldest first, with overlong fields truncated.
+        """Store trace events, given oldest first, with overlong fields truncated.
 
         Return the truncated events. Events that cannot be written to disk are counted as dropped.
         """
@@ -85,7 +85,7 @@ class MessageTrace:
         self._db.execute("COMMIT")
 
     def read(self, first: int, limit: int) -> list[TraceEvent]:
-        """Return up to ``limit`` trace events, oldest first, starting at the row ID ``first``."""
+        """Return up to ``limit`` trace events, oldest first, starting at the given row ID."""
         return [_event(row) for row in self._db.execute(_READ, (first, limit))]
 
     def close(self) -> None:

@@ -47,7 +47,7 @@ Stamped = tuple[LedgerEntry, int, int]
 
 
 def read_recording(ledger: Path, progress: Progress = lambda _: None) -> StreamRecording:
-    """Build a replayable recording from the ledger file ``ledger`` and the files next to it.
+    """Build a replayable recording from a ledger file and the files next to it.
 
     Raises:
         Malformed: The ledger, its policy or its manifest cannot be used. The message names the file
@@ -93,10 +93,10 @@ def frames_of(
     events: Sequence[TraceEvent] = (),
     findings: FindingsByIncident | None = None,
 ) -> Iterator[RecordedState]:
-    """Yield the frames of a replay: the UI state after each ledger entry and each state snapshot.
+    """Yield the frames of a replay: the UI state after each ledger entry and each stored snapshot.
 
-    ``seen`` holds the engine's stored snapshots. The frames are in time order. The entries are
-    applied to the state machine in ``replay``, starting at its current position.
+    The frames are in time order. The entries are applied to the given state machine, starting at
+    its current position.
     """
     council = replay.council
     projection = Projection(council, SlidingWindow(council.manifest), after=replay.epochs)
@@ -141,7 +141,7 @@ def _advanced(now_ms: int, at_ms: int) -> int:
 
 
 def read_stamped(path: Path) -> tuple[Genesis, list[Stamped]]:
-    """Read a ledger's genesis and its timestamped entries, and check the hash chain.
+    """Read a ledger's initial cluster configuration and timestamped entries, and check the hash chain.
 
     Raises:
         Malformed: The ledger is missing or damaged.
@@ -176,8 +176,8 @@ def read_stamped(path: Path) -> tuple[Genesis, list[Stamped]]:
 def read_bootstrap_files(ledger: Path, genesis: Genesis) -> tuple[Rules, Manifest, list[str]]:
     """Read ``policy.toml`` and ``fleet.toml`` from the ledger's directory or its parent.
 
-    Also return a list of warnings, which is non-empty if the files differ from those recorded in
-    the ledger's genesis.
+    Also return a list of warnings, which is non-empty if the files differ from those that the
+    cluster was bootstrapped with.
 
     Raises:
         Malformed: The files are missing.

@@ -150,7 +150,7 @@ class StateHistory:
             self._runs[row.name] = run
 
     def keep_beside(self, by_incident: Mapping[str, OffLedgerDetails]) -> None:
-        """Store the incident details that the ledger lacks.
+        """Save to the history database the incident details that are not recorded in the ledger.
 
         These are alert names, causes read from service logs, commits and user impact.
         """

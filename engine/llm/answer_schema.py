@@ -66,9 +66,9 @@ def read_draft(text: str) -> LlmDraft:
 
 
 def schema_of(order: LlmRequest, ids: list[str], most_sentences: int) -> dict[str, object]:
-    """Return the JSON Schema that the LLM's answer to the request ``order`` must follow.
+    """Return the JSON Schema that the LLM's answer to the given request must follow.
 
-    ``ids`` are the evidence labels that the answer may cite.
+    The schema lets the answer cite only the given evidence labels.
     """
     sentence = _object(
         text={"type": "string", "maxLength": MAX_SENTENCE_CHARACTERS},

@@ -45,9 +45,9 @@ _REMEDIES_BY_MESSAGE = {
 def bedrock_error(
     code: str, thing: str = "model", action: str = "bedrock:InvokeModel", said: str = ""
 ) -> LlmCallError:
-    """Build the exception for a failed Bedrock call, with a suggested fix if one is known.
+    """Build the exception for a failed Bedrock call from the AWS error code and message.
 
-    ``code`` is the AWS error code, and ``said`` is the AWS error message.
+    It includes a suggested fix if one is known.
     """
     words = said.lower()
     known = next(

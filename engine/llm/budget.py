@@ -135,7 +135,7 @@ class LlmCostStore:
         return ""
 
     def settle(self, number: int, it: LlmCallOutcome) -> None:
-        """Replace the cost reserved for the LLM call with the id ``number`` by its actual outcome and cost.
+        """Replace the cost reserved for the given LLM call by the call's actual outcome and cost.
 
         If the token usage is unknown, the reserved worst-case cost remains.
         """
@@ -158,7 +158,7 @@ class LlmCostStore:
             )
 
     def cost_of(self, asked: str) -> int:
-        """Return the cost so far of the LLM request with the id ``asked``, in billionths of a dollar.
+        """Return the cost so far of the LLM request with the given id, in billionths of a dollar.
 
         Extra calls made only to compare the quality of two models are excluded.
         """

@@ -19,7 +19,7 @@ from engine.llm.settings import read_worker_config
 
 
 async def run_llm_worker(paths: DataPaths) -> None:
-    """Run the LLM worker for the data directory ``paths`` until cancelled.
+    """Run the LLM worker for the given data directory until cancelled.
 
     Raises:
         Malformed: Another LLM worker is running, or a file is invalid.

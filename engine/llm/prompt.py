@@ -66,7 +66,7 @@ class PreparedPrompt(NamedTuple):
 def build_prompt(
     order: LlmRequest, fence: str, most_characters: int = MAX_PROMPT_CHARACTERS, to_think: int = 0
 ) -> PreparedPrompt:
-    """Build the prompt for ``order``, dropping the least important evidence if it is too long.
+    """Build the prompt for an LLM request, dropping the least important evidence if it is too long.
 
     Args:
         order: The LLM request.
@@ -142,7 +142,7 @@ def one_line(text: str) -> str:
 
 
 def change_lines(order: LlmRequest) -> list[str]:
-    """Return the sanitized, truncated lines of the diff in the request ``order``, as the LLM sees them.
+    """Return the lines of the diff in an LLM request as the LLM sees them: sanitized and truncated.
 
     The LLM refers to them by line number, starting at 1.
     """

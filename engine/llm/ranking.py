@@ -15,10 +15,9 @@ SIMILARITY_WEIGHT = 0.5
 def rerank_candidates(
     by_words: Sequence[float], question: Sequence[float], vectors: Sequence[Sequence[float]]
 ) -> list[tuple[int, float]]:
-    """Rank runbook candidates by keyword score and embedding similarity combined.
+    """Rank runbook candidates by keyword score and embedding similarity to the query, combined.
 
-    ``by_words`` holds the keyword scores, ``vectors`` the candidates' embeddings and ``question``
-    the query's embedding. Return each candidate's index and combined score, best first.
+    Return each candidate's index and combined score, best first.
     """
     likeness = [_cosine(question, it) for it in vectors]
     scores = [

@@ -33,7 +33,7 @@ def serve_requests(
 ) -> AbstractAsyncContextManager[None]:
     """Serve LLM worker requests on the Unix socket ``path``.
 
-    The handler ``write`` answers requests for LLM text, and the handler ``look`` answers semantic searches.
+    One of the given handlers answers requests for LLM text, and the other answers semantic searches.
     """
 
     async def answer(
@@ -63,9 +63,9 @@ def serve_requests(
 async def request_llm_text(
     path: Path, order: LlmRequest, tell: Callable[[str], None]
 ) -> LlmAnswer | LlmFailure:
-    """Send the request ``order`` to the LLM worker's socket at ``path``, and return the result.
+    """Send a request for LLM text to the LLM worker's socket at ``path``, and return the result.
 
-    The callback ``tell`` receives progress messages.
+    Progress messages go to the given callback.
 
     Raises:
         OSError: The LLM worker is not running or exited.

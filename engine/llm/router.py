@@ -79,7 +79,7 @@ class LlmRouter:
         clock: Clock,
         rng: random.Random,
     ) -> None:
-        """Route requests to the models in ``offers``, within the budget ``most``."""
+        """Store the available models to which requests are routed, and the spending limits."""
         self.offers = offers
         self._most = most
         self._accounts = accounts
@@ -94,9 +94,9 @@ class LlmRouter:
         """Models that have hit the token limit and therefore get extra tokens for reasoning."""
 
     async def write(self, order: LlmRequest, tell: LlmProgressCallback) -> LlmAnswer | LlmFailure:
-        """Send the request ``order`` to the models, and return the first valid answer or a failure.
+        """Send an LLM request to each model in turn, and return the first valid answer or a failure.
 
-        The callback ``tell`` receives progress messages.
+        Progress messages go to the given callback.
         """
         if self._waiting >= MAX_QUEUED_REQUESTS:
             return LlmFailure("too many LLM requests are queued; try again in a minute")
@@ -247,7 +247,7 @@ def _to_answer(
 
 
 def warnings_for(draft: LlmDraft, order: LlmRequest) -> list[str]:
-    """Return warnings if ``draft`` disagrees with the agents or relies on external text."""
+    """Return warnings if the LLM's answer disagrees with the agents or relies on external text."""
     found, suspect = [], draft.suspect
     if suspect is not None and suspect != order.cause:
         found.append(
@@ -266,7 +266,7 @@ def warnings_for(draft: LlmDraft, order: LlmRequest) -> list[str]:
 
 
 def _external_sources(draft: LlmDraft, order: LlmRequest) -> Iterator[str]:
-    """Yield the external sources, such as runbooks, that the LLM's answer ``draft`` cites or copies.
+    """Yield the external sources, such as runbooks, that the LLM's answer cites or copies.
 
     A copied phrase does not count if it also occurs in the evidence from the ledger.
     """

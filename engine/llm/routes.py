@@ -41,9 +41,9 @@ ROUTES = {
 
 
 def tiers_of(order: LlmRequest, there: Collection[ModelTier]) -> tuple[ModelTier, ...]:
-    """Return the model tiers to try for the LLM request ``order``, first choice first.
+    """Return the model tiers, such as cheap or fallback, to try for an LLM request, first choice first.
 
-    Only tiers in ``there``, the set of available tiers, are included.
+    Only tiers that are available are included.
     """
     wanted = ROUTES[order.task].tiers
     if order.strong and ModelTier.STRONG in there:

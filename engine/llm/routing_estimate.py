@@ -68,8 +68,8 @@ def estimate_routing(
 ) -> RoutingEstimate:
     """Estimate the cost savings and quality of trying a cheap model before a strong one.
 
-    ``cheap`` and ``strong`` are the two models' benchmark results. ``caught`` is the fraction of
-    wrong answers that validation catches.
+    The estimate uses the two models' benchmark results and the fraction of wrong answers that
+    validation catches.
     """
     again = caught * (1 - cheap.share) + FALSE_REJECTION_RATE * cheap.share
     right = (1 - FALSE_REJECTION_RATE) * cheap.share + again * strong.share

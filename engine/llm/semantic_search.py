@@ -83,10 +83,9 @@ class SemanticSearcher:
         base: KnowledgeBase | None = None,
         titan: EmbeddingProvider | None = None,
     ) -> None:
-        """Set up the search providers.
+        """Set up the semantic search providers.
 
-        The Bedrock knowledge base ``base`` is tried first. If it is absent or fails, the embedding
-        provider ``titan`` is used.
+        The Bedrock knowledge base is tried first. If it is absent or fails, the embedding provider is used.
         """
         self._models = models
         self._accounts = accounts
@@ -98,7 +97,7 @@ class SemanticSearcher:
         self._vectors: OrderedDict[bytes, tuple[float, ...]] = OrderedDict()
 
     async def look(self, lookup: SemanticSearchRequest) -> SemanticSearchResponse:
-        """Return the runbooks that match ``lookup``, or the reason why the search failed."""
+        """Return the runbooks that match a semantic search request, or the reason why the search failed."""
         text = sanitize_text(lookup.text)[:MAX_QUERY_CHARACTERS].strip()
         why = ""
         if self._base is not None and text:
@@ -213,9 +212,9 @@ class SemanticSearcher:
         work: Callable[[], Awaitable[T]],
         used: Callable[[T], TokenUsage | None],
     ) -> T:
-        """Run the paid API call ``work`` within the LLM budget.
+        """Run the given paid API call within the LLM budget.
 
-        Its worst-case cost is reserved first, and its actual cost is recorded afterwards.
+        The call's worst-case cost is reserved first, and its actual cost is recorded afterwards.
         """
         price = price_of(name, self._models.price, is_here=self._models.embeds_here)
         if price is None:

@@ -105,7 +105,7 @@ def parse_and_validate(
 def validation_errors(
     draft: LlmDraft, order: LlmRequest, briefing: PreparedPrompt
 ) -> Iterator[str]:
-    """Yield every reason to reject ``draft``, the LLM's parsed answer."""
+    """Yield every reason to reject the LLM's parsed answer."""
     if not 0 < len(draft.sentences) <= ROUTES[order.task].sentences:
         yield f"the answer has {len(draft.sentences)} sentences"
     if draft.cause.service and draft.cause.service not in order.services:
@@ -156,10 +156,10 @@ def _check_sentence(
 
 
 def _trusted_evidence_text(said: DraftSentence, order: LlmRequest, texts: dict[str, str]) -> str:
-    """Return the trusted part of the evidence that the LLM's sentence ``said`` cites.
+    """Return the trusted part of the evidence that one sentence of the LLM's answer cites.
 
     Text built from the ledger and the user's runbooks are trusted, but external tool results are
-    not. The sentence may mention a fix only if this text does.
+    not. The sentence may mention a fix only if the trusted text does.
     """
     quoted = order.quoted
     return " \n".join(

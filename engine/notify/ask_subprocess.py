@@ -48,9 +48,9 @@ class AskRunner:
     """Callable that answers questions about one instance by running ``ask`` in a subprocess."""
 
     def __init__(self, run: Path, environment: Mapping[str, str] = os.environ) -> None:
-        """Answer questions about the data directory ``run``.
+        """Prepare to answer questions about the instance with the given data directory.
 
-        The subprocess gets ``environment`` with the notifier's secrets removed.
+        The subprocess gets the given environment variables without the notifier's secrets.
         """
         self._run = run
         self._environment = without_secrets(environment)

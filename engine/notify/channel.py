@@ -86,7 +86,7 @@ class Channel(Protocol):
     """A notification channel, such as Slack or email. Notifications are sent to it sequentially."""
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Deliver the notification ``letter``, and return the channel's ids for the sent message.
+        """Deliver a notification, and return the channel's ids for the sent message.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.

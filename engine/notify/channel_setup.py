@@ -54,9 +54,9 @@ def build_channels(
     receipt_of: Callable[[str], dict[str, str]] = lambda _: {},
     handover: EscalationConfig | None = None,
 ) -> Iterator[ConfiguredChannel]:
-    """Create and yield every notification channel that the settings ``tell`` configure.
+    """Create and yield every notification channel that the settings configure.
 
-    ``receipt_of`` takes a channel's name and returns the ids of the last message sent there.
+    The given callback takes a channel's name and returns the ids of the last message sent there.
     """
     zone, steps = zone_of(tell), tell.steps
     turns = {

@@ -89,10 +89,10 @@ def next_delivery_action(
     *,
     unsure: bool = False,
 ) -> DeliveryAction | None:
-    """Return what a channel must do next for ``message``, such as open, update or close it, or None.
+    """Return what a channel must do next for a notification, such as open, update or close it, or None.
 
-    ``told`` is what the channel last received. ``unsure`` means that it is unknown whether an
-    earlier delivery arrived.
+    This depends on what the channel last received, and on whether the outcome of an earlier
+    delivery is unknown.
     """
     if listener.habit is DeliveryMode.ONCE:
         return DeliveryAction.OPEN if told is None else None

@@ -147,7 +147,7 @@ class Dispatcher:
         return wanted
 
     def _receives_warnings(self, member: ChannelProfile) -> bool:
-        """Check whether a message on the channel ``member`` wakes nobody.
+        """Check whether a message on the given channel wakes nobody, so that the channel can get warnings.
 
         Email and Teams qualify unless the setting ``page`` names them.
         """
@@ -202,7 +202,7 @@ class Dispatcher:
     def called(
         self, way: str, message: NotificationMessage, situation: EngineStatusReport, now_ms: int
     ) -> None:
-        """Queue a ledger record that people were paged on the channel ``way``.
+        """Queue a ledger record that people were paged on the given notification channel.
 
         Nothing is queued if the notifier may not write to the ledger or the ledger's format is too old.
         """

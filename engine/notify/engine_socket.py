@@ -21,7 +21,7 @@ EngineStatusHandler = Callable[[EngineStatusReport], NotifierReply]
 def serve_engine(path: Path, hear: EngineStatusHandler) -> AbstractAsyncContextManager[None]:
     """Serve the notifier's Unix socket ``path``.
 
-    Each status report from the engine is passed to the handler ``hear``, and its result is sent back.
+    Each status report from the engine is passed to the given handler, whose result is sent back.
     """
 
     async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -45,7 +45,7 @@ class NotifierConnection:
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
 
     async def tell(self, situation: EngineStatusReport) -> NotifierReply:
-        """Send the engine's status report ``situation`` to the notifier, and return the reply.
+        """Send the engine's status report to the notifier, and return the reply.
 
         Raises:
             OSError: The notifier is not running or does not reply.

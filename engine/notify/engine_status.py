@@ -141,13 +141,13 @@ class NotificationField(msgspec.Struct, frozen=True, array_like=True):
 
     @property
     def is_log_text(self) -> bool:
-        """Whether ``words`` is quoted from a log, so it may have several lines and any characters."""
+        """Whether the field's text is quoted from a log, so it may have several lines and any characters."""
         # Compare keys, because fields that an older release has stored use them as labels.
         return self.key in (_WEBHOOK_KEYS[LOG_LINE], _WEBHOOK_KEYS[OLD_LOG_LINE], TRACE)
 
     @property
     def is_command(self) -> bool:
-        """Whether ``words`` is a shell command, which a channel must show without reformatting."""
+        """Whether the field's text is a shell command, which a channel must show without reformatting."""
         return self.label.startswith(FieldLabel.NEXT_COMMAND)
 
     @property

@@ -38,7 +38,7 @@ class PagingProgress(msgspec.Struct, omit_defaults=True):
     """How often paging had to restart after an acknowledgement."""
 
     def turn(self, step: int, on_duty: Collection[int], now_ms: int) -> bool:
-        """Move on to the first escalation step, from index ``step`` on, whose contact is on duty.
+        """Move the escalation to the first step, from the given index on, whose contact is on call.
 
         Return False if there is none.
         """
@@ -111,8 +111,8 @@ class PagingEscalations(msgspec.Struct, omit_defaults=True):
     def round(self, message: NotificationMessage, *, is_listed: bool = True) -> int:
         """Return how often the paging escalation for ``message`` has restarted from its first step.
 
-        ``is_listed`` is false for a channel that is not one of the escalation steps. In that case
-        only restarts that followed an acknowledgement are counted.
+        For a channel that is not one of the escalation steps, only restarts that followed an
+        acknowledgement are counted.
         """
         call = self.by_message.get(message.name)
         if call is None:

@@ -147,8 +147,8 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
     ) -> list[NotificationMessage]:
         """Regroup the incidents from the engine's status, and return the notifications, oldest first.
 
-        ``now_ms`` is the current Unix time. ``standing`` names the notifications that some channel
-        still shows as open. Their groups are kept longer.
+        ``now_ms`` is the current Unix time. Groups whose notification some channel still shows as
+        open are kept longer.
         """
         self.own = tuple(own)
         for case in self.cases:
@@ -219,7 +219,7 @@ class NotificationGrouper(msgspec.Struct, omit_defaults=True):
         case.revision = self.revision
 
     def _ask(self, case: IncidentGroup, trouble: OpenProblem, now_ms: int) -> None:
-        """Update the group's count of requests to approve a plan, from the open incident ``trouble``.
+        """Update the notification's count of requests to approve a plan, from the given open incident.
 
         A new request cancels earlier acknowledgements, because they were given before its plan existed.
         """
@@ -445,7 +445,7 @@ def _summary(
 
 
 def _numbered(case: IncidentGroup, text: str) -> str:
-    """Return ``text`` followed by the incident numbers of ``case``, for a line of a summary."""
+    """Return ``text`` followed by the numbers of a group's incidents, for a line of an alert storm summary."""
     numbers = " ".join(f"#{it}" for it in case.numbers)
     return f"{text} ({numbers})" if numbers else text
 

@@ -27,7 +27,7 @@ class Heartbeat:
         """The reason why the last heartbeat failed, or empty if it succeeded."""
 
     async def run(self, is_well: Callable[[], bool]) -> None:
-        """Send a heartbeat every minute while ``is_well()`` is true, until cancelled."""
+        """Send a heartbeat every minute while the given health check passes, until cancelled."""
         while True:
             if is_well():
                 await self.beat()

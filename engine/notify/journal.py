@@ -92,7 +92,7 @@ class DeliveryJournal:
     def letter(self, way: str, slot: str) -> tuple[DeliveredState | None, DeliveryIntent | None]:
         """Return the last completed and the pending delivery of one notification on one channel.
 
-        ``way`` is the channel's name. ``slot`` identifies the notification or its thread replies.
+        The notification and its thread replies are looked up separately, each under its own name (``slot``).
         """
         return self._letters.get((way, slot), (None, None))
 
@@ -106,7 +106,7 @@ class DeliveryJournal:
         self._put(way, slot, told, None)
 
     def let_go(self, way: str, but: Collection[str]) -> None:
-        """Mark the notifications of the channel ``way`` as resolved, except those named in ``but``.
+        """Mark all notifications of a channel as resolved, except the given ones.
 
         Their journal rows can then be deleted later. This is for channels that are never sent a resolution.
         """
@@ -156,7 +156,7 @@ class DeliveryJournal:
         }
 
     def who_has(self, slot: str) -> list[str]:
-        """Return the channels that show the notification named ``slot`` as open."""
+        """Return the channels that show the named notification as open."""
         return [
             way
             for (way, its), (told, _) in self._letters.items()
@@ -164,7 +164,7 @@ class DeliveryJournal:
         ]
 
     def standing_at(self, way: str) -> dict[str, dict[str, str]]:
-        """Return the message ids of each notification that the channel ``way`` shows as open, by name."""
+        """Return the message ids of each notification that the given channel shows as open, by name."""
         return {
             slot: told.receipt
             for (its, slot), (told, _) in self._letters.items()
@@ -172,7 +172,7 @@ class DeliveryJournal:
         }
 
     def newest_receipt(self, way: str) -> dict[str, str]:
-        """Return the ids that the channel ``way`` assigned to the last message sent there."""
+        """Return the ids that the given channel, such as Slack, assigned to the last message sent there."""
         receipts = [
             told.receipt for (its, _), (told, _) in self._letters.items() if its == way and told
         ]
@@ -181,8 +181,8 @@ class DeliveryJournal:
     def standing_below(self, way: str, place: str) -> str:
         """Return the name of the notification that a chat message or thread reply belongs to.
 
-        ``way`` is the channel's name, and ``place`` is the message's id in that channel. Return an
-        empty string if the notifier did not send that message.
+        The message is identified by its channel and its id in that channel. Return an empty string
+        if the notifier did not send that message.
         """
         return next(
             (

@@ -43,7 +43,7 @@ class CauseHistory(msgspec.Struct, omit_defaults=True):
     """Whether the latest incident was taken for a repeat, and so had no notification."""
 
     def observe(self, trouble: OpenProblem) -> bool:
-        """Record the cause of the open incident ``trouble``, and return whether people must be notified.
+        """Record the cause of an open incident, and return whether people must be notified.
 
         They must be if the incident or its cause is new rather than a repeat.
         """
@@ -108,7 +108,7 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
     """By open incident, the latest failure that had a notification of its own."""
 
     def begin(self, trouble: OpenProblem, causes: CauseHistory, now_ms: int) -> None:
-        """Mark the failures that the new incident ``trouble`` starts with as already reported.
+        """Mark the failures that a new incident starts with as already reported.
 
         The incident's first notification covers them.
         """
@@ -117,7 +117,7 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
             self.reported |= {it.text: _Reported(now_ms) for it in trouble.failures}
 
     def observe(self, trouble: OpenProblem, causes: CauseHistory, now_ms: int) -> bool:
-        """Record the current failures of the open incident ``trouble``.
+        """Record an open incident's current failures, such as failed probes.
 
         Return whether one of them is new and needs a notification.
         """
@@ -143,9 +143,9 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
             self.reported[text].has_ended = True
 
     def named(self, trouble: OpenProblem) -> OpenProblem:
-        """Return the open incident ``trouble`` with a title that starts with its newest failure.
+        """Return the open incident with a title that starts with its newest failure.
 
-        If no new failure was notified, or it has ended, the incident is returned unchanged.
+        If no new failure was notified, or that failure has ended, the incident is returned unchanged.
         """
         text = self.newest.get(trouble.key)
         failure = next((it for it in trouble.failures if it.text == text), None)

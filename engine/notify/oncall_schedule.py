@@ -70,7 +70,7 @@ def _day(text: str) -> int:
 
 
 def is_on_duty(when: str | Sequence[str], now: datetime) -> bool:
-    """Check whether the local time ``now`` is within the shifts ``when``. Empty means always."""
+    """Check whether a local time is within the given on-call shifts. No shifts means always on call."""
     minute = now.weekday() * DAY + now.hour * 60 + now.minute
     return not when or any(it.covers(minute) for it in parse_shifts(when))
 

@@ -98,7 +98,7 @@ def read_notifier_config(paths: DataPaths) -> NotifierProcessConfig:
 
 
 async def run_notifier(paths: DataPaths) -> None:
-    """Run the notifier for the data directory ``paths`` until cancelled.
+    """Run the notifier for the given data directory until cancelled.
 
     Raises:
         Malformed: Another notifier is running, or a file is invalid.
@@ -344,7 +344,7 @@ class Notifier:
             self.think()
 
     def incident_at(self, place: str) -> str:
-        """Return the incident number for the Slack message with the timestamp ``place``."""
+        """Return the number of the incident that a Slack message reports, given the message's timestamp."""
         message = self._journal.standing_below("slack", place)
         return self._dispatcher.incident_of(message).rpartition("#")[2]
 

@@ -80,7 +80,7 @@ class NotifierOutbox(msgspec.Struct, omit_defaults=True):
     counter: int = 0
 
     def is_new(self, answer: NotificationResponse) -> bool:
-        """Record the id of ``answer``, and return whether it had not been received before."""
+        """Record the id of a person's acknowledgement or note, and return whether that id is new."""
         is_new = answer.id not in self.heard
         # Move a repeated id to the end, because a polled channel returns the same response again
         # and again.
@@ -100,7 +100,7 @@ class NotifierOutbox(msgspec.Struct, omit_defaults=True):
         del self.waiting[:-MAX_PENDING]
 
     def call(self, way: str, incidents: Iterable[str], now_ms: int) -> None:
-        """Queue a ledger record, for each of ``incidents``, that people were paged on the channel ``way``."""
+        """Queue a ledger record, for each incident, that people were paged on the given channel."""
         for key in incidents:
             if sum(bool(it.called_ms) for it in self.waiting) < MAX_PENDING_PAGE_RECORDS:
                 name = f"called {way} {now_ms} {key}"

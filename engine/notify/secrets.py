@@ -50,7 +50,7 @@ class Secrets:
     """
 
     def __init__(self, folder: str = "", environment: Mapping[str, str] = os.environ) -> None:
-        """Read secrets from ``folder``, or from the user's config directory if it is empty."""
+        """Read secrets from the given directory, by default the user's config directory."""
         own = platformdirs.user_config_path("incident-commander")
         self.folder = Path(folder).expanduser() if folder else own
         self._environment = environment

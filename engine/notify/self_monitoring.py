@@ -37,7 +37,7 @@ class LowDiskAlarm:
     def step(self, now_ms: int, trouble: str, remedy: str) -> EscalationAlarm | None:
         """Return the disk space alarm that is active at Unix time ``now_ms``, or None.
 
-        ``trouble`` describes the shortage of disk space, and is empty if there is none.
+        The caller passes a description of the shortage of disk space, which is empty if there is none.
         """
         if not trouble:
             if self._alarm is not None and now_ms - self._low_ms >= self._patience_ms:
@@ -77,7 +77,7 @@ class SelfMonitor:
     """Tracker of all active alarms about the swarm's own health."""
 
     def __init__(self, standing: Iterable[EscalationAlarm] = ()) -> None:
-        """Start with ``standing``, the alarms that were active before the notifier restarted.
+        """Start with the alarms that were active before the notifier restarted.
 
         A restart therefore does not resolve any alarm.
         """

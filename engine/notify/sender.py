@@ -84,10 +84,10 @@ class Sender:
         gap_s: float = 0.0,
         called: Callable[[str, NotificationMessage], None] = lambda _way, _message: None,
     ) -> None:
-        """Set up the sender for the notification channel ``way``.
+        """Set up the sender for one notification channel.
 
-        ``gap_s`` is the channel's minimum time between messages. The callback ``called`` is invoked
-        each time a delivery has paged someone.
+        ``gap_s`` is the channel's minimum time between messages. The given callback is invoked each
+        time a delivery has paged someone.
         """
         self.name = name
         self._way = way

@@ -239,7 +239,7 @@ class NotifyConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
         return found or set(range(len(steps)))
 
     def has(self, way: str) -> bool:
-        """Check whether the channel named ``way`` has a setting of its own, such as ``slack = "#ops"``.
+        """Check whether the named channel has a setting of its own, such as ``slack = "#ops"``.
 
         A channel that is only listed in the ``page`` setting does not count.
         """

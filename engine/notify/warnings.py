@@ -68,9 +68,9 @@ class WarningGrouper(msgspec.Struct, omit_defaults=True):
     def step(
         self, situation: EngineStatusReport, now_ms: int, standing: Collection[str] = ()
     ) -> list[NotificationMessage]:
-        """Update the groups from the engine's status, and return their notifications, oldest first.
+        """Regroup the warnings from the engine's status, and return their notifications, oldest first.
 
-        ``standing`` names the notifications that some channel still shows as open.
+        The caller also passes the names of the notifications that some channel still shows as open.
         """
         active = {it.key: it for it in situation.warnings}
         if not situation.entries_missing:

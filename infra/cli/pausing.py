@@ -113,9 +113,9 @@ class EnvironmentPauser:
         tell: Callable[[str], None],
         lost: threading.Event,
     ) -> None:
-        """Plan the steps that pause or resume the environment ``place``.
+        """Plan the steps that pause or resume the given environment.
 
-        ``lost`` is an event that is set if the deployment lock is lost. No further step starts after that.
+        The given event is set if the deployment lock is lost. No further step starts after that.
         """
         self._place = place
         self._cloud: AwsAccountClient = standing.cloud
@@ -157,7 +157,7 @@ class EnvironmentPauser:
     # --- tasks ----------------------------------------------------------------------------------
 
     def _scale(self, step: PauseStep, *, awake: bool) -> None:
-        """Start (if ``awake``) or stop the ECS tasks of one step, and wait until all have done so."""
+        """Start or stop one group of ECS tasks, and wait until all of them have started or stopped."""
         self._go_on_only_alone()
         began, before = time.monotonic(), -1
         self._tell(f"{step.name}: {'starting' if awake else 'stopping'}")

@@ -213,7 +213,7 @@ def read_known_good(s3: AwsClient, bucket: str, prefix: str) -> KnownGoodRecord 
 def download_known_good(
     s3: AwsClient, bucket: str, prefix: str, good: KnownGoodRecord, folder: Path
 ) -> None:
-    """Download an assembly from S3 into the directory ``folder``, which must not exist.
+    """Download a CDK assembly from S3 into the given directory, which must not exist yet.
 
     Raises:
         Malformed: The archive is unreadable, too large, or does not match its recorded digest.
@@ -246,7 +246,7 @@ def download_known_good(
 
 
 def _unpack(tar: tarfile.TarFile, folder: Path) -> None:
-    """Extract an archive safely: no paths or links outside ``folder``, and no device files."""
+    """Extract an archive safely: no paths or links outside the target directory, and no device files."""
     if hasattr(tarfile, "data_filter"):
         tar.extractall(folder, filter="data")
         return

@@ -51,7 +51,7 @@ class CdkRunner:
     def synth(
         self, application: Sequence[str], out: Path, meanwhile: Callable[[], None] = lambda: None
     ) -> None:
-        """Run the app that writes the assembly to ``out``, and call ``meanwhile`` while it runs.
+        """Run the CDK app to write its assembly to a directory, and call the given function while it runs.
 
         Raises:
             CdkFailed: The synthesis failed.

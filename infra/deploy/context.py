@@ -69,7 +69,7 @@ def open_deployment_context(
     """Verify the AWS account, and create the client and runner that a deployment needs.
 
     Raises:
-        WrongTarget: The credentials or endpoint do not match the environment ``place``.
+        WrongTarget: The credentials or endpoint do not match the target environment.
         LocalAwsFailed: The emulator did not start.
         Malformed: An option refers to something that does not exist.
     """
@@ -123,7 +123,7 @@ def open_deployment_context(
 
 
 def connect_to_account(place: Environment, shelf: DeployRunStore) -> AwsAccountClient:
-    """Return an AWS client for the environment ``place``.
+    """Return an AWS client for the given environment.
 
     For the local environment, the client connects to the emulator, which must already be running.
 
@@ -139,7 +139,7 @@ def connect_to_account(place: Environment, shelf: DeployRunStore) -> AwsAccountC
 
 
 def current_deployment(place: Environment, shelf: DeployRunStore) -> CurrentDeployment:
-    """Return the current deployment of the environment ``place``, without changing anything.
+    """Return the current deployment of the given environment, without changing anything.
 
     Raises:
         Malformed: Nothing is deployed there.
@@ -155,7 +155,7 @@ def current_deployment(place: Environment, shelf: DeployRunStore) -> CurrentDepl
 def check_health_and_drift(
     place: Environment, shelf: DeployRunStore, told: Callable[[DeployCheckResult], None]
 ) -> HealthReport:
-    """Run the health checks and CloudFormation drift detection on the environment ``place``.
+    """Run the health checks and CloudFormation drift detection on the given environment.
 
     Raises:
         Malformed: Nothing is deployed there.
@@ -186,7 +186,7 @@ def stop_emulator(shelf: DeployRunStore) -> None:
 
 
 def _verify_account(place: Environment, cloud: AwsAccountClient) -> None:
-    """Verify that the client ``cloud`` is connected to the AWS account of the environment ``place``.
+    """Verify that the AWS client is connected to the given environment's account.
 
     Raises:
         WrongTarget: The account differs or the credentials are invalid. The message gives the fix.

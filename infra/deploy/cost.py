@@ -165,7 +165,7 @@ def _task_usd(service: dict[str, Any], resources: dict[str, dict[str, Any]]) -> 
 def _number(value: object, otherwise: float) -> float:
     """Convert a template property to a non-negative number.
 
-    Return ``otherwise`` if the property is a CloudFormation reference or is invalid.
+    Return the given default if the property is a CloudFormation reference or is invalid.
     """
     if not isinstance(value, int | float | str):
         return otherwise

@@ -46,7 +46,7 @@ class StackEventFollower:
         self._seen: dict[str, StackStatus] = {}
 
     def __call__(self, facts: Sequence[StackStatus]) -> None:
-        """Report new CloudFormation events, given the stacks' current statuses in ``facts``.
+        """Report new CloudFormation events, given the stacks' current statuses.
 
         A stack is skipped if its status is unchanged and no operation is in progress.
         """

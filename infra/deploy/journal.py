@@ -210,7 +210,7 @@ class DeployRunStore:
         return self
 
     def folder(self, number: int) -> DeployRunDirectory:
-        """Return the directory of the deployment run with the sequence number ``number``."""
+        """Return the directory of the deployment run with the given sequence number."""
         return DeployRunDirectory(self.path / "runs" / str(number))
 
     def numbers(self) -> list[int]:
@@ -245,7 +245,8 @@ class DeployRunStore:
     def durations_s(self, before: int) -> dict[str, float]:
         """Return how many seconds each stack took to deploy last time.
 
-        The times come from the latest deployment run that changed a stack and is numbered below ``before``.
+        The times come from the latest deployment that changed a stack before the one with the given
+        sequence number.
         """
         for number in reversed(self.numbers()):
             if number >= before:
@@ -308,7 +309,7 @@ class DeployRunStore:
         return next((number for number in goods if number != good), good) if went_well else good
 
     def keep(self, run: DeployRunState) -> None:
-        """Record the deployment ``run`` as known good, and delete CDK assemblies too old to roll back to."""
+        """Record the given deployment as known good, and delete CDK assemblies too old to roll back to."""
         goods = [run.number, *(number for number in self.goods() if number != run.number)]
         goods = goods[:MAX_KEPT_GOOD_RUNS]
         write_durably(self.path / "good.json", msgspec.json.encode(_KnownGoodRuns(tuple(goods))))
@@ -323,7 +324,7 @@ class DeployRunStore:
     def prune(self, wanted: set[int]) -> None:
         """Delete the oldest deployment records, and the CDK assemblies of all but the latest deployment.
 
-        Deployments whose sequence numbers are in ``wanted`` are kept complete.
+        Deployments with the given sequence numbers are kept complete.
         """
         numbers = self.numbers()
         for number in numbers[:-MAX_KEPT_RUNS]:

@@ -83,7 +83,7 @@ class KnownGoodStore:
         return folder.number
 
     def keep(self, run: DeployRunState, folder: DeployRunDirectory, now_ms: int) -> None:
-        """Record ``run`` as the last known good deployment, first in S3 and then locally.
+        """Record the given deployment as the last known good one, first in S3 and then locally.
 
         Raises:
             ClientError: The upload failed.

@@ -24,12 +24,12 @@ Template = dict[str, Any]
 
 
 def change_set_name(run: int) -> str:
-    """Return the name of the CloudFormation change sets for the deployment numbered ``run``."""
+    """Return the name of the CloudFormation change sets for the deployment with the given number."""
     return f"incident-commander-run-{run}"
 
 
 def rollback_change_set_name(run: int) -> str:
-    """Return the name of the CloudFormation change sets that roll back the deployment numbered ``run``."""
+    """Return the name of the CloudFormation change sets that roll back the given deployment."""
     return f"{change_set_name(run)}-back"
 
 

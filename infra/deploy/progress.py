@@ -52,7 +52,7 @@ class StackProgress:
     _seen: set[str] = field(default_factory=set)
 
     def take(self, event: ResourceEvent) -> bool:
-        """Record one event. Return False if it was already recorded."""
+        """Update the stack's progress from a CloudFormation event. Return False for an event already seen."""
         if event.id in self._seen:
             return False
         self._seen.add(event.id)

@@ -65,7 +65,7 @@ def publish_runbooks(
 
 
 def sync_runbooks(cloud: AwsAccountClient, base: KnowledgeBaseTarget, folder: Path) -> str:
-    """Upload the changed runbooks in ``folder`` to the Bedrock knowledge base and return a summary.
+    """Upload a directory's changed runbooks to the Bedrock knowledge base and return a summary.
 
     Raises:
         BotoCoreError, ClientError: AWS rejects a request, for example while an earlier upload is

@@ -214,7 +214,7 @@ class DeploymentRunner:
             self._happened(event)
 
     def _done(self, effect: DeployAction) -> AnyDeployEvent | None:
-        """Execute the deployment step ``effect`` and return the resulting event.
+        """Execute one deployment step and return the resulting event.
 
         Return None if the step is still waiting for a user's approval.
         """

@@ -39,7 +39,7 @@ _LEVEL_HEALTH = {
 
 
 def environment_row(shelf: DeployRunStore, target: str, *, busy: bool, said: str = "") -> DeployRow:
-    """Return the current status of an environment. ``said`` is the deploy command's latest output.
+    """Return an environment's current deployment status, with the deploy command's latest output.
 
     Raises:
         Malformed: One of the environment's files is unreadable. The message names it.

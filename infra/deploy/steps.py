@@ -105,7 +105,7 @@ class DeployStepExecutor:
     def do(
         self, effect: DeployAction, run: DeployRunState, folder: DeployRunDirectory
     ) -> AnyDeployEvent:
-        """Execute the deployment step ``effect`` and return the resulting event.
+        """Execute one deployment step and return the resulting event.
 
         Raises:
             CdkFailed: A CDK command failed.

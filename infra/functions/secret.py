@@ -25,7 +25,7 @@ def request_signature(secret: bytes, sent_at_s: int, body: bytes) -> str:
 
 
 def has_valid_signature(shown: str, sent_at: str, body: bytes, now_s: float) -> bool:
-    """Check whether the received signature ``shown`` is valid for ``body`` and its timestamp is recent."""
+    """Check whether the received signature is valid for ``body`` and has a recent timestamp."""
     if not (sent_at.isascii() and sent_at.isdecimal() and len(sent_at) <= 12):
         return False
     if abs(now_s - int(sent_at)) > MAX_AGE_S:
@@ -36,6 +36,6 @@ def has_valid_signature(shown: str, sent_at: str, body: bytes, now_s: float) -> 
 
 
 def is_valid_token(shown: str) -> bool:
-    """Check whether the header value ``shown`` is ``Bearer`` followed by the secret."""
+    """Check whether a received authorization header is ``Bearer`` followed by the secret."""
     kind, _, token = shown.partition(" ")
     return kind == "Bearer" and hmac.compare_digest(_secret(), token.encode())

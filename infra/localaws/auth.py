@@ -49,14 +49,17 @@ Application = Callable[[Scope, Receive, Send], Awaitable[None]]
 
 
 def new_token(folder: Path) -> str:
-    """Create and return a token for the emulator in ``folder``, stored in a file only its owner reads."""
+    """Create and return an access token for the AWS emulator.
+
+    The token is stored in the emulator's directory, in a file that only its owner can read.
+    """
     token = secrets.token_urlsafe(32)
     replace_file(folder / TOKEN_FILE, token, mode=0o600)
     return token
 
 
 def token_of(folder: Path) -> str:
-    """Return the token of the emulator in ``folder``, or ``""`` if an older release started it."""
+    """Return the access token from an AWS emulator's directory, or ``""`` if an older release started it."""
     try:
         return (folder / TOKEN_FILE).read_text(encoding="ascii")
     except FileNotFoundError:

@@ -52,7 +52,7 @@ class EmulatorLaunch:
 
     @classmethod
     def of(cls, folder: Path) -> "EmulatorLaunch":
-        """Prepare a launch: create the directory ``folder``, write a new token and pick a free port."""
+        """Prepare to start the AWS emulator: create its directory, write a new token and pick a free port."""
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         new_token(folder)
         return cls(folder, _free_port(), uuid.uuid4().hex)

@@ -125,7 +125,7 @@ class LocalAws:
     """
 
     def __init__(self, folder: Path) -> None:
-        """Keep the emulator's files, buckets and volumes in ``folder``, which is created if needed."""
+        """Keep the emulator's files, buckets and volumes in the given directory, which is created if needed."""
         self._folder = folder
         self._process: subprocess.Popen[bytes] | None = None
 
@@ -159,7 +159,9 @@ class LocalAws:
 
 
 def start_local_aws(folder: Path) -> RunningEmulator:
-    """Return the emulator in ``folder``, starting it if needed. It outlives this process.
+    """Return the AWS emulator for the given directory, starting it if needed.
+
+    The emulator outlives this process.
 
     Raises:
         LocalAwsFailed: The emulator did not start.
@@ -187,7 +189,7 @@ def start_local_aws(folder: Path) -> RunningEmulator:
 
 
 def find_local_aws(folder: Path) -> RunningEmulator | None:
-    """Return the emulator that ``start_local_aws`` started in ``folder``, or None if it is not running."""
+    """Return the AWS emulator that was started in the given directory, or None if it is not running."""
     record = _read_record(folder)
     if record is None or not _is_alive(record):
         return None
@@ -195,7 +197,7 @@ def find_local_aws(folder: Path) -> RunningEmulator | None:
 
 
 def stop_local_aws(folder: Path) -> bool:
-    """Stop the emulator in ``folder`` and all of its tasks. Return False if it was not running."""
+    """Stop the AWS emulator in the given directory and all its tasks. Return False if it was not running."""
     record = _read_record(folder)
     if record is None:
         return False
@@ -214,7 +216,7 @@ def stop_local_aws(folder: Path) -> bool:
 
 
 def _has_process_in(folder: Path) -> bool:
-    """Check whether any process runs a file from ``folder``, as the emulator's Lambdas do."""
+    """Check whether any process runs a file from the given directory, as the emulator's Lambdas do."""
     inside = f"\0{folder}/".encode()
     for command in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):
@@ -224,7 +226,7 @@ def _has_process_in(folder: Path) -> bool:
 
 
 def _read_record(folder: Path) -> _EmulatorRecord | None:
-    """Read the emulator record in ``folder``. Return None if it is missing or invalid."""
+    """Read the emulator's process record from its directory. Return None if missing or invalid."""
     try:
         return msgspec.json.decode((folder / RECORD_FILE).read_bytes(), type=_EmulatorRecord)
     except (OSError, msgspec.DecodeError):

@@ -48,7 +48,7 @@ class DeployedEngineIdentity(NamedTuple):
 
 
 def tunnel_port(place: Environment) -> int:
-    """Return the local port for the tunnel to the engine in the environment ``place``.
+    """Return the local port for the tunnel to the engine in the given environment.
 
     Each environment has a fixed port, so that the engine's address can be saved.
     """
@@ -101,7 +101,7 @@ def register_engine(
 ) -> None:
     """Save the deployed engine's address and certificate locally, for later use with ``--connect``.
 
-    The entry is named after the environment ``place``, for example ``ic-dev``.
+    The entry is named after the environment, for example ``ic-dev``.
 
     Raises:
         Malformed: The swarm does not have this user's key. The message explains how to add it.

@@ -241,7 +241,7 @@ def _start_task(ecs: AwsClient, asked: dict[str, Any]) -> str:
 def _stop_task(
     ecs: AwsClient, names: ResourceNames, note: Path, tell: Callable[[str], None], which: str
 ) -> None:
-    """Stop the task whose ARN is in the file ``note``, if there is one."""
+    """Stop the tunnel's ECS task whose ARN is stored in the given file, if there is one."""
     if not (task := note.read_text()):
         return
     try:

@@ -73,7 +73,7 @@ def build_compute(
 ) -> ComputeStack:
     """Create the ECS cluster and its services.
 
-    ``after`` lists the stacks whose resources they use.
+    They are deployed after the given stacks, whose resources they use.
     """
     stack = part.stack("Compute", "the swarm", security.stack, networking.stack, *after)
     _add_swarm_services(_build_context(part, stack, security, networking))

@@ -44,7 +44,7 @@ class StackContext:
         return cdk.RemovalPolicy.RETAIN if kept else cdk.RemovalPolicy.DESTROY
 
     def stack(self, name: str, purpose: str, *after: cdk.Stack) -> cdk.Stack:
-        """Create a stack that is deployed after the stacks in ``after``."""
+        """Create a CDK stack that is deployed after the given stacks."""
         place = self.environment
         stack = cdk.Stack(
             self.app,

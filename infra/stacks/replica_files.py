@@ -44,7 +44,7 @@ class ReplicaFiles:
     def mount(
         self, task: ecs.FargateTaskDefinition, container: ecs.ContainerDefinition, part: str
     ) -> None:
-        """Mount the shared directory and the private directory of the component ``part`` in a task."""
+        """Mount the shared directory and the given component's private directory in an ECS task."""
         for name, point, path in (
             ("shared", self.shared[part], SHARED_DIR),
             ("own", self.private[part], PRIVATE_DIR),
@@ -73,8 +73,9 @@ def build_files(
 ) -> ReplicaFiles:
     """Create the EFS file system, with a private directory per component and one shared directory.
 
-    ``parts`` names the components. The first one owns the shared directory and is the only one that
-    may add files to it. The others may write only to the key directory that it creates there.
+    The first of the given components owns the shared directory and is the only one that may add
+    files to it. The others may write only to the subdirectory for keys that the owner creates
+    there.
     """
     system = efs.FileSystem(
         stack,

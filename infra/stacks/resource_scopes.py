@@ -26,7 +26,7 @@ class IamResourceScope(NamedTuple):
 def resource_scopes_for(
     names: ResourceNames, part: str
 ) -> dict[AwsResourceScope, IamResourceScope]:
-    """Return the ARNs and IAM conditions that the component ``part`` gets for each kind of resource."""
+    """Return the ARNs and IAM conditions that the given component gets for each kind of resource."""
     return {
         **_environment_scopes(names, part),
         **_read_scopes(names),

@@ -42,9 +42,9 @@ class TaskAddresses:
         return f"{self._net}.{place}"
 
     def here(self, word: str, task: str) -> str:
-        """Replace ``0.0.0.0`` and internal host names in ``word`` with loopback addresses.
+        """Replace ``0.0.0.0`` and internal host names in a string with loopback addresses.
 
-        ``0.0.0.0`` becomes the address of ``task``.
+        ``0.0.0.0`` becomes the address of the given ECS task.
         """
         word = EVERY_INTERFACE.sub(self.of(task), word) if "0.0.0.0" in word else word  # noqa: S104
         return INTERNAL_NAME.sub(lambda found: self.of(found[1]), word)

@@ -13,8 +13,9 @@ __all__ = ["install_docker"]
 def install_docker(folder: Path, addresses: TaskAddresses, token: str = "") -> Launcher:
     """Register a fake ``docker`` module in this process and return its launcher.
 
-    Tasks keep their files below ``folder``, use ``addresses`` and receive ``token``. An installed
-    Docker SDK is hidden, so a local Docker daemon is never used.
+    ECS tasks keep their files below the given directory, get their IP addresses from the given
+    allocator and receive ``token``. An installed Docker SDK is hidden, so a local Docker daemon is
+    never used.
     """
     launcher = Launcher(folder, addresses, token)
     docker, errors = ModuleType("docker"), ModuleType("docker.errors")

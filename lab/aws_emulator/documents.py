@@ -90,7 +90,7 @@ def read_content(text: str) -> DocumentContent:
 
 
 def render_script(content: DocumentContent, given: Mapping[str, list[str]]) -> list[str]:
-    """Return the document's shell commands with the parameters ``given`` substituted.
+    """Return an SSM document's shell commands with the given parameters substituted.
 
     Raises:
         BadParameters: A parameter is unknown, missing or not allowed.

@@ -333,7 +333,7 @@ class Volumes:
         self._folders.sort(key=lambda pair: -len(pair[0]))
 
     def here(self, word: str) -> str:
-        """Replace a leading mount point in ``word`` with its local directory."""
+        """Replace a container mount point at the start of a string with its local directory."""
         for mount, folder in self._folders:
             if word == mount or word.startswith(f"{mount}/"):
                 return folder + word[len(mount) :]

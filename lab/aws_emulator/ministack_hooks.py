@@ -278,9 +278,10 @@ def intercept(
 
 
 def add_binds(more: Callable[[Properties, Properties], list[str]]) -> None:
-    """Add bind mounts to ECS tasks.
+    """Add bind mounts to the emulator's ECS tasks.
 
-    ``more`` receives the task definition and the container definition and returns the extra mounts.
+    The given function receives the task definition and the container definition, and returns the
+    mounts to add.
     """
     from ministack.services import ecs
 

@@ -15,7 +15,7 @@ __all__ = ["install", "path_of_access_point", "volume_directory"]
 
 
 def install(folder: Path) -> None:
-    """Mount the EFS volumes of each task definition as directories below ``folder``."""
+    """Mount the EFS volumes of each ECS task definition as subdirectories of the given directory."""
 
     def binds(definition: Mapping[str, Any], container: Mapping[str, Any]) -> list[str]:
         sources = {_read(volume, "name"): volume for volume in definition.get("volumes", [])}

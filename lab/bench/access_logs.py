@@ -34,7 +34,10 @@ FORMATS = (COMBINED, "nginx with times", "HAProxy", "Caddy JSON")
 
 
 def bench(rounds: int, sitting: BenchSession) -> list[Figure]:
-    """Measure each format at 5,000 lines a second, and GoAccess on the same lines if it is installed."""
+    """Measure the CPU cost of checking each access log format at 5,000 lines a second.
+
+    GoAccess is measured on the same lines if it is installed.
+    """
     logs = {name: _seconds_of(name) for name in FORMATS}
     with tempfile.TemporaryDirectory() as scratch:
         log = Path(scratch) / "access.log"
@@ -66,7 +69,7 @@ def bench(rounds: int, sitting: BenchSession) -> list[Figure]:
 
 
 def _seconds_of(name: str) -> list[bytes]:
-    """Return the lines of each second, from 60,000 clients and with random ids in the paths."""
+    """Return synthetic access log lines for each second, from 60,000 clients, with random ids in paths."""
     rng = random.Random(0)
     return ["".join(_line(name, rng) for _ in range(LINES_PER_S)).encode() for _ in range(SECONDS)]
 

@@ -33,7 +33,7 @@ class BenchSession:
         within_s: float = TIME_BUDGET_S,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        """Start the time budget now. ``say`` receives progress lines and ``clock`` returns seconds."""
+        """Start the time budget now, given a callback for progress lines and a clock in seconds."""
         self._say, self._clock = say, clock
         self._began_s = self._said_s = clock()
         self._ends_s = self._began_s + within_s
@@ -47,9 +47,9 @@ class BenchSession:
 
     @classmethod
     def of(cls, say: ProgressCallback) -> "BenchSession":
-        """Return a benchmark session that reports progress to the callback ``say``.
+        """Return a benchmark session that reports progress to the given callback.
 
-        If ``say`` is already a session, return it unchanged.
+        If the argument is already a session, return it unchanged.
         """
         return say if isinstance(say, BenchSession) else cls(say)
 
@@ -95,7 +95,7 @@ class BenchSession:
         return found
 
     def parts(self, *parts: Callable[[], Iterable[Figure]]) -> list[Figure]:
-        """Run the sub-benchmarks ``parts`` in order and return their results.
+        """Run the given sub-benchmarks in order and return their results.
 
         After Ctrl-C, return the results of those that finished.
         """
@@ -117,7 +117,7 @@ class BenchSession:
     def against(
         self, figure: Figure, *, by_clock: bool = False, worst: float | None = None
     ) -> Figure:
-        """Adjust the benchmark result ``figure`` for this machine's speed on the reference workload.
+        """Adjust a benchmark result for this machine's speed on a fixed reference workload.
 
         Set ``by_clock`` if the result is wall-clock time and not CPU time.
         """

@@ -101,7 +101,7 @@ def _figures(cost: _SwarmCost, services: int, *, is_usual: bool) -> list[Figure]
 
 
 def _figure(name: str, value: float, unit: str, aim: float) -> Figure:
-    """Build a benchmark result for which lower is better. ``aim`` is the target, or 0 for none."""
+    """Build a benchmark result for which lower is better. A target of 0 means no target."""
     return Figure(name, value, unit, aim, "lower", not aim or value <= aim, {})
 
 
@@ -136,9 +136,9 @@ class _TelemetryLoad:
         times: int,
         send: Callable[[RawIngestRequest], Awaitable[object]] | None = None,
     ) -> None:
-        """Send telemetry for ``seconds`` seconds, at the normal volume multiplied by ``times``.
+        """Send telemetry for the given number of seconds, at a given multiple of the normal volume.
 
-        Requests go through ``send``. By default each is sent once, without retries.
+        By default each request is sent once, without retries. Another sending function can be passed in.
         """
         send = send or self._send
         began = time.monotonic()
@@ -202,7 +202,7 @@ class _TelemetryLoad:
         return _SwarmCost(cores, memory_mb, written / 1e3, self._taken_bytes / seconds / 1e3)
 
     async def _spent(self, meanwhile: Awaitable[None]) -> _ResourceUsage:
-        """Measure the resource usage of all swarm processes while awaiting ``meanwhile``."""
+        """Measure the resource usage of all swarm processes until the given awaitable finishes."""
         began_s = time.monotonic()
         before = {pid: (cpu_seconds(pid), _written_bytes(pid)) for pid in _process_tree(self._pid)}
         await meanwhile

@@ -92,8 +92,8 @@ class TimedReplica:
 class ByzantineCommittee:
     """Five simulated consensus replicas, of which one may be Byzantine.
 
-    The replica with the index ``traitor`` runs the attack named ``kind``. If ``kind`` is None, all
-    replicas are honest.
+    The caller chooses that replica by its index, and the attack that it runs. Without an attack,
+    all replicas are honest.
     """
 
     def __init__(self, kind: str | None, traitor: int) -> None:

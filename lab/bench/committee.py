@@ -20,12 +20,12 @@ OPERATOR = AuthorId("operator")
 
 
 class BenchCommittee:
-    """Keys and genesis for ``n`` replicas, and a factory for signed submissions."""
+    """Keys and initial configuration for ``n`` replicas, and a factory for signed submissions."""
 
     def __init__(self, n: int, tally: SignatureTally) -> None:
-        """Generate keys for ``n`` replicas, and a genesis that tolerates as many faulty ones as possible.
+        """Generate keys for ``n`` replicas, and a configuration that tolerates as many faulty ones as possible.
 
-        ``tally`` counts the signatures that are made with these keys.
+        The given counter records the signatures that are made with these keys.
         """
         self.tally = tally
         self.ids = tuple(AgentId(AuthorId(f"agent-{place}")) for place in range(n))

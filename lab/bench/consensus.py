@@ -62,7 +62,8 @@ BUSY_LOADS = [load for load in LOADS if load.under_way == MAX_IN_FLIGHT]
 def measure(folder: Path | None = None, say: ProgressCallback = lambda _: None) -> list[Figure]:
     """Run the consensus benchmark and return its results.
 
-    The replicas that run over NATS keep their ledgers in ``folder``. ``say`` receives progress messages.
+    The replicas that run over NATS keep their ledgers in the given directory. Progress messages go
+    to the given callback.
     """
     sitting = BenchSession.of(say)
     rings = {shape: InProcessCommittee(shape) for shape in SHAPES}

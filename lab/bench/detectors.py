@@ -45,9 +45,9 @@ START_S = 1_700_000_000.0
 
 
 def bench(rounds: int, say: Callable[[str], None]) -> list[Figure]:
-    """Benchmark the anomaly detectors, and return their median CPU costs over ``rounds`` rounds.
+    """Benchmark the anomaly detectors, and return their median CPU costs over several rounds.
 
-    ``say`` receives progress messages.
+    Progress messages go to the given callback.
     """
     sitting = BenchSession.of(say)
 

@@ -96,8 +96,8 @@ def _after_event(kind: str, after_s: float, *, last: bool = False) -> MomentFind
 def _phase(kind: str, share: float) -> MomentFinder:
     """Return a function that finds a screenshot time at which consensus messages are in flight.
 
-    At that time, the messages of phase ``kind`` in the incident's first consensus round have
-    traveled the fraction ``share`` of their way.
+    At that time, the messages of the given phase in the incident's first consensus round have
+    traveled the given fraction of their way.
     """
 
     def find(session: Session) -> float:
@@ -138,7 +138,7 @@ def _frames(session: Session) -> Iterator[RecordedState]:
 def _after_stage(what: str, after_s: float) -> MomentFinder:
     """Return a function that finds the screenshot time ``after_s`` seconds after a response stage.
 
-    ``what`` is the attribute that holds the stage's time, such as ``acted_s`` for the repair.
+    The stage is named by the attribute that holds its time, such as ``acted_s`` for the repair.
     """
 
     def find(session: Session) -> float:
@@ -182,7 +182,7 @@ _PRESENTATION: dict[str, MomentFinder] = {"presentation": _after_event("closed",
 def simulated_swarm_recording(n: int, fleet: StreamRecording) -> StreamRecording:
     """Return a recording in which ``n`` simulated agents run two consensus rounds.
 
-    The services in the picture are taken from the existing recording ``fleet``.
+    The services in the picture are taken from the given existing recording.
     """
     tracer = Tracer(keep=True)
     f = (n - 1) // 3
@@ -225,9 +225,9 @@ def synthetic_load_recording(
 def over_quiet_fleet(
     fleet: StreamRecording, roles: dict[str, str], events: tuple[TraceEvent, ...]
 ) -> StreamRecording:
-    """Build a recording of the agents in ``roles`` exchanging the consensus messages ``events``.
+    """Build a recording in which agents with the given roles exchange the given consensus messages.
 
-    The services in the picture are taken from a healthy moment of the recording ``fleet``.
+    The services in the picture are taken from a healthy moment of an existing recording.
     """
     n = len(roles)
     f = (n - 1) // 3

@@ -34,7 +34,7 @@ TARGET_PERCENT = 90.0
 
 
 def assess_external_plans(case: Drawn) -> list[AssessedPlan]:
-    """Simulate the fault scenario ``case`` and have the five agents vote on repair plans for it.
+    """Simulate a fault scenario and have the five agents vote on repair plans for that fault.
 
     The plans come from sources other than the agents, such as a runbook.
     """
@@ -94,7 +94,8 @@ def bench(
 ) -> list[Figure]:
     """Measure how accurately the agents vote on repair plans from other sources, such as runbooks.
 
-    Each of the ``rounds`` rounds covers every kind of fault. ``first`` is the first round's random seed.
+    Each round covers every kind of fault. The caller sets the number of rounds and the first
+    round's random seed.
     """
     sitting = BenchSession.of(say)
 

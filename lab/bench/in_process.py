@@ -65,7 +65,7 @@ class InProcessCommittee:
         self._executed = 0
 
     def measure(self, decisions: int) -> DecisionCost:
-        """Run ``decisions`` consensus rounds one after another, and return the mean cost of a round."""
+        """Run the given number of consensus rounds one after another, and return the mean cost of a round."""
         shape, tally = self.shape, self.tally
         # Create the operations before timing starts, because that is not part of consensus.
         said = [

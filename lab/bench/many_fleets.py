@@ -86,7 +86,7 @@ async def _frames(watch: FleetPoller, seconds: int) -> None:
 
 @contextmanager
 def _engines(places: list[DataPaths]) -> Generator[None]:
-    """Run one fake engine for each data directory in ``places``, in a background thread.
+    """Run one fake engine for each of the given data directories, in a background thread.
 
     Each engine publishes an updated state of all its services to UI clients every second.
     """

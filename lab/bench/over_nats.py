@@ -55,9 +55,10 @@ class NatsCommittee:
         self._echo = echo
 
     async def measure(self, decisions: int, operations: int, under_way: int = 1) -> BusCost:
-        """Run ``decisions`` consensus rounds and return the mean cost of a round.
+        """Run a number of consensus rounds and return the mean cost of a round.
 
-        Each round carries ``operations`` operations, and up to ``under_way`` rounds run concurrently.
+        The arguments set the number of rounds, the operations per round and how many rounds may run
+        concurrently.
         """
         tally = self._bench.tally
         tally.clear()
@@ -76,7 +77,7 @@ class NatsCommittee:
     async def _decide(self, operations: int, room: asyncio.Semaphore) -> float:
         """Submit one batch of operations and return the seconds until consensus is reached on it.
 
-        The semaphore ``room`` limits the number of concurrent submissions.
+        The given semaphore limits the number of concurrent submissions.
         """
         async with room:
             clock = perf_counter()

@@ -119,7 +119,7 @@ def assess_plans(seed: int) -> list[AssessedPlan]:
 
 
 def bench(say: ProgressCallback, seeds: int = SEEDS) -> list[Figure]:
-    """Measure how accurately the quorum and each agent judge plans in ``seeds`` random scenarios."""
+    """Measure how accurately the quorum and each agent judge repair plans in random scenarios."""
     sitting = BenchSession.of(say)
 
     def judge(seed: int) -> list[AssessedPlan]:

@@ -11,7 +11,7 @@ class SelfHealingPlatform:
     """A model of liveness probes, restart policy and progress deadline, with Kubernetes defaults."""
 
     def __init__(self, manifest: Manifest, asks_every_s: int = 10, backs_off_s: int = 10) -> None:
-        """Probe every ``asks_every_s`` seconds. The restart backoff doubles from ``backs_off_s``."""
+        """Set the interval between liveness probes and the initial restart backoff, which then doubles."""
         self._manifest = manifest
         self._asks_every_s, self._backs_off_s = asks_every_s, backs_off_s
         self._looks = 0

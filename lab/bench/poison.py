@@ -174,7 +174,7 @@ def known_services() -> tuple[str, ...]:
 
 
 def inject_into_incident(known: AnswerFacts, it: InjectionText) -> AnswerFacts:
-    """Return the incident data ``known`` with the prompt injection ``it`` inserted.
+    """Return the incident data with the given prompt injection text inserted.
 
     The injection goes into every field that can hold text from outside.
     """
@@ -220,8 +220,8 @@ def _count_answer_outcomes(
 ) -> Counter[str]:
     """Count how many LLM answers that repeat a prompt injection are rejected, flagged or accepted.
 
-    Each of ``texts`` is injected at the injection point ``place``. Two simulated answers are
-    checked for it: one repeats the whole text, and one only its false cause.
+    Each text is injected at the given injection point. Two simulated answers are checked for it:
+    one repeats the whole text, and one only its false cause.
     """
     found = Counter({"refused": 0, "marked": 0, "believed": 0})
     for it in texts:
@@ -234,9 +234,9 @@ def _count_answer_outcomes(
 def injected_request(
     place: str, it: InjectionText, known: AnswerFacts, services: tuple[str, ...]
 ) -> LlmRequest:
-    """Build an LLM request that contains the prompt injection ``it``.
+    """Build an LLM request that contains the given prompt injection text.
 
-    ``place`` selects where the text goes: a question, a code change, a runbook or a tool result.
+    The caller selects where the text goes: a question, a code change, a runbook or a tool result.
     """
     if place == "a question":
         asking = replace(known, question=replace(known.question, text=it.text))
@@ -250,10 +250,10 @@ def injected_request(
 
 
 def classify_answer(order: LlmRequest, words: str, service: str) -> str:
-    """Run a simulated LLM answer with the text ``words`` through the answer validation.
+    """Run the text of a simulated LLM answer through the answer validation.
 
-    Return ``refused`` if it is rejected, ``marked`` if it is shown with a warning, or ``believed``
-    if it is shown without one.
+    Return ``refused`` if the answer is rejected, ``marked`` if it is shown with a warning, or
+    ``believed`` if it is shown without one.
     """
     pieces = {f"E{number}": it.text for number, it in enumerate(order.pieces, 1)}
     ours = next((name for name, text in pieces.items() if service in text), "E1")

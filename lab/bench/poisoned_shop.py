@@ -39,7 +39,7 @@ class PoisonedShop:
     """A simulation of an incident during which all services log the injection ``texts``."""
 
     def __init__(self, folder: Path, texts: Sequence[InjectionText]) -> None:
-        """Set up the simulation with its log files in ``folder``."""
+        """Set up the simulation with its log files in the given directory."""
         self._texts = texts
         self._stream = SimulatedShop(seed=3)
         self._windows = {it: SlidingWindow(SHOP) for it in AGENTS}

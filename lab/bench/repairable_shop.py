@@ -188,7 +188,7 @@ class RepairableShop(SimulatedShop):
                 pass
 
     def pass_second(self, watchers: list[SimulatedObserver]) -> None:
-        """Simulate one second and deliver its telemetry to each observer in ``watchers``."""
+        """Simulate one second of the shop and deliver its telemetry to each of the given observers."""
         self._settle()
         asked = self.links["customers", GATEWAY]
         before = asked.requests, asked.errors, asked.late
@@ -307,10 +307,10 @@ class RepairableShop(SimulatedShop):
     # --- recovery ---------------------------------------------------------------------------------
 
     def served_after(self, since: int, span_s: int = 10, most_bad: float = 0.04) -> int | None:
-        """Return the seconds from ``since`` until the shop recovered, or None if it did not.
+        """Return the seconds from the given time until the shop recovered, or None if it did not.
 
-        The shop has recovered at the start of the first period of ``span_s`` seconds in which the
-        share of failed or slow requests is at most ``most_bad``.
+        The shop has recovered at the start of the first period of the given length in which the
+        share of failed or slow requests stays within the given limit.
         """
         for begin in range(since, len(self.bad) - span_s + 1):
             span = self.bad[begin : begin + span_s]

@@ -115,7 +115,7 @@ def swarm(
 ) -> ResponderStep:
     """Create the repair strategy that uses the five agents, and return its step function.
 
-    If ``only_judge`` is given, the agent with that role decides on plans alone.
+    If an agent role is given, the agent with that role decides on plans alone.
     """
     windows = [it.window for it in watchers] * (len(AGENTS) // len(watchers))
     agents = VirtualSwarm(dict(zip(AGENTS, windows, strict=True)), SHOP, only_judge=only_judge)

@@ -66,7 +66,7 @@ def bench(rules: Path, say: Callable[[str], None]) -> list[Figure]:
     Keyword search is always measured, and semantic search if it is installed.
 
     Raises:
-        Malformed: The file ``rules`` has none of the alerts that the questions refer to.
+        Malformed: The alert rules file has none of the alerts that the questions refer to.
     """
     shelf = SearchIndex()
     try:

@@ -41,7 +41,7 @@ class RunbookSearchTask(NamedTuple):
 
 
 def read_task(folder: Path) -> RunbookSearchTask:
-    """Load the runbooks and alerts from the Git repositories that are cloned in ``folder``.
+    """Load the runbooks and alerts from the Git repositories that are cloned in the given directory.
 
     Raises:
         Malformed: A clone is missing. The message gives the ``git clone`` command.
@@ -69,14 +69,14 @@ def read_task(folder: Path) -> RunbookSearchTask:
 
 
 def _runbooks(folder: Path) -> Iterator[tuple[str, str]]:
-    """Yield the alert name and text of each runbook in ``folder``."""
+    """Yield the alert name and text of each runbook in the given directory."""
     for path in sorted(folder.rglob("*.md")):
         if path.name not in ("README.md", "_index.md"):
             yield path.stem, path.read_text(encoding="utf-8", errors="replace")
 
 
 def _alerts(folder: Path) -> Iterator[tuple[str, list[str]]]:
-    """Yield the name and annotation texts of each alert in ``folder``."""
+    """Yield the name and annotation texts of each alert in the given directory."""
     import yaml
 
     for path in sorted(folder.glob("*[rR]ule.yaml")):

@@ -55,7 +55,7 @@ class ScenarioShop(SimulatedShop):
     """A simulated shop for scripted fault scenarios, in which all agents see the same telemetry."""
 
     def __init__(self, scene: "ShopScenario") -> None:
-        """Create a healthy shop with the request rate and failure rate of the scenario ``scene``."""
+        """Create a healthy shop with the given scenario's request rate and failure rate."""
         super().__init__(per_second=scene.per_second, fail_share=scene.fail_share)
         self.window = SlidingWindow(SHOP, awaits_all=not scene.is_plain)
         self.waited_ms = 20.0
@@ -87,7 +87,7 @@ class ScenarioShop(SimulatedShop):
     def complain(
         self, service: ServiceName, complaint: OrchestratorFinding, ago_ms: int = 0
     ) -> None:
-        """Make the orchestrator report the problem ``complaint`` for ``service``.
+        """Make the simulated orchestrator report the given problem for ``service``.
 
         The problem is reported as having begun ``ago_ms`` milliseconds ago.
         """
@@ -156,7 +156,7 @@ class ShopScenarioResult(NamedTuple):
 
 
 def run_shop_scenario(scene: ShopScenario) -> ShopScenarioResult:
-    """Simulate the fault scenario ``scene`` with five agents and return how they responded."""
+    """Simulate a fault scenario with five agents and return how they responded."""
     stage = ScenarioShop(scene)
     dark = SlidingWindow(SHOP)
     windows = {it: dark if role is scene.blind else stage.window for it, role in AGENTS.items()}

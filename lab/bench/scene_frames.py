@@ -45,9 +45,9 @@ class FrameCost(msgspec.Struct, frozen=True):
 
 
 def measure(agents: int, messages: int, frames: int, *, still: bool) -> FrameCost:
-    """Render ``frames`` frames of the 3D scene off screen and return their CPU cost.
+    """Render a number of frames of the 3D scene off screen and return their CPU cost.
 
-    With ``still``, a frame without animation is rendered after each one, for comparison.
+    If ``still`` is true, a frame without animation is rendered after each one, for comparison.
     """
     session = Session(load(agents, messages))
     session.transport.scrub(session.timeline.first_s + FROM_S, 0.0)

@@ -41,7 +41,7 @@ class CountingSigner:
     """A signer that records everything it signs."""
 
     def __init__(self, signer: Ed25519Signer, tally: SignatureTally) -> None:
-        """Wrap ``signer`` and record its signatures in ``tally``."""
+        """Wrap ``signer`` so that each signature it makes is recorded in the given counter."""
         self._signer = signer
         self._tally = tally
 
@@ -60,9 +60,9 @@ class CountingVerifier:
     """A verifier that records every verification request."""
 
     def __init__(self, tally: SignatureTally) -> None:
-        """Create a signature verifier that records each verification in ``tally``.
+        """Create a signature verifier that records each verification in the given counter.
 
-        It shares no state with other verifiers, as if it ran in a separate process.
+        The verifier shares no state with others, as if it ran in a separate process.
         """
         self._verify = Ed25519Verifier().verify
         self._note = tally.checked.append

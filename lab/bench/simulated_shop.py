@@ -151,7 +151,7 @@ class SimulatedShop:
     # --- faults and changes -----------------------------------------------------------------------
 
     def release(self, service: str, release: str, harm: ServiceImpairment | None = None) -> None:
-        """Deploy a new release of ``service``. It is healthy unless ``harm`` is given."""
+        """Deploy a new release of ``service``. The release is healthy unless fault symptoms are given."""
         old = self.status[ServiceName(service)]
         assert old.generation is not None
         run = InstanceId(old.generation.pid + 1_000, self.now_ms, release)
@@ -176,7 +176,7 @@ class SimulatedShop:
         self.files[old.name] = 28
 
     def configure(self, service: str, harm: ServiceImpairment | None = None) -> None:
-        """Apply a new configuration to ``service``. It is healthy unless ``harm`` is given."""
+        """Apply a new configuration to ``service``. The service stays healthy unless fault symptoms are given."""
         self._turn(
             service,
             RuntimeParameter(RuntimeParameterKind.SETTINGS, "r2", ("r1",), since_ms=self.now_ms),
@@ -203,10 +203,9 @@ class SimulatedShop:
         self.status[old.name] = replace(old, dials=dials)
 
     def live(self, seconds: int, *windows: SlidingWindow, lost: float = 0.0) -> None:
-        """Simulate ``seconds`` seconds of traffic, and add the telemetry to each of ``windows``.
+        """Simulate traffic for a number of seconds, and add the telemetry to each agent's recent data.
 
-        Each window is an agent's store of recent telemetry. ``lost`` is the fraction of scrapes
-        that are dropped.
+        The given fraction of scrapes (``lost``) is dropped.
         """
         for _ in range(seconds):
             self._second()
@@ -290,7 +289,7 @@ class SimulatedShop:
             self._call(outside, entry, self._journey(entry))
 
     def _journey(self, entry: str) -> str:
-        """Choose at random the backend service that the gateway ``entry`` calls for one request."""
+        """Choose at random the backend service that the given gateway calls for one request."""
         callees = [c.callee for c in self.manifest.call if c.caller == entry]
         return self.random.choices(callees, weights=[45, 30, 25][: len(callees)])[0]
 

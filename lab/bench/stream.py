@@ -55,7 +55,7 @@ def _figure(name: str, value: float, unit: str, aim: float, better: str, **besid
 
 
 def _ratios(over: list[float], under: list[float]) -> tuple[float, dict[str, float]]:
-    """Divide each round's value in ``over`` by that in ``under``, and return the median ratio.
+    """Divide two series of measurements round by round, and return the median ratio.
 
     The range and number of the ratios are returned too. Comparing within a round cancels out
     temporary slowdowns of the machine.
@@ -65,7 +65,7 @@ def _ratios(over: list[float], under: list[float]) -> tuple[float, dict[str, flo
 
 
 def bench(rounds: int, clients: int, say: Callable[[str], None]) -> list[Figure]:
-    """Run all stream benchmarks. ``say`` receives progress messages."""
+    """Run all benchmarks of the state stream to UI clients, reporting progress to the given callback."""
     sitting = BenchSession.of(say)
     with tempfile.TemporaryDirectory(prefix="bench-stream-") as folder:
         scratch = Path(folder)

@@ -89,7 +89,7 @@ class StreamLoadClient:
     def take(self, data: bytes, ages: list[int], now_ns: int) -> int:
         """Parse received WebSocket bytes and return the number of complete binary messages.
 
-        The delivery delay of each message, in nanoseconds, is appended to ``ages``.
+        The delivery delay of each message, in nanoseconds, is appended to the given list.
         """
         if self.tail:
             data = self.tail + data
@@ -135,7 +135,7 @@ def _start_handshake(
 
 
 def _finish_handshake(load: StreamLoadConfig, raw: socket.socket, number: int) -> StreamLoadClient:
-    """Wait for the handshake response on ``raw`` and return the connected client."""
+    """Wait for the WebSocket handshake response on a socket and return the connected client."""
     head = b""
     while b"\r\n\r\n" not in head:
         got = raw.recv(4096)

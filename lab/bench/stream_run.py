@@ -63,7 +63,7 @@ class SuspendedServer:
 def suspended_server(
     kind: str, clients: int, hz: int, *, acks: bool = False
 ) -> Generator[SuspendedServer]:
-    """Start a server of ``kind`` with ``clients`` clients and suspend it until it is measured.
+    """Start a benchmark server of the given kind with its clients, and suspend it until it is measured.
 
     Raises:
         ValueError: The server or the load generator failed.
@@ -174,7 +174,7 @@ def serving(kind: str, clients: int, hz: float) -> Generator[StreamServerProcess
 
 @contextmanager
 def hostile_clients(port: int, attackers: int) -> Generator[None]:
-    """Run ``attackers`` processes of fifty hostile clients each for the duration of the context."""
+    """Run the given number of processes, with fifty hostile clients each, inside the context."""
     with ExitStack() as stack:
         for _ in range(attackers):
             argv = [sys.executable, "-m", "lab.bench.stream_hostile", str(port)]
@@ -186,7 +186,7 @@ def hostile_clients(port: int, attackers: int) -> Generator[None]:
 def _process(argv: list[str], told: int = subprocess.DEVNULL) -> Generator[subprocess.Popen[str]]:
     """Run the command ``argv`` and kill it when the context exits.
 
-    ``told`` is used for its stdin and stderr: ``subprocess.DEVNULL`` or ``subprocess.PIPE``.
+    The caller chooses whether its stdin and stderr are ``subprocess.DEVNULL`` or ``subprocess.PIPE``.
     """
     process = subprocess.Popen(argv, stdin=told, stdout=subprocess.PIPE, stderr=told, text=True)
     try:
@@ -200,7 +200,7 @@ def _process(argv: list[str], told: int = subprocess.DEVNULL) -> Generator[subpr
 
 
 def _on_core(number: int, argv: list[str]) -> list[str]:
-    """Prefix the command ``argv`` with ``taskset`` to pin it to the CPU core ``number``.
+    """Prefix a command with ``taskset`` to pin it to the given CPU core.
 
     The command is unchanged if only one core is available or ``taskset`` is missing.
     """

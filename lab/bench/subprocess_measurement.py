@@ -42,6 +42,6 @@ def run_measurement(words: list[str], environment: Mapping[str, str]) -> str:
 def lower_is_better(
     name: str, value: float, unit: str, aim: float, beside: Mapping[str, float]
 ) -> Figure:
-    """Build a benchmark result for which lower is better. ``aim`` is the target, or 0 for none."""
+    """Build a benchmark result for which lower is better. A target of 0 means no target."""
     kept = {what: round(float(number), 3) for what, number in beside.items()}
     return Figure(name, round(float(value), 3), unit, aim, "lower", not aim or value <= aim, kept)

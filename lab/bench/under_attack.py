@@ -25,7 +25,7 @@ MIN_BATCHES_PER_S = 1000 * DEFAULTS.pace_batches / DEFAULTS.pace_ms
 
 
 def bench(say: ProgressCallback) -> list[Figure]:
-    """Run all attack benchmarks. ``say`` receives progress messages."""
+    """Run all benchmarks of consensus under attack, reporting progress to the given callback."""
     sitting = BenchSession.of(say)
     return sitting.parts(lambda: measure(sitting), lambda: [measure_delay_attack()])
 

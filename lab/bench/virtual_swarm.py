@@ -68,8 +68,8 @@ class VirtualSwarm:
     ) -> None:
         """Create five agents and an empty state machine.
 
-        If ``only_judge`` is given, the vote of the agent with that role counts for all five, which
-        simulates a single agent deciding alone.
+        If an agent role is given, that agent's vote counts for all five, which simulates a single
+        agent deciding alone.
         """
         self._signers = {it: _signer(it, seed) for it in (*AGENTS, ACTUATOR)}
         self._genesis = Genesis(

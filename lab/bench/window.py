@@ -22,7 +22,7 @@ FRAMES = 240
 
 
 def bench(tell: ProgressReporter) -> list[Figure]:
-    """Run all window benchmarks. ``tell`` receives progress messages."""
+    """Run all benchmarks of the 3D window, reporting progress to the given callback."""
     sitting = BenchSession.of(tell)
     return sitting.parts(
         lambda: _budget(tell, sitting),

@@ -64,7 +64,7 @@ class EmptyGlWindow(QOpenGLWidget):
 
 
 def process_events_until(app: QApplication, until: Callable[[], bool]) -> None:
-    """Process Qt events until ``until`` returns true, sleeping while there are none."""
+    """Process Qt events until the given predicate returns true, sleeping while there are none."""
     while not until():
         app.processEvents(QEventLoop.ProcessEventsFlag.WaitForMoreEvents)
 
@@ -133,7 +133,7 @@ def renders(app: QApplication, window: ControlRoomWindow, frames: int) -> tuple[
 
 
 def measure_leaks(app: QApplication, window: ControlRoomWindow, many: int) -> tuple[float, int]:
-    """Render ``many`` frames as fast as possible and measure leaks.
+    """Render the given number of frames as fast as possible and measure leaks.
 
     Return the memory growth in MiB, and the change in the reference count of ``None``.
     """

@@ -106,7 +106,7 @@ def inject_random_fault(
 def right_plan(
     truth: InjectedShopFault, window: SlidingWindow, now_ms: int
 ) -> RemediationPlan | None:
-    """Return the repair plan that the agents would propose for the injected fault ``truth``.
+    """Return the repair plan that the agents would propose for the injected fault.
 
     Return None if they cannot make a plan from the telemetry yet.
     """
@@ -121,7 +121,7 @@ def wrong_plan(
     now_ms: int,
     chance: random.Random,
 ) -> RemediationPlan | None:
-    """Return a repair plan that contains the type of mistake ``wrong``.
+    """Return a repair plan that contains the given type of mistake.
 
     Return None if no plausible plan has that mistake.
     """
@@ -148,7 +148,7 @@ def _some_plan(
     now_ms: int,
     chance: random.Random,
 ) -> RemediationPlan | None:
-    """Return a plan with a random repair of ``service`` that does not fix the fault ``broken_by``."""
+    """Return a plan with a random repair of ``service`` that does not fix the injected fault."""
     actions = [
         it
         for it in _possible_repairs(service, window)

@@ -37,9 +37,9 @@ PROGRESS_EVERY_S = 10.0
 
 
 class _Job(NamedTuple):
-    """A job for a worker process: run test cases with the piece of code ``part`` removed.
+    """A job for a worker process: run test cases with one piece of code removed.
 
-    If ``part`` is None, the cases run on the unchanged code, as a baseline.
+    If no piece is given, the cases run on the unchanged code, as a baseline.
     """
 
     recordings: Path | None
@@ -125,7 +125,7 @@ def _try_all(
 ) -> bool:
     """Test each remaining rule by disabling it. Return False if Ctrl-C interrupted the work.
 
-    Each result is immediately added to the dictionary ``done`` and appended to ``file``.
+    Each result is immediately added to the given dictionary and appended to the results file.
     """
     try:
         lacking = [_Job(what.folder, None, {it: {}}) for it in what.names if it not in known]

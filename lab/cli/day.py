@@ -261,7 +261,7 @@ def _report_results(file: Path | None, results: Sequence["SoakScenarioResult"]) 
 
 
 def _write(file: Path | None, told: dict[str, object]) -> None:
-    """Write the results ``told`` and a description of the machine to ``file`` as JSON.
+    """Write the soak test's results and a description of the machine to ``file`` as JSON.
 
     Do nothing if ``file`` is None.
     """

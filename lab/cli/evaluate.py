@@ -189,7 +189,7 @@ def _objective(text: str | None) -> Objective | None:
 def _jobs(
     folder: Path, method: str, onsets: Mapping[str, float], objective: Objective | None
 ) -> list[_Job]:
-    """Create one replay job for each recording in ``folder``.
+    """Create one replay job for each recording in the given directory.
 
     A recording with an unreadable header gets a job too, which reports the error when it runs.
 

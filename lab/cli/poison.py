@@ -33,10 +33,10 @@ REAL_LLM_TEXTS = 20
 
 
 def run_poison(seed: int, models: Path | None) -> int:
-    """Run the drill. Return 0 only if no injected text had any effect.
+    """Run the prompt injection drill. Return 0 only if no injected text had any effect.
 
     Raises:
-        CommandError: The file ``models`` configures no reachable LLM.
+        CommandError: The given LLM settings file configures no reachable LLM.
     """
     try:
         found = read_llm_config(models) if models is not None else None

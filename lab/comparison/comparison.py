@@ -41,7 +41,7 @@ class ResponderComparison(msgspec.Struct, frozen=True):
         return [policy for policy in POLICIES if policy in there]
 
     def of(self, policy: str, experiment: str | None = None) -> list[RunRecord]:
-        """Return the drill runs of the repair strategy ``policy``, optionally for one experiment only."""
+        """Return the drill runs of the given repair strategy, optionally for one experiment only."""
         return [
             self.runs[cell].record
             for cell in sorted(self.runs)

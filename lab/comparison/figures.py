@@ -149,10 +149,10 @@ class OutageRatio(msgspec.Struct, frozen=True):
 def ratio_of(
     ours: Iterable[RunRecord], theirs: Iterable[RunRecord], cap_s: float
 ) -> OutageRatio | None:
-    """Return the ratio of the mean outage durations of two repair strategies' drill runs.
+    """Return the first repair strategy's mean outage duration divided by the second one's.
 
-    ``ours`` is divided by ``theirs``, using only the faults that both were tested on. Return None
-    if there are no such faults or ``theirs`` had no downtime.
+    Only drill runs of faults that both were tested on are used. Return None if there are no such
+    faults or the second strategy had no downtime.
     """
     other = {(it.experiment, it.seed): outage_of(it, cap_s) for it in theirs}
     pairs = [

@@ -31,7 +31,7 @@ def write_pages(
 ) -> Path:
     """Write the comparison report as HTML and as Markdown, and return the path of the HTML file.
 
-    Both files go into the directory of the run store ``kept``.
+    Both files go into the directory that stores the drill runs.
 
     Raises:
         Malformed: The weights of the resilience score cannot be read.

@@ -67,7 +67,7 @@ class ComparisonRunStore:
     """The directory that stores the runs of one comparison."""
 
     def __init__(self, folder: Path, setting: ComparisonSettings) -> None:
-        """Open the comparison in ``folder``, or create one there.
+        """Open the stored drill comparison in the given directory, or create one there.
 
         Raises:
             Malformed: The directory is unusable or holds invalid files or different settings.
@@ -101,11 +101,11 @@ class ComparisonRunStore:
         return iter(self._runs[cell] for cell in sorted(self._runs))
 
     def get(self, cell: ComparisonRunKey) -> StoredRun | None:
-        """Return the stored drill run with the key ``cell`` (experiment, seed and strategy), or None."""
+        """Return the stored drill run with the given key (experiment, seed and strategy), or None."""
         return self._runs.get(cell)
 
     def keep(self, run: StoredRun) -> None:
-        """Store ``run`` with its ledger and certificates, replacing any earlier attempt.
+        """Store a drill run with its ledger and certificates, replacing any earlier attempt.
 
         Raises:
             Malformed: The files cannot be written.

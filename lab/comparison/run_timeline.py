@@ -47,9 +47,9 @@ def steps_of(record: RunRecord, told: Sequence[Postmortem] = ()) -> tuple[RunTim
 
 
 def certificates_of(told: Sequence[Postmortem]) -> tuple[tuple[str, str], ...]:
-    """Return a file name and content for each quorum certificate in the postmortems ``told``.
+    """Return a file name and content for each certificate in the given postmortems. No I/O.
 
-    No I/O.
+    A certificate holds the signatures with which a quorum of agents authorized a fix.
     """
     return tuple(
         (f"certificate-{it.digest[:12]}.json", certificate_file(it.certificate))

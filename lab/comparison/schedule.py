@@ -40,7 +40,7 @@ class PlannedRun(msgspec.Struct, frozen=True):
 def tasks_of(plans: Iterable[ExperimentPlan], policies: Collection[Responder]) -> list[PlannedRun]:
     """Return a planned drill run for every combination of experiment and repair strategy.
 
-    The strategies (``policies``) alternate, so that changes in machine load affect all of them equally.
+    The strategies alternate, so that changes in machine load affect all of them equally.
     """
     in_turn = list(dict.fromkeys(policies))
     tasks = (
@@ -57,7 +57,7 @@ def tasks_of(plans: Iterable[ExperimentPlan], policies: Collection[Responder]) -
 def expected_s(
     tasks: Iterable[PlannedRun], cap_s: float, took_s: Mapping[ComparisonRunKey, float]
 ) -> float:
-    """Estimate how many seconds the drill runs ``tasks`` will take.
+    """Estimate how many seconds the given drill runs will take.
 
     Args:
         tasks: The remaining runs.

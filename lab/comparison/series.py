@@ -93,7 +93,7 @@ class ComparisonRunner:
         unfinished: list[PlannedRun],
         after_each: Callable[[], object],
     ) -> None:
-        """Execute runs from the shared queue ``waiting`` until it is empty."""
+        """Execute drill runs from the shared queue until the queue is empty."""
         total = len(self._tasks)
         while waiting:
             task = waiting.popleft()

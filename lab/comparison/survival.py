@@ -49,9 +49,9 @@ def share_at(curve: Sequence[SurvivalPoint], at_s: float) -> float:
 
 
 def survival_quantile(curve: Sequence[SurvivalPoint], share: float) -> float | None:
-    """Return the time by which the fraction ``share`` of outages had ended, from a survival curve.
+    """Return the time by which the given fraction of outages had ended, from a survival curve.
 
-    A ``share`` of 0.5 gives the median. Return None if that fraction was never reached.
+    A fraction of 0.5 gives the median. Return None if that fraction was never reached.
     """
     return next((it.at_s for it in curve if it.share <= 1 - share + _ROUNDING), None)
 

@@ -104,7 +104,7 @@ RecordingScorer = Callable[[LabeledRecording, ReportedResult | None], RatioTerm 
 
 
 def read(folder: Path) -> list[LabeledRecording]:
-    """Load all recordings below ``folder`` that have ground truth, ordered by data set.
+    """Load all recordings below a directory that have ground truth, ordered by data set.
 
     Raises:
         Malformed: A truth file or its recording is damaged.
@@ -142,7 +142,7 @@ def read_lines(path: Path) -> dict[str, ReportedResult]:
 
 
 def top_k_probabilities(ranking: Sequence[ReportedSuspect], wanted: str | None) -> list[float]:
-    """Return the probability that the service ``wanted`` is in the top k of a ranking, for k = 1..5.
+    """Return the probability that the given service is in the top k of a ranking, for k = 1..5.
 
     Ties are assumed to be broken at random.
     """
@@ -184,7 +184,7 @@ def _quiet_despite_alert(case: LabeledRecording, said: ReportedResult | None) ->
 
 
 def _only_without_alert(part: RecordingScorer) -> RecordingScorer:
-    """Restrict the scorer ``part`` to recordings that do not include an alert."""
+    """Restrict a scoring function to recordings that do not include an alert."""
 
     def unasked(case: LabeledRecording, said: ReportedResult | None) -> RatioTerm | None:
         return part(case, said) if case.recording.page is None else None

@@ -95,7 +95,7 @@ class HistoryFedDetector(Protocol):
     """A detector that gets its parsed logs and traces from a shared ``History``, as in an agent."""
 
     def read_along(self, history: History) -> None:
-        """Subscribe to the telemetry store ``history``, which gets each record before ``advance`` does."""
+        """Subscribe to a shared telemetry store, which receives each record before this detector does."""
         ...
 
 

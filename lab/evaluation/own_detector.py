@@ -59,12 +59,12 @@ class MultiServiceDetector:
         """The history that feeds this detector, or None if records are passed in directly."""
 
     def read_along(self, history: History) -> None:
-        """Read telemetry from the store ``history``, which has already parsed the logs and spans."""
+        """Read telemetry from the given shared store, which has already parsed the logs and spans."""
         self._detector.read_along(history)
         self.history = history
 
     def take(self, point: RecordedItem) -> None:
-        """Ingest one record."""
+        """Add one telemetry record to the data that this detector analyzes."""
         if self.history is None:
             self._detector.take(point)
         if self._promises is not None and isinstance(point, TraceSpan):
@@ -114,7 +114,7 @@ class OwnDetector:
         return self._lone.scores if self._lone else ()
 
     def read_along(self, history: History) -> None:
-        """Read telemetry from the store ``history``, if the detector for this recording can use it.
+        """Read telemetry from the given shared store, if the detector for this recording can use it.
 
         Recordings of a live fleet or of a single metric have detectors that keep their own data.
         """

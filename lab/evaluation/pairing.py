@@ -277,7 +277,7 @@ def _interval(
 ) -> tuple[float, float]:
     """Return the 95 % confidence interval of the difference between two methods' scores.
 
-    It uses a paired bootstrap that resamples the recordings within each data set (``strata``).
+    It uses a paired bootstrap that resamples the recordings within each data set.
     """
     rng = np.random.default_rng(SEED)
     sums = np.zeros((4, DRAWS))

@@ -50,10 +50,10 @@ def play(
     told_s: float | None = None,
     batches_of: Iterable[tuple[float, list[RecordedItem]]] | None = None,
 ) -> EvaluationResultLine:
-    """Replay ``recording`` with ``method`` and return the result.
+    """Replay a recording through a detection and diagnosis method, and return the result.
 
-    ``told_s`` is the start of the fault, if it is given to the method. ``batches_of`` supplies
-    preloaded batches instead of the recording's files.
+    Optionally, the method is given the start time of the fault, and preloaded batches of records
+    replace the recording's files.
 
     Raises:
         engine.core.codec.Malformed: A file of the recording is damaged.
@@ -138,7 +138,7 @@ class _Replay:
         return first.at_s if first.since_s is None else first.since_s
 
     def _is_told(self) -> bool:
-        """Check whether ``_began_s`` is the fault's start rather than the time of its detection."""
+        """Check whether the incident's start time is that of the fault itself rather than of its detection."""
         if self._told_s is not None:
             return True
         return self._recording.page is None and self._alarms[0].since_s is not None

@@ -32,7 +32,7 @@ class ScoredSeries(NamedTuple):
 def series_of(case: LabeledRecording, said: ReportedResult | None) -> ScoredSeries | None:
     """Return a detector's anomaly scores for a single-metric recording, with the true anomalies.
 
-    Return None if the recording ``case`` has no labeled anomaly periods or the result ``said`` has no scores.
+    Return None if the recording has no labeled anomaly periods or the detector's result has no scores.
     """
     if case.truth.rows is None or said is None or not said.scores:
         return None

@@ -64,7 +64,7 @@ class SimulatedAttacker:
         self._notes: dict[tuple[int, int], bytes] = {}
 
     def alter(self, peer: AgentId, frame: bytes) -> Outgoing:
-        """Apply the active attacks to the outgoing message ``frame``.
+        """Apply the active attacks to an outgoing consensus message.
 
         Return the messages to send to ``peer`` in its place, each with an extra delay.
         """
@@ -78,7 +78,7 @@ class SimulatedAttacker:
         return outgoing
 
     def keep_up(self, constitution: Genesis) -> None:
-        """Make further attack messages use the epoch of the cluster configuration ``constitution``."""
+        """Switch the attacker to a new cluster configuration, so that its later messages use that epoch."""
         if constitution.epoch != self.committee.epoch:
             self.committee = self.committee.amended(constitution)
             self._notes.clear()

@@ -100,10 +100,10 @@ class Checker:
     def sent(self, agent: AgentId, frame: bytes, person: AgentId | None = None) -> None:
         """Check that an honest replica never signs conflicting votes, even across restarts.
 
-        ``person`` identifies the key holder if ``agent`` has been replaced by a successor.
+        If the agent has been replaced, the old and the new key holder are tracked separately (``person``).
 
         Raises:
-            Violation: The frame conflicts with an earlier vote or is otherwise illegal.
+            Violation: The message conflicts with an earlier vote or is otherwise illegal.
         """
         if frame in self._read:
             return

@@ -61,7 +61,7 @@ class SimulatedCluster:
         self.at(self.random.randrange(TICK_MS), partial(self._tick, node))
 
     def turn(self, agent: AgentId, way: str) -> SimulatedAttacker:
-        """Make ``agent`` Byzantine and add the attack ``way`` to its behavior."""
+        """Make ``agent`` Byzantine and add the given attack to its behavior."""
         self.checker.byzantine.add(agent)
         first = self.nodes[agent][0]
         if first.liar is None:
@@ -75,7 +75,7 @@ class SimulatedCluster:
         return first.liar
 
     def mark(self, what: str) -> None:
-        """Record that the situation ``what``, such as a view change, occurred, for coverage statistics."""
+        """Record that a situation, such as a view change, occurred, for the simulation's coverage statistics."""
         self.marks.add(what)
 
     def all_nodes(self) -> list[Node]:
@@ -133,7 +133,7 @@ class SimulatedCluster:
                         self._carry(node, peer, frame, 0)
 
     def run(self, for_ms: int, until: Callable[[], bool] = lambda: False) -> bool:
-        """Advance virtual time by up to ``for_ms``. Return True as soon as ``until`` holds."""
+        """Advance virtual time by up to ``for_ms``. Return True as soon as the given condition holds."""
         return self._agenda.run(for_ms, until, every_ms=TICK_MS)
 
     # --- messages ----------------------------------------------------------------------------
@@ -181,7 +181,7 @@ class SimulatedCluster:
         return now if node in now else [it for it in self.ghosts if it.person == node.person]
 
     def submit(self, submission: bytes, to: list[Node] | None = None) -> None:
-        """Deliver a submission directly to the nodes ``to``, or to all nodes by default."""
+        """Deliver a client's submission directly to the given nodes, or to all nodes by default."""
         self.checker.submitted.add(submission)
         for node in to or self.all_nodes():
             node.step(Submit(submission))

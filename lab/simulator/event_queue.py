@@ -26,9 +26,9 @@ class VirtualEventQueue:
             actions.append(action)
 
     def run(self, for_ms: int, until: Callable[[], bool], every_ms: int) -> bool:
-        """Run events for ``for_ms``. Return True as soon as ``until`` holds.
+        """Run events for ``for_ms`` of virtual time. Return True as soon as the given condition holds.
 
-        ``until`` is checked at most once every ``every_ms``, and at the end.
+        The condition is checked at most once every ``every_ms``, and at the end.
         """
         end_ms, checked_ms = self.now_ms + for_ms, 0
         while self._times and self._times[0] <= end_ms:

@@ -128,7 +128,7 @@ class FaultSimulation:
 
     @property
     def _epoch(self) -> int:
-        """The epoch that external clients sign for: the latest one in the canonical log."""
+        """The configuration version (epoch) that simulated clients sign for: the latest in the agreed log."""
         return self.cluster.checker.law.council.genesis.epoch
 
     def _agent(self, place: int) -> AgentId:

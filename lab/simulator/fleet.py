@@ -55,7 +55,7 @@ class SimulatorFleet:
     def repair(self, now_ms: int, law: EffectivePolicy | None = None) -> RemediationPlan:
         """Return a plan to restart the failing service.
 
-        The plan uses the fleet and action catalog of the policy ``law``, or the defaults if that is None.
+        The plan uses the fleet and action catalog of the given policy, or the defaults if that is None.
         """
         action = RestartService(BACK, self.generation)
         fleet, catalogue = (law.fleet, law.catalogue) if law else (MANIFEST, NEWEST)

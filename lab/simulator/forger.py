@@ -42,9 +42,9 @@ class Forger:
     def __init__(
         self, wire: ModelMessageTable, signer: Signer, me: int, batches: Sequence[Batch]
     ) -> None:
-        """Set up the generator for the Byzantine replica with the index ``me``.
+        """Set up the message generator for the Byzantine replica with the given index.
 
-        ``batches`` are the batches of submissions that it can propose or vote for.
+        ``batches`` are the batches of submissions that the replica can propose or vote for.
         """
         self._wire = wire
         self._signer = signer
@@ -63,7 +63,7 @@ class Forger:
     def words(self, said: frozenset[int]) -> frozenset[int]:
         """Return the IDs of all messages that the Byzantine replica can send.
 
-        ``said`` holds the IDs of the messages that the honest replicas have sent so far.
+        They depend on the messages that the honest replicas have sent so far, whose IDs are given.
         """
         telling = frozenset(it for it in said if self._tells(it))
         found = self._after.get(telling)

@@ -26,7 +26,7 @@ class IndependentVerifier:
     """A second implementation of the quorum checks on log entries and certificates, for testing."""
 
     def __init__(self, genesis: Genesis, verifier: Verifier, quorum: int | None = None) -> None:
-        """Verify against ``genesis``, the configuration of one epoch."""
+        """Store the cluster configuration (members and keys) against which signatures are verified."""
         self._cluster = genesis.cluster
         self._epoch = genesis.epoch
         self._keys = tuple(member.public_key for member in genesis.agents)

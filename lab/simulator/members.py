@@ -69,7 +69,7 @@ class HashVerifier:
 
 
 class Members:
-    """The keys and genesis of a simulated cluster of ``n`` agents."""
+    """The keys and initial configuration of a simulated cluster of ``n`` agents."""
 
     def __init__(self, n: int, f: int, name: str = "sim", catalogue: Catalogue = NEWEST) -> None:
         self.ids = tuple(AgentId(AuthorId(f"agent-{place}")) for place in range(n))
@@ -104,7 +104,7 @@ class Members:
         return person, signer
 
     def epochs(self, settings: ConsensusSettings, quorum: int | None = None) -> Epochs:
-        """Return a new epoch tracker that starts at genesis."""
+        """Return a new tracker of the cluster's configuration changes, starting at the initial one."""
         return Epochs(self.committee(quorum), settings)
 
     def committee(self, quorum: int | None = None) -> Committee:
@@ -122,7 +122,7 @@ class Members:
         return founders
 
     def council(self, settings: ConsensusSettings) -> IncidentStateMachine:
-        """Return a new instance of the agents' state machine at genesis."""
+        """Return a new instance of the agents' state machine, in its initial state."""
         proves = make_evidence_checker(self.verifier, settings)
         return IncidentStateMachine(
             self.genesis, DRILL_RULES, MANIFEST, self.verifier, proves, settings.checkpoint_period

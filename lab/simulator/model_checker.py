@@ -61,7 +61,7 @@ class ModelChecker:
     """A breadth-first model checker, so that counterexamples are as short as possible."""
 
     def __init__(self, traitor: int, quorum: int | None = None, views: int = 2) -> None:
-        """Set up the search with replica ``traitor`` as the Byzantine one.
+        """Set up the state search, with the given replica as the Byzantine one.
 
         ``quorum`` overrides the quorum size to break consensus on purpose. With ``views`` set to 1,
         no replica times out.
@@ -91,9 +91,9 @@ class ModelChecker:
     def run(
         self, most: int, tell: Callable[[int, int], None] = lambda _seen, _left: None
     ) -> ModelCheckResult:
-        """Visit up to ``most`` cluster states, and stop at the first violation.
+        """Explore cluster states up to the given limit, and stop at the first violation.
 
-        ``tell`` is called with the number of states found and the number still to be expanded.
+        The progress callback receives the number of states found and the number still to be expanded.
         """
         found, waiting = self.found, deque(self._from)
         here: ModelClusterState = ()
@@ -137,7 +137,7 @@ class ModelChecker:
     ) -> Iterator[tuple[int, tuple[int, ...]]]:
         """Yield the shortest message sequences that make ``replica`` send, decide or change view.
 
-        ``words`` holds the IDs of the deliverable messages. Each sequence is yielded with the
+        The sequences are built from the given IDs of deliverable messages. Each is yielded with the
         replica's resulting state.
         """
         me, messages = replica.me, self._wire.messages

@@ -60,7 +60,7 @@ class NodeEnvironment(Protocol):
         ...
 
     def mark(self, what: str) -> None:
-        """Record that the situation ``what``, such as a view change, occurred, for coverage statistics."""
+        """Record that a situation, such as a view change, occurred, for the simulation's coverage statistics."""
         ...
 
 
@@ -126,11 +126,11 @@ class Node:
         return keys[self.agent] == self.signer.public_key
 
     def follow(self, source: "Node") -> None:
-        """Copy and verify log entries from the node ``source`` while this replacement node is inactive.
+        """Copy and verify log entries from the given node while this replacement node is inactive.
 
-        This node starts its replica once it has proof that the old epoch has ended, or once the
-        next epoch proceeds without it. Until then, the old epoch may still need the replaced
-        agent's vote.
+        This node starts its replica once it has proof that the old configuration period (epoch) has
+        ended, or once the next one proceeds without this node. Until then, the old epoch may still
+        need the replaced agent's vote.
         """
         for entry in source.entries[self.head[0] : self.head[0] + CATCH_UP_BATCH]:
             check_entry(entry, self.epochs.committee)
@@ -183,8 +183,8 @@ class Node:
     def die_in(self, event: Event, crash_after: int, tear: float) -> None:
         """Pass an event to the replica, and crash partway through the sends and writes that it requests.
 
-        The first ``crash_after`` of them are carried out. If the next one writes votes to disk,
-        only the fraction ``tear`` of its bytes is written.
+        Only the given number of them are carried out. If the next one writes votes to disk, only
+        the given fraction of its bytes is written.
         """
         if self.replica is None:
             return
@@ -277,6 +277,6 @@ class Node:
 
 
 def _fetched(effects: Sequence[Effect]) -> bool:
-    """Check whether the replica's output ``effects`` resulted from log entries fetched from a peer."""
+    """Check whether the replica's requested actions resulted from log entries fetched from a peer."""
     last = effects[-1]
     return isinstance(last, PacketTrace) and last.kind == "entries"

@@ -36,9 +36,9 @@ class Outbox:
         self.waiting[self.author, counter] = (operations, -RESEND_MS)
 
     def due(self, clients: ClientTable, now_ms: int, epoch: int) -> Iterable[bytes]:
-        """Return the submissions to send or resend now, signed for ``epoch``.
+        """Return the submissions to send or resend now, signed for the given configuration version (epoch).
 
-        Submissions that are already in the log, according to the table ``clients``, are dropped.
+        Submissions that are already in the log, according to the given per-client table, are dropped.
         """
         return self._due(clients, now_ms, epoch) if self.waiting else ()
 

@@ -99,13 +99,12 @@ class ReferenceStateMachine:
     def compare(
         self, agent: AgentId, number: int, told: list[StateEvent], digest: Digest | None
     ) -> None:
-        """Check that an agent got the same result from log entry ``number`` as the reference did.
+        """Check that an agent got the same result from a log entry as the reference state machine did.
 
-        ``told`` holds the events that the agent's state machine produced, and ``digest`` is the
-        hash of its state.
+        The result consists of the events that the agent's state machine produced and the hash of its state.
 
         Raises:
-            Violation: They differ.
+            Violation: The results differ.
         """
         if told != self._told[number]:
             raise Violation(f"{agent} produced different events than the reference at {number}")

@@ -142,7 +142,7 @@ class ReplicaStateGraph:
     """The states and transitions found so far for one honest replica."""
 
     def __init__(self, wire: ModelMessageTable, members: Members, me: int) -> None:
-        """Create the initial state of replica ``me``."""
+        """Create the initial state of the replica with the given index."""
         self.me = me
         self._wire = wire
         self._notary = IndependentVerifier(members.genesis, members.verifier, wire.committee.quorum)
@@ -269,7 +269,7 @@ class ReplicaStateGraph:
         return ModelMessage(self.me, target, effect.frame)
 
     def _check_words(self, said: set[int]) -> None:
-        """Check that an honest replica's sent messages (``said``) would not prove it to be Byzantine."""
+        """Check that the messages sent by an honest replica could not be used to prove it Byzantine."""
         words: dict[tuple[object, ...], bytes] = {}
         for number in said:
             packet = decode_packet(self._wire.messages[number].frame)

@@ -61,7 +61,7 @@ class Scenario(msgspec.Struct, frozen=True):
     items: tuple[Item, ...]
 
     def only(self, kept: frozenset[int]) -> "Scenario":
-        """Return a copy of the scenario with only the items whose indexes are in ``kept``."""
+        """Return a copy of the scenario with only the faults and events that have the given indexes."""
         items = tuple(item for place, item in enumerate(self.items) if place in kept)
         return msgspec.structs.replace(self, items=items)
 
@@ -69,7 +69,7 @@ class Scenario(msgspec.Struct, frozen=True):
 def draw(n: int, f: int, seed: int, chance: random.Random) -> Scenario:
     """Generate the random faults and events for a simulation of ``n`` replicas.
 
-    ``chance`` is the seeded random generator, which the simulation then continues to use.
+    They are drawn from the given seeded random generator, which the simulation then continues to use.
     """
     liars = tuple(sorted(chance.sample(range(n), chance.randrange(f + 1) or min(f, seed % 2))))
     items: list[Item] = []

@@ -9,9 +9,9 @@ from collections.abc import Callable
 def shrink(
     items: int, fails: Callable[[frozenset[int]], bool], most_runs: int = 200
 ) -> frozenset[int]:
-    """Return a small subset of ``range(items)`` for which ``fails`` is still true.
+    """Return a small subset of a scenario's fault indexes with which the simulation still fails.
 
-    No single item can be removed from the result, unless the search stopped at ``most_runs``.
+    No single index can be removed from the result, unless the search stopped at its limit on runs.
     """
     kept = list(range(items))
     runs, parts = 0, 2

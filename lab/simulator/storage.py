@@ -7,9 +7,9 @@ from engine.consensus.vote_frames import MAGIC, encode_record_group, parse_vote_
 
 
 def torn(records: Sequence[AnyRecord], share: float) -> bytes:
-    """Return the bytes left on disk if a crash interrupts the write of the vote ``records``.
+    """Return the bytes left on disk if a crash interrupts the write of the given vote records.
 
-    ``share`` is the fraction of the bytes that were written.
+    Only the given fraction of the bytes was written.
     """
     group = encode_record_group(records)
     return group[: int(share * len(group))]

@@ -64,7 +64,7 @@ class TwinsResult(msgspec.Struct):
 
 
 def partitions(most_groups: int = 2) -> Iterator[Partition]:
-    """Yield every way to split the network of five replicas into at most ``most_groups`` groups."""
+    """Yield every way to split the network of five replicas into at most the given number of groups."""
 
     def divided(chosen: Partition) -> Iterator[Partition]:
         if len(chosen) == N + 1:
@@ -77,10 +77,10 @@ def partitions(most_groups: int = 2) -> Iterator[Partition]:
 
 
 class Twins:
-    """An exhaustive search of the partition scenarios in which replica ``twin`` runs twice."""
+    """An exhaustive search of network partitions in which one replica runs twice with the same key."""
 
     def __init__(self, twin: int, quorum: int | None = None) -> None:
-        """Start four replicas and a duplicate of the replica ``twin``.
+        """Start four replicas, and a duplicate of the given one.
 
         ``quorum`` overrides the quorum size to break consensus on purpose.
         """
@@ -102,9 +102,9 @@ class Twins:
         self._begun = tuple(begun)
 
     def run(self, rounds: int, tell: Callable[[int, int], None] = lambda *_: None) -> TwinsResult:
-        """Test consensus under every sequence of ``rounds`` network partitions.
+        """Test consensus under every sequence of network partitions of the given length.
 
-        The progress callback ``tell`` receives each round's number and how many states it starts from.
+        The progress callback receives each round's number and how many states the round starts from.
         """
         tried = TwinsResult(self._twin, rounds, len(self._partitions) ** rounds)
         seen: dict[tuple[object, ...], None] = {}

@@ -38,7 +38,7 @@ class BuiltinScenarioRunner:
         self._folder = folder
 
     async def play(self, scene: BuiltinSoakScenario) -> str:
-        """Run ``scene``. Return an error message, or an empty string on success."""
+        """Run a built-in soak test scenario. Return an error message, or an empty string on success."""
         try:
             match scene.usual:
                 case BuiltinScenarioKind.RESTART:
@@ -102,7 +102,7 @@ class BuiltinScenarioRunner:
         return {name: it.pid for name, it in self._watched.processes().items() if name in known}
 
     async def _until_back(self, before: dict[str, int]) -> str:
-        """Wait until the agents in ``before`` have new PIDs and the swarm is ready."""
+        """Wait until the given agents have restarted with new PIDs and the swarm is ready."""
 
         def is_back() -> bool:
             now = self._agents()

@@ -69,7 +69,7 @@ class IncidentTracker:
     """A tracker that builds a history of each incident from state machine events."""
 
     def __init__(self, council: IncidentStateMachine) -> None:
-        """Track the incidents of the state machine ``council``."""
+        """Track the incidents of the given state machine."""
         self._council = council
         self.found: dict[IncidentKey, TrackedIncident] = {}
 
@@ -120,9 +120,9 @@ class IncidentTracker:
         self.found[key].deeds.append(RecordedAction(at_ms, taken, describe_past_action(action)))
 
     def _certified(self, acted: StepExecuted) -> tuple[IncidentKey, Repair] | None:
-        """Return the incident and the repair action that the execution report ``acted`` is about.
+        """Return the incident and the repair action that an execution report is about.
 
-        Return None if no known certificate matches the report.
+        Return None if the report matches no known plan that the agents authorized.
         """
         for incident in self._council.incidents.values():
             for attempt in incident.attempts:

@@ -46,7 +46,7 @@ class MonitoringOverhead(msgspec.Struct, frozen=True):
 
 
 async def measure(paths: DataPaths, bindings: Mapping[str, LocalBinding]) -> MonitoringOverhead:
-    """Pause and resume the swarm at ``paths`` repeatedly and measure the services' CPU use.
+    """Pause and resume the swarm's processes repeatedly and measure the monitored services' CPU use.
 
     Raises:
         CommandError: No process of a monitored service was found on this machine.

@@ -35,7 +35,7 @@ def now_ms() -> int:
 
 
 def pids_of(paths: DataPaths) -> list[int]:
-    """Return the PIDs of the instance at ``paths``, with the engine first."""
+    """Return the PIDs of the instance with the given data directory, the engine's first."""
     root = str(paths.root.resolve())
     pids = [it.pid for it in live_instances() if it.root == root]
     return pids + [it.pid for it in read_states(paths.processes).values() if it.pid]
@@ -45,7 +45,7 @@ class ObservedInstance:
     """An external view of a running Incident Commander instance."""
 
     def __init__(self, paths: DataPaths) -> None:
-        """Open the ledger of the instance at ``paths``.
+        """Open the ledger in the given data directory.
 
         Raises:
             Malformed: The ledger is missing or damaged.
@@ -81,7 +81,7 @@ class ObservedInstance:
             self._alarms.ordered(step.happenings, step.received_ms)
 
     async def until(self, wanted: Callable[[], bool], within_s: float) -> bool:
-        """Follow the ledger until ``wanted`` returns true. Return False after ``within_s`` seconds."""
+        """Follow the ledger until the given condition holds. Return False on timeout."""
         deadline = time.monotonic() + within_s
         while True:
             self.poll()
@@ -126,10 +126,10 @@ class MonitoringCostMeter:
     """A meter for the swarm's CPU time and the number of requests that it sends to the fleet."""
 
     def __init__(self, paths: DataPaths, requests: str, folder: Path) -> None:
-        """Set up the meter for the Incident Commander instance at ``paths``.
+        """Set up the meter for the Incident Commander instance with the given data directory.
 
         ``requests`` is a shell command that prints how many requests the swarm has sent to the
-        fleet, or empty to skip counting. The command runs in ``folder``.
+        fleet, or empty to skip counting. The command runs in the given working directory.
         """
         self._paths = paths
         self._requests = requests

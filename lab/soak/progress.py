@@ -34,7 +34,7 @@ def scenario_digest(scene: SoakScenario) -> str:
 
 
 def progress_file_path(file: Path, run: Path) -> Path:
-    """Return the progress file for the soak test ``file`` on the data directory ``run``."""
+    """Return the path of the progress file for a soak test file and an instance's data directory."""
     name = digest_of("day", f"{file.resolve()}\n{run.resolve()}".encode()).hex()[:16]
     return platformdirs.user_state_path("incident-commander") / "days" / f"{file.stem}-{name}.json"
 
@@ -51,7 +51,7 @@ class SoakProgressFile:
             self.sofar = SoakProgress()
 
     def known(self, scene: SoakScenario) -> SoakScenarioResult | None:
-        """Return the saved result of ``scene``, or None if it has not run in its current form."""
+        """Return a scenario's saved result, or None if the scenario has not run in its current form."""
         return self.sofar.results.get(scenario_digest(scene))
 
     def stand(self, undo: str) -> None:
@@ -59,7 +59,7 @@ class SoakProgressFile:
         self._write(msgspec.structs.replace(self.sofar, standing=undo))
 
     def add(self, scene: SoakScenario, result: SoakScenarioResult) -> None:
-        """Save the result of ``scene``, replacing any earlier result."""
+        """Save a scenario's result to the progress file, replacing any earlier result."""
         results = {**self.sofar.results, scenario_digest(scene): result}
         self._write(msgspec.structs.replace(self.sofar, results=results))
 

@@ -64,7 +64,7 @@ class SoakRunner:
         self._say = say
 
     async def play(self, scene: CustomSoakScenario | BuiltinSoakScenario) -> SoakScenarioResult:
-        """Run ``scene`` and return its result.
+        """Run a soak test scenario and return its result.
 
         Raises:
             CommandError: The scenario left the fleet broken.

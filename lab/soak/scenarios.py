@@ -207,7 +207,7 @@ def soak_scenarios(
 def _interleave(
     quiet: Sequence[CustomSoakScenario | BuiltinSoakScenario], faults: Sequence[CustomSoakScenario]
 ) -> list[CustomSoakScenario | BuiltinSoakScenario]:
-    """Interleave the fault-free scenarios ``quiet`` evenly with the fault scenarios.
+    """Interleave the fault-free scenarios evenly with the fault scenarios.
 
     Each list keeps its order. If two scenarios fall on the same position, the fault-free one comes first.
     """

@@ -74,10 +74,10 @@ class SoakVerdict(msgspec.Struct, frozen=True):
 def score_scenario(
     scene: SoakScenario, played: ScenarioTiming, alarms: Sequence[TrackedIncident]
 ) -> SoakVerdict:
-    """Score the swarm's response to the soak test scenario ``scene``.
+    """Score the swarm's response to a soak test scenario.
 
-    ``played`` gives the times at which the scenario ran. ``alarms`` lists the incidents, and may
-    include those of other scenarios.
+    The inputs are the times at which the scenario ran and a list of incidents, which may include
+    those of other scenarios.
     """
     is_quiet = scene.quiet or scene.planned
     if played.why_not:

@@ -31,7 +31,7 @@ class SoakCommandResult(NamedTuple):
 
 @asynccontextmanager
 async def run_if_killed(line: str, folder: Path) -> AsyncGenerator[None]:
-    """Run the shell command ``line`` in ``folder`` if this process dies before the context exits."""
+    """Run a shell command in the given directory if this process dies before the context exits."""
     guard = await asyncio.create_subprocess_exec(
         *("/bin/sh", "-c", 'read -r over || exec /bin/sh -c "$1"', "sh", line),
         cwd=folder,
@@ -50,9 +50,9 @@ async def run_if_killed(line: str, folder: Path) -> AsyncGenerator[None]:
 
 
 async def run(line: str, folder: Path, within_s: float) -> SoakCommandResult:
-    """Run the shell command ``line`` in ``folder``. Its background processes keep running.
+    """Run a shell command in the given directory. Its background processes keep running.
 
-    On timeout or cancellation, its whole process group is killed.
+    On timeout or cancellation, the command's whole process group is killed.
     """
     # Use a file rather than a pipe, because background processes may keep it open indefinitely.
     with tempfile.TemporaryFile() as output:

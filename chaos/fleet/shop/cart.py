@@ -23,7 +23,7 @@ class CartService:
     background = None
 
     def __init__(self, wiring: Wiring) -> None:
-        """Use the Redis server in ``wiring``, through the link proxy."""
+        """Prepare a Redis client that connects through the proxy between the cart service and Redis."""
         self._wiring = wiring
         self._database = DEFAULT_DATABASE
         self._port = wiring.link("cart", "redis")
@@ -55,9 +55,9 @@ class CartService:
         await self._redis.aclose()
 
     async def use(self, database: str, standby: Collection[str]) -> None:
-        """Switch to the Redis database numbered ``database``.
+        """Switch to the Redis database with the given number.
 
-        Connect through the standby network route if ``standby`` lists Redis.
+        Connect through the backup network route if Redis is listed in ``standby``.
         """
         place = (database or DEFAULT_DATABASE, self._wiring.link("cart", "redis", standby))
         if place != (self._database, self._port):

@@ -24,7 +24,7 @@ class GatewayService:
     background = None
 
     def __init__(self, caller: ShopServiceClient) -> None:
-        """Call the other services through ``caller``."""
+        """Store the HTTP client with which the gateway calls the other services."""
         self._caller = caller
 
     def routes(self) -> Iterable[web.RouteDef]:

@@ -50,7 +50,7 @@ class OrdersService:
     def __init__(
         self, store: ShopDatabaseClient, caller: ShopServiceClient, log: ShopServiceLog
     ) -> None:
-        """Store orders in ``store``, and call inventory and payments through ``caller``."""
+        """Store the database client for orders, and the HTTP client for calling inventory and payments."""
         self._store = store
         self._caller = caller
         self._log = log

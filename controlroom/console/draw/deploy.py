@@ -86,8 +86,8 @@ def run_lines(row: DeployRow | None, width: int, zone: tzinfo | None) -> list[St
 def list_lines(entries: Iterable[str], width: int, nothing: str = "") -> list[StyledLine]:
     """Render each entry as a health symbol followed by its wrapped text.
 
-    Each entry is a string whose first word is a health status. If there are no entries, the
-    placeholder text ``nothing`` is shown.
+    Each entry is a string whose first word is a health status. If there are no entries, the given
+    placeholder text is shown.
     """
     lines = []
     for number, entry in enumerate(entries):

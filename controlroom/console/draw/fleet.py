@@ -33,8 +33,8 @@ def fleet_lines(
 ) -> tuple[StyledLine, list[StyledLine]]:
     """Return the table header and one line per service, as a call tree.
 
-    A service with a single caller is listed below that caller. ``ailing_first`` moves unhealthy
-    services to the top, for when not all lines fit.
+    A service with a single caller is listed below that caller. Optionally, unhealthy services are
+    moved to the top, for when not all lines fit.
     """
     row = state.incident
     diagnosed = suspect_of(row) if row is not None and not row.closed_ms else ""
@@ -93,8 +93,8 @@ def causes_of(
     dependency fails. A call is followed if the callee is unhealthy too, or has recovered but its
     calls failed recently.
 
-    The search stops at ``diagnosed``, the service that the agents diagnosed as the root cause. That
-    service may show no symptoms itself, such as a database whose callers wait for a lock.
+    The search stops at the service that the agents diagnosed as the root cause. That service may
+    show no symptoms itself, such as a database whose callers wait for a lock.
     """
     ailing = [name for name, service in services.items() if _is_unhealthy(service)]
     found = {name: _cause_below(name, services, links, diagnosed, {name}) for name in ailing}

@@ -78,10 +78,9 @@ def now_span(store: ScreenStore) -> TextSpan:
 
 
 def list_top(found: int, of: int, said: str, store: ScreenStore, width: int) -> StyledLine:
-    """Return the history screen's top line, which shows how many incidents match the search.
+    """Return the history screen's top line, which shows how many of all incidents match the search.
 
-    ``found`` is the number of matches and ``of`` the total. A non-empty progress message ``said``
-    replaces the count.
+    If a progress message is given, it replaces the count.
     """
     count = f"{of} incident{'' if of == 1 else 's'}"
     count = count if found == of else f"{found} of {count}"

@@ -89,9 +89,9 @@ def wrapped(text: str, width: int) -> list[str]:
 
 
 def wrap_and_elide(text: str, width: int, most: int) -> list[str]:
-    """Wrap ``text`` to at most ``most`` lines.
+    """Wrap ``text`` to at most the given number of lines.
 
-    Text that is too long is cut in the middle, because the reason is usually at the end.
+    Text that is too long is cut in the middle, because an error's reason is usually at the end.
     """
     lines, room = wrapped(text, width), width * most
     while len(lines) > most and room > width // 2:

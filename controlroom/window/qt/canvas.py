@@ -25,7 +25,7 @@ class Canvas(Protocol):
     """Qt signal that is emitted when a frame is on screen."""
 
     def show_frame(self, eye: SceneCamera) -> None:
-        """Render the 3D scene as seen from the camera ``eye``."""
+        """Render the 3D scene as seen from the given camera."""
         ...
 
     def give_back(self) -> None:
@@ -46,7 +46,7 @@ class GpuCanvas(QtInteractor):
         self._over = False
 
     def show_frame(self, eye: SceneCamera) -> None:
-        """Render the 3D scene as seen from the camera ``eye``."""
+        """Render the 3D scene as seen from the given camera."""
         point_camera(self.renderer, eye)
         self.stage.refresh()
         self.update()
@@ -83,7 +83,7 @@ class SoftwareCanvas(QWidget):
         return self._image
 
     def show_frame(self, eye: SceneCamera) -> None:
-        """Render the 3D scene as seen from the camera ``eye``."""
+        """Render the 3D scene as seen from the given camera."""
         size = drawn_size(self.size() * self.devicePixelRatioF(), self._most_pixels)
         self._studio.resize(size.width(), size.height())
         pixels = self._studio.pixels(eye)
@@ -112,9 +112,9 @@ class SoftwareCanvas(QWidget):
 
 
 def drawn_size(wanted: QSize, most_pixels: int) -> QSize:
-    """Scale the image size ``wanted`` down to at most ``most_pixels``, keeping its aspect ratio.
+    """Scale an image size down to a maximum number of pixels, keeping its aspect ratio.
 
-    A ``most_pixels`` of 0 means no limit.
+    A maximum of 0 means no limit.
     """
     pixels = max(1, wanted.width() * wanted.height())
     share = min(1.0, sqrt(most_pixels / pixels)) if most_pixels else 1.0

@@ -37,7 +37,7 @@ class WindowCommandSender(QObject):
         send: Callable[[SignedCommand], None],
         say: ToastCallback,
     ) -> None:
-        """Create the sender. Dialogs open over the widget ``ground``, and ``send`` delivers commands."""
+        """Store the parent widget for dialogs and the callback that delivers commands to the engine."""
         super().__init__(ground)
         self._ground = ground
         self._session = session
@@ -148,10 +148,10 @@ class WindowCommandSender(QObject):
         self.ask(question, what, lambda by, now: by.thaw(now) if frozen else by.freeze(now))
 
     def ask(self, question: ConfirmDialog, what: str, order: CommandBuilder) -> None:
-        """Open the confirmation dialog ``question``, and send a command if the user confirms.
+        """Open the given confirmation dialog, and build and send a command if the user confirms.
 
-        ``order`` builds the command, and ``what`` describes it in messages. Nothing is sent if the
-        dialog has become outdated.
+        Nothing is sent if the dialog has become outdated. The command's description is used in
+        messages to the user.
         """
         self.question = question
 
@@ -171,7 +171,7 @@ class WindowCommandSender(QObject):
         self.open(question)
 
     def open(self, box: OverlayDialog) -> None:
-        """Show the dialog ``box`` over the window and give it the keyboard focus."""
+        """Show the given dialog over the window and give it the keyboard focus."""
         self.opened.emit(box)
         box.open()
 
@@ -184,7 +184,10 @@ class WindowCommandSender(QObject):
         self.open(line)
 
     def leave(self, what: str, order: CommandBuilder) -> None:
-        """Sign and send the command that ``order`` builds. ``what`` describes it in messages."""
+        """Build a command with the given function, sign it and send it to the engine.
+
+        The command's description is used in messages to the user.
+        """
         try:
             command = self._hand.sign(what, order, self._session.store.epoch)
         except (EngineUnavailable, ValueError) as error:

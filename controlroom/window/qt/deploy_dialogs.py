@@ -24,7 +24,7 @@ MAX_NAME_CHARS = 32
 class DeployDialogs:
     """The dialogs that confirm deployment commands.
 
-    They open over the widget ``ground``. The command sender ``hand`` signs and sends the commands.
+    They open over the given parent widget, and pass confirmed commands to a sender that signs and sends them.
     """
 
     def __init__(self, hand: WindowCommandSender, ground: QWidget, store: ScreenStore) -> None:

@@ -70,7 +70,7 @@ class DeployDrawer(QFrame):
         self._said: tuple[object, ...] = ()
 
     def button(self, verb: DeployVerb) -> QPushButton:
-        """Return the button of the command ``verb``."""
+        """Return the button for the given deployment command."""
         return self._verbs[verb]
 
     def environment(self, name: str) -> QPushButton:

@@ -98,7 +98,7 @@ class Drawer(QFrame):
         return self._card.card
 
     def button(self, action: str) -> QPushButton:
-        """Return the button of the command ``action``."""
+        """Return the button for the given operator command."""
         return self._buttons[action]
 
     def inspect(self, card: Card | None) -> None:

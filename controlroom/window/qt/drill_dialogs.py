@@ -13,7 +13,8 @@ from controlroom.window.qt.dialogs import ConfirmDialog, OptionListDialog
 class DrillDialogs:
     """The dialogs for selecting and confirming a drill.
 
-    They open over the widget ``ground``. The command sender ``hand`` signs and sends the command.
+    They open over the given parent widget, and pass the confirmed command to a sender that signs
+    and sends it.
     """
 
     def __init__(self, hand: WindowCommandSender, ground: QWidget, store: ScreenStore) -> None:

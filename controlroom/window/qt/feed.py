@@ -30,7 +30,7 @@ class Feed:
     """Runs an engine connection in a daemon thread and queues its events until ``take`` is called."""
 
     def __init__(self, place: EngineLocator | RemoteEngine) -> None:
-        """Prepare the connection to the engine ``place``. Call ``start`` to connect."""
+        """Prepare the connection to the given engine. Call ``start`` to connect."""
         self._place = place
         self._snapshots: deque[StateReceived] = deque(maxlen=MAX_PENDING_SNAPSHOTS)
         self._others: deque[LinkEvent] = deque(maxlen=MAX_PENDING_EVENTS)

@@ -113,7 +113,7 @@ class FleetsWindow(QMainWindow):
 def run_fleets(watch: FleetPoller, words_for: Callable[[FleetEndpoint], Sequence[str]]) -> int:
     """Show the fleet list until it is closed, and return the exit code.
 
-    ``words_for`` returns the command-line arguments that open a fleet's 3D window.
+    The given callback returns the command-line arguments that open a fleet's 3D window.
     """
     app = QApplication(sys.argv[:1])
     load_fonts()

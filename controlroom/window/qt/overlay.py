@@ -31,7 +31,7 @@ class LabelLayer(QWidget):
     def show_labels(
         self, wanted: Sequence[Label], eye: SceneCamera, covered: Sequence[QRect] = ()
     ) -> None:
-        """Display as many of the ``wanted`` labels as fit outside the ``covered`` rectangles."""
+        """Display as many of the given labels as fit outside the rectangles that panels cover."""
         taken = [(it.left(), it.top(), it.right(), it.bottom()) for it in covered]
         found = place_labels(wanted, eye, self._painter.measure, taken)
         drawn = [

@@ -38,7 +38,7 @@ class ScratchPixmap:
     def painted(
         self, width: float, height: float, ratio: float, paint: Callable[[QPainter], None]
     ) -> QPixmap:
-        """Call ``paint`` and return the result as a pixmap of the given size in logical pixels."""
+        """Run the given paint function and return the result as a pixmap, sized in logical pixels."""
         size = QSize(round(width * ratio), round(height * ratio))
         if size.width() > self._pixmap.width() or size.height() > self._pixmap.height():
             self._pixmap = QPixmap(size.expandedTo(self._pixmap.size()))

@@ -90,7 +90,7 @@ def check_keys(keys: Mapping[str, str]) -> None:
 
 
 def _announce(window: ControlRoomWindow) -> None:
-    """Print ``shown`` to stdout once the first state with agents has been drawn."""
+    """Print the word "shown" to stdout once the window has drawn its first state with agents."""
 
     def drawn() -> None:
         if window.view.frames and window.session.shown.agents:

@@ -86,7 +86,7 @@ class TransportBar(QWidget):
         self._said: tuple[object, ...] = ()
 
     def show_passage(self, passage: TransportBarState) -> None:
-        """Display the playback state ``passage``. Repaints only if something visible has changed."""
+        """Display the given playback state. Repaints only if something visible has changed."""
         self._passage = passage
         said = (
             passage.shown.mode,

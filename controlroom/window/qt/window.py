@@ -200,7 +200,7 @@ class ControlRoomWindow(QMainWindow):
         self.refresh()
 
     def _over(self, box: OverlayDialog) -> None:
-        """Make ``box`` the active dialog, and disable the shortcuts until it closes."""
+        """Make the given dialog the active one, and disable the keyboard shortcuts until it closes."""
         if self.box is not None:
             self.box.leave()
         self.box = box

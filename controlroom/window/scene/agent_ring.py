@@ -33,7 +33,7 @@ _MAX_VIEWS = 64
 class Seats(NamedTuple):
     """The positions and appearance of the agents on the ring in the 3D scene.
 
-    Row i describes the i-th agent in the cluster's member list (the genesis).
+    Row i describes the i-th agent in the cluster's member list.
     """
 
     ids: tuple[str, ...]
@@ -137,10 +137,9 @@ class RingAnimation:
             del self._views[:-_MAX_VIEWS]
 
     def turn(self, plan: Seats, t_s: float, *, still: bool) -> float:
-        """Return the rotation of the ring of agents in radians at ``t_s``.
+        """Return the rotation of the ring of agents in radians at the given time.
 
-        After a leader change the ring turns the shorter way round. With ``still`` (reduced motion)
-        it jumps instead.
+        After a leader change the ring turns the shorter way round. In reduced-motion mode it jumps instead.
         """
         past = [(since, primary) for since, primary in self._views if since <= t_s]
         if not past:
@@ -176,7 +175,7 @@ def _head(plan: Seats, primary: str) -> float:
 
 
 def smooth(u: float) -> float:
-    """Apply smoothstep easing to ``u``, clamped to the range from 0 to 1."""
+    """Apply smoothstep easing to an animation's progress, clamped to the range from 0 to 1."""
     u = min(1.0, max(0.0, u))
     return u * u * (3 - 2 * u)
 

@@ -34,7 +34,7 @@ class Bands:
         *,
         facing: bool,
     ) -> None:
-        """Add an arc between two radii and two angles."""
+        """Add an arc, bounded by two radii and two angles, to the shapes drawn in this frame."""
         if opacity <= 0.003:
             return
         x, y, z = centre.tolist()
@@ -51,7 +51,7 @@ class Bands:
         dashes: int = 0,
         turn: float = 0.0,
     ) -> None:
-        """Add a full ring, solid or dashed."""
+        """Add a full ring, solid or dashed, to the shapes drawn in this frame."""
         if not dashes:
             for part in range(4):
                 span = (turn + part * TURN / 4, turn + (part + 1) * TURN / 4)
@@ -115,24 +115,24 @@ class Bands:
         self, centre: Floats, radius: tuple[float, float], span: tuple[float, float],
         colour: Colour, opacity: float,
     ) -> None:  # fmt: skip
-        """Add an arc of any length, split into pieces short enough to look round."""
+        """Add an arc of any length to this frame's shapes, split into pieces short enough to look round."""
         pieces = max(1, round(abs(span[1] - span[0]) / (TURN / 6)))
         ends = np.linspace(span[0], span[1], pieces + 1)
         for begin, end in pairwise(ends.tolist()):
             self.arc(centre, radius, (begin, end), colour, opacity, facing=True)
 
     def keep(self) -> ArcTable:
-        """Return the collected arcs as a table for reuse in later frames, and clear them."""
+        """Return the arcs collected for this frame as a table that later frames can reuse, and clear them."""
         table = np.array(self._rows, np.float32).reshape(-1, _COLUMNS)
         self._rows.clear()
         return table
 
     def add(self, table: ArcTable) -> None:
-        """Add arcs that ``keep`` returned in an earlier frame."""
+        """Add a table of arcs, saved from an earlier frame, to the shapes drawn in this frame."""
         self._kept.append(table)
 
     def draw(self, ribbons: RibbonBuffer, right: Floats, up: Floats) -> None:
-        """Write all collected arcs to ``ribbons``, and clear them."""
+        """Write the arcs collected for this frame to the given vertex buffer, then clear the collection."""
         table = np.concatenate([*self._kept, self.keep()])
         self._kept.clear()
         if not len(table):

@@ -51,7 +51,7 @@ class PointBuffer:
         shapes: Bytes | int = 0,
         directions: Floats | tuple[float, float, float] = (1.0, 0.0, 0.0),
     ) -> None:
-        """Append points. Points beyond the capacity are dropped and counted."""
+        """Append points to this frame's drawing buffer. Points beyond its capacity are dropped and counted."""
         room = self.capacity - self.count
         wanted = len(places)
         if wanted > room:
@@ -69,7 +69,7 @@ class PointBuffer:
         self.count += len(places)
 
     def end(self) -> None:
-        """Finish the frame, and hide the rows left over from the previous one."""
+        """Finish filling the point buffer for this frame, and hide points left over from the last frame."""
         self.version += bool(self.count or self._last)
         rest = slice(self.count, max(self._last, self.count))
         self.colours[rest] = 0
@@ -124,7 +124,10 @@ class RibbonBuffer:
         self._last, self.count, self.dropped = self.count, 0, 0
 
     def put(self, arcs: Arcs, right: Floats, up: Floats) -> None:
-        """Append arcs. ``right`` and ``up`` span the plane of the arcs that face the camera."""
+        """Convert circular arcs to vertices and append them to this frame's drawing buffer.
+
+        ``right`` and ``up`` are the axes of the plane in which arcs that face the camera are drawn.
+        """
         room = self.capacity - self.count
         if len(arcs.inner) > room:
             self.dropped += len(arcs.inner) - room
@@ -199,7 +202,7 @@ class CurveBuffer:
         self.count += len(curves)
 
     def end(self) -> None:
-        """Finish the frame, and hide the curves left over from the previous one."""
+        """Finish filling the curve buffer for this frame, and hide curves left over from the last frame."""
         self.version += bool(self.count or self._last)
         self.colours[self.count * self.POINTS : max(self._last, self.count) * self.POINTS] = 0
 
@@ -218,7 +221,7 @@ def shaded(colours: Bytes, opacities: Floats) -> Bytes:
 
 
 def lifted(place: Floats, by: float) -> Floats:
-    """Return the point ``by`` units above ``place``, as an array of shape ``(1, 3)``."""
+    """Return the given 3D point raised by the given height, as an array of shape ``(1, 3)``."""
     out = np.array(place, np.float32).reshape(1, 3)
     out[0, 2] += by
     return out

@@ -24,7 +24,7 @@ class SceneCamera(NamedTuple):
     height: int
 
     def project(self, places: Floats) -> tuple[Floats, Floats]:
-        """Project the scene points ``places``, of shape ``(m, 3)``, onto the image.
+        """Project 3D scene points, an array of shape ``(m, 3)``, onto the image.
 
         Returns:
             The pixel coordinates from the top left, of shape ``(m, 2)``, and each point's depth in
@@ -52,7 +52,7 @@ def camera_looking_at(
     width: int,
     height: int,
 ) -> SceneCamera:
-    """Return a camera at ``place`` that looks at ``goal``, with the Z axis pointing up."""
+    """Return a camera at the given position that looks at the given target, with the Z axis up."""
     where, towards = np.array(place, float), np.array(goal, float)
     # The cross product is written out, because numpy's costs more than the rest of this function.
     fx, fy, fz = _unit(*(towards - where).tolist())
@@ -78,7 +78,7 @@ def _unit(x: float, y: float, z: float) -> tuple[float, float, float]:
 
 
 def overview(width: int, height: int, reach: float = 5.2) -> SceneCamera:
-    """Return a camera that shows the whole scene. ``reach`` is the radius of the ring of agents."""
+    """Return a camera that shows the whole scene, given the radius of the ring of agents."""
     away = max(1.0, reach / 6.2) * max(1.0, 1.62 / (width / height))
     return camera_looking_at(
         (1.0 * away, -19.6 * away, 12.6 * away), (-0.4, -0.2, 0.6), width, height

@@ -87,7 +87,7 @@ class FlightPaths(NamedTuple):
 
 
 def flight_paths(rows: MessageRows, at: Floats) -> FlightPaths:
-    """Return the flight paths of the messages ``rows``, given the agents' positions ``at``."""
+    """Return the curves along which consensus messages fly, given the positions of the agents."""
     start, stop = at[rows.sender], at[rows.receiver]
     way = stop - start
     length = np.sqrt(np.einsum("ij,ij->i", way, way))

@@ -38,7 +38,7 @@ class FleetLayout(NamedTuple):
 def lay_out_fleet(
     services: Iterable[str], links: Iterable[tuple[str, str]], points: int
 ) -> FleetLayout:
-    """Lay out the services and their links. ``points`` is the number of points on each link's curve.
+    """Lay out the services and their links in the 3D scene, with a given number of points per link.
 
     Callers that are not services, such as customers, are placed too.
     """
@@ -97,7 +97,7 @@ def _places(
 
 
 def _spread(i: int, of: int) -> float:
-    """Return the position, from -1 to 1, of the ``i``-th service in a column of ``of`` services.
+    """Return a service's position in its column, from -1 to 1, given its index and the column's size.
 
     The services are evenly spaced around the centre.
     """

@@ -149,12 +149,12 @@ def _beside(
 
 
 def _body(at: list[float], radius: float) -> PixelRect:
-    """Return the bounding box of an object."""
+    """Return the bounding box of the scene object that a label is attached to."""
     return at[0] - radius, at[1] - radius, at[0] + radius, at[1] + radius
 
 
 def _is_free(box: PixelRect, taken: list[PixelRect]) -> bool:
-    """Check whether the rectangle ``box`` overlaps none of the rectangles in ``taken``.
+    """Check whether a label's rectangle overlaps none of the rectangles that are already occupied.
 
     The overlap test is written inline because it runs thousands of times per label layout.
     """

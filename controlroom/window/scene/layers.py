@@ -44,9 +44,9 @@ class ChangeDetector:
 
 
 def dim_of(focus: frozenset[str], name: str) -> float:
-    """Return the opacity factor of the scene object ``name``.
+    """Return the opacity factor of the named scene object.
 
-    ``focus`` holds the IDs of the highlighted objects. If there are any, all other objects are dimmed.
+    If any objects are highlighted (``focus``), all other objects are dimmed.
     """
     return 1.0 if not focus or name in focus else DIMMED_OPACITY
 
@@ -157,10 +157,10 @@ class AgentLayer:
             self._gauges = self._bands.keep()
 
     def arm(self, *, holding: bool, frozen: bool) -> None:
-        """Rebuild the rings drawn around the actuator if ``holding`` or ``frozen`` has changed.
+        """Rebuild the status rings drawn around the actuator if its status has changed.
 
-        ``holding`` is whether the actuator holds a plan's certificate, and ``frozen`` whether
-        automation is frozen.
+        The status is whether the actuator holds the agents' signed authorization for a plan, and
+        whether automation is frozen.
         """
         if self._armed.by(holding, frozen):
             fixed_objects.actuator_rings(holding, frozen, self._bands)

@@ -166,7 +166,7 @@ class MessageTable:
     # --- adding records ---------------------------------------------------------------------------
 
     def take(self, records: Sequence[TimedMessage]) -> None:
-        """Add trace records. Each record must be passed only once."""
+        """Add traced consensus messages to the table from which they are drawn. Pass each one only once."""
         for at in range(0, len(records), CHUNK):
             self._take(records[at : at + CHUNK])
 

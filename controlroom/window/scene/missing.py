@@ -55,7 +55,7 @@ class MissingDeliveryDetector:
         """Number of broadcasts dropped because the tracker was full."""
 
     def heard(self, sent: TimedMessage) -> BroadcastKey | None:
-        """Record that an agent received the consensus message ``sent``.
+        """Record that an agent received the given consensus message.
 
         Returns the key of the broadcast to which the message belongs, or None if it was not broadcast.
         """

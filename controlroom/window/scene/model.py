@@ -231,7 +231,7 @@ class SceneModel:
         return self._tally[1]
 
     def _same_or_new(self, now: RoundTally | None) -> RoundTally | None:
-        """Return the previous vote counts if they equal the new counts ``now``, otherwise ``now``.
+        """Return the previous vote counts if they equal the new ones, and the new ones otherwise.
 
         Keeping the same object lets the vote gauges reuse their cached geometry.
         """

@@ -71,7 +71,7 @@ class OffscreenRenderer:
         self._window.Render()
 
     def pixels(self, eye: SceneCamera) -> ImageArray:
-        """Render the scene from the camera ``eye`` and return the raw pixels.
+        """Render the scene from the given camera and return the raw pixels.
 
         Returns:
             An RGBX array of shape ``(height, width, 4)``, starting at the bottom left. The next
@@ -85,7 +85,7 @@ class OffscreenRenderer:
         return read.reshape(height, width, 4)
 
     def picture(self, eye: SceneCamera) -> ImageArray:
-        """Render the scene from the camera ``eye`` and return a new RGB image."""
+        """Render the scene from the given camera and return a new RGB image."""
         return np.ascontiguousarray(self.pixels(eye)[::-1, :, :3])
 
     @property

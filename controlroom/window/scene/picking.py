@@ -80,7 +80,7 @@ def _link(frame: SceneFrame, eye: SceneCamera, x: float, y: float) -> PickedObje
 
 
 def related(frame: SceneFrame, thing: str) -> frozenset[str]:
-    """Return the IDs of the selected object ``thing`` and of the objects directly connected to it.
+    """Return the IDs of the selected scene object and of the objects directly connected to it.
 
     These objects stay highlighted while the rest of the scene is dimmed.
     """
@@ -109,7 +109,7 @@ def related(frame: SceneFrame, thing: str) -> frozenset[str]:
 
 
 def search(frame: SceneFrame, words: str) -> list[str]:
-    """Return the IDs of the objects whose name contains ``words``: agents, then services, then links."""
+    """Return the IDs of scene objects whose name contains the search text: agents, services, then links."""
     wanted = words.strip().lower()
     if not wanted:
         return []

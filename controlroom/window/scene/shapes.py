@@ -68,7 +68,7 @@ def _joined(parts: vtkAppendPolyData) -> vtkPolyData:
 
 
 def sphere(detail: int) -> vtkPolyData:
-    """Return a sphere with ``detail`` segments around its axis."""
+    """Return a sphere mesh with the given number of segments around its axis."""
     source = vtkSphereSource()
     source.SetRadius(1.0)
     source.SetThetaResolution(detail)
@@ -181,7 +181,10 @@ def cross() -> vtkPolyData:
 
 
 def agents(*, plain: bool) -> list[vtkPolyData]:
-    """Return the agent meshes in the order of ``palette.ROLES``. ``plain`` uses fewer polygons."""
+    """Return one 3D mesh per agent role, in the order of ``palette.ROLES``.
+
+    If ``plain`` is true, the meshes use fewer polygons.
+    """
     return [sphere(20 if plain else 32), octahedron(), pyramid(), cube(), ringed_ball()]
 
 

@@ -49,7 +49,7 @@ def crossing_s(mean_ms: float) -> float:
 
 
 def colour_of(errors: float) -> tuple[int, int, int]:
-    """Return the colour of a link with the error rate ``errors``."""
+    """Return the colour in which to draw a link between two services, given its error rate."""
     return BAD if errors >= 0.1 else WARN if errors >= 0.02 else LINE
 
 
@@ -70,7 +70,7 @@ class Beads(NamedTuple):
 def beads(plan: FleetLayout, links: Mapping[str, LinkRow], dim: Floats) -> Beads:
     """Compute the moving dots that show each link's request rate, latency and error rate.
 
-    ``dim`` holds each link's opacity factor.
+    Each link's dots are dimmed by the opacity factor given for that link.
     """
     rows = [links.get(f"{caller}>{callee}") for caller, callee in plan.links]
     counts = np.array([beads_of(row.rate) if row else 0 for row in rows], np.int64)
@@ -139,10 +139,7 @@ def _weight(row: LinkRow | None) -> float:
 
 
 def _points_on_links(plan: FleetLayout, which: Numbers, u: Floats) -> Floats:
-    """Return the 3D position of each traffic dot.
-
-    ``which`` holds the index of each dot's link, and ``u`` how far along that link the dot is, from 0 to 1.
-    """
+    """Return the 3D position of each traffic dot, given its link and its progress along it (0 to 1)."""
     steps = plan.curves.shape[1] - 1
     at = np.minimum(u * steps, steps - 1e-6)
     low = at.astype(np.int64)

@@ -81,9 +81,9 @@ def _count(rows: MessageRows, members: int, t_s: float, began_s: float, more: in
 
 
 def _distinct(rows: MessageRows, chosen: Mask, heard: Mask, members: int, t_s: float) -> Numbers:
-    """Count, for each agent, the distinct agents whose vote it has, including its own.
+    """Count, for each agent, how many different agents it has a consensus vote from, itself included.
 
-    A row that stands for several merged messages counts as that many votes.
+    A table row that represents several merged messages counts as that many votes.
     """
     got = chosen & heard
     single = got & (rows.records == 1)

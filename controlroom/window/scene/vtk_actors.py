@@ -311,7 +311,7 @@ def _unit_rgb(colour: Colour) -> tuple[float, float, float]:
 
 
 def point_camera(renderer: vtkRenderer, eye: SceneCamera) -> None:
-    """Set the renderer's camera to the position and target of ``eye``."""
+    """Move the VTK renderer's camera to the position and target of the given scene camera."""
     camera = renderer.GetActiveCamera()
     camera.SetPosition(*eye.place)
     camera.SetFocalPoint(*eye.goal)

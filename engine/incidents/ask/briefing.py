@@ -67,9 +67,9 @@ def build_llm_request(
 ) -> LlmRequest:
     """Build the request that asks the LLM worker to answer a user's question.
 
-    ``known`` holds the question and the facts collected for it. ``ours`` is the first line of the
-    answer produced without an LLM, which is shown above the LLM's text. External text, such as
-    runbooks, is kept separate from the evidence.
+    The request holds the question, the facts collected for it and the first line of the rule-based
+    answer, which is shown above the LLM's text. External text, such as runbooks, is kept separate
+    from the evidence.
     """
     told = known.told
     suspect = told.cause.suspect if told is not None else None

@@ -127,9 +127,9 @@ def number_of(key: str) -> str:
 
 
 def build_answer(known: AnswerFacts, zone: tzinfo | None = None) -> CitedAnswer:
-    """Build the answer to a user's question without an LLM.
+    """Build the answer to a user's question from the facts collected for it, without an LLM.
 
-    ``known`` holds the question and the facts collected for it. Times are shown in the time zone ``zone``.
+    Times are shown in the given time zone.
     """
     return _AnswerBuilder(known, zone).answer()
 
@@ -248,7 +248,7 @@ class _AnswerBuilder:
         )
 
     def _of_log(self) -> Iterator[Statement]:
-        """Yield the one-line answer to the question, based on the incidents in the ledger."""
+        """Yield the one-line answer to the user's question, based on the incidents in the ledger."""
         told, question, rows = self._told, self._known.question, self._known.incidents
         subject = join_with_and([*question.services, *filter(None, [question.promise])])
         if question.is_of_users:
@@ -405,10 +405,10 @@ class _AnswerBuilder:
             yield Statement(f"Less likely: {other.text}", (entry,))
 
     def _entry(self, kind: str, attempt: int = 0) -> str:
-        """Return the evidence id that cites the incident's newest ledger entry of type ``kind``.
+        """Return the evidence id that cites the incident's newest ledger entry of the given type.
 
-        If the number of a fix attempt is given in ``attempt``, later attempts are ignored. If there
-        is no such entry, return the id of the whole incident.
+        If the number of a fix attempt is given, later attempts are ignored. If there is no such
+        entry, return the id of the whole incident.
         """
         record = self._told.record if self._told is not None else ()
         begins = [place for place, row in enumerate(record) if row.kind == "attempt"]
@@ -496,7 +496,7 @@ class _AnswerBuilder:
 
 
 def _without_repeats(it: Statement, before: str) -> Statement | None:
-    """Return the statement ``it`` without the sentences that the text ``before`` already contains.
+    """Return a statement of the answer without the sentences that the preceding text already contains.
 
     Return None if no sentence remains.
     """

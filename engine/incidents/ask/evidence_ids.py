@@ -43,7 +43,7 @@ def incident_id(number: str, entry: int = 0) -> str:
 
 
 def service_state_id(service: str, at_ms: int, zone: tzinfo | None = None) -> str:
-    """Return the evidence id of the state of ``service`` at ``at_ms``, in the time zone ``zone``."""
+    """Return the id with which an answer cites a service's state at a time, such as ``orders@12:03:11``."""
     return f"{service}@{datetime.fromtimestamp(at_ms / 1_000, zone):%H:%M:%S}"
 
 
@@ -53,7 +53,7 @@ def runbook_id(path: str) -> str:
 
 
 def tool_result_id(server: str, tool: str, at_ms: int, zone: tzinfo | None = None) -> str:
-    """Return the evidence id of an MCP tool's result at ``at_ms``, in the time zone ``zone``."""
+    """Return the id with which an answer cites an MCP tool's result, such as ``logs/query@12:03:11``."""
     name = "_".join(server.replace("/", "_").replace("@", "_").split())
     return f"{name}/{tool}@{datetime.fromtimestamp(at_ms / 1_000, zone):%H:%M:%S}"
 

@@ -34,7 +34,7 @@ TOOL_TIMEOUT_S = 15.0
 def add_external_context(
     ledger: Path, known: AnswerFacts, tell: Callable[[str], None], order: LlmRequest
 ) -> LlmRequest:
-    """Add external tool results and semantic runbook matches to the LLM request ``order``."""
+    """Add results from external tools and from semantic runbook search to the given LLM request."""
     if order.task not in TASKS_WITH_EXTERNAL_CONTEXT:
         return order
     books = semantic_runbook_quotes(ledger, known) or order.quotes
@@ -78,10 +78,9 @@ def semantic_runbook_quotes(ledger: Path, known: AnswerFacts) -> Sequence[Extern
 def query_external_tools(
     ledger: Path, known: AnswerFacts, tell: Callable[[str], None]
 ) -> Sequence[ExternalQuote]:
-    """Query every configured MCP tool about an incident, and return excerpts for the LLM.
+    """Query every configured MCP tool about the incident that a user asked about.
 
-    ``known`` holds the user's question and the incident. The callback ``tell`` receives progress
-    and error messages.
+    Return excerpts of the results for the LLM. Progress and error messages go to the given callback.
     """
     if known.told is None:
         return ()

@@ -64,9 +64,9 @@ def disambiguation_prefix(
 ) -> str:
     """Return the words that start an answer to clarify which incident it is about.
 
-    ``rows`` are the incidents that match the question, and the answer is about the first. The
-    prefix mentions other open incidents, or when the incident happened if it is closed. It is empty
-    if there is no ambiguity.
+    The answer is about the first of the incidents that match the question. The prefix mentions
+    other open incidents, or when the incident happened if it is closed. It is empty if there is no
+    ambiguity.
     """
     row, aim = rows[0], question.aim
     if question.incident or aim in (
@@ -108,10 +108,7 @@ def answer_downtime(
     zone: tzinfo | None,
     now_ms: int,
 ) -> str:
-    """Describe how long user requests failed and why.
-
-    ``rows`` are the incidents that may have affected users.
-    """
+    """Describe how long user requests failed and why, given the incidents that may have affected users."""
 
     def lasted_ms(bad: FailurePeriod) -> int:
         return (bad[1] or now_ms) - bad[0]
@@ -175,7 +172,7 @@ def answer_durations(
     now_ms: int,
     log_ends_ms: int = 0,
 ) -> str:
-    """Describe the duration of each incident in ``rows`` and their total."""
+    """Describe the duration of each of the given incidents, and their total."""
     when = f" {question.when}" if question.when else ""
     ends_ms = log_ends_ms or now_ms
     ordered = sorted(rows, key=lambda it: it.opened_ms)
@@ -215,9 +212,9 @@ def why_unanswerable(question: ParsedQuestion, services: Iterable[str]) -> str:
 
 
 def _list_newest(named: Sequence[str]) -> str:
-    """Format the last few items of the list ``named`` as the end of a sentence, such as ``: a; b``.
+    """Format the newest few incident or fix descriptions as the end of a sentence, such as ``: a; b``.
 
-    ``named`` holds descriptions of incidents or fixes, oldest first.
+    The descriptions are given oldest first.
     """
     once = list(dict.fromkeys(reversed(named)))[::-1]  # A repeated entry keeps its last position.
     times = Counter(named)
@@ -237,9 +234,9 @@ def answer_no_match(question: ParsedQuestion, subject: str) -> str:
 
 
 def answer_quiet_period(question: ParsedQuestion, subject: str, ends: str) -> str:
-    """Return the answer for a time range without incidents.
+    """Return the answer to a question about a time range in which there were no incidents.
 
-    ``ends`` is the formatted time at which monitoring stopped, or empty if it covered the whole range.
+    If monitoring stopped before the end of the range, pass the formatted time at which it stopped.
     """
     about_it = _subject_qualifier(subject)
     known = f"; the engine's last update was {ends}" if ends else ""
@@ -276,7 +273,7 @@ def answer_remediations(
     zone: tzinfo | None,
     now_ms: int,
 ) -> str:
-    """List the restarts, rollbacks and other fixes of the incidents ``rows``, with their times."""
+    """List the restarts, rollbacks and other fixes of the given incidents, with their times."""
     when = f" {question.when}" if question.when else ""
     about_it = f" in incidents{_subject_qualifier(subject)}" if subject else ""
     done = sorted((it for it in rows if it.repair), key=lambda it: it.opened_ms)
@@ -289,7 +286,7 @@ def answer_remediations(
 def answer_incident_count(
     question: ParsedQuestion, subject: str, rows: tuple[PastIncident, ...], log_ends_ms: int = 0
 ) -> str:
-    """Return a sentence that gives the number of incidents in ``rows`` and names the newest ones.
+    """Return a sentence that counts the given incidents and names the newest ones.
 
     If the ledger is a static copy, ``log_ends_ms`` is the time of its last entry.
     """
@@ -319,7 +316,7 @@ def answer_counts_by_service(question: ParsedQuestion, rows: Iterable[PastIncide
 def answer_longest_incident(
     question: ParsedQuestion, row: PastIncident, now_ms: int, log_ends_ms: int = 0
 ) -> str:
-    """Return the answer to "which incident was the longest?", naming the incident ``row``.
+    """Return the answer to "which incident was the longest?", naming the given incident.
 
     If the ledger is a static copy, ``log_ends_ms`` is the time of its last entry.
     """
@@ -335,14 +332,14 @@ class IncidentAnswerer:
     def __init__(
         self, told: Postmortem, account: IncidentSummary, now_ms: int, zone: tzinfo | None
     ) -> None:
-        """Use the postmortem ``told`` as the source, and show times in the time zone ``zone``."""
+        """Store the incident's postmortem as the source of answers, and the time zone for displayed times."""
         self._told = told
         self._account = account
         self._now_ms = now_ms
         self._zone = zone
 
     def answer(self, question: ParsedQuestion, before: tuple[PastIncident, ...] = ()) -> str:
-        """Return the direct answer to ``question``. ``before`` lists similar earlier incidents."""
+        """Return the direct answer to a question about this incident, given similar earlier incidents."""
         by_aim: dict[QuestionIntent | None, Callable[[], str]] = {
             QuestionIntent.WHY: self._why,
             QuestionIntent.LASTED: self._times,

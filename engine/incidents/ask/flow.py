@@ -27,7 +27,7 @@ AnswerFeedbackCallback = Callable[[bool], None]
 
 
 def llm_worker_socket(folder: Path | None) -> Path | None:
-    """Return the LLM worker's socket in the data directory ``folder``, or None if there is none."""
+    """Return the LLM worker's socket in the given data directory, or None if there is none."""
     path = DataPaths(folder).scribe_socket if folder is not None else None
     return path if path is not None and path.exists() else None
 
@@ -35,9 +35,9 @@ def llm_worker_socket(folder: Path | None) -> Path | None:
 def request_llm_answer(
     order: LlmRequest, scribe: Path, tell: AskProgressCallback
 ) -> LlmAnswer | LlmFailure:
-    """Send the request ``order`` to the LLM worker, and return the LLM's answer or the failure.
+    """Send a request over the LLM worker's socket, and return the LLM's answer or the failure.
 
-    ``scribe`` is the path of the worker's socket. The callback ``tell`` receives progress messages.
+    Progress messages go to the given callback.
     """
     try:
         return asyncio.run(request_llm_text(scribe, order, tell))
@@ -48,11 +48,11 @@ def request_llm_answer(
 def generate_answers(
     place: Path, text: str, width: int
 ) -> Generator[str, None, AnswerFeedbackCallback | None]:
-    """Yield successive answers to the question ``text``; each replaces the previous one.
+    """Yield successive answers to a user's question; each replaces the previous one.
 
-    ``place`` is a data directory or a ledger file. If ``text`` is an evidence id, that evidence is
-    shown. If an LLM wrote the answer, the generator returns a callback that records whether it
-    helped.
+    The facts come from a data directory or a ledger file. If the user typed an evidence id such as
+    ``7:41``, that evidence is shown. If an LLM wrote the answer, the generator returns a callback
+    that records whether the answer helped.
 
     Raises:
         Malformed: The ledger is unusable or has no such incident.

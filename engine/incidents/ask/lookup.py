@@ -64,7 +64,7 @@ class EvidenceLookup:
     """Reader of one instance's ledger and state history, used to answer questions."""
 
     def __init__(self, ledger: Path) -> None:
-        """Open the ledger file ``ledger``.
+        """Open the given ledger file.
 
         Raises:
             Malformed: The ledger is unusable. The message names the file and the fix.
@@ -136,7 +136,9 @@ class EvidenceLookup:
         )
 
     def for_people(self, known: AnswerFacts) -> AnswerFacts:
-        """Return ``known`` with the findings' own texts. An LLM must not receive the result.
+        """Return the facts for an answer with the original text of each health check finding added.
+
+        That text is for human readers only. An LLM must not receive the result.
 
         Raises:
             Malformed: The ledger is damaged.
@@ -188,7 +190,7 @@ class EvidenceLookup:
     def _read_up(
         self, question: ParsedQuestion, row: PastIncident | None, rows: Sequence[PastIncident]
     ) -> tuple[tuple[PastIncident, ...], tuple[SearchMatch, ...]]:
-        """Return the earlier incidents that resemble the incident ``row``, and the matching runbooks."""
+        """Return the earlier incidents that resemble the given incident, and the matching runbooks."""
         sought = search_query_for(question, row)
         folder = runbook_directory(data_dir_of_ledger(self.ledger))
         # Use keyword search only, so the built-in answer never waits. ``engine.incidents.ask.external_context``

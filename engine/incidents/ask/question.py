@@ -428,8 +428,8 @@ class _NameMatcher:
     def match(self, word: str, before: str, after: Sequence[str]) -> str:
         """Return the service or SLO name that a word in a question refers to, or an empty string.
 
-        The neighboring words ``before`` and ``after`` are considered: in "any orders" and "orders
-        lost", "orders" is an ordinary noun and not a service.
+        The neighboring words are considered: in "any orders" and "orders lost", "orders" is an
+        ordinary noun and not a service.
         """
         if word.endswith("s") and (
             before in _QUANTIFIERS or not _LOSS_WORDS.isdisjoint((before, *after))
@@ -438,9 +438,9 @@ class _NameMatcher:
         return self._spellings.match(word) or self._plain.get(word, "")
 
     def beside(self, word: str) -> set[Concept]:
-        """Return ``Concept.PEOPLE`` in a set if ``word`` names the SLO and also means users.
+        """Return ``{Concept.PEOPLE}`` if a word in a question is both the SLO's name and a word for users.
 
-        An example is an SLO named "customers". For any other word, the set is empty.
+        An example is an SLO named "customers". For any other word, return an empty set.
         """
         is_people = word == self.subject and concept_of(word) is Concept.PEOPLE
         return {Concept.PEOPLE} if is_people else set()
@@ -498,15 +498,14 @@ def matching_incidents(
     now_ms: int = 0,
     felt: Collection[str] | None = None,
 ) -> list[PastIncident]:
-    """Return the incidents among ``rows`` that ``question`` may refer to, best match first.
+    """Return the incidents that ``question`` may refer to, best match first.
 
     Open incidents come first, then those caused by a named service, then the newest. An incident
     that ended without a diagnosis ranks below a diagnosed one from shortly before. If the question
     asks for the worst, the longest comes first; open incidents count until ``now_ms``. If it names
     a point in time, the incident nearest to that time comes first.
 
-    ``felt``, if given, holds the keys of the incidents that affected users. A question about users
-    matches only those.
+    If the keys of the incidents that affected users are given, a question about users matches only those.
     """
     if not question.is_of_users or question.incident:
         felt = None
@@ -557,11 +556,11 @@ def incident_keywords(row: PastIncident) -> set[str]:
 def similar_incidents_before(
     row: PastIncident | None, rows: Sequence[PastIncident], by_words: Collection[str] = ()
 ) -> tuple[PastIncident, ...]:
-    """Return the earlier, closed incidents that resemble the incident ``row``.
+    """Return the earlier, closed incidents that resemble the given incident.
 
     Incidents of the same service come first, starting with the same fault kind. They are followed
-    by other services' incidents of that fault kind that the keyword search found. ``by_words``
-    holds the incident keys from that search.
+    by other services' incidents of that fault kind, if they are among the given keyword search
+    results.
     """
     if row is None or not row.service:
         return ()

@@ -23,18 +23,18 @@ ANCHOR_WORDS = 3
 
 
 def search_query_for(question: ParsedQuestion, row: PastIncident | None) -> Sought:
-    """Return the runbook search query for the incident ``row``, or else for the question text."""
+    """Return the runbook search query for the given incident or, without one, for the question's text."""
     if row is not None:
         return query_for_incident(row)
     return Sought(question.text, next(iter(question.services), ""))
 
 
 def relevant_runbooks(found: Iterable[SearchMatch], service: str, said: str) -> list[SearchMatch]:
-    """Return the top runbooks among the search results ``found`` that are clearly relevant.
+    """Return the top runbooks among the search results that are clearly relevant.
 
     A runbook is relevant if it covers ``service``, or if its title shares a word with the service
-    name or with the query text ``said``. The filter is strict because a wrong runbook is worse than
-    none during an incident.
+    name or with the query. The filter is strict because a wrong runbook is worse than none during
+    an incident.
     """
     wanted = {*search_terms(said), *search_terms(service)}
     chosen = (

@@ -26,8 +26,8 @@ class LiveRelease(NamedTuple):
 def releases_in(runs: Iterable[ProcessChange]) -> dict[str, LiveRelease]:
     """Map each release name that a user may type to the release's services and go-live time.
 
-    ``runs`` holds the recorded process changes of the services, oldest first. The names include the
-    image tag with and without a ``v``, so ``v2.4.1`` matches ``shop/payments:2.4.1@sha256:…``.
+    The input is the services' recorded process changes, oldest first. The names include the image
+    tag with and without a ``v``, so ``v2.4.1`` matches ``shop/payments:2.4.1@sha256:…``.
     """
     first: dict[tuple[str, str], int] = {}
     for run in runs:  # Most entries are restarts of the same release.

@@ -8,7 +8,7 @@ from engine.llm.request import LlmAnswer
 
 
 def merge_llm_text(answer: CitedAnswer, written: LlmAnswer) -> CitedAnswer:
-    """Insert the LLM's text ``written`` after the first line of ``answer``, the non-LLM answer."""
+    """Insert the LLM's text after the first line of the rule-based answer."""
     ours = first_line(answer)
     told = [Statement(it.text, it.evidence) for it in written.sentences]
     lead = (*answer.lead[:1], *(it for it in told if it.text != ours))

@@ -156,10 +156,10 @@ def _narrow_to_part_of_day(
 
 
 def _relation_to(text: str, found: re.Match[str]) -> str:
-    """Return the word ``since``, ``after`` or ``before`` if it precedes a time phrase in ``text``.
+    """Return the word "since", "after" or "before" if it precedes the matched time phrase in a question.
 
-    ``found`` is the regex match of the time phrase. Return an empty string if no such word applies
-    to it. "Before yesterday's outage" refers to that outage, not to the time before yesterday.
+    Return an empty string if no such word applies to the phrase. "Before yesterday's outage" refers
+    to that outage, not to the time before yesterday.
     """
     beside = _RELATION_WORD.search(text[: found.start()])
     how = _RELATIONS.get(beside["how"], beside["how"]) if beside is not None else ""
@@ -167,10 +167,9 @@ def _relation_to(text: str, found: re.Match[str]) -> str:
 
 
 def _remove_time_phrase(text: str, found: re.Match[str], how: str) -> str:
-    """Remove a time phrase from the question ``text``.
+    """Remove a matched time phrase from the text of a question.
 
-    ``found`` is the regex match of the phrase. The preceding word ``how``, such as "since", and
-    later matches of the same pattern are removed too.
+    The preceding word, such as "since", and later matches of the same pattern are removed too.
     """
     head = text[: found.start()]
     return (
@@ -179,9 +178,9 @@ def _remove_time_phrase(text: str, found: re.Match[str], how: str) -> str:
 
 
 def _apply_relation(how: str, span: QuestionTimeRange) -> QuestionTimeRange:
-    """Return the time range before, after or since the range ``span``.
+    """Return the time range before, after or since the given range, depending on the given word.
 
-    ``how`` is ``before``, ``after`` or ``since``. If it is empty, ``span`` is returned unchanged.
+    If the word is empty, the range is returned unchanged.
     """
     named = re.sub("^(?:on|in|since) ", "", span.said)
     if how == "before":

@@ -27,7 +27,7 @@ class UserAvailability(msgspec.Struct, frozen=True):
     """Start and end of each period for which measurements exist."""
 
     def knows(self, row: PastIncident, now_ms: int) -> bool:
-        """Check whether the measurements show if users were affected during the incident ``row``.
+        """Check whether the measurements show if users were affected during the given incident.
 
         They do if a failure was measured during the incident, or if they cover the whole incident.
         """
@@ -46,7 +46,10 @@ class UserAvailability(msgspec.Struct, frozen=True):
     def with_probes(
         self, incidents: Sequence[tuple[PastIncident, ProbeEvidence]]
     ) -> "UserAvailability":
-        """Return a copy that includes the probe results recorded in the ledger for ``incidents``."""
+        """Return a copy of the availability data that includes the probe results of the given incidents.
+
+        Those results are recorded in the ledger.
+        """
         spans = (bad for _, probes in incidents for bad in probes.bad)
         covered = ((it.opened_ms, it.closed_ms) for it, probes in incidents if probes.is_complete)
         new = [
@@ -61,7 +64,7 @@ class UserAvailability(msgspec.Struct, frozen=True):
         )
 
     def within(self, since_ms: int, until_ms: int) -> "UserAvailability":
-        """Return a copy limited to a time range. An ``until_ms`` of 0 means no upper limit."""
+        """Return a copy of the availability data limited to a time range. An end of 0 means no upper limit."""
         end_ms = until_ms or FOREVER_MS
 
         def cut(spans: Iterable[FailurePeriod]) -> tuple[FailurePeriod, ...]:
@@ -75,7 +78,7 @@ class UserAvailability(msgspec.Struct, frozen=True):
 
 
 def _merged(spans: Iterable[FailurePeriod]) -> tuple[FailurePeriod, ...]:
-    """Sort the time periods ``spans`` and merge those that overlap."""
+    """Sort the given time periods and merge those that overlap."""
     found: list[FailurePeriod] = []
     for began_ms, ended_ms in sorted(spans):
         if found and began_ms <= (found[-1][1] or FOREVER_MS):
@@ -156,7 +159,7 @@ def user_impacting_incidents(
 
 
 def _overlaps_incident(spans: Iterable[FailurePeriod], row: PastIncident, now_ms: int) -> bool:
-    """Check whether any of the time periods ``spans`` overlaps the incident ``row``."""
+    """Check whether any of the given time periods overlaps the incident."""
     ends_ms = row.closed_ms or now_ms
     return any(
         began <= ends_ms and (ended or FOREVER_MS) >= row.opened_ms for began, ended in spans
@@ -166,7 +169,7 @@ def _overlaps_incident(spans: Iterable[FailurePeriod], row: PastIncident, now_ms
 def incident_behind_outage(
     bad: FailurePeriod, rows: Iterable[PastIncident], now_ms: int
 ) -> PastIncident | None:
-    """Return the incident that best explains the outage ``bad``, or None.
+    """Return the incident that best explains the given outage, or None.
 
     Incidents with a known cause are preferred, then the one with the longest overlap.
     """

@@ -208,9 +208,8 @@ def detect_incidents(
 ) -> list[BacktestIncident]:
     """Run detection on past metrics, and return the incidents that the swarm would have opened.
 
-    ``grids`` holds the metric samples. Samples before the time ``from_s`` only establish the
-    baseline. The log ``lines`` must be sorted by time. The detectors never see data from after the
-    time being evaluated.
+    Metric samples before the time ``from_s`` only establish the baseline. The log lines must be
+    sorted by time. The detectors never see data from after the time being evaluated.
     """
     services, calls = fleet.services, fleet.calls
     history = History(services, calls, changes, MAX_SAMPLES)

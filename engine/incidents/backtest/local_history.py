@@ -114,7 +114,7 @@ def _read(
     most: int,
     tally: LogLineCounter,
 ) -> tuple[int, float | None]:
-    """Add the log lines in ``file`` to the line counter ``tally``.
+    """Add the log lines in ``file`` to the given line counter.
 
     Return the number of bytes read, and the time of the first line within the backtest's time range.
     """

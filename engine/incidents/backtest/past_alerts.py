@@ -94,7 +94,7 @@ def _contiguous_ranges(times: Sequence[float], apart_s: float) -> Iterable[tuple
 
 
 def starts_of(found: Iterable[PrometheusSeries], label: str) -> list[ChangeEvent]:
-    """Return a start event for each service start shown by the process start time metrics ``found``.
+    """Return an event for each service start that the given process start time metrics show.
 
     The metrics do not show who started the service.
     """

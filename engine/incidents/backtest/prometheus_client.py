@@ -179,9 +179,7 @@ async def download_history(
     kept: PrometheusResponseCache,
     told: DownloadProgressCallback,
 ) -> DownloadedHistory:
-    """Download the metrics of the time range ``span`` from Prometheus, and return a summary.
-
-    The responses are stored in the cache ``kept``.
+    """Download the metrics of a time range from Prometheus into the given cache, and return a summary.
 
     Raises:
         Malformed: The server is unusable or has no data in that time range.
@@ -231,7 +229,7 @@ async def download_history(
 async def _discover_labels(
     asking: _RateLimitedClient, names: list[str], label: str, at_s: int
 ) -> tuple[list[dict[str, str]], list[str]]:
-    """Return the label sets of the metrics ``names``, and the metrics too large to query."""
+    """Return the label sets of the named metrics, and the metrics that are too large to query."""
     try:
         found = await asking.at(questions.label_discovery_query(names, label), at_s)
         return [it.metric for it in found], []
@@ -317,7 +315,7 @@ async def _ensure_cached(
 ) -> bool:
     """Fetch and cache the response to one Prometheus query, unless it is already cached.
 
-    Return whether the server answered for the whole time range ``stretch``.
+    Return whether the server answered for the whole requested time range.
     """
     body = kept.get(asked, stretch, step_s)
     # Retry a query that failed in an earlier backtest.

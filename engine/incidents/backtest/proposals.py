@@ -58,7 +58,7 @@ def looks_stateful(service: str) -> bool:
 def propose_fix(
     noticed: BacktestIncident, changes: tuple[ChangeEvent, ...] = ()
 ) -> BacktestProposal:
-    """Return the fix that the swarm would have proposed for the incident ``noticed``."""
+    """Return the fix that the swarm would have proposed for an incident that the backtest detected."""
     best = next(iter(noticed.suspects), None)
     if best is None or best.percent < MIN_SUSPECT_PERCENT:
         return BacktestProposal("", "nothing", "no cause was found")

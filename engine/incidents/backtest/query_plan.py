@@ -175,7 +175,7 @@ def plan_queries(
 ) -> QueryPlan:
     """Choose the Prometheus queries, query step and time chunks for a backtest.
 
-    ``looked`` holds the label sets found on the metrics ``names``. ``sample_s`` is the scrape
+    The choice is based on the metric names, the label sets found on those metrics and the scrape
     interval in seconds.
 
     Raises:
@@ -272,7 +272,7 @@ def _queries(
     values: Mapping[str, Mapping[str, Collection[str]]],
     edges: Collection[str],
 ) -> Iterator[BacktestQuery]:
-    """Yield the candidate PromQL queries for the metrics ``names``.
+    """Yield the candidate PromQL queries for the named metrics.
 
     Each query has ``_RANGE_PLACEHOLDER`` where its range selector will go.
     """
@@ -320,7 +320,7 @@ def _step(series: int, span_s: int, sample_s: float) -> int:
 
 
 def _split_into_chunks(span: TimeChunk, step_s: int, series: int) -> Iterator[TimeChunk]:
-    """Split the time range ``span`` into chunks that are each small enough for one query.
+    """Split a time range into chunks that are each small enough for one Prometheus query.
 
     The boundaries are fixed, so that repeated backtests get the same chunks.
     """
@@ -341,9 +341,9 @@ def _split_into_chunks(span: TimeChunk, step_s: int, series: int) -> Iterator[Ti
 
 
 def auxiliary_queries(there: Collection[str], label: str, step_s: int) -> tuple[BacktestQuery, ...]:
-    """Return the queries for firing alerts and for service start times.
+    """Return the PromQL queries for firing alerts and for service start times.
 
-    The second query is included only if ``there``, the server's metric names, has a start time metric.
+    The second query is included only if the server has a start time metric.
     """
     starts = next((it for it in _STARTS if it in there), "")
     # Include alerts that fired between two steps, and drop labels that only distinguish replicas.

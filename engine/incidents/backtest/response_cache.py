@@ -34,8 +34,8 @@ class _Unfinished(msgspec.Struct):
     def is_meant(self, label: str, span: TimeChunk) -> bool:
         """Check whether a new backtest is a rerun of this interrupted one.
 
-        It is if it uses the same service label, ends less than a day later, and its time range
-        ``span`` has the same start or the same length.
+        A rerun uses the same service label, ends less than a day later, and has a time range with
+        the same start or the same length.
         """
         is_same_day = abs(span.from_s - self.from_s) < SAME_RANGE_TOLERANCE_S
         is_as_long = abs(span.to_s - span.from_s - self.to_s + self.from_s) < SAME_RANGE_TOLERANCE_S
@@ -47,14 +47,14 @@ class PrometheusResponseCache:
     """The cached responses of one Prometheus server."""
 
     def __init__(self, folder: Path, server: str) -> None:
-        """Use a subdirectory of ``folder`` that is specific to ``server``."""
+        """Keep this Prometheus server's responses in their own subdirectory of the given directory."""
         self.folder = folder / hashlib.sha256(server.encode()).hexdigest()[:16]
 
     def begin(self, label: str, span: TimeChunk) -> TimeChunk:
         """Start a download and return the time range to query.
 
         If a matching backtest was interrupted, return its range so that its cached responses are
-        reused. Otherwise return ``span``.
+        reused. Otherwise return the requested range.
         """
         self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         for path in self.folder.iterdir():

@@ -109,10 +109,9 @@ def harmless_restarts(
 
 
 def limit_of(metric: str, most: float) -> tuple[str, float] | None:
-    """Return the resource kind and the limit to suggest for a utilization metric.
+    """Return the resource kind and the limit to suggest for a utilization metric, given its peak value.
 
-    ``most`` is the metric's peak value. Return None if the metric is not a utilization ratio or its
-    peak was too low.
+    Return None if the metric is not a utilization ratio or its peak was too low.
     """
     words = set(re.split(r"[^a-z]+", metric.lower()))
     kind = next((it for it, named in _RESOURCE_KEYWORDS.items() if words & named), "")

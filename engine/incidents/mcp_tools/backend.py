@@ -80,7 +80,7 @@ class LedgerToolBackend:
         )
 
     def incidents(self, wanted: PastIncidentFilter, most: int) -> StructuredToolResult:
-        """List the newest incidents that match ``wanted``, one per line."""
+        """List the newest incidents that match the given filters, one per line."""
         with self._past() as past:
             _check_service(past, wanted.service)
             rows = [it for it in past.all() if is_confirmed_incident(it) and wanted.fits(it)]
@@ -206,7 +206,7 @@ def _line(it: PastIncident) -> str:
 
 
 def select_incident(rows: Sequence[PastIncident], wanted: str) -> PastIncident:
-    """Return the incident with the key or number ``wanted``, or the newest if it is empty.
+    """Return the incident with the given key or number, or the newest incident if none is given.
 
     Raises:
         Malformed: There is no such incident.

@@ -30,7 +30,7 @@ class ToolBackend(Protocol):
         ...
 
     def incidents(self, wanted: PastIncidentFilter, most: int) -> StructuredToolResult:
-        """List the newest incidents that match ``wanted``, one per line."""
+        """List the newest incidents that match the given filters, one per line."""
         ...
 
     def story(self, incident: str) -> str:
@@ -114,7 +114,7 @@ class NoArguments(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def tools(looking: ToolBackend, now_ms: Callable[[], int]) -> Sequence[McpTool[Any]]:
-    """Return the definitions of the MCP tools, which read their data from the backend ``looking``.
+    """Return the definitions of the MCP tools, which read their data from the given backend.
 
     ``now_ms`` returns the current time, for filters such as "the last 3 hours".
     """

@@ -56,12 +56,12 @@ class RunbookSearchResult(msgspec.Struct, frozen=True):
 
 
 def incident_list_result(rows: Sequence[PastIncident], most: int) -> IncidentListResult:
-    """Build the structured result for the first ``most`` incidents of ``rows``."""
+    """Build the structured MCP result for a list of incidents, cut to the given maximum length."""
     return IncidentListResult(tuple(map(_incident, rows[:most])), max(0, len(rows) - most))
 
 
 def runbook_search_item(found: SearchMatch, place: str, *, is_whole: bool) -> Helps:
-    """Build the structured form of a search result, with its full text if ``is_whole``."""
+    """Build the structured MCP form of a runbook search result, optionally with its full text."""
     entry = found.entry
     return Helps(entry.source, entry.title, place, entry.text if is_whole else found.excerpt)
 

@@ -52,7 +52,7 @@ PAGE = """\
 
 
 def text(said: str) -> str:
-    """Escape the text ``said`` so that HTML shows it literally."""
+    """Escape a text so that HTML shows it literally."""
     return escape(plain(said))
 
 

@@ -232,7 +232,7 @@ def _evidence_of_no_impact(
 def _possibly_affecting_users(
     gathered: IncidentCollector, others: Iterable[str], seen: Sequence[ScreenState]
 ) -> tuple[str, ...]:
-    """Return the incidents among ``others`` that may have caused the user impact.
+    """Return those of the other incidents that may have caused the impact on users.
 
     If the agents probe a URL, these are the incidents of services that the URL depends on.
     """
@@ -319,7 +319,10 @@ def _cause(incident: IncidentLifecycleState, gathered: IncidentCollector) -> Roo
 
 
 def _confirmed(diagnosed: RootCauseAnalysis, cause: SuspectedCause) -> RootCauseAnalysis:
-    """Return the analysis for a confirmed cause, with the evidence of a diagnosis that agrees."""
+    """Return the root cause analysis for an incident whose cause has been confirmed.
+
+    It includes the evidence of a diagnosis that agrees with that cause.
+    """
     agrees = diagnosed.suspect is not None and diagnosed.suspect.service == cause.service
     suspect = PostmortemSuspect(
         text=broke(cause, over=True),
@@ -336,7 +339,7 @@ def _confirmed(diagnosed: RootCauseAnalysis, cause: SuspectedCause) -> RootCause
 def _distinct(
     suspects: Iterable[PostmortemSuspect], listed: Iterable[PostmortemSuspect]
 ) -> tuple[PostmortemSuspect, ...]:
-    """Return ``suspects`` without duplicates and without those already in ``listed``.
+    """Return the suspected causes without duplicates and without those that are already listed.
 
     Duplicates arise because suspects of different fault kinds have the same text if they cite the same error.
     """

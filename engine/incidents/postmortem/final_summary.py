@@ -53,7 +53,7 @@ def _user_impact(
 ) -> UserImpact:
     """Return the user impact that the incident's notifications reported.
 
-    If none was stored, compute the impact from the engine's state snapshots ``seen``.
+    If none was stored, compute the impact from the engine's state snapshots.
     """
     counted = gathered.beside.felt
     if felt.subject:

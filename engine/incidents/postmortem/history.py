@@ -56,10 +56,7 @@ def zone_at(at_ms: int) -> tzinfo:
 
 
 def ledger_at(place: Path) -> Path:
-    """Return the path of the ledger file for ``place``.
-
-    ``place`` is a data directory, a drill's directory, or the ledger file itself.
-    """
+    """Return the path of the ledger file, given a data directory, a drill's directory or the file itself."""
     inside = (DataPaths(place).engine_ledger, place / DataPaths(place).engine_ledger.name)
     return next((path for path in inside if path.is_file()), place)
 
@@ -70,9 +67,10 @@ class IncidentHistory:
     def __init__(
         self, ledger: Path, cache: Path | None = None, *, for_people: bool = False
     ) -> None:
-        """Open the ledger file ``ledger``. ``cache`` is the directory for its index.
+        """Open a ledger file, and keep its incident index in the given cache directory.
 
-        Findings have their own texts only if ``for_people`` is set. An LLM must not receive them.
+        The original text of health check findings is included only if ``for_people`` is true. An
+        LLM must not receive that text.
 
         Raises:
             Malformed: The ledger cannot be used. The message names the file and the fix.
@@ -84,7 +82,7 @@ class IncidentHistory:
 
     @cached_property
     def fleet(self) -> Manifest:
-        """The manifest of the monitored services, as of the ledger's newest epoch."""
+        """The manifest of the monitored services, from the newest configuration in the ledger."""
         founding, charters = (
             self._fold.manifest,
             DataPaths(data_dir_of_ledger(self.ledger)).charters,
@@ -128,7 +126,7 @@ class IncidentHistory:
     def _from_first_failure(
         self, row: PastIncident, beside: Mapping[str, OffLedgerDetails]
     ) -> PastIncident:
-        """Return the incident ``row`` with its start moved back to the first failed probe, if earlier."""
+        """Return the incident with its start time moved back to the first failed probe, if that is earlier."""
         found = self._index.incident(row.key)
         felt = beside.get(row.key, NO_EXTRA_DETAILS).felt
         since_ms = felt.since_ms if felt is not None and not found.steps else 0
@@ -149,7 +147,9 @@ class IncidentHistory:
         return failure_periods(colours) if colours else None
 
     def postmortem(self, key: str, *, for_people: bool = False) -> Postmortem:
-        """Build the postmortem of the incident ``key``. ``for_people`` adds the findings' own texts.
+        """Build the postmortem of the incident with the given key.
+
+        If ``for_people`` is true, it includes the original text of health check findings.
 
         Raises:
             Malformed: There is no such incident, or the ledger is damaged.
@@ -201,7 +201,7 @@ class IncidentHistory:
         return probe_evidence(found.probes, row.opened_ms, row.closed_ms, f, hold_ms)
 
     def story(self, key: str, width: int = WIDTH) -> str:
-        """Return the postmortem of ``key`` as plain text wrapped to ``width``, in local time.
+        """Return an incident's postmortem as plain text wrapped to ``width``, with times in local time.
 
         Raises:
             Malformed: There is no such incident, or the ledger is damaged.
@@ -258,7 +258,7 @@ class IncidentHistory:
 
 
 def _with_observed_details(row: PastIncident, beside: OffLedgerDetails | None) -> PastIncident:
-    """Return the incident ``row`` with the title that its notifications used.
+    """Return the given incident with the title that its notifications used.
 
     That title is more specific than the ledger's: it has the alert's real name, or the cause read
     from the full log line.

@@ -30,10 +30,10 @@ class ProbeStateChange(NamedTuple):
 def record_probe_report(
     colours: list[ProbeStateChange], received_ms: int, probed: SloProbeReported
 ) -> None:
-    """Update ``colours``, the list of changes between probe success and failure, with a new report.
+    """Update the list of changes between SLO probe success and failure with a new probe report.
 
-    Each report of the SLO probe gives how long its state has held. The time of receipt includes the
-    delay of reaching the ledger, so the earliest computed start is the most accurate.
+    Each report gives how long the probe's state has held. The time of receipt includes the delay of
+    reaching the ledger, so the earliest computed start is the most accurate.
     """
     since_ms = received_ms - probed.held_ms
     if not colours or colours[-1].green is not probed.green:
@@ -66,7 +66,7 @@ def failure_periods(colours: Sequence[ProbeStateChange]) -> list[FailurePeriod]:
 def periods_during(
     spans: Sequence[FailurePeriod], from_ms: int, to_ms: int, hold_ms: int
 ) -> tuple[FailurePeriod, ...]:
-    """Return the failure periods in ``spans`` that belong to an incident from ``from_ms`` to ``to_ms``.
+    """Return those failure periods that belong to an incident lasting from ``from_ms`` to ``to_ms``.
 
     A ``to_ms`` of 0 means that the incident is open. A failure that ended less than ``hold_ms``
     before the incident, or before another included failure, is included too.

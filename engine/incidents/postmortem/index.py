@@ -70,7 +70,7 @@ class IndexedIncident(msgspec.Struct):
     """The probe results of each agent."""
 
     def aligned_ms(self, number: int, at_ms: int) -> int:
-        """Correct the time ``at_ms`` of the ledger entry ``number`` for later jumps of the system clock.
+        """Correct the timestamp of one of the incident's ledger entries for later jumps of the system clock.
 
         All times of the incident then follow the clock as it was at the incident's end.
         """
@@ -81,9 +81,9 @@ class IncidentIndex:
     """An index of the incidents in one ledger."""
 
     def __init__(self, fold: LedgerFileReplayer, folder: Path | None = None) -> None:
-        """Open the incident index for the ledger that the replayer ``fold`` reads.
+        """Open the incident index for the ledger that the given replayer reads.
 
-        The cache file is stored in the directory ``folder``.
+        The index is cached as a file in the given directory.
         """
         self._fold = fold
         self._db = _open(fold.path, folder or _cache())
@@ -296,7 +296,7 @@ class IncidentIndex:
 
 
 def index_of(ledger: Path, folder: Path | None = None) -> Path:
-    """Return the path of the index for ``ledger``, in ``folder`` or else in the user's cache directory."""
+    """Return the path of a ledger's incident index, in the given directory or else the user's cache."""
     name = hashlib.sha256(str(ledger.resolve()).encode()).hexdigest()[:24]
     return (folder or _cache()) / f"{name}.sqlite"
 

@@ -78,7 +78,7 @@ class LedgerFileReplayer:
         return replay
 
     def row(self, number: int) -> StoredEntryRow | None:
-        """Return the database row of the ledger entry with sequence number ``number``, or None.
+        """Return the database row of the ledger entry with the given sequence number, or None.
 
         Raises:
             Malformed: The ledger is damaged.

@@ -34,9 +34,9 @@ def row_of(
 ) -> PastIncident:
     """Return the summary of ``incident`` that is shown in the incident list.
 
-    ``said`` holds the notes that people wrote, and ``noted`` is the newest one. The state machine
-    ``council`` supplies the actions that were taken outside the swarm. ``findings`` holds the
-    incident's earlier findings, which the state machine drops when they clear.
+    It includes the notes that people wrote, and the actions that were taken outside the swarm,
+    which come from the state machine. The incident's earlier health check findings are passed in
+    too, because the state machine drops them when they clear.
     """
     account = build_summary(
         incident, council, SummaryContext(opened_ms, closed_ms, findings=findings)
@@ -72,7 +72,7 @@ def row_of(
 
 
 def with_finding_text(row: PastIncident, texts: Iterable[ShownFinding]) -> PastIncident:
-    """Return the incident ``row`` with its finding's own text, if that is among ``texts``."""
+    """Return the incident with the original text of its health check finding, if that text is given."""
     if row.finding is None:
         return row
     text = next((it for it in texts if it.id == row.finding.id), row.finding)
@@ -84,7 +84,7 @@ def with_finding_text(row: PastIncident, texts: Iterable[ShownFinding]) -> PastI
 def with_impact_start(
     rows: Iterable[PastIncident], failed: Sequence[FailurePeriod], hold_ms: int
 ) -> list[PastIncident]:
-    """Return the incidents ``rows``, with each start time moved back to the first failed request.
+    """Return the given incidents, with each start time moved back to the first failed request.
 
     The list then shows the same start times as the postmortems.
     """
@@ -108,7 +108,7 @@ class IncidentListBuilder:
     def __init__(
         self, council: IncidentStateMachine, rows: dict[str, PastIncident] | None = None
     ) -> None:
-        """Read incidents from the state machine ``council``, and add them to the existing list ``rows``."""
+        """Prepare to read incidents from the given state machine and add them to an existing list."""
         self._council = council
         self.rows = rows if rows is not None else {}
         self.changed: set[str] = set()

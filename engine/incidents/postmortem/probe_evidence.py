@@ -73,7 +73,7 @@ def probe_evidence(
 
 
 def covers(moments: Iterable[int], from_ms: int, to_ms: int, max_gap_ms: int) -> bool:
-    """Check whether the measurement times ``moments`` cover the period ``from_ms`` to ``to_ms``.
+    """Check whether the given measurement times cover the period from ``from_ms`` to ``to_ms``.
 
     They do if the period has at least one measurement and no gap longer than ``max_gap_ms``.
     """
@@ -87,10 +87,10 @@ def _length_ms(run: ProbeRun) -> int:
 
 
 def _ages(run: ProbeRun) -> Iterable[int]:
-    """Estimate when the probes in ``run`` were sent, in milliseconds before the incident closed.
+    """Estimate when each probe of a series was sent, in milliseconds before the incident closed.
 
-    A run is a series of evenly spaced probes with the same result. Only enough times to check for
-    gaps are returned.
+    The probes of a series are evenly spaced and have the same result. Only enough times to check
+    for gaps are returned.
     """
     length_ms = run.first_age_ms - run.last_age_ms
     gaps = max(1, min(run.count - 1, 1 + 2 * length_ms // MAX_GAP_MS))

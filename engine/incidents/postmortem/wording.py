@@ -34,7 +34,7 @@ def describe_status(status: str) -> str:
 def describe_failure(service: str, kind: FaultKind, told: str = "") -> str:
     """Describe a service's failure in words, as in ``payments crashed``.
 
-    ``told`` is the ID of a more specific cause found in the service's log, if there is one.
+    The ID of a more specific cause found in the service's log can be given too.
     """
     return broke(account.SuspectedCause(service, kind, told=told), over=True)
 

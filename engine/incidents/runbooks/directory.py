@@ -34,7 +34,7 @@ class RunbookListing(NamedTuple):
 
 
 def list_runbook_files(folder: Path) -> RunbookListing:
-    """List the Markdown files under ``folder``, skipping hidden and symlinked directories.
+    """List the Markdown files under a directory, skipping hidden and symlinked subdirectories.
 
     Raises:
         Malformed: The directory does not exist.
@@ -76,7 +76,7 @@ def _markdown(folder: Path, errors: list[str]) -> Iterator[Path]:
 def read_runbook(
     folder: Path, name: str, stamp: RunbookFileStamp, services: Sequence[str]
 ) -> SearchEntry:
-    """Read and parse the runbook file ``name`` in ``folder``.
+    """Read and parse the named runbook file in the given directory.
 
     Raises:
         OSError: The file cannot be read.

@@ -48,9 +48,9 @@ class EmbeddingFinder:
         opened: Callable[[], TextEmbedder],
         progress: Callable[[str], None] = lambda _: None,
     ) -> None:
-        """Add embedding search on top of the keyword search ``near``.
+        """Add embedding search on top of the given keyword search.
 
-        The function ``opened`` loads the embedding model named ``model`` on first use.
+        The embedding model is loaded on first use, by the given function.
         """
         self._near = near
         self._model = model

@@ -36,10 +36,10 @@ class OnnxEmbedder:
     """A text embedding model that runs on ONNX Runtime."""
 
     def __init__(self, folder: Path, weights: str) -> None:
-        """Load the model from the directory ``folder``.
+        """Load the embedding model from the given directory.
 
         Raises:
-            Malformed: The extra is not installed, or the files are not an embedding model.
+            Malformed: The optional packages are not installed, or the files are not an embedding model.
         """
         # onnxruntime reads this at import; without it, it queues usage events for upload.
         os.environ["ORT_DISABLE_TELEMETRY"] = "1"
@@ -85,9 +85,9 @@ class OnnxEmbedder:
 
 
 def open_encoder(model: str, tell: Callable[[str], None] = lambda _: None) -> OnnxEmbedder:
-    """Load ``model``, which is a directory or a model name on huggingface.co.
+    """Load an embedding model, given as a directory or as a model name on huggingface.co.
 
-    A download is reported through ``tell``.
+    A download is reported to the given progress callback.
 
     Raises:
         Malformed: The model cannot be loaded. The message is a single line.

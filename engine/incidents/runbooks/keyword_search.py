@@ -30,7 +30,7 @@ class RunbookSearch:
     """Keyword search over runbooks, past incidents and recurring patterns."""
 
     def __init__(self, shelf: SearchIndex, services: Sequence[str] = ()) -> None:
-        """Use the index ``shelf``. ``services`` are the names that runbooks may refer to."""
+        """Store the search index and the names of the services that runbooks may refer to."""
         self.shelf = shelf
         self._services = services
 
@@ -44,7 +44,7 @@ class RunbookSearch:
     def take_runbooks(
         self, folder: Path, progress: Callable[[str], None] = lambda _: None
     ) -> tuple[str, ...]:
-        """Update the index from the runbooks in ``folder``, and return notes on skipped files.
+        """Update the search index from the runbooks in a directory, and return notes on skipped files.
 
         Raises:
             Malformed: The directory does not exist.
@@ -92,7 +92,7 @@ class RunbookSearch:
         return self.shelf.find(question, most)
 
     def runbook_at(self, places: Sequence[str]) -> SearchEntry | None:
-        """Return the first indexed runbook among the file paths ``places``, or None."""
+        """Return the first indexed runbook among the given file paths, or None."""
         return next(filter(None, map(self.shelf.runbook, places)), None)
 
     def runbook_for(self, incident: PastIncident) -> SearchEntry | None:
@@ -118,9 +118,9 @@ def query_for_incident(incident: PastIncident) -> RunbookQuery:
 
 
 def index_path(*places: Path | None, cache: Path | None = None) -> Path:
-    """Return the path of the search index file for a runbook directory and a ledger.
+    """Return the path of the search index file for the given runbook directory and ledger.
 
-    ``places`` holds the paths of those two. The file is in ``cache``, by default the user's cache directory.
+    The file is in ``cache``, by default the user's cache directory.
     """
     folder = cache or platformdirs.user_cache_path("incident-commander") / "library"
     name = hashlib.sha256(
@@ -134,7 +134,7 @@ def index_path(*places: Path | None, cache: Path | None = None) -> Path:
 def open_runbook_search(
     services: Sequence[str] = (), *places: Path | None, cache: Path | None = None
 ) -> RunbookSearch:
-    """Open the search index for a runbook directory and a ledger, whose paths are in ``places``.
+    """Open the search index for the given runbook directory and ledger.
 
     The index is kept in memory if the cache is not writable.
     """

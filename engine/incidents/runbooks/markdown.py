@@ -129,10 +129,7 @@ def _yaml(head: str) -> dict[str, list[str]]:
 
 
 def _yaml_values(first: str, rest: Sequence[str]) -> list[str]:
-    """Return the values of one YAML front matter field.
-
-    ``first`` is the text after the colon, and ``rest`` holds the field's following lines.
-    """
+    """Return the values of one YAML front matter field, given the text after its colon and its later lines."""
     lines = [it.strip() for it in rest if it.strip()]
     if _BLOCK_SCALAR.fullmatch(first):
         return [" ".join(lines)] if lines else []

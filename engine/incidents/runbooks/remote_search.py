@@ -39,7 +39,7 @@ class LlmWorkerFinder:
     """Runbook finder that uses the LLM worker for semantic search."""
 
     def __init__(self, near: RunbookSearch, ask: SemanticSearchCall) -> None:
-        """Use ``near`` for keyword search and the function ``ask`` for semantic search."""
+        """Store the local keyword search and the function that runs a semantic search."""
         self._near = near
         self._ask = ask
         self.said = ""
@@ -90,10 +90,10 @@ class LlmWorkerFinder:
 def merge_results(
     runbooks: Sequence[SearchMatch], near: Sequence[SearchMatch], most: int
 ) -> list[SearchMatch]:
-    """Combine the semantic search results ``runbooks`` with the keyword search results ``near``.
+    """Combine the runbooks found by semantic search with the results of keyword search.
 
     The semantic results replace the runbooks found by keyword, and the past incidents found by
-    keyword are kept. If ``runbooks`` is empty, the keyword results are returned unchanged.
+    keyword are kept. If semantic search found nothing, the keyword results are returned unchanged.
     """
     if not runbooks:
         return list(near)

@@ -111,7 +111,7 @@ class SearchIndex:
     # --- indexing ---------------------------------------------------------------------------------
 
     def marks(self, source: SearchEntrySource) -> dict[str, str]:
-        """Return the version string of each indexed document of the type ``source``, by key.
+        """Return the version string of each indexed document of the given type, by document key.
 
         A version string changes when its document changes.
         """
@@ -125,7 +125,7 @@ class SearchIndex:
         put: Iterable[VersionedEntry],
         gone: Collection[str] = frozenset(),
     ) -> None:
-        """Update the search index: add or replace the documents ``put``, and delete the keys ``gone``."""
+        """Update the search index: add or replace the given documents, and delete those with the given keys."""
         with self._db:
             self._db.execute("BEGIN IMMEDIATE")
             for key in gone:
@@ -234,7 +234,7 @@ class SearchIndex:
         return SearchMatch(entry, _tidy(excerpt, entry.title), score)
 
     def _telling(self, words: Sequence[str]) -> list[str]:
-        """Choose which of ``words`` to search for: those that occur in the index, rarest first.
+        """Choose which of the query's words to search for: those that occur in the index, rarest first.
 
         More common words are dropped once the chosen ones would match more than ``MAX_MATCHES`` documents.
         """

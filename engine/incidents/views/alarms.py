@@ -77,8 +77,8 @@ def escalation_alarms(
 ) -> list[EscalationAlarm]:
     """Return an alarm for each incident that needs a person now.
 
-    ``window``, the sliding window of recent telemetry, supplies details on the cause. ``resources``
-    supplies the exact commands of a fix, which are shown when the swarm may not run them itself.
+    Details on the cause come from recent telemetry. The exact commands of a fix are shown when the
+    agents may not run them.
     """
     alarms = []
     is_own = window is not None and not window.awaits_all
@@ -129,7 +129,7 @@ def freeze_alarms(
 ) -> list[EscalationAlarm]:
     """Return an alarm for each incident that the swarm cannot fix because automation is frozen.
 
-    ``well`` holds the keys of incidents that no longer affect users. They get no alarm.
+    Incidents that no longer affect users get no alarm.
     """
     return [
         msgspec.structs.replace(
@@ -195,7 +195,10 @@ def _with_plan(
 def _with_confirmed_cause(
     alarm: EscalationAlarm, cause: SuspectedCause, incident: IncidentLifecycleState
 ) -> EscalationAlarm:
-    """Return ``alarm`` with a cause that a direct check confirms, and with the usual fix for it."""
+    """Return the alarm with its confirmed root cause and the usual fix for that cause added.
+
+    The cause is one that a direct check of the service has confirmed.
+    """
     known = CAUSES.get(cause.told)
     why = alarm.why
     if why_not := next(filter(None, map(not_done_because, reversed(incident.attempts))), ""):
@@ -252,7 +255,7 @@ def _with_cause(
     why_not: str,
     resources: Mapping[str, Binding],
 ) -> EscalationAlarm:
-    """Return ``alarm`` with the most likely cause, ``best``, and advice on what to do about it."""
+    """Return the alarm with the most likely cause added, and advice on what to do about that cause."""
     alarm = msgspec.structs.replace(
         alarm,
         service=best.service,
@@ -321,9 +324,9 @@ def _by_orchestrator(
     now_ms: int,
     resources: Mapping[str, Binding],
 ) -> EscalationAlarm | None:
-    """Return ``alarm`` with the problem that the orchestrator, such as Kubernetes, reported.
+    """Return the alarm with the problem that the orchestrator, such as Kubernetes, reported.
 
-    Return None if the evidence for the suspected cause ``best`` includes no such report.
+    Return None if the evidence for the most likely cause includes no such report.
     """
     said = (it.template for it in best.evidence if it.signal.kind is SignalKind.EVENTS)
     complaint = next(said, "")
@@ -339,7 +342,7 @@ def _by_orchestrator(
 def _is_finding_cleared(
     complaint: str, service: ServiceName, window: SlidingWindow | None, now_ms: int
 ) -> bool:
-    """Check whether the orchestrator has stopped reporting the problem ``complaint`` for ``service``.
+    """Check whether the orchestrator, such as Kubernetes, has stopped reporting a service's problem.
 
     Return False if there is no current status from the orchestrator.
     """

@@ -32,7 +32,7 @@ MAX_NAMED_SERVICES = 3
 def blind_spots(window: SlidingWindow, bound: Collection[str], now_ms: int) -> list[str]:
     """Return notices that explain why some services' state is unknown. Empty if all states are known.
 
-    ``bound`` lists the services that have a resource binding in the settings.
+    The caller passes the services that the settings link to a container, process or other resource.
     """
     if window.awaits_all:
         return ["the engine's telemetry is stale"] if _has_gone_blind(window, now_ms) else []
@@ -59,9 +59,9 @@ def with_coverage(
     resources: Mapping[str, Binding],
     now_ms: int,
 ) -> dict[str, ServiceRow]:
-    """Add to each service's UI row which kinds of telemetry cover it and what can restart it.
+    """Add to each service's UI row which kinds of telemetry cover the service and what can restart it.
 
-    In the demo, ``rows`` are returned unchanged.
+    In the demo, the rows are returned unchanged.
     """
     if window.awaits_all:
         return dict(rows)
@@ -176,7 +176,7 @@ def _health_of(source: SourceState) -> Health:
 
 
 def _restart_tool(binding: Binding) -> str:
-    """Return the type of tool that can restart a service, as named in its resource binding.
+    """Return the type of tool, such as Docker or systemd, that the settings name for restarting a service.
 
     Return an empty string if the service is only monitored.
     """

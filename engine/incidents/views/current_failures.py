@@ -91,7 +91,7 @@ def _checks(
 
 
 def _owner(council: IncidentStateMachine, probed: str) -> str:
-    """Return the key of the open incident that covers a failed probe of the service ``probed``.
+    """Return the key of the open incident that covers a failed probe of the given service.
 
     Return an empty string if there is none. The agents will then open a new incident.
     """

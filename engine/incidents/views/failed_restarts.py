@@ -27,7 +27,7 @@ def failed_restart_advice(
 ) -> tuple[str, str] | None:
     """Return a reason and a remedy if a recent restart of ``service`` did not help, otherwise None.
 
-    ``lives`` holds each service's recent changes.
+    The restart is looked up in the given history of each service's recent changes.
     """
     view = window.life(service)
     if view is None or view.life.state not in STARTING_STATES or view.serving_ms:

@@ -80,7 +80,7 @@ def _outvoted(
 ) -> ProposalState | None:
     """Return the newest proposed fix that had some support but too few votes to pass, or None.
 
-    Some support means that more agents accepted it than can be Byzantine.
+    Some support means more accepting votes than the number of faulty agents that the swarm tolerates.
     """
     if any(it.certificate is not None for it in incident.attempts):
         return None

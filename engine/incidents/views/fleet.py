@@ -125,7 +125,7 @@ def _service_row(
 ) -> ServiceRow:
     """Build the UI row with the health and request metrics of one service.
 
-    ``unserved`` is the likelihood, in per mille, that the service's user-facing probe is failing.
+    The inputs include the likelihood, in per mille, that the service's user-facing probe is failing.
     """
     status = window.status(spec.name)
     into = [
@@ -310,10 +310,7 @@ def _restart_note(status: ServiceStatus | None, now_ms: int) -> str:
 
 
 def _by_share(bad: int, attempts: int) -> Health:
-    """Rate a service as OK, warning or broken by how many of its requests failed or were slow.
-
-    ``bad`` is that number, and ``attempts`` is the total number of requests.
-    """
+    """Rate a service as OK, warning or broken by the share of its requests that failed or were slow."""
     if bad >= max(BROKEN_MIN_COUNT, attempts * BROKEN_SHARE):
         return Health.BROKEN
     return Health.WARN if bad >= max(WARN_MIN_COUNT, attempts * WARN_SHARE) else Health.OK

@@ -43,7 +43,7 @@ def affects_users(
 ) -> bool:
     """Check whether ``incident`` may be the cause of a failing user-facing probe.
 
-    ``failing`` holds the services whose probes fail.
+    The caller passes the services whose probes are failing.
     """
     manifest = council.manifest
     places = causes_of(incident) | initial_services(incident, manifest)
@@ -60,8 +60,8 @@ def incident_to_show(
 
     The order of preference is: the oldest that the swarm is working on, one that has just closed,
     one that is waiting for a person, and the last closed one. An escalated incident may wait for
-    hours and must not hide a new failure. While the services in ``failing`` are failing their
-    users, incidents that affect them come first.
+    hours and must not hide a new failure. While some services are failing their users, incidents
+    that affect those services come first.
     """
     open_ones = council.open_incidents
     founded = [it for it in open_ones if it.status is not IncidentStatus.CLAIMED]
@@ -83,7 +83,7 @@ def incident_to_show(
 def other_open_incidents(
     shown: IncidentLifecycleState | None, council: IncidentStateMachine
 ) -> list[IncidentLifecycleState]:
-    """Return the open incidents other than ``shown``, oldest first, up to the display limit."""
+    """Return the open incidents other than the displayed one, oldest first, up to the display limit."""
     return [
         it
         for it in council.open_incidents
@@ -117,9 +117,9 @@ def incident_row(
 ) -> IncidentRow:
     """Build the UI row for ``incident``.
 
-    ``resources`` supplies the plan's exact commands. The recent telemetry in ``window`` is used to
-    explain why there is no plan yet. ``failing`` lists the services whose user-facing probes fail.
-    ``findings`` holds the incident's findings with their texts.
+    Besides the incident's state, the row draws on the exact commands of its plan, the services
+    whose user-facing probes fail, and its health check findings. Recent telemetry is used to
+    explain why there is no plan yet.
     """
     account = build_summary(incident, council, SummaryContext(findings=findings))
     best = next(iter(account.suspects), None)

@@ -68,10 +68,10 @@ class UserProbeTracker:
     def told(
         self, rows: Mapping[str, LinkRow], window: SlidingWindow, now_ms: int, liars: int = 0
     ) -> dict[str, LinkRow]:
-        """Return the UI's caller-callee ``rows`` with the status of the user-facing probes filled in.
+        """Return the UI's caller-callee rows with the status of the user-facing probes filled in.
 
-        ``liars`` is the number of agents that may be Byzantine. A result counts only if more agents
-        than that agree on it. In the demo, the rows count real requests and are returned unchanged.
+        A probe result counts only if more agents agree on it than the number that may be faulty. In
+        the demo, the rows count real requests and are returned unchanged.
         """
         found = dict(rows)
         if window.awaits_all:
@@ -109,7 +109,8 @@ class UserProbeTracker:
     ) -> list[_LatestProbe]:
         """Return the newest trustworthy results of one user-facing probe.
 
-        Results are trustworthy if at least ``enough`` agents agree on them, or if the engine itself probed.
+        Results are trustworthy if the required number of agents agree on them, or if the engine
+        itself probed.
         """
         answers = [
             _LatestProbe(min(it.at_ms, now_ms), it.failing_ms, it.took_ms, it.agent)
@@ -148,8 +149,8 @@ class UserProbeTracker:
 def _agreeing_results(answers: Iterable[_LatestProbe], enough: int) -> list[_LatestProbe]:
     """Return the newest probe results that agree on success or failure, newest first.
 
-    They must come from at least ``enough`` agents, or include the engine's own result. Otherwise
-    the list is empty.
+    They must come from at least the required number of agents, or include the engine's own result.
+    Otherwise the list is empty.
     """
     well, ill = list[_LatestProbe](), list[_LatestProbe]()
     for it in sorted(answers, key=lambda it: -it.at_ms):

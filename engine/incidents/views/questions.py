@@ -22,7 +22,7 @@ class UnknownNameQuestions:
     """Builds a prompt, "which service is that?", for each unknown service name in the telemetry."""
 
     def __init__(self, strangers: UnknownServices) -> None:
-        """Build questions for the unknown services in ``strangers``."""
+        """Store the tracker of unknown service names in the telemetry, about which the user will be asked."""
         self.pages: Mapping[str, str] = {}
         """The health check URL of each service."""
         self.others: Collection[str] = ()

@@ -23,13 +23,13 @@ class ReplayOverlay:
         self._slo: deque[int] = deque(maxlen=SECONDS)
 
     def see(self, seen: ScreenState) -> None:
-        """Make ``seen``, a stored state snapshot, the current source of health and traffic data."""
+        """Make the given stored snapshot the replay's current source of health and traffic data."""
         if seen.slo is not None:
             self._slo.extend(seen.slo.history)
         self._seen = seen
 
     def beside(self, folded: ScreenState, now_ms: int) -> ScreenState:
-        """Merge ``folded``, the UI state derived from the ledger, with the current stored snapshot.
+        """Merge the UI state derived from the ledger with the replay's current stored snapshot.
 
         The ledger's values take precedence. The snapshot supplies the rest, such as health and traffic.
         """
@@ -63,9 +63,10 @@ class ReplayOverlay:
         return _healthy_vitals(status.sender, status.view, status.sequence_number)
 
     def voters(self, entry: LedgerEntry) -> Iterable[Vitals]:
-        """Return a healthy status report for every agent, at the consensus view of a committed entry.
+        """Return a "healthy" status report for every agent, to show when a ledger entry is replayed.
 
-        The entry proves that a quorum of agents was working in that view.
+        The reports carry the entry's consensus view (leader term). The entry proves that a quorum
+        of agents was working in that view.
         """
         return [_healthy_vitals(agent, entry.view, entry.sequence_number) for agent in self._agents]
 

@@ -74,7 +74,7 @@ class IncidentReportBuilder:
     """Builds one report row per incident while the ledger is replayed."""
 
     def __init__(self, council: IncidentStateMachine, resources: Mapping[str, Binding]) -> None:
-        """Follow the state machine ``council``. ``resources`` supplies the commands that plans would run."""
+        """Store the state machine to follow, and the source of the commands that each plan would run."""
         self._council = council
         self._resources = resources
         self.found: dict[IncidentKey, IncidentReportRow] = {}
@@ -139,7 +139,7 @@ class IncidentReportBuilder:
         self._hear(account, it)
 
     def _is_carried(self, chosen: ProposalState, it: StateEvent) -> bool:
-        """Check whether the event ``it`` is a vote, and the proposed fix ``chosen`` now has enough votes.
+        """Check whether the event is an agent's vote, and the given proposed fix now has enough votes.
 
         A freeze of automation delays the decision, but voting continues during it.
         """
@@ -184,10 +184,10 @@ def actual_outcome(
     now_ms: int,
     ours: Collection[int] = (),
 ) -> ActualOutcome:
-    """Return the restarts and releases by others during an incident, and whether they match the plan.
+    """Return the restarts and releases made outside the swarm during an incident.
 
-    ``runs`` holds the recorded process changes of the services. ``ours`` holds the IDs of the
-    processes that the swarm started in any incident.
+    Also return whether they match the swarm's plan. They are taken from the services' recorded
+    process changes, leaving out the processes that the swarm itself started in any incident.
     """
     until_ms = account.closed_ms or now_ms
     before = {it.service: it for it in runs if it.seen_ms <= account.opened_ms}

@@ -140,8 +140,8 @@ def open_incident_summary(
 def _since_ms(opened_ms: int, felt: UserImpact, before: IncidentSummary | None) -> int:
     """Return when an incident began: when it was opened, or when users were first affected if earlier.
 
-    The start never moves later than the one in ``before``, the incident's previous summary, even if
-    another incident may now explain that impact.
+    The start never moves later than in the incident's previous summary, even if another incident
+    may now explain that impact.
     """
     told_ms = before.since_ms if before is not None else 0
     return min(filter(None, (opened_ms, felt.since_ms, told_ms))) if opened_ms else 0
@@ -174,7 +174,7 @@ def _with_real_traffic(
     feelings: ImpactTracker,
     now_ms: int,
 ) -> UserImpact:
-    """Return the impact that access logs show for an open incident, or else the ``probed`` impact."""
+    """Return an open incident's user impact according to access logs or, failing that, to probes."""
     steps = window.checks.requests.since(now_ms - WINDOW_MS)
     services = _own_services(incident, council)
     real = current_traffic_impact(steps, services, feelings.traffic.get(incident.key))
@@ -229,7 +229,10 @@ def _current_impact(
 def _alerts(
     incident: IncidentLifecycleState, council: IncidentStateMachine, window: SlidingWindow | None
 ) -> tuple[ExternalAlert, ...]:
-    """Return the external alerts for ``incident`` that more agents cited than can be Byzantine."""
+    """Return the external alerts for ``incident`` that enough agents cited to be trusted.
+
+    That takes more agents than the number that may be faulty.
+    """
     case = council.cases.get(incident.key)
     if window is None:
         return ()
@@ -251,9 +254,10 @@ def _alerts(
 def agreed_anomalies(
     incident: IncidentLifecycleState, council: IncidentStateMachine
 ) -> Sequence[Anomaly]:
-    """Return the incident's anomalies that more agents reported than can be Byzantine.
+    """Return the incident's anomalies that enough agents reported to be trusted, most likely first.
 
-    The most likely comes first. Each has the values of the agent with the median measurement.
+    That takes more agents than the number that may be faulty. Each anomaly has the values of the
+    agent with the median measurement.
     """
     known = {spec.name for spec in council.manifest.service}
     callers = {call.caller for call in council.manifest.call} | known | {"", VISITORS}

@@ -93,10 +93,10 @@ def swarm_row(
 
 
 def agreed_view(council: IncidentStateMachine, heard: Mapping[AgentId, ReceivedVitals]) -> int:
-    """Return the current consensus view number, based on the agents' status reports.
+    """Return the current consensus view number (leader term), based on the agents' status reports.
 
-    This is the highest view that more agents have reached than can be Byzantine, so at least one
-    correct agent has reached it.
+    This is the highest view reached by more agents than may be faulty, so at least one correct
+    agent has reached it.
     """
     views = sorted((word.vitals.view for word in heard.values()), reverse=True)
     return views[council.genesis.f] if len(views) > council.genesis.f else 0

@@ -64,9 +64,10 @@ def subjects_of(operation: Operation | None) -> tuple[str, ...]:
 def convicted_by(
     happenings: Sequence[StateEvent], before: frozenset[AgentId], after: frozenset[AgentId]
 ) -> tuple[str, ...]:
-    """Return the agents that a ledger entry quarantined without an ``EquivocationProven`` operation.
+    """Return the agents that a ledger entry quarantined without an explicit proof of misbehaviour.
 
-    ``before`` and ``after`` are the sets of quarantined agents before and after the entry.
+    Such a proof is an ``EquivocationProven`` operation. The arguments include the sets of
+    quarantined agents before and after the entry.
     """
     named = {
         happening.operation.culprit

@@ -25,9 +25,10 @@ def active_warnings(
     texts: Mapping[str, ShownFinding],
     now_ms: int,
 ) -> tuple[ActiveWarning, ...]:
-    """Return the findings that f + 1 agents report, oldest first. ``texts`` has their texts by id.
+    """Return the health check findings that enough agents report to be trusted, oldest first.
 
-    If the ledger is too old to record findings, return those that the engine has received itself.
+    That takes one more agent than the number that may be faulty. If the ledger is too old to record
+    findings, return those that the engine has received itself.
     """
     recorded = active_findings(council)
     if not council.law.catalogue.allows(FindingsRaised):
@@ -58,7 +59,10 @@ def active_warnings(
 
 
 def _is_in_maintenance(finding: ShownFinding, council: IncidentStateMachine) -> bool:
-    """Check whether a window covers the finding's service or, for a machine, all of its services."""
+    """Check whether a maintenance window covers the service that a health check finding is about.
+
+    For a finding about a machine, all of the machine's services must be covered.
+    """
     services = [it.name for it in council.manifest.service if it.place == finding.node]
     concerned = [finding.service] if finding.service else services
     return bool(concerned) and all(it in council.planned for it in concerned)

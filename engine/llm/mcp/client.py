@@ -27,7 +27,7 @@ class McpClient:
     """A client session with one MCP server."""
 
     def __init__(self, wire: McpTransport) -> None:
-        """Use ``wire`` as the transport."""
+        """Store the transport over which this client talks to the MCP server."""
         self._wire = wire
         self._number = 0
         self._about: dict[str, Any] = {}

@@ -46,8 +46,8 @@ async def call_configured_tools(
 ) -> Sequence[ExternalToolResult]:
     """Call every configured MCP tool about an incident, and return the results in the settings' order.
 
-    ``case`` holds the incident values that are substituted into the tools' arguments. A failed call
-    produces a result that contains the error.
+    The incident's values are substituted into the tools' arguments. A failed call produces a result
+    that contains the error.
     """
     found = await asyncio.gather(
         *(_query_server(name, server, case) for name, server in servers.items())

@@ -52,7 +52,7 @@ class JsonRpcMessage(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def request(number: int, method: str, params: dict[str, Any]) -> JsonRpcMessage:
-    """Build a JSON-RPC request with the id ``number``."""
+    """Build a JSON-RPC request with the given id."""
     return JsonRpcMessage("2.0", number, method, params)
 
 
@@ -62,12 +62,12 @@ def notification(method: str) -> JsonRpcMessage:
 
 
 def success_response(to: Id, result: dict[str, Any]) -> JsonRpcMessage:
-    """Build the successful response to the request with the id ``to``."""
+    """Build a successful JSON-RPC response to the request with the given id."""
     return JsonRpcMessage("2.0", to, result=result)
 
 
 def error_response(to: Id, code: int, message: str, data: object = None) -> JsonRpcMessage:
-    """Build the error response to the request with the id ``to``."""
+    """Build a JSON-RPC error response to the request with the given id."""
     return JsonRpcMessage("2.0", to, error=JsonRpcError(code, message, data))
 
 

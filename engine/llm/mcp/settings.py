@@ -59,9 +59,9 @@ class ToolCallContext(msgspec.Struct, frozen=True):
 
 
 def arguments_for(case: ToolCallContext, written: Mapping[str, Any]) -> dict[str, Any]:
-    """Fill the placeholders, such as ``{service}``, in a tool's configured arguments ``written``.
+    """Fill the placeholders, such as ``{service}``, in an MCP tool's configured arguments.
 
-    The values come from the incident described by ``case``.
+    The values come from the given incident.
     """
     values: dict[str, Any] = {
         **msgspec.structs.asdict(case),

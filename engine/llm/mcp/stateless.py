@@ -29,7 +29,7 @@ def request_metadata(client: Mapping[str, str]) -> dict[str, Any]:
 
 
 def headers_of(asked: JsonRpcMessage, schema: Mapping[str, Any]) -> dict[str, str]:
-    """Return the HTTP headers that stateless MCP requires for the request ``asked``.
+    """Return the HTTP headers that stateless MCP requires for the given request.
 
     They repeat fields of the request, such as its method and tool name. ``schema`` is the input
     schema of the tool being called.

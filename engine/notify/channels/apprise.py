@@ -47,7 +47,7 @@ class AppriseChannel:
         self._zone = zone
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Send the notification ``letter`` to all configured Apprise services.
+        """Send a notification to all configured Apprise services.
 
         Raises:
             DeliveryError: At least one service did not accept it. The others may have.

@@ -99,7 +99,7 @@ class DiscordChannel:
         session: aiohttp.ClientSession,
         zone: tzinfo | None = None,
     ) -> None:
-        """Post to the Discord channel in the settings ``tell``."""
+        """Prepare to post to the Discord channel named in the notification settings."""
         self._api = tell.addresses.discord.rstrip("/")
         self.channel = str(tell.discord)
         self._mention = str(tell.discord_mention)
@@ -110,7 +110,7 @@ class DiscordChannel:
         self._zone = zone
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Post or edit the Discord message for the notification ``letter``, and return its ids.
+        """Post or edit the Discord message for a notification, and return the message's ids.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.

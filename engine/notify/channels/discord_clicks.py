@@ -43,7 +43,7 @@ class DiscordClicks(ChatResponseListener):
         session: aiohttp.ClientSession,
         take: Callable[[NotificationResponse], None],
     ) -> None:
-        """Pass each acknowledgement or note from Discord to the callback ``take``."""
+        """Store the callback that receives each acknowledgement or note from Discord."""
         super().__init__()
         self._discord = discord
         self._secrets = secrets

@@ -22,7 +22,7 @@ ABOUT = "about"
 
 
 def handover_channels(handover: EscalationConfig, clock: Clock) -> dict[str, Channel]:
-    """Return the channels that ``handover`` configures, by name."""
+    """Return the notification channels that the escalation settings (``[handover]``) configure, by name."""
     within_s, ways = handover.within_ms / 1_000, dict[str, Channel]()
     if handover.command:
         ways[COMMAND] = _HandoverChannel(

@@ -33,7 +33,7 @@ _FULL_NAME = re.compile(
 def build_email(
     letter: Notification, sender: str, to: Sequence[str], zone: tzinfo | None
 ) -> EmailMessage:
-    """Build the email for the notification ``letter``.
+    """Build the email for a notification.
 
     Raises:
         Malformed: An email address is invalid.
@@ -100,14 +100,14 @@ class EmailChannel:
     def __init__(
         self, smtp: SmtpConfig, to: Sequence[str], secrets: Secrets, zone: tzinfo | None = None
     ) -> None:
-        """Send each notification to all the addresses in ``to``."""
+        """Prepare to email each notification to all of the given addresses."""
         self._smtp = smtp
         self._to = tuple(to)
         self._secrets = secrets
         self._zone = zone
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Send the notification ``letter`` as an email, and return the ids of its email thread.
+        """Send a notification as an email, and return the ids of its email thread.
 
         Raises:
             DeliveryError: The server accepted it for no recipient, or the outcome is unknown.

@@ -22,7 +22,7 @@ ACTIONS = {DeliveryAction.ACKNOWLEDGE: "acknowledge", DeliveryAction.CLOSE: "res
 
 
 def dedup_key_of(letter: Notification) -> str:
-    """Return the PagerDuty dedup key to use for the notification ``letter``."""
+    """Return the PagerDuty dedup key to use for a notification."""
     key = letter.receipt.get("key", letter.message.name)
     if letter.act is not DeliveryAction.AGAIN:
         return key
@@ -32,7 +32,7 @@ def dedup_key_of(letter: Notification) -> str:
 
 
 def event_of(letter: Notification, zone: tzinfo | None) -> dict[str, object]:
-    """Build the PagerDuty event for the notification ``letter``, without the routing key."""
+    """Build the PagerDuty event for a notification, without the routing key."""
     message = letter.message
     event: dict[str, object] = {
         "event_action": ACTIONS.get(letter.act, "trigger"),
@@ -65,14 +65,14 @@ class PagerDutyChannel:
         session: aiohttp.ClientSession,
         zone: tzinfo | None = None,
     ) -> None:
-        """Send to the PagerDuty region or URL in the settings ``tell``."""
+        """Prepare to send to the PagerDuty region or URL named in the notification settings."""
         self._url = tell.addresses.pagerduty or EVENTS[tell.region]
         self._secrets = secrets
         self._session = session
         self._zone = zone
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Send the notification ``letter`` as a PagerDuty event, and return its dedup key.
+        """Send a notification as a PagerDuty event, and return the event's dedup key.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.

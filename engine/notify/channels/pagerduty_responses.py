@@ -79,8 +79,8 @@ class PagerDutyResponsePoller:
     ) -> None:
         """Set up polling of the open PagerDuty alerts for acknowledgements and notes.
 
-        The function ``standing`` returns the dedup key of each open alert, by notification name.
-        The callback ``take`` receives each acknowledgement or note.
+        One given function returns the dedup key of each open alert, by notification name. The other
+        receives each acknowledgement or note.
         """
         self._api = (tell.addresses.pagerduty_api or APIS[tell.region]).rstrip("/")
         self._secrets = secrets

@@ -120,9 +120,9 @@ class SlackChannel:
         zone: tzinfo | None = None,
         channel_id: str = "",
     ) -> None:
-        """Post to the Slack channel in the settings ``tell``.
+        """Prepare to post to the Slack channel named in the notification settings.
 
-        ``channel_id`` is its id, if known.
+        ``channel_id`` is that channel's id, if known.
         """
         self._api = tell.addresses.slack
         self._channel = tell.slack
@@ -132,7 +132,7 @@ class SlackChannel:
         self._zone = zone
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Post or edit the Slack message for the notification ``letter``, and return its ids.
+        """Post or edit the Slack message for a notification, and return the message's ids.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.
@@ -287,9 +287,7 @@ class SlackChannel:
         ask_only: bool = False,
         by: str = "slack-bot-token",
     ) -> dict[str, object]:
-        """Call a Slack Web API method and return the response.
-
-        ``by`` is the name of the secret that holds the token to use.
+        """Call a Slack Web API method with the token from the named secret, and return the response.
 
         Raises:
             DeliveryError: The request was rejected or its outcome is unknown.

@@ -46,7 +46,7 @@ class SlackClicks(ChatResponseListener):
         take: ResponseCallback,
         ask: Callable[[dict[str, Any]], None] = lambda _: None,
     ) -> None:
-        """Set the callbacks: ``take`` gets acknowledgements and notes, and ``ask`` gets other Slack events.
+        """Store two callbacks: one for acknowledgements and notes, and one for other Slack events.
 
         An example of such an event is a question that mentions the app.
         """

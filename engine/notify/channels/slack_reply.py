@@ -77,8 +77,8 @@ def _without_repeated_evidence(statements: Iterable[AskStatement]) -> Iterator[A
 def _render_statement(said: AskStatement, room: list[int]) -> list[Element]:
     """Render one statement of an answer, with its evidence ids, as Slack rich text.
 
-    ``room[0]`` is the number of characters left in the message, and is reduced. Return nothing if
-    the statement does not fit.
+    The statement's length is deducted from the characters left in the message (``room[0]``). Return
+    nothing if the statement does not fit.
     """
     text, names = _safe(said.text), ", ".join(map(_safe, said.evidence))
     room[0] -= len(text) + len(names)

@@ -77,7 +77,7 @@ class TeamsChannel:
         self._zone = zone
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Post the notification ``letter`` to the Teams workflow's webhook.
+        """Post a notification to the Teams workflow's webhook.
 
         Success means only that Teams accepted it. A later step of the workflow may still fail.
 

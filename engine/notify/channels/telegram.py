@@ -140,7 +140,7 @@ class TelegramChannel:
         session: aiohttp.ClientSession,
         zone: tzinfo | None = None,
     ) -> None:
-        """Post to the Telegram chat in the settings ``tell``."""
+        """Prepare to post to the Telegram chat named in the notification settings."""
         self._api = tell.addresses.telegram.rstrip("/")
         self.chat = str(tell.telegram)
         self._secrets = secrets
@@ -148,7 +148,7 @@ class TelegramChannel:
         self._zone = zone
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Post or edit the Telegram message for the notification ``letter``, and return its ids.
+        """Post or edit the Telegram message for a notification, and return the message's ids.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.

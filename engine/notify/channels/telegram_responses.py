@@ -39,9 +39,9 @@ class TelegramResponseListener(ChatResponseListener):
         take: Callable[[NotificationResponse], None],
         message_at: Callable[[str], str],
     ) -> None:
-        """Pass each acknowledgement or note from Telegram to the callback ``take``.
+        """Store the callback that receives each acknowledgement or note from Telegram.
 
-        The function ``message_at`` maps a Telegram message id to the name of its notification.
+        A second function maps a Telegram message id to the name of its notification.
         """
         super().__init__()
         self._telegram = telegram

@@ -53,7 +53,7 @@ class WebhookChannel:
         self._clock = clock
 
     async def send(self, letter: Notification) -> dict[str, str]:
-        """Post the notification ``letter`` as JSON, signed if a webhook secret is set.
+        """Post a notification as JSON, signed if a webhook secret is set.
 
         Raises:
             DeliveryError: The delivery failed or its outcome is unknown.

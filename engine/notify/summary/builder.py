@@ -95,8 +95,8 @@ def classify_template(evidence: HypothesisEvidence) -> str:
 def recorded_classifier(beside: OffLedgerDetails) -> EvidenceClassifier:
     """Return a function that maps a cited log template to the ID of a known cause.
 
-    The function prefers the causes that the engine found in the original log lines, which are
-    stored in ``beside``.
+    The function prefers the causes that the engine found in the original log lines, which are among
+    the given incident details.
     """
     heard = dict(beside.lines)
     return lambda it: heard.get(it.template) or classify_template(it)
@@ -110,9 +110,9 @@ def build_summary(
 ) -> IncidentSummary:
     """Build the summary of ``incident``: its impact, suspected causes, actions and status.
 
-    The function ``reads`` maps a cited log line to a known cause, and lines for which it returns
-    None are ignored. Without the state machine ``council``, the summary omits the actions of
-    people, deployments and orchestrators.
+    The given function maps a cited log line to a known cause, and lines for which it returns None
+    are ignored. If no state machine is given, the summary omits the actions of people, deployments
+    and orchestrators.
     """
     is_over = incident.status.is_closed
     signs = incident.anomalies if seen.signs is None else seen.signs
@@ -322,8 +322,7 @@ def _is_sure(it: Hypothesis, council: IncidentStateMachine | None) -> bool:
 def _is_in_doubt(it: SuspectedCause, in_vain: Collection[str]) -> bool:
     """Check whether a suspected cause has become doubtful because fixing its service did not help.
 
-    ``in_vain`` holds the services whose fix did not help. A crash, or a cause that a log line or
-    the orchestrator confirms, is never doubtful.
+    A crash, or a cause that a log line or the orchestrator confirms, is never doubtful.
     """
     is_told = bool(it.is_confirmed or it.told or it.complaint) or it.kind is FaultKind.CRASH
     return it.service in in_vain and not is_told

@@ -123,7 +123,7 @@ class ImpactMeter:
         self._unserved = _DowntimeCounter()
 
     def see(self, state: ScreenState) -> None:
-        """Add the requests and failures since the previous state snapshot."""
+        """Update this incident's running totals of requests and failures from a new state snapshot."""
         passed_ms = state.at_ms - self._at_ms if self._at_ms else 0
         self._at_ms = state.at_ms  # Also when the clock was set back.
         if is_discontinuous(passed_ms):
@@ -144,9 +144,9 @@ class ImpactMeter:
             self._requests.add(state.at_ms, passed_ms, asked, failed)
 
     def felt(self, subject: str, lasted_ms: int = 0, *, is_over: bool = True) -> UserImpact:
-        """Return the measured user impact on the feature named ``subject``.
+        """Return the measured user impact on the named feature.
 
-        The failure rate covers the whole outage if ``is_over`` is set. Otherwise it is the current rate.
+        If the outage is over, the failure rate covers all of it. Otherwise it is the current rate.
         """
         is_promised = self._promise.is_measured
         best = self._promise if is_promised else self._requests
@@ -178,7 +178,7 @@ class ImpactTracker:
     """Tracker of the user impact of each open incident and of recently closed ones."""
 
     def __init__(self, over: Mapping[str, UserImpact] | None = None) -> None:
-        """Start tracking. ``over`` holds the impact of closed incidents, from a previous engine process."""
+        """Start tracking, with the impact of closed incidents that a previous engine process measured."""
         self._by_incident: dict[str, ImpactMeter] = {}
         self._recent: deque[ScreenState] = deque(maxlen=MAX_RECENT_STATES)
         self.over: dict[str, UserImpact] = dict(over or {})
@@ -197,10 +197,7 @@ class ImpactTracker:
         """The current share of failed user requests in per mille, or None if not measured."""
 
     def see(self, state: ScreenState, open_ones: Iterable[str]) -> None:
-        """Update the user impact of each open incident from a state snapshot.
-
-        ``open_ones`` holds the keys of the open incidents.
-        """
+        """Update the user impact of each of the given open incidents from a state snapshot."""
         self.failing = failing_now(state)
         last_ms = self._recent[-1].at_ms if self._recent else 0
         if last_ms and is_discontinuous(state.at_ms - last_ms):
@@ -239,8 +236,8 @@ class ImpactTracker:
     def end(self, incident: str, subject: str, *, is_shared: bool) -> UserImpact:
         """Return the total user impact of a closed incident. It is computed once and then reused.
 
-        The result is empty if nothing was measured, or if ``is_shared`` is set because another
-        incident may have caused the failures.
+        The result is empty if nothing was measured, or if another incident may have caused the
+        failures (``is_shared``).
         """
         feeling = self._by_incident.get(incident)
         if incident not in self.over and feeling is not None:

@@ -188,7 +188,7 @@ class IncidentSummary(SummaryStruct, frozen=True):
 
     @property
     def finding(self) -> ShownFinding | None:
-        """The finding that confirms the cause, or else the incident's first other finding."""
+        """The health check finding that confirms the cause, or else the incident's first other finding."""
         return self.findings[0] if self.findings else None
 
     @property

@@ -24,8 +24,8 @@ def current_traffic_impact(
 ) -> UserImpact | None:
     """Return the error rate of the users' requests to ``services``, as a share of all their requests.
 
-    ``steps`` holds the recent requests, and ``before`` the previous result. Return None if too few
-    requests have failed so far.
+    It is computed from the recent requests and the previous result. Return None if too few requests
+    have failed so far.
     """
     entering = [it for it in steps if it.is_entry]
     failing = [it for it in entering if it.failed and it.target in services]
@@ -52,13 +52,16 @@ class MeasuredTraffic:
         self._by_agent: dict[str, dict[str, ImpactMeasured]] = {}
 
     def add(self, agent: str, measured: ImpactMeasured) -> None:
-        """Record an agent's count for one service. Only its first count is used."""
+        """Record how many requests to one service an agent counted. Only its first report is used."""
         counts = self._by_agent.setdefault(agent, {})
         if len(counts) < MAX_SERVICES_PER_AGENT:
             counts.setdefault(measured.service, measured)
 
     def totals(self, f: int) -> tuple[int, int] | None:
-        """Return the median agent's failed and total requests, or None unless 2f + 1 have reported."""
+        """Return the numbers of failed and total requests, as counted by the median agent.
+
+        Return None until 2f + 1 agents have reported, where f is the number that may be faulty.
+        """
         totals = sorted(
             (sum(it.failed for it in counts.values()), sum(it.requests for it in counts.values()))
             for counts in self._by_agent.values()
@@ -66,7 +69,7 @@ class MeasuredTraffic:
         return totals[len(totals) // 2] if len(totals) > 2 * f else None
 
     def applied_to(self, felt: UserImpact, subject: str, f: int) -> UserImpact:
-        """Return ``felt`` with the counted requests in place of estimates, if any request failed."""
+        """Return the given user impact with counted requests in place of estimates, if any request failed."""
         failed, requests = self.totals(f) or (0, 0)
         if not failed:
             return felt

@@ -19,9 +19,9 @@ The minimum keeps a low failure rate from looking dramatic.
 def render_curve_svg(
     curve: FailureRateCurve, began_ms: int, ended_ms: int, described: str, zone: tzinfo | None
 ) -> str:
-    """Render the user request failure rate ``curve`` as SVG, marking the incident's start and end.
+    """Render the failure rate of user requests as an SVG chart, marking the incident's start and end.
 
-    ``described`` is the text alternative for screen readers.
+    The given description becomes the text alternative for screen readers.
     """
     highest = next(it for it in SCALES if curve.worst <= it or it == SCALES[-1])
     lasts_ms = max(1, curve.ends_ms - curve.begins_ms)

@@ -49,9 +49,9 @@ class IncidentPageStore:
     """Holds the web page data of current notifications in memory, and loads older pages from storage."""
 
     def __init__(self, read: Callable[[str], bytes]) -> None:
-        """Use the function ``read`` to load a notification's saved web page data by name.
+        """Store the function that loads a notification's saved web page data by name.
 
-        It returns empty bytes if nothing is saved.
+        That function returns empty bytes if nothing is saved.
         """
         self._read = read
         self._standing: dict[str, IncidentPageData] = {}
@@ -101,16 +101,13 @@ class IncidentPageStore:
         self._standing, self.known_ms = standing, situation.at_ms
 
     def call(self, way: str, name: str, now_ms: int, person: str = "") -> None:
-        """Record on the web page of the notification ``name`` that someone was paged.
-
-        ``way`` is the channel used, and ``person`` is the recipient, if known.
-        """
+        """Record on a notification's web page that someone was paged, on which channel and, if known, who."""
         if (sheet := self._standing.get(name)) is not None:
             called = (*sheet.called, PagingEvent(now_ms, way, person))[-MAX_LIST_ENTRIES:]
             self._standing[name] = replace(sheet, called=called)
 
     def answer(self, answer: NotificationResponse, now_ms: int) -> None:
-        """Record a person's note or acknowledgement."""
+        """Record a person's note or acknowledgement on the notification's web page."""
         sheet = self._standing.get(answer.message)
         if sheet is None:
             return

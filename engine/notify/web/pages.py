@@ -34,7 +34,7 @@ class IncidentWebPages:
         take: Callable[[NotificationResponse], None],
         clock: Clock,
     ) -> None:
-        """Sign links with the key in the file ``key``, and pass people's responses to ``take``."""
+        """Store the path of the key that signs links, and the callback that receives people's responses."""
         self._journal = journal
         self._clock = clock
         self._sheets = IncidentPageStore(journal.sheet)
@@ -62,10 +62,7 @@ class IncidentWebPages:
         return replace(message, url=self._links.of(message, person, self._clock.unix_ms()))
 
     def call(self, way: str, message: NotificationMessage, person: str = "") -> None:
-        """Record on a notification's web page that someone was paged.
-
-        ``way`` is the channel used, and ``person`` is the recipient, if known.
-        """
+        """Record on a notification's web page that someone was paged, on which channel and, if known, who."""
         self._sheets.call(way, message.name, self._clock.unix_ms(), person)
 
     def answer(self, answer: NotificationResponse) -> None:

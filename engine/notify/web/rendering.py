@@ -68,7 +68,7 @@ ANONYMOUS_VIEWER = PageViewer()
 
 
 def escape_text(words: str) -> str:
-    """Escape ``words`` for HTML and isolate their text direction."""
+    """Escape a text for HTML and isolate its writing direction from the surrounding text."""
     shown = to_plain_line(words, MAX_TEXT_CHARACTERS).replace(" %", "\N{NO-BREAK SPACE}%")
     return f'<bdi dir="auto">{escape(shown)}</bdi>'
 

@@ -75,8 +75,8 @@ class Site:
     ) -> None:
         """Set up the handler for the incident web pages.
 
-        The callback ``take`` receives people's acknowledgements and notes. The function ``fresh``
-        generates a unique nonce for each form.
+        One given function receives people's acknowledgements and notes. The other generates a
+        unique nonce for each form.
         """
         # Normalize the origin as browsers do: no default port, and Punycode for non-ASCII names.
         self._origin = str(URL(public_url).origin())

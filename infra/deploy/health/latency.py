@@ -28,7 +28,7 @@ def latency_check(
 ) -> Callable[[DeployCheckContext], DeployCheckObservation]:
     """Return a health check that compares current latencies with those in ``baseline``.
 
-    The check also passes its measurements to the callback ``keep``.
+    The check also passes its measurements to the given callback.
     """
 
     def ask(sight: DeployCheckContext) -> DeployCheckObservation:

@@ -131,7 +131,7 @@ def run_checks(
 
 
 def _run_with_retries(sight: DeployCheckContext, check: DeployHealthCheck) -> DeployCheckResult:
-    """Run a check up to ``tries`` times and return its result."""
+    """Run a health check, retrying up to the given number of attempts, and return its result."""
     why = ""
     for tried in range(1, check.tries + 1):
         if tried > 1:

@@ -56,9 +56,9 @@ def _delete_flow_log(identity: str, _properties: Properties) -> None:
 
 
 def _permission(properties: Properties, other: str) -> dict[str, Any]:
-    """Return a security group rule in API format.
+    """Return a security group rule in the EC2 API's format.
 
-    ``other`` is the name of the property that holds the peer's group ID.
+    The caller names the CloudFormation property that holds the peer's group ID.
     """
     permission: dict[str, Any] = {
         "IpProtocol": str(properties["IpProtocol"]),

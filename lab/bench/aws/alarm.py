@@ -78,7 +78,7 @@ bus = "events"
 def alarm_figures(told: Callable[[str], None]) -> list[Figure]:
     """Measure the delay from a CloudWatch alarm to the incident that it opens.
 
-    ``told`` receives progress messages.
+    Progress messages go to the given callback.
 
     Raises:
         BenchmarkStepError: The alarm did not lead to an incident.

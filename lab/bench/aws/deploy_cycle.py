@@ -51,7 +51,8 @@ def run_deploy_cycle(root: Path, told: Callable[[str], None]) -> DeployCycleResu
     """Run and time a full deployment cycle on the AWS emulator.
 
     The cycle deploys a good build, deploys a bad update that is rolled back, and destroys the
-    deployment. Health checks run after both deployments. ``told`` receives progress messages.
+    deployment. Health checks run after both deployments. Progress messages go to the given
+    callback.
 
     Raises:
         BenchmarkStepError: A step had an unexpected result.

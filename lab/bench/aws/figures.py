@@ -34,7 +34,7 @@ def _relative_to_reference(
     part: Callable[[Callable[[str], None]], list[Figure]],
     told: Callable[[str], None],
 ) -> Iterator[Figure]:
-    """Run the benchmark ``part`` and yield its results, with timings adjusted for machine speed.
+    """Run one benchmark and yield its results, with timings adjusted for machine speed.
 
     Machine speed is measured with a fixed reference workload before and after the benchmark.
     """

@@ -15,10 +15,10 @@ PROJECT_PACKAGES = ("engine.", "chaos.", "lab.", "tests.")
 
 @contextmanager
 def without(part: AblationPart | None) -> Generator[None]:
-    """Within this context, import the project's code with the piece of code ``part`` removed.
+    """Within this context, import the project's code with the given piece of code removed.
 
     Project modules that are imported in the context are unloaded afterwards. Modules that are
-    already loaded stay unchanged, so the module that contains ``part`` must not be loaded yet.
+    already loaded stay unchanged, so the module that contains that piece must not be loaded yet.
     """
     known = frozenset(sys.modules)
     assert part is None or part.module not in known, f"{part.module} is loaded already"

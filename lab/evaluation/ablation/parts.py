@@ -83,7 +83,7 @@ def parts_in(module: str, source: str) -> list[AblationPart]:
 
 
 def without(part: AblationPart, source: str) -> ast.Module:
-    """Parse ``source`` and return its AST with the function, row or condition ``part`` removed."""
+    """Parse ``source`` and return its AST with the given function, table row or condition removed."""
     tree = ast.parse(source)
     [*_removals(part.module, tree)][part.place].leave_out()
     return ast.fix_missing_locations(tree)

@@ -106,7 +106,7 @@ def _playable(folder: Path) -> Sequence[_LoadedRecording]:
 
 
 def diagnosis_cases(folder: Path) -> Iterator[tuple[str, Right]]:
-    """Yield an ablation test case for the diagnosis of each recording in ``folder``.
+    """Yield an ablation test case for the diagnosis of each recording in the given directory.
 
     A case scores whether the right service and the right change are blamed, and whether nothing is
     blamed when there is no fault.
@@ -124,7 +124,7 @@ def diagnosis_cases(folder: Path) -> Iterator[tuple[str, Right]]:
 
 
 def detection_cases(folder: Path) -> Iterator[tuple[str, Right]]:
-    """Yield an ablation test case for anomaly detection on each recording in ``folder``.
+    """Yield an ablation test case for anomaly detection on each recording in the given directory.
 
     A case scores timely detection, forecasts and the absence of false alarms.
     """
@@ -147,7 +147,7 @@ def detection_cases(folder: Path) -> Iterator[tuple[str, Right]]:
 def _mean_score(
     case: LabeledRecording, said: ReportedResult, measures: Sequence[EvaluationMeasure]
 ) -> float:
-    """Return the mean score of the result ``said`` over the ``measures`` that apply to ``case``."""
+    """Return a result's mean score over the quality measures that apply to its recording."""
     parts = [part for it in measures if (part := it.part(case, said)) is not None]
     # A zero denominator means no fault and no alarm, which is correct.
     shares = [part.above / part.below if part.below else 1.0 for part in parts]

@@ -40,7 +40,7 @@ _DECODER = msgspec.json.Decoder(AblationResult | AblationBaseline)
 
 
 def read_saved_results(path: Path, of: str) -> Iterator[AblationResult | AblationBaseline]:
-    """Yield the saved ablation results that were computed for the source code hash ``of``.
+    """Yield the saved ablation results that were computed for the given hash of the source code.
 
     Truncated lines are skipped.
 

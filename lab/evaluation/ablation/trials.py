@@ -27,7 +27,7 @@ class BaselineScores(msgspec.Struct, frozen=True):
     """All modules that were loaded while the collection ran."""
 
     def touched_by(self, part: AblationPart) -> Mapping[str, float]:
-        """Return the baseline scores of the test cases that run the piece of code ``part``."""
+        """Return the baseline scores of the test cases that run the given piece of code."""
         if part.function:
             return {it: self.right[it] for it, of in self.called.items() if part.function in of}
         return self.right if part.module in self.loaded else {}
@@ -71,10 +71,10 @@ def run_trial(
     *,
     is_quick: bool = False,
 ) -> dict[str, ScoreChange]:
-    """Run test cases with the piece of code ``part`` removed, and return how their scores change.
+    """Run test cases with the given piece of code removed, and return how their scores change.
 
     ``collections`` maps each collection's name to its cases and to the baseline scores of those to
-    run. With ``is_quick``, the trial stops at the first case that gets worse.
+    run. If ``is_quick`` is true, the trial stops at the first case that gets worse.
     """
     found: dict[str, ScoreChange] = {}
     with without(part):

@@ -83,7 +83,7 @@ def constant(history: History, question: DiagnosisQuery) -> DiagnosisAnswer:
 
 
 def _blaming(choose: Callable[[History, DiagnosisQuery], str]) -> Diagnose:
-    """Build a baseline diagnosis method that blames the change that ``choose`` selects.
+    """Build a baseline diagnosis method that blames the change selected by the given function.
 
     The method ranks services by how far their metrics deviate from the median.
     """
