@@ -258,7 +258,7 @@ async def _wait_for_shutdown(
 
 
 async def _open_console(running: DrillEnvironment, *, plain: bool) -> asyncio.subprocess.Process:
-    return await _start_ui_client(running, "console", "--plain" if plain else "--with-run")
+    return await _start_ui_client(running, "console", "--plain" if plain else "--ask-to-stop")
 
 
 async def _open_window(running: DrillEnvironment) -> asyncio.subprocess.Process:

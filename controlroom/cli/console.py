@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from controlroom.shared.known_fleets import KnownFleets
 
 LEAVE_RUNNING = 3
-"""Exit code when the console was started ``--with-run`` and the user leaves the instance running."""
+"""Exit code when the console was started with ``--ask-to-stop`` and the user leaves the instance running."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -38,7 +38,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
 
     parser.add_argument(
-        "--with-run",
+        "--ask-to-stop",
+        dest="with_run",
         action="store_true",
         help="when you quit the console, ask whether to stop Incident Commander too; exit "
         "code 3 means that it should keep running",

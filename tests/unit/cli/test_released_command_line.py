@@ -124,7 +124,7 @@ def test_examples_parse_and_the_help_hides_released_flags(
     command: main.Command, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for example in command.examples:
-        parse(example)
+        parse(example.partition("  #")[0])
     with pytest.raises(SystemExit, match="0"):
         parse(f"{command.name} --help")
 

@@ -307,7 +307,7 @@ def test_local_instances_and_saved_engines_are_listed_without_duplicates(tmp_pat
     assert [it.name for it in find()] == ["run"]
 
 
-@pytest.mark.parametrize("words", [("--run-dir", "r"), ("--connect", "prod"), ("--with-run",)])
+@pytest.mark.parametrize("words", [("--run-dir", "r"), ("--connect", "prod"), ("--ask-to-stop",)])
 def test_all_cannot_be_combined_with_a_single_fleet(
     capsys: pytest.CaptureFixture[str], words: tuple[str, ...]
 ) -> None:
@@ -322,7 +322,7 @@ def test_all_cannot_be_combined_with_a_single_fleet(
         (1, (), False),
         (1, ("--all",), True),
         (2, ("--run-dir", "r"), False),
-        (2, ("--with-run",), False),
+        (2, ("--ask-to-stop",), False),
     ],
 )
 def test_several_are_offered_where_none_is_named(
