@@ -12,7 +12,7 @@ steady-state-hypothesis:
       provider: {type: python, module: chaos.drill.toolkit, func: customers_are_served}
 method:
   - type: action
-    name: put-the-fault-in
+    name: inject-the-fault
     pauses: {after: 30}
     provider:
       type: python
@@ -22,7 +22,7 @@ method:
         fault: {type: kill, service: "${service}"}
 rollbacks:
   - type: action
-    name: take-it-out
+    name: remove-the-fault
     provider: {type: python, module: chaos.drill.toolkit, func: take_out}
 extensions:
   - name: incident-commander

@@ -1,6 +1,7 @@
 """A screenshot of the terminal console during a recorded incident, for the documentation."""
 
 import asyncio
+import re
 import time
 from datetime import UTC
 from pathlib import Path
@@ -15,6 +16,8 @@ from engine.stream.recording import StreamRecording
 NAME = "console-incident"
 LEDGER = Path(__file__).resolve().parents[2] / "assets/incidents/kill-payments/ledger.sqlite"
 TERMINAL_SIZE = (132, 36)
+_WEB_FONT = re.compile(r',\s*url\("https://[^"]+"\) format\("\w+"\)')
+"""Rich's links to a font on another host. Without them, the viewer's monospace font is used."""
 
 
 def console_svg() -> str:
@@ -25,7 +28,7 @@ def console_svg() -> str:
         for frame in recording.frames
         if frame.state.incident is not None and frame.state.incident.certificate
     )
-    return asyncio.run(_render(replace(recording, frames=(signed,))))
+    return _WEB_FONT.sub("", asyncio.run(_render(replace(recording, frames=(signed,)))))
 
 
 async def _render(recording: StreamRecording) -> str:

@@ -25,6 +25,8 @@ __all__ = [
     "lock_holder_pid",
     "try_lock",
 ]
+_PROCESS_LABELS = {"teller": "notifier", "scribe": "LLM worker", "place": "node process"}
+"""Display names of the processes whose names in the log keep their released spelling."""
 
 
 def is_locked(folder: Path) -> bool:
@@ -74,7 +76,8 @@ async def acquire_instance_lock(folder: Path, who: str, within_s: float = 0.0) -
     told = False
     while not try_lock(folder):
         if asyncio.get_running_loop().time() >= deadline:
-            raise Malformed(f"{folder}/lock: another {who} is running. Stop it first.")
+            name = _PROCESS_LABELS.get(who, who)
+            raise Malformed(f"{folder}/lock: another {name} is running. Stop it first.")
         if not told:
             log.warning("waits_for_predecessor", folder=str(folder), at_most_s=within_s)
             told = True
