@@ -8,6 +8,7 @@ column is missing.
 from typing import NamedTuple
 
 from engine.core.types import AssessmentVerdict
+from engine.stream.labels import DRIFT_NOT_CHECKED
 from engine.stream.state import (
     DeployRow,
     DrillRow,
@@ -144,7 +145,7 @@ def has_drifted(row: DeployRow) -> bool:
     if row.drifted is not None:
         return row.drifted
     # Either the engine is older and lacks the column, or drift has not been checked.
-    return row.drift not in ("", "none", "not looked at")
+    return row.drift not in ("", "none", DRIFT_NOT_CHECKED)
 
 
 def split_health(entry: str) -> tuple[Health, str]:

@@ -6,6 +6,7 @@ from controlroom.shared.row_accessors import deploy_failed, has_drifted, split_h
 from controlroom.window.cards import Card, CardSpan, CardText, Row, cut, text, wrapped
 from controlroom.window.detail_cards import fact, heading
 from controlroom.window.scene.palette import BAD, DIM, HEALTH, INK, KINDS, WARN
+from engine.stream.labels import drift_label
 from engine.stream.state import DeployRow
 
 __all__ = ["deploy_card", "environment_label"]
@@ -31,7 +32,7 @@ def deploy_card(row: DeployRow | None) -> Card:
         text(row.environment, INK, large=True),
         *wrapped(row.target, DIM, most=2),
         fact("health", f"{status.glyph} {status.word}", status.colour),
-        fact("drift", row.drift or "–", WARN if has_drifted(row) else INK),
+        fact("drift", drift_label(row.drift) or "–", WARN if has_drifted(row) else INK),
         *_run(row),
         *_lines("stacks", row.stacks),
         *_lines("health checks", row.checks, "not checked yet"),

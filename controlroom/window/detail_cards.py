@@ -29,7 +29,7 @@ from controlroom.window.scene.palette import (
 )
 from controlroom.window.scene.picking import PickedObject
 from controlroom.window.timeline import TimedMessage
-from engine.stream.labels import author_label, event_label
+from engine.stream.labels import author_label, event_label, phase_label
 from engine.stream.state import LinkRow, ScreenState, ServiceRow
 
 _VOTES = {"accept": ("✓ accepts", OK), "reject": ("✖ rejects", BAD), "abstain": ("– abstains", DIM)}
@@ -90,7 +90,7 @@ def _agent(name: str, frame: SceneFrame) -> Card | None:
     rows: list[Row] = [
         text(f"{look.glyph if look else '●'} {name}", look.colour if look else INK, large=True),
         fact("health", f"{status.glyph} {status.word}", status.colour),
-        fact("phase", row.phase),
+        fact("phase", phase_label(row.phase)),
         fact("view, executed", f"{row.view}, {row.executed}"),
         fact("restarts", str(row.restarts)),
         fact("public key", f"{row.key[:24]}…" if row.key else "not reported"),
@@ -251,7 +251,7 @@ def _role(name: str, frame: SceneFrame) -> Card:
         if count
     ]
     unhealthy = [row for row in rows if HEALTH[row.health].word != "ok"]
-    said += [fact(row.id, row.phase) for row in unhealthy[:8]]
+    said += [fact(row.id, phase_label(row.phase)) for row in unhealthy[:8]]
     return Card("ROLE", tuple(said))
 
 

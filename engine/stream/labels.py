@@ -6,6 +6,11 @@ they are shown to people. A value without a label is shown unchanged.
 
 from engine.stream.state import PROBE_SOURCE
 
+PHASE_NO_CONTACT = "not heard"
+"""The streamed phase of an agent that has sent no heartbeat."""
+DRIFT_NOT_CHECKED = "not looked at"
+"""The streamed drift of an unchecked environment. Older UI clients show any new value as drift."""
+
 _STATUS_LABELS = {
     "claimed": "unconfirmed",
     "open": "triggered",
@@ -48,6 +53,16 @@ def status_label(status: str) -> str:
 def event_label(kind: str) -> str:
     """Return the label of a timeline event's kind or a ledger operation's tag."""
     return _EVENT_LABELS.get(kind, kind)
+
+
+def phase_label(phase: str) -> str:
+    """Return the label of an agent's consensus phase."""
+    return "no contact" if phase == PHASE_NO_CONTACT else phase
+
+
+def drift_label(drift: str) -> str:
+    """Return the label of an environment's drift."""
+    return "not checked" if drift == DRIFT_NOT_CHECKED else drift
 
 
 def source_label(name: str) -> str:

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 import msgspec
 
 from engine.core.codec import Malformed
+from engine.stream.labels import DRIFT_NOT_CHECKED
 from engine.stream.state import DeployRow, Health
 from infra.deploy.journal import (
     DeployJournalLine,
@@ -118,7 +119,7 @@ def _health(report: HealthReport | None) -> Health:
 
 def _drift(report: HealthReport | None) -> str:
     if report is None or report.drifted is None:
-        return "not checked"
+        return DRIFT_NOT_CHECKED
     return ", ".join(report.drifted) or "none"
 
 

@@ -2,6 +2,8 @@
 
 import msgspec
 
+from engine._compat.benchmark_names import released_name
+
 _DETAIL_LABELS = {
     "least": "min",
     "most": "max",
@@ -32,6 +34,14 @@ class Figure(msgspec.Struct, frozen=True):
     holds: bool
     beside: dict[str, float]
     """Supporting values, such as the spread, the number of runs and comparison figures."""
+
+
+def json_rows(figures: list[Figure]) -> list[dict[str, object]]:
+    """Return the results for JSON output: ``name`` never changes, and ``label`` is the displayed name."""
+    return [
+        msgspec.structs.asdict(it) | {"name": released_name(it.name), "label": it.name}
+        for it in figures
+    ]
 
 
 def table(figures: list[Figure]) -> str:

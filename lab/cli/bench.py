@@ -20,7 +20,7 @@ from engine.consensus.cluster.fleet_manifest import MAX_SERVICES
 from engine.core.codec import Malformed
 from lab.bench import consensus, stream, under_attack
 from lab.bench.bench_session import BenchSession
-from lab.bench.figure import Figure, table
+from lab.bench.figure import Figure, json_rows, table
 from lab.bench.idle_cost import IdleCostSample, figures, sample
 from lab.cli.drill import interruptible, machine
 
@@ -339,7 +339,7 @@ def _report_results(args: argparse.Namespace, sitting: BenchSession, broken: str
     if found:
         print(f"\n{table(found)}")
     if found and args.json is not None:
-        report = {"machine": machine(), "figures": found}
+        report = {"machine": machine(), "figures": json_rows(found)}
         args.json.write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=2))
     if broken:
         raise CommandError(broken)

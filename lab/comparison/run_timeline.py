@@ -10,7 +10,7 @@ from chaos.drill.measurement import RunRecord
 from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.sections import certificate_file
-from engine.incidents.postmortem.timeline import format_names
+from engine.incidents.postmortem.timeline import format_authors
 from lab.comparison.run_store import RunTimelineStep
 
 _ACTION_PHRASES = {"restart-service": "restarted {}", "roll-back": "rolled back {}"}
@@ -36,7 +36,7 @@ def steps_of(record: RunRecord, told: Sequence[Postmortem] = ()) -> tuple[RunTim
         for postmortem in told:
             steps += [
                 RunTimelineStep(
-                    (it.at_ms - record.origin_ms) / 1_000, format_names(it.who), it.text
+                    (it.at_ms - record.origin_ms) / 1_000, format_authors(it.who), it.text
                 )
                 for it in postmortem.timeline
                 if it.who != ("probe",)  # The drill's own measurements already cover these.

@@ -12,6 +12,7 @@ from controlroom.console.draw.text import (
     health_span,
     table_line,
 )
+from engine.stream.labels import phase_label
 from engine.stream.state import AgentRow, Health, ScreenState
 
 CROWN = "♛"
@@ -81,7 +82,8 @@ def _cells(agent: AgentRow, *, asked: bool) -> dict[str, TextSpan]:
         "health": health_span(agent.health),
         "vote": _VOTES.get(agent.vote, waiting),
         "replica": TextSpan(
-            clean(agent.phase), TextRole.WARN if agent.phase == "view-change" else TextRole.PLAIN
+            clean(phase_label(agent.phase)),
+            TextRole.WARN if agent.phase == "view-change" else TextRole.PLAIN,
         ),
         "log": TextSpan(str(agent.executed)),
         "restarts": TextSpan(

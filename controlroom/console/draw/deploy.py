@@ -20,6 +20,7 @@ from controlroom.console.draw.text import (
 )
 from controlroom.shared.deploys import environment_rows
 from controlroom.shared.row_accessors import deploy_failed, has_drifted, split_health
+from engine.stream.labels import drift_label
 from engine.stream.state import DeployRow, ScreenState
 
 __all__ = ["environment_lines", "list_lines", "run_lines", "top_text"]
@@ -124,7 +125,7 @@ def _cells(row: DeployRow) -> dict[str, TextSpan]:
         "run": TextSpan(str(row.run) if row.run else "–"),
         "phase": TextSpan(f"{'▸ ' if row.busy else ''}{clean(phase)}", role),
         "drift": TextSpan(
-            f"▲ {clean(row.drift)}" if drifted else row.drift or "–",
+            f"▲ {clean(row.drift)}" if drifted else drift_label(row.drift) or "–",
             TextRole.WARN if drifted else TextRole.DIM,
         ),
         "build": TextSpan(clean(row.build) or "–"),

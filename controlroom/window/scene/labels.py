@@ -35,6 +35,7 @@ from controlroom.window.scene.palette import (
     WARN,
     Colour,
 )
+from engine.stream.labels import phase_label
 from engine.stream.state import AgentRow, Health, ServiceRow
 
 __all__ = ["Label", "PlacedLabel", "labels", "place_labels"]
@@ -116,7 +117,7 @@ def _agent_subtitle(frame: SceneFrame, i: int, row: AgentRow | None) -> tuple[st
         return "? no data", DIM
     if row.health is not Health.OK:
         status = HEALTH[row.health]
-        return f"{status.glyph} {status.word}, {row.phase}", status.colour
+        return f"{status.glyph} {status.word}, {phase_label(row.phase)}", status.colour
     words = ["primary"] if row.primary else []
     if tally is not None and swarm is not None and frame.t_s - tally.began_s < 4.0:
         commits = int(tally.commits[i])
@@ -124,7 +125,7 @@ def _agent_subtitle(frame: SceneFrame, i: int, row: AgentRow | None) -> tuple[st
         words.append(f"{'✓ ' if done else ''}commit {commits} of {swarm.n}")
     if row.vote:
         words.append(f"{ {'accept': '✓', 'reject': '✖'}.get(row.vote, '–') } {row.vote}s")
-    return " · ".join(words) or row.phase, {"reject": BAD}.get(row.vote, DIM)
+    return " · ".join(words) or phase_label(row.phase), {"reject": BAD}.get(row.vote, DIM)
 
 
 def _roles(frame: SceneFrame, eye: SceneCamera) -> list[Label]:

@@ -284,7 +284,7 @@ def _timeline(gathered: IncidentCollector, felt: Impact) -> list[TimelineMoment]
         measured.append((since_ms, text))
         if end_ms:
             measured.append((end_ms, f"measured that {request_name(felt.subject)} succeeded again"))
-    who = "agents" if felt.by_page else "probe"
+    who = "swarm" if felt.by_page else "probe"
     moments = [
         *build_timeline(gathered.record, gathered.phrases),
         *(TimelineMoment(at_ms=at_ms, who=(who,), text=text, entry=0) for at_ms, text in measured),

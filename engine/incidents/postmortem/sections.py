@@ -26,7 +26,7 @@ from engine.incidents.postmortem.model import (
     PostmortemSuspect,
 )
 from engine.incidents.postmortem.snapshot_blocks import snapshot_blocks
-from engine.incidents.postmortem.timeline import author_name, format_names
+from engine.incidents.postmortem.timeline import author_name, format_authors, format_names
 from engine.incidents.postmortem.wording import describe_status, format_elapsed, join_with_and, why
 from engine.notify.summary.formatting import (
     capitalize_first,
@@ -280,7 +280,7 @@ class PostmortemSections:
                 f"{max(0, it.at_ms - began_ms) / 1_000:.1f} s"
                 if it.at_ms - began_ms < 100_000
                 else format_elapsed(it.at_ms - began_ms),
-                format_names(it.who),
+                format_authors(it.who),
                 it.text,
                 str(it.entry or ""),
             )

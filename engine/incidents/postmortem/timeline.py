@@ -200,14 +200,17 @@ def build_timeline(
 
 
 def _who(row: TimelineEntry) -> tuple[str, ...]:
-    if row.kind == "convicted" and row.about:
-        return row.about[:1]
-    return (author_name(row.who),)
+    return row.about[:1] if row.kind == "convicted" and row.about else (row.who,)
 
 
 def author_name(who: str) -> str:
     """Return the display name of a timeline entry's author, which may be the agents as a whole."""
-    return "notifier" if who == "teller" else author_label(who)
+    return {"teller": "notifier", "swarm": "agents"}.get(who) or author_label(who)
+
+
+def format_authors(who: tuple[str, ...]) -> str:
+    """Format the authors of a timeline moment, whose stored names are part of the JSON export."""
+    return format_names(tuple(map(author_name, who)))
 
 
 def _text(row: TimelineEntry) -> str:

@@ -7,6 +7,7 @@ from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.state import ProposalState
 from engine.core.types import AgentId, AuthorId, Vitals
+from engine.stream.labels import PHASE_NO_CONTACT
 from engine.stream.state import AgentRow, Health, SwarmRow
 
 SILENT_MS = 4_000
@@ -51,7 +52,7 @@ def agent_rows(
             primary=member.id == primary,
             view=word.vitals.view if word is not None else 0,
             executed=word.vitals.executed if word is not None else 0,
-            phase=word.vitals.phase if word is not None else "no contact",
+            phase=word.vitals.phase if word is not None else PHASE_NO_CONTACT,
             vote=_vote(member.id, proposal),
             restarts=process.restarts if process is not None else 0,
             age_s=_age_s(word, now_ms),

@@ -1,0 +1,18 @@
+"""The JSON export keeps the released names of a timeline's authors, and documents translate them."""
+
+from pathlib import Path
+
+from engine.incidents.postmortem.history import IncidentHistory
+from engine.incidents.postmortem.timeline import format_authors
+from tests.court import CHECKOUT
+from tests.unit.incidents.postmortem.clerk import mended, write_down
+
+
+def test_the_agents_as_a_whole_keep_their_stored_name(tmp_path: Path) -> None:
+    history = IncidentHistory(write_down(mended(), tmp_path), tmp_path / "cache")
+    history.all()
+
+    closed = history.postmortem(CHECKOUT).timeline[-1]
+
+    assert closed.who == ("council",)
+    assert format_authors(closed.who) == "agents"
