@@ -9,8 +9,8 @@ import structlog
 from engine.checks.collector import CheckContext, CheckUnavailableError, Collector, ServiceTarget
 from engine.checks.model import CheckFinding, CheckReport, FindingSeverity
 from engine.checks.tracking import ReportBuilder
-from engine.core.aws.daemon_thread import run_in_daemon_thread
 from engine.core.clock import Clock
+from engine.core.process.daemon_thread import run_in_daemon_thread
 
 DEEP_FOR_S = 10.0
 """How long deep collection continues after it was last requested."""

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from engine.core.aws.daemon_thread import run_in_daemon_thread
+from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.llm.bedrock_errors import bedrock_error
 from engine.llm.lazy_client import LazyBotoClient
 from engine.llm.search_request import SemanticSearchHit

@@ -3,7 +3,7 @@
 import json
 from typing import Any
 
-from engine.core.aws.daemon_thread import run_in_daemon_thread
+from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.llm.bedrock_errors import bedrock_error
 from engine.llm.lazy_client import LazyBotoClient, MakeClient
 from engine.llm.model import EmbeddingResult, LlmCallError

@@ -26,9 +26,9 @@ from engine.checks.evidence.selection import RequestLimiter, suspect_services
 from engine.checks.model import CheckReport, FindingSeverity
 from engine.consensus.client import Overloaded
 from engine.consensus.cluster.action_catalogue import tag_of
-from engine.core.aws.daemon_thread import run_in_daemon_thread
 from engine.core.clock import Clock
 from engine.core.interfaces import Bus
+from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.core.types import EvidenceSaved, IncidentKey, Repair
 from engine.remediation.actuator.actuator import EVIDENCE_TIMEOUT_S, Reporter
 from engine.telemetry.log_redaction import redact_example

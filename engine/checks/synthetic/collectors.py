@@ -2,19 +2,37 @@
 
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import Protocol
 
 import msgspec
 
 from engine.checks.collector import Collector, ServiceTarget
-from engine.checks.settings import ChecksConfig
 from engine.checks.synthetic.certificates import TlsEndpoint
 from engine.checks.synthetic.read.certificates import CertificateCollector
 from engine.checks.synthetic.read.flows import FlowCollector
 from engine.checks.synthetic.read.heartbeats import JobFileCollector, PingCollector
-from engine.checks.synthetic.settings import origin_of
+from engine.checks.synthetic.settings import (
+    CertificateConfig,
+    FlowConfig,
+    HeartbeatConfig,
+    origin_of,
+)
 
 STATE_DIRECTORY = "synthetic"
 """The name of the state directory in the actuator's directory."""
+
+
+class SyntheticSettings(Protocol):
+    """The part of the ``[checks]`` section that the synthetic checks read."""
+
+    @property
+    def certificate(self) -> Sequence[CertificateConfig]: ...
+    @property
+    def flow(self) -> Sequence[FlowConfig]: ...
+    @property
+    def heartbeat(self) -> Sequence[HeartbeatConfig]: ...
+    @property
+    def heartbeat_listen(self) -> str: ...
 
 
 class SyntheticInputs(msgspec.Struct, frozen=True, kw_only=True):
@@ -32,7 +50,7 @@ class SyntheticInputs(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def synthetic_collectors(
-    services: Sequence[ServiceTarget], config: ChecksConfig, inputs: SyntheticInputs
+    services: Sequence[ServiceTarget], config: SyntheticSettings, inputs: SyntheticInputs
 ) -> Iterator[Collector]:
     """Yield the collector of certificates, and those of the configured flows and heartbeats."""
     urls = [(it.health_url, inputs.health_hosts.get(it.name, ""), it.name) for it in services]

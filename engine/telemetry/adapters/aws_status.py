@@ -9,9 +9,9 @@ import structlog
 from engine.consensus.cluster.fleet_manifest import FleetStatus
 from engine.core.aws.circuit import CircuitBreaker
 from engine.core.aws.clients import Client, error_code
-from engine.core.aws.daemon_thread import run_in_daemon_thread
 from engine.core.aws.instances import AwsFleetStatus, AwsInstanceReader
 from engine.core.clock import Clock
+from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.remediation.resources.bindings import Binding, on_aws
 from engine.remediation.resources.releases import ReleaseHistory
 from engine.telemetry.samples import MissedScrape, Observation, StatusObservation

@@ -15,10 +15,10 @@ import structlog
 
 from engine.core.aws.circuit import CircuitBreaker
 from engine.core.aws.clients import AWS_ERRORS, Client, error_code
-from engine.core.aws.daemon_thread import run_in_daemon_thread
 from engine.core.aws.log_cursor import LogGroupCursor
 from engine.core.clock import Clock
 from engine.core.codec import Malformed
+from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.telemetry.adapters.cloudwatch import (
     MAX_QUERIES,
     MetricDeduplicator,
