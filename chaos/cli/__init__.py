@@ -1,1 +1,1 @@
-"""The ``main.py up`` command and the helpers that it shares with ``main.py drill``."""
+"""The ``demo`` command and the helpers that it shares with ``lab drill``."""

@@ -1,4 +1,4 @@
-"""The ``main.py up`` command: starts a demo fleet, the swarm that monitors it, and the console."""
+"""The ``demo`` command: starts a demo fleet, the swarm that monitors it, and the console."""
 
 import argparse
 import asyncio

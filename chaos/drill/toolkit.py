@@ -1,6 +1,6 @@
 """Probes and actions for Chaos Toolkit, as in ``chaos run assets/experiments/leak.yaml``.
 
-The demo shop must already be running (``main.py up``). Each fault is written to the shop's undo
+The demo shop must already be running (``demo``). Each fault is written to the shop's undo
 ledger before it is injected. It is therefore reverted at the latest when the shop stops, even if
 Chaos Toolkit crashes.
 """

@@ -1,4 +1,4 @@
-"""``main.py console``: show a running engine in the terminal, or print its events as text."""
+"""``console``: show a running engine in the terminal, or print its events as text."""
 
 import argparse
 import asyncio

@@ -1,4 +1,4 @@
-"""``main.py window``: show a running engine or a recording in the 3D window."""
+"""``window``: show a running engine or a recording in the 3D window."""
 
 import argparse
 import os

@@ -1,4 +1,4 @@
-"""``main.py serve actuator``: runs the process that executes the fixes the agents have agreed on."""
+"""``serve actuator``: runs the process that executes the fixes the agents have agreed on."""
 
 import argparse
 import os

@@ -1,4 +1,4 @@
-"""``main.py serve agent`` and ``admin replace-agent``: run one agent, or replace its key and process."""
+"""``serve agent`` and ``admin replace-agent``: run one agent, or replace its key and process."""
 
 import argparse
 from pathlib import Path

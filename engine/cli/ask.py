@@ -1,4 +1,4 @@
-"""``main.py ask``: answers a plain-English question about incidents, using the ledger's records."""
+"""``ask``: answers a plain-English question about incidents, using the ledger's records."""
 
 import argparse
 import shutil

@@ -1,4 +1,4 @@
-"""``main.py backtest``: replays Prometheus history to show which incidents would have been found."""
+"""``backtest``: replays Prometheus history to show which incidents would have been found."""
 
 import argparse
 import asyncio

@@ -1,4 +1,4 @@
-"""``main.py admin backup``: saves the data directory of a running or stopped instance to one file."""
+"""``admin backup``: saves the data directory of a running or stopped instance to one file."""
 
 import argparse
 import shlex

@@ -1,4 +1,4 @@
-"""``main.py serve bus``: runs one server of the message bus, for a swarm on several machines."""
+"""``serve bus``: runs one server of the message bus, for a swarm on several machines."""
 
 import argparse
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""``main.py node bus``: shows and controls which nodes may run a message bus server."""
+"""``node bus``: shows and controls which nodes may run a message bus server."""
 
 import argparse
 

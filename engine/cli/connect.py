@@ -1,4 +1,4 @@
-"""``main.py connect``: discovers services, writes a settings file and starts monitoring."""
+"""``connect``: discovers services, writes a settings file and starts monitoring."""
 
 import argparse
 import asyncio

@@ -1,4 +1,4 @@
-"""``main.py admin uninstall``: removes the service that ``connect --install`` installed."""
+"""``admin uninstall``: removes the service that ``connect --install`` installed."""
 
 import argparse
 from pathlib import Path

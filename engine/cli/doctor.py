@@ -1,4 +1,4 @@
-"""``main.py doctor``: checks this machine and prints the fix for each problem.
+"""``doctor``: checks this machine and prints the fix for each problem.
 
 It uses only the standard library, so it works even when no dependency is installed.
 """

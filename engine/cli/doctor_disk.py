@@ -1,4 +1,4 @@
-"""The disk checks of ``main.py doctor --data-dir``: free space, and usage by kind of file."""
+"""The disk checks of ``doctor --data-dir``: free space, and usage by kind of file."""
 
 import shutil
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""The ``main.py doctor`` checks of a running instance: could it detect and fix a fault now?"""
+"""The ``doctor`` checks of a running instance: could it detect and fix a fault now?"""
 
 import asyncio
 import time

@@ -1,4 +1,4 @@
-"""The check of ``main.py doctor`` for entries that are missing from the engine's ledger."""
+"""The check of ``doctor`` for entries that are missing from the engine's ledger."""
 
 import shlex
 import sqlite3

@@ -1,4 +1,4 @@
-"""The ``[llm]`` checks of ``main.py doctor``: which LLMs are used and their prices.
+"""The ``[llm]`` checks of ``doctor``: which LLMs are used and their prices.
 
 The checks do not generate any text.
 """

@@ -1,4 +1,4 @@
-"""The ``[notify]`` checks of ``main.py doctor``: would notifications be delivered? Nothing is sent."""
+"""The ``[notify]`` checks of ``doctor``: would notifications be delivered? Nothing is sent."""
 
 from collections.abc import Iterator
 from typing import NamedTuple

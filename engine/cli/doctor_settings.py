@@ -1,4 +1,4 @@
-"""The checks of ``main.py doctor --config FILE``: do the configured endpoints and sources respond?"""
+"""The checks of ``doctor --config FILE``: do the configured endpoints and sources respond?"""
 
 import asyncio
 import socket

@@ -1,4 +1,4 @@
-"""``main.py serve engine``: runs the message bus, agents, actuator and ledger without a UI."""
+"""``serve engine``: runs the message bus, agents, actuator and ledger without a UI."""
 
 import argparse
 import os

@@ -1,4 +1,4 @@
-"""``main.py fleet``: shows or changes the list of monitored services. The ledger records changes."""
+"""``fleet``: shows or changes the list of monitored services. The ledger records changes."""
 
 import argparse
 from collections.abc import Callable, Iterator
@@ -38,7 +38,7 @@ __all__ = ["add_arguments", "run"]
 
 TIMEOUT_S = 90.0
 DEFAULT_SETTINGS_FILE = "incident-commander.toml"
-"""The settings file that ``main.py connect`` writes by default."""
+"""The settings file that ``connect`` writes by default."""
 MAX_PATH_BYTES = 4 << 10
 """Maximum length of a file path on Linux."""
 

@@ -1,4 +1,4 @@
-"""``main.py freeze`` and ``main.py unfreeze``: stop and resume all automation, even without a quorum.
+"""``freeze`` and ``unfreeze``: stop and resume all automation, even without a quorum.
 
 The operator's signed command goes straight to the actuator's socket, which needs neither a quorum
 nor the bus. It is then submitted to the log, if that is reachable, so that agents and UI clients

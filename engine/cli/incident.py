@@ -1,4 +1,4 @@
-"""``main.py incident``: lists and shows past incidents, and exports them as postmortems."""
+"""``incident``: lists and shows past incidents, and exports them as postmortems."""
 
 import argparse
 import csv

@@ -1,4 +1,4 @@
-"""``main.py join``: joins this machine to a remote swarm as a node, and runs the node."""
+"""``node join``: joins this machine to a remote swarm as a node, and runs the node."""
 
 import argparse
 import os

@@ -1,4 +1,4 @@
-"""``main.py node token``: creates, lists and revokes the reusable tokens with which nodes join."""
+"""``node token``: creates, lists and revokes the reusable tokens with which nodes join."""
 
 import argparse
 import secrets

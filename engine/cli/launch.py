@@ -66,7 +66,7 @@ def launch_engine(config: Path, args: argparse.Namespace, *, again: bool = False
 
 
 def _run_engine_inline(config: Path, args: argparse.Namespace) -> int:
-    """Run ``main.py serve engine --config FILE`` in this process, so that the caller can stop it."""
+    """Run ``serve engine --config FILE`` in this process, so that the caller can stop it."""
     parser = argparse.ArgumentParser()
     engine_command.add_arguments(parser)
     known = {"make_deployer": args.make_deployer, "make_drills": args.make_drills}

@@ -1,4 +1,4 @@
-"""``main.py node leave``: removes this node from its swarm."""
+"""``node leave``: removes this node from its swarm."""
 
 import argparse
 

@@ -1,4 +1,4 @@
-"""``main.py admin llm-usage``: reports LLM costs, and the savings from trying a cheaper model first."""
+"""``admin llm-usage``: reports LLM costs, and the savings from trying a cheaper model first."""
 
 import argparse
 from collections.abc import Iterator, Sequence

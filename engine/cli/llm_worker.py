@@ -1,4 +1,4 @@
-"""``main.py serve llm``: runs the LLM worker, the only process that holds the LLM API key."""
+"""``serve llm``: runs the LLM worker, the only process that holds the LLM API key."""
 
 import argparse
 

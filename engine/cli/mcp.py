@@ -1,4 +1,4 @@
-"""``main.py mcp``: serves incident data to an AI assistant, or queries external MCP servers."""
+"""``admin mcp``: serves incident data to an AI assistant, or queries external MCP servers."""
 
 import argparse
 import asyncio

@@ -1,4 +1,4 @@
-"""``main.py node``: manages nodes, the other machines whose services the swarm monitors and fixes."""
+"""``node``: manages nodes, the other machines whose services the swarm monitors and fixes."""
 
 import argparse
 import sys

@@ -1,4 +1,4 @@
-"""``main.py node add``: invites a node, registers its key and adds its services to the fleet."""
+"""``node add``: invites a node, registers its key and adds its services to the fleet."""
 
 import argparse
 import asyncio

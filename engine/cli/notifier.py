@@ -1,4 +1,4 @@
-"""``main.py serve notifier``: runs the notifier, the only process with the channels' credentials."""
+"""``serve notifier``: runs the notifier, the only process with the channels' credentials."""
 
 import argparse
 

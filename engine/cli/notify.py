@@ -1,4 +1,4 @@
-"""``main.py notify``: shows open notifications, tests channels and authorizes the notifier."""
+"""``notify``: shows open notifications, tests channels and authorizes the notifier."""
 
 import argparse
 import asyncio

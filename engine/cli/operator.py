@@ -1,4 +1,4 @@
-"""``main.py access``: manages operators, who view incidents and approve fixes from their machines.
+"""``access``: manages operators, who view incidents and approve fixes from their machines.
 
 An admin registers a one-time key, and the invitee replaces it with a private key that only the
 invitee holds. From then on that operator signs their own commands. The engine and the agents learn

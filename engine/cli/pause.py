@@ -1,4 +1,4 @@
-"""``main.py maintenance``: starts, lists and ends maintenance windows.
+"""``maintenance``: starts, lists and ends maintenance windows.
 
 During the window, services are monitored but not fixed. It expires automatically.
 """

@@ -1,4 +1,4 @@
-"""``main.py policy``: shows or changes what the swarm may do without approval.
+"""``policy``: shows or changes what the swarm may do without approval.
 
 The operator's signed command goes into the log, the quorum ends the current epoch, and the next
 epoch's configuration contains the new policy. It is safe to interrupt this command: a change that

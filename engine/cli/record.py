@@ -1,4 +1,4 @@
-"""``main.py lab record``: saves a period of live telemetry, so that ``lab evaluate`` can replay it."""
+"""``lab record``: saves a period of live telemetry, so that ``lab evaluate`` can replay it."""
 
 import argparse
 import re

@@ -1,4 +1,4 @@
-"""``main.py admin replace-agent ID``: replaces an agent with a new process that has a new key.
+"""``admin replace-agent ID``: replaces an agent with a new process that has a new key.
 
 There are four steps, and each prints its progress. The new process (the successor) creates a key
 and signs proof that it holds it. The operator's signed command goes into the ledger. The current

@@ -1,4 +1,4 @@
-"""``main.py incident report``: compares the fixes that the agents proposed with what operators did."""
+"""``incident report``: compares the fixes that the agents proposed with what operators did."""
 
 import argparse
 import re

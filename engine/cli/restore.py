@@ -1,4 +1,4 @@
-"""``main.py admin restore``: creates a new data directory from a backup."""
+"""``admin restore``: creates a new data directory from a backup."""
 
 import argparse
 import shlex

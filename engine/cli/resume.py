@@ -1,4 +1,4 @@
-"""``main.py maintenance end``: ends a maintenance window early."""
+"""``maintenance end``: ends a maintenance window early."""
 
 import argparse
 

@@ -1,4 +1,4 @@
-"""``main.py incident runbook``: searches runbooks and similar past incidents."""
+"""``incident runbook``: searches runbooks and similar past incidents."""
 
 import argparse
 import sys

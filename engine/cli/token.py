@@ -1,4 +1,4 @@
-"""``main.py access token``: manages expiring, limited access tokens for UI clients.
+"""``access token``: manages expiring, limited access tokens for UI clients.
 
 A token is only ever written to a file that its owner alone can read. It never appears in a command
 line, which all local users can see, or in a URL, which may be logged.

@@ -1,4 +1,4 @@
-"""``main.py policy trust``: shows or sets the automation mode for each service and kind of fix."""
+"""``policy trust``: shows or sets the automation mode for each service and kind of fix."""
 
 import argparse
 from collections.abc import Iterator

@@ -1,4 +1,4 @@
-"""``main.py admin upgrade``: upgrades an instance to the newest ledger format.
+"""``admin upgrade``: upgrades an instance to the newest ledger format.
 
 A new release continues an existing ledger under its existing rules, so the release can be tried
 first. Until the upgrade takes effect, the older release can still run on the same data directory.

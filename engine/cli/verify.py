@@ -1,4 +1,4 @@
-"""``main.py admin verify``: verifies a ledger, a certificate or proof of a faulty agent offline.
+"""``admin verify``: verifies a ledger, a certificate or proof of a faulty agent offline.
 
 It trusts only the public keys in the given genesis files (initial cluster configurations), or those
 pinned on this machine when a cluster was bootstrapped.

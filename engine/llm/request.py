@@ -31,7 +31,7 @@ class PromptEvidence(msgspec.Struct, frozen=True, array_like=True):
     """One item of evidence given to the LLM."""
 
     id: str
-    """The evidence id, which the user can open with ``main.py ask ID``."""
+    """The evidence id, which the user can open with ``ask ID``."""
     text: str
 
 

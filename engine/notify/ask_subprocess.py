@@ -1,4 +1,4 @@
-"""Answers chat questions by running ``main.py ask`` in a subprocess that gets no secrets."""
+"""Answers chat questions by running ``ask`` in a subprocess that gets no secrets."""
 
 import asyncio
 import os
@@ -36,7 +36,7 @@ class AskSection(msgspec.Struct, frozen=True):
 
 
 class AskOutput(msgspec.Struct, frozen=True):
-    """An answer in the format printed by ``main.py ask --json``."""
+    """An answer in the format printed by ``ask --json``."""
 
     lead: tuple[AskStatement, ...]
     parts: tuple[AskSection, ...] = ()

@@ -1,4 +1,4 @@
-"""``main.py window --record FILE --replay LEDGER``: render a recording to a video file.
+"""``window --record FILE --replay LEDGER``: render a recording to a video file.
 
 Each frame is rendered for a fixed timestamp, however long that takes, so slow and fast machines
 produce the same video.

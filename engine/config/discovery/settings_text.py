@@ -1,4 +1,4 @@
-"""Generation and editing of the settings file that ``main.py connect`` writes. No I/O."""
+"""Generation and editing of the settings file that ``connect`` writes. No I/O."""
 
 from collections.abc import Container, Iterable, Iterator, MutableMapping, Sequence
 

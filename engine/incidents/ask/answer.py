@@ -13,7 +13,7 @@ class Statement(msgspec.Struct, frozen=True):
 
     text: str
     evidence: tuple[str, ...] = ()
-    """Evidence ids, which the user can open with ``main.py ask ID``."""
+    """Evidence ids, which the user can open with ``ask ID``."""
 
 
 class Part(msgspec.Struct, frozen=True):

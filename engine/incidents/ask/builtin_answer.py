@@ -56,7 +56,7 @@ MAX_OUTLIERS = 5
 MAX_EARLIER_INCIDENTS = 5
 MAX_TASKS = 3
 MAX_LISTED_INCIDENTS = 20
-"""Maximum number of incidents listed for a time range. ``main.py incident list`` shows all."""
+"""Maximum number of incidents listed for a time range. ``incident list`` shows all."""
 FRESH_MS = 60_000
 """Observations older than this are shown with their time."""
 RELATED_MS = 15 * 60_000

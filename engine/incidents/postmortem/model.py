@@ -1,4 +1,4 @@
-"""The postmortem data model, which ``main.py incident export --format json`` writes.
+"""The postmortem data model, which ``incident export --format json`` writes.
 
 Times are Unix milliseconds and durations are milliseconds. A null value means unknown. Texts are
 for human readers.
@@ -111,7 +111,7 @@ class FixAttempt(PostmortemPart, frozen=True, kw_only=True):
 class CertificateRecord(PostmortemPart, frozen=True, kw_only=True):
     """A certificate in a postmortem: the agents' signed agreement on a fix.
 
-    ``main.py verify`` can check it.
+    ``admin verify`` can check it.
     """
 
     digest: str

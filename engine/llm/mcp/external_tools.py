@@ -1,6 +1,6 @@
 """Queries to external MCP servers about an incident, limited to the configured tools.
 
-``main.py mcp ask`` and the LLM briefings use this module. No LLM chooses a tool or an argument, and
+``admin mcp ask`` and the LLM briefings use this module. No LLM chooses a tool or an argument, and
 results are treated as untrusted data (``engine.llm.mcp.tool_results``).
 """
 

@@ -1,6 +1,6 @@
 """Answering of questions asked in the Slack incident channel, as thread replies.
 
-A message such as ``@app why is checkout slow?`` gets the answer of ``main.py ask``: the built-in
+A message such as ``@app why is checkout slow?`` gets the answer of ``ask``: the built-in
 answer at once, then the LLM's if one is configured. A question in an incident's thread refers to
 that incident.
 """

@@ -1,7 +1,7 @@
 """The engine's side of joining: handles join requests and sends enrolled nodes their configuration.
 
-Joins that need an operator go through files in the data directory. For each invited node, ``main.py
-node add`` writes a one-time key and reads the node's newest request.
+Joins that need an operator go through files in the data directory. For each invited node,
+``node add`` writes a one-time key and reads the node's newest request.
 """
 
 from collections.abc import Mapping
