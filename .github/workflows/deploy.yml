@@ -1,16 +1,16 @@
-# Deploys one environment: test, synthesise once, show the plan, apply that very assembly, check, or go back.
+# Deploys one environment: test, synthesise once, show the plan, apply that assembly, check it, and roll back on failure.
 #
-# No secret is stored anywhere: each job that needs AWS takes a role with a token that GitHub signs for this
-# run (OIDC). There are two roles, both outputs of the stack Security:
+# No secret is stored. Each job that needs AWS assumes a role with a token that GitHub signs for this workflow run
+# (OIDC). Both roles are outputs of the Security stack:
 #
-# - PLAN_ROLE_ARN, a variable of the repository, reads templates and nothing else. A pull request takes it,
-#   because its jobs run what is on the branch: whoever can push a branch can do what this role may.
-# - DEPLOY_ROLE_ARN, a variable of a GitHub environment, changes the account. GitHub signs for an environment
-#   only what its rules let in: let it take the default branch alone ("Deployment branches"), and say there
-#   who has to agree.
+# - PLAN_ROLE_ARN, a repository variable, can only read templates. Pull requests assume this role. Their jobs run the
+#   branch's code, so anyone who can push a branch has this role's permissions.
+# - DEPLOY_ROLE_ARN, a variable of a GitHub environment, can change the account. GitHub issues an environment's token
+#   only to jobs that pass its protection rules. Allow only the default branch ("Deployment branches"), and set the
+#   required reviewers.
 #
-# AWS_REGION is a variable of the repository too. Actions are pinned by the hash of a commit; the tag beside it
-# is for people and for update robots. All of them run on Node 24.
+# AWS_REGION is also a repository variable. Actions are pinned by commit hash; the tag beside each hash is for readers
+# and for dependency update tools. All actions run on Node 24.
 name: deploy
 
 on:
@@ -27,7 +27,7 @@ on:
 permissions:
   contents: read
 
-# Two deployments of one environment wait for each other; none is ever cut off in the middle.
+# Deployments of one environment run one after another, and a running deployment is never cancelled.
 concurrency:
   group: deploy-${{ inputs.environment || 'dev' }}-${{ github.event_name == 'pull_request' && github.ref || 'apply' }}
   cancel-in-progress: false
@@ -79,11 +79,11 @@ jobs:
 
   compare:
     needs: synth
-    # A fork's pull request gets no token, so there is nothing it could compare with.
+    # A fork's pull request gets no token, so it cannot read the deployed templates.
     if: github.event_name == 'pull_request' && github.event.pull_request.head.repo.full_name == github.repository
     runs-on: ubuntu-24.04
     timeout-minutes: 20
-    # No environment: its token would be good for the role that deploys.
+    # This job uses no GitHub environment, because that token could assume the deployment role.
     permissions:
       contents: read
       id-token: write
@@ -123,14 +123,14 @@ jobs:
     needs: compare
     runs-on: ubuntu-24.04
     timeout-minutes: 5
-    # It may write, so it runs nothing of the branch: it shows a text.
+    # This job has write permission, so it runs no code from the branch. It only posts the plan.
     permissions:
       pull-requests: write
     steps:
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
           name: comparison-${{ env.TARGET }}
-      - name: Show the plan where it is reviewed
+      - name: Post the plan on the pull request
         env:
           GH_TOKEN: ${{ github.token }}
           NUMBER: ${{ github.event.pull_request.number }}
@@ -140,7 +140,7 @@ jobs:
 
   plan:
     needs: synth
-    # Its change sets are what is applied, and only the role that deploys can make them.
+    # This job creates the change sets that are applied later, which requires the deployment role.
     if: github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     timeout-minutes: 20
@@ -183,7 +183,7 @@ jobs:
     if: github.event_name == 'workflow_dispatch'
     runs-on: ubuntu-24.04
     timeout-minutes: 115
-    # Its reviewers read the plan and agree before this job begins.
+    # The environment's reviewers approve the plan before this job starts.
     environment: ${{ inputs.environment }}
     permissions:
       contents: read
@@ -210,7 +210,7 @@ jobs:
           role-to-assume: ${{ vars.DEPLOY_ROLE_ARN }}
           aws-region: ${{ vars.AWS_REGION }}
           role-duration-seconds: 7200
-      - name: Apply the plan that was agreed to
+      - name: Apply the approved plan
         id: apply
         env:
           DIGEST: ${{ needs.plan.outputs.digest }}
@@ -218,10 +218,10 @@ jobs:
       - name: Check
         id: health
         run: .venv/bin/python main.py deploy health "$TARGET" --json health.json
-      - name: Go back to the last good assembly
+      - name: Roll back to the last good assembly
         if: failure() && (steps.apply.outcome == 'failure' || steps.health.outcome == 'failure')
         run: .venv/bin/python main.py deploy rollback "$TARGET" --confirm "$TARGET" --json rollback.json
-      - name: Keep what happened
+      - name: Save the deployment's results
         if: always()
         uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with:

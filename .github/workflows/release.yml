@@ -1,6 +1,6 @@
-# Publishes what a tag names, and only after all tests have passed on it: the package, the image for two kinds of
-# processors, and the Helm chart. No secret is stored: each job that publishes takes a token that GitHub signs for this run.
-# What has to be set up once stands in CONTRIBUTING.md, "Releases".
+# Publishes a tagged release after all tests have passed: the package, the image for two CPU architectures, and the
+# Helm chart. No secret is stored: each publishing job uses a token that GitHub signs for this workflow run.
+# CONTRIBUTING.md, "Releases", describes the one-time setup.
 name: release
 
 on:
@@ -26,7 +26,7 @@ jobs:
       - uses: actions/setup-python@a309ff8b426b58ec0e2a45f0f869d46889d02405 # v6.2.0
         with:
           python-version: "3.11"
-      - name: The tag is the version that the program names
+      - name: Check that the tag matches the program's version
         run: test "$GITHUB_REF_NAME" = "v$(python -c 'import tomllib; print(tomllib.load(open("pyproject.toml", "rb"))["project"]["version"])')"
       - run: make check
       - run: sudo env "PATH=$PATH" make test-full
@@ -54,7 +54,7 @@ jobs:
             dist/*.tar.gz
           if-no-files-found: error
 
-  # Where people sit: what they look with, and nothing that only servers need.
+  # Tests the client commands on desktop systems, without the packages that only servers need.
   screens:
     needs: package
     strategy:
@@ -76,7 +76,7 @@ jobs:
           name: package
           path: dist
       - run: python -m pip install dist/*.whl
-      - name: They tell of a recorded incident, and what needs Linux says so
+      - name: Show a recorded incident, and check the errors of Linux-only commands
         run: |
           cd "$(python -c 'import incident_commander; print(incident_commander.__path__[0])')/assets/incidents/kill-payments"
           incident-commander doctor --plain
@@ -108,7 +108,7 @@ jobs:
       - run: docker build --tag built .
       - name: The demo fixes a service, without a network and on a read-only root file system
         run: docker run --rm --network none --read-only built drill kill-payments
-      - name: Publish it under the name of its processor
+      - name: Publish the image with its CPU architecture in the tag
         env:
           TOKEN: ${{ github.token }}
         run: |
@@ -126,7 +126,7 @@ jobs:
       id-token: write
       packages: write
     steps:
-      - name: One name for all processors
+      - name: Publish a multi-architecture tag
         id: image
         env:
           TOKEN: ${{ github.token }}
