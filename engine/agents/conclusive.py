@@ -22,6 +22,8 @@ UNEXPLAINED_WAIT_MS = 3_000
 """How long to wait if errors or latency have no known cause. A retry storm or a log line shows slightly later than the failures."""
 METRICS_WAIT_MS = SCRAPE_SPAN_MS
 """How long to wait if the suspect's own metrics have not been scraped since the incident began, or if it may be slow rather than hung."""
+CHECK_WAIT_MS = 7_000
+"""How long to wait for a direct check to name what has used up a resource, which a restart would hide."""
 _SYMPTOM_ONLY_KINDS = (FaultKind.ERRORS, FaultKind.SLOW, FaultKind.UNREACHABLE)
 """Kinds of fault that only state that requests are affected."""
 
@@ -46,12 +48,19 @@ def is_conclusive(
 
 def _required_wait_ms(best: Hypothesis, window: SlidingWindow, since: Now, now: Now) -> int:
     """Return how long to wait for more telemetry before reporting the most probable hypothesis."""
+    if _awaits_check(window, best):
+        return CHECK_WAIT_MS
     if best.kind is FaultKind.HANG:
         return METRICS_WAIT_MS if may_be_only_slow(window, best.service, now.unix_ms) else 0
     if best.kind not in _SYMPTOM_ONLY_KINDS:
         return 0
     is_heard = best.kind is FaultKind.UNREACHABLE or _has_fresh_metrics(window, best, since.unix_ms)
     return UNEXPLAINED_WAIT_MS if is_heard else METRICS_WAIT_MS
+
+
+def _awaits_check(window: SlidingWindow, best: Hypothesis) -> bool:
+    """Check whether a check of the suspect itself may soon report what has used up its resource."""
+    return best.kind is FaultKind.USED_UP and window.checks.is_awaited(best.service, best.kind)
 
 
 def is_restart_premature(

@@ -36,7 +36,15 @@ def finding_anomalies(
     """
     found = unsuppressed_findings(window, manifest, now_ms, over_ms)
     opening = (it for it in found if it.check.opens_incident)
-    return [Anomaly(signal_of(it, manifest), 1_000, 0, 1, FINDING_PERMILLE) for it in opening]
+    return [
+        Anomaly(signal_of(it, manifest), _bad_permille(it), 0, 1, FINDING_PERMILLE)
+        for it in opening
+    ]
+
+
+def _bad_permille(finding: TrackedFinding) -> int:
+    """Return the share of bad requests in a finding from an access log, and 1,000 for any other."""
+    return min(1_000, max(0, finding.recorded.value)) if finding.is_traffic else 1_000
 
 
 def unsuppressed_findings(

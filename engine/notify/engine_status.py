@@ -83,6 +83,7 @@ class FieldLabel(StrEnum):
     SUSPECTED = "Suspected cause"
     CONFIRMED = "Cause (confirmed)"
     FINDING = "Finding"
+    EVIDENCE = "Evidence"
     NEXT_COMMAND = "Next command"
     ORCHESTRATOR = "Orchestrator"
     LOG = "Log"

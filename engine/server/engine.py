@@ -635,6 +635,7 @@ class Engine:
             feelings.see(self._shown, [it.key for it in self._council.open_incidents])
             self._findings.update(self._clock.unix_ms())
             feelings.findings, feelings.measured = self._findings.notified, self._measured
+            feelings.evidence = self._evidence.blocked_workers
             self._projection.findings = self._findings.worst
             warnings = active_warnings(
                 self._council, self._window, self._findings.newest, self._clock.unix_ms()

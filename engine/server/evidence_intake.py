@@ -7,7 +7,7 @@ import structlog
 from msgspec.structs import replace
 
 from engine.agents.probe_evidence import incident_probe_targets
-from engine.checks.evidence.describe import occasion, summary_lines
+from engine.checks.evidence.describe import blocked_workers, occasion, summary_lines
 from engine.checks.evidence.model import EvidenceSnapshot, decode_snapshot, snapshot_digest
 from engine.checks.evidence.read.store import SnapshotStore
 from engine.consensus.cluster.epoch_config import amendments_of
@@ -26,6 +26,7 @@ MAX_WAITING = 64
 MAX_SUMMARIES = 64
 MAX_SHOWN_LINES = 3
 
+
 log = structlog.get_logger()
 
 
@@ -37,6 +38,8 @@ class EvidenceIntake:
         self._council = council
         self._store = SnapshotStore(ledger.parent)
         self._summaries: dict[str, tuple[str, ...]] = {}
+        self.blocked_workers: dict[str, str] = {}
+        """By incident, a sentence about a service whose workers all waited for one peer."""
         # An incident that opened before the engine started is past the moment of its opening.
         self._polls = {it.key: REQUEST_POLLS[-1] for it in council.open_incidents}
         if self._polls:
@@ -111,5 +114,13 @@ class EvidenceIntake:
         is_news = snapshot.services or snapshot.incident not in self._summaries
         if snapshot.incident in self._council.incidents and lines and is_news:
             self._summaries[snapshot.incident] = (f"saved {occasion(snapshot)}:", *lines)
+            brokers = [
+                it.name
+                for it in self._council.manifest.service
+                if it.stateful and it.kind != "postgres"
+            ]
+            if sentence := blocked_workers(snapshot, brokers):
+                self.blocked_workers.setdefault(snapshot.incident, sentence)
             for key in list(self._summaries)[:-MAX_SUMMARIES]:
                 del self._summaries[key]
+                self.blocked_workers.pop(key, None)

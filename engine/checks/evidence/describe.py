@@ -1,7 +1,7 @@
 """Describes a snapshot of evidence for people, as a summary or in full. No I/O."""
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from msgspec.structs import replace
 
@@ -40,6 +40,19 @@ def summary_lines(snapshot: EvidenceSnapshot) -> tuple[str, ...]:
     )
 
 
+def blocked_workers(snapshot: EvidenceSnapshot, brokers: Collection[str]) -> str:
+    """Return a sentence about a service whose workers all wait for one peer, or "" if there is none.
+
+    Waiting for one of the services in ``brokers`` does not count, because a queue's idle consumers do so.
+    """
+    for service in snapshot.services:
+        workers = [it for it in service.processes if it.is_worker]
+        if not any(peer.service in brokers for it in workers for peer in it.waits_for):
+            for sentence in _waiting_sentence(service, min_workers=len(workers)):
+                return _line(f"{sentence.removesuffix('.')}; recorded {occasion(snapshot)}")
+    return ""
+
+
 def full_lines(snapshot: EvidenceSnapshot) -> tuple[str, ...]:
     """Return everything in ``snapshot`` as indented lines."""
     return tuple(map(_line, _everything(snapshot)))
@@ -62,10 +75,16 @@ def _service_summary(service: ServiceEvidence) -> Iterator[str]:
             pids = tuple({pid for it in alike for pid in it.pids})
             merged = replace(group, threads=sum(it.threads for it in alike), pids=pids)
             yield _stack_sentence(service.service, {it.pid for it in workers}, merged, at)
+    yield from _waiting_sentence(service, min_workers=1)
+
+
+def _waiting_sentence(service: ServiceEvidence, min_workers: int) -> Iterator[str]:
+    workers = [it for it in service.processes if it.is_worker]
     waiting = Counter(peer for it in workers for peer in dict.fromkeys(it.waits_for))
     for peer, count in waiting.most_common(1):
-        share = f"{count} of {counted(len(workers), 'worker')} of {service.service}"
-        yield f"{share} {_verb(count, 'waits', 'wait')} for {_peer(peer)}."
+        if count >= min_workers:
+            share = f"{count} of {counted(len(workers), 'worker')} of {service.service}"
+            yield f"{share} {_verb(count, 'waits', 'wait')} for {_peer(peer)}."
 
 
 def _stack_sentence(service: str, workers: set[int], group: StackGroup, at: int) -> str:

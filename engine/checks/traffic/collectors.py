@@ -269,7 +269,7 @@ class TrafficCollector(Collector):
             raise
         command = ["tail", "-n", "200", files[0].path]
         if service.containers and files[0].link != files[0].path:
-            command = ["docker", "exec", service.containers[0], *command]
+            command = ["docker", "exec", service.containers[0][:12], *command]
         log = _Log(
             service.name, shlex.join(command), source, LogMonitor(self._settings, self._slo_ms)
         )

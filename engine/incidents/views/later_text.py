@@ -171,7 +171,8 @@ def _describe_newest(operation: NewestOperation) -> str:  # noqa: C901 -- one li
             return f"has direct evidence of the cause: {operation.service or 'host'}, {operation.fault}"
         case ImpactMeasured():
             return (
-                f"{operation.failed} of {operation.requests} requests to {operation.service} failed"
+                f"the access log of {operation.service} shows a failure for {operation.failed} of "
+                f"{operation.requests} requests"
             )
         case EvidenceSaved():
             return f"saved {operation.size_bytes} bytes of evidence ({operation.digest.hex()[:12]})"

@@ -117,6 +117,7 @@ def troubles(
                 *(incident, council, window, accounts[incident.key]),
                 *(opened_ms.get(incident.key, 0), now_ms, feelings),
             ),
+            feelings.evidence.get(incident.key, "") if feelings is not None else "",
         )
         for incident in waiting
     ]
@@ -157,6 +158,7 @@ def _build_failure(
     no_plan: str = "",
     now_ms: int = 0,
     failures: tuple[Failure, ...] = (),
+    evidence: str = "",
 ) -> OpenProblem:
     stage = (
         NotificationStage.PEOPLE if alarm is not None and alarm.why == FROZEN else _stage(incident)
@@ -169,6 +171,7 @@ def _build_failure(
         *failed_checks(incident, account, window),
         *_cause(account),
         *_findings(account),
+        *_evidence(account, evidence),
         *_log_line(incident, account, window, now_ms),
         NotificationField(
             FieldLabel.STATUS,
@@ -285,6 +288,12 @@ def _findings(account: IncidentSummary) -> Iterator[NotificationField]:
         yield NotificationField(FieldLabel.FINDING, other.statement)
     if command := _next_command(account):
         yield NotificationField(FieldLabel.NEXT_COMMAND, command)
+
+
+def _evidence(account: IncidentSummary, sentence: str) -> Iterator[NotificationField]:
+    """Yield a sentence from the incident's snapshot of evidence, unless the cause is confirmed."""
+    if sentence and not (account.suspects and account.suspects[0].is_confirmed):
+        yield NotificationField(FieldLabel.EVIDENCE, sentence)
 
 
 def _next_command(account: IncidentSummary) -> str:

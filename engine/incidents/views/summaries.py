@@ -182,8 +182,9 @@ def _with_real_traffic(
         return probed
     feelings.traffic[incident.key] = real
     is_probe_failing = probed.subject and not probed.well_since_ms
-    if real.permille < MIN_IMPACT_PERMILLE or (real.well_since_ms and is_probe_failing):
-        return probed  # A proxy that is down logs nothing.
+    is_lower = real.well_since_ms or real.permille < probed.permille
+    if real.permille < MIN_IMPACT_PERMILLE or (is_lower and is_probe_failing):
+        return probed  # A proxy that is down logs nothing, and a hung request is logged late.
     return replace(real, subject=council.manifest.objective.subject, since_ms=probed.since_ms)
 
 

@@ -233,6 +233,8 @@ def describe_losses(account: IncidentSummary) -> str:
     felt = account.felt
     if felt.is_kept:
         return describe_no_impact(felt)
+    if felt.is_counted and not felt.asked:
+        return f"at least {felt.failed:,} user requests failed"
     if felt.is_counted:
         share = f"{felt.permille / 10:.3g}%" if felt.permille else "less than 0.1%"
         return f"{felt.failed:,} of {felt.asked:,} user requests failed ({share})"

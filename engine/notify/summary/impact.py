@@ -189,6 +189,8 @@ class ImpactTracker:
         """The commits between the releases that the summaries in ``told`` mention."""
         self.findings: FindingsByIncident = {}
         """The findings of each incident with their texts, by incident key."""
+        self.evidence: Mapping[str, str] = {}
+        """By incident key, a sentence from a snapshot of evidence that may point to the cause."""
         self.traffic: dict[str, UserImpact] = {}
         """The error rate in access logs that was last reported for each open incident."""
         self.measured: Mapping[str, MeasuredTraffic] = {}

@@ -32,7 +32,7 @@ class UserImpact(SummaryStruct, frozen=True):
     evidence: str = ""
     """If ``is_kept`` is set, the measurements that show no impact, such as ``3 probes succeeded``."""
     is_counted: bool = False
-    """Whether ``failed`` and ``asked`` were counted in access logs."""
+    """Whether ``failed`` and ``asked`` were counted in access logs. Without ``asked``, ``failed`` is a lower bound."""
 
 
 class SuspectedCause(SummaryStruct, frozen=True):

@@ -1,4 +1,8 @@
-"""An incident's user impact according to access logs, which takes precedence over probes. No I/O."""
+"""An incident's user impact according to access logs. No I/O.
+
+A log gives a lower bound: it lacks the requests that never reached the proxy, and may show a request
+whose client gave up as a success. It therefore never lowers the impact that probes measured.
+"""
 
 from collections.abc import Collection, Iterable
 
@@ -69,14 +73,23 @@ class MeasuredTraffic:
         return totals[len(totals) // 2] if len(totals) > 2 * f else None
 
     def applied_to(self, felt: UserImpact, subject: str, f: int) -> UserImpact:
-        """Return the given user impact with counted requests in place of estimates, if any request failed."""
+        """Return the given user impact with counted requests in place of estimates, if any request failed.
+
+        If probes failed at a higher rate, keep that rate and add only the number of failed requests.
+        """
         failed, requests = self.totals(f) or (0, 0)
-        if not failed:
+        has_probe_failed = not felt.is_kept and bool(felt.permille or felt.lasted_ms)
+        if failed < (MIN_FAILED if has_probe_failed else 1):
             return felt
+        permille = round(1_000 * failed / max(requests, failed))
+        if has_probe_failed and permille < felt.permille:
+            if failed <= felt.failed:
+                return felt
+            return replace(felt, subject=subject, failed=failed, asked=0, is_counted=True)
         return replace(
             felt if not felt.is_kept else UserImpact(),
             subject=subject,
-            permille=round(1_000 * failed / max(requests, failed)),
+            permille=permille,
             failed=failed,
             asked=max(requests, failed),
             is_counted=True,

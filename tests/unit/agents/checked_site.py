@@ -98,6 +98,8 @@ class Site:
         self.findings: dict[str, CheckFinding] = {}
         self.check_error = ""
         """Why the checks cannot run, if they cannot."""
+        self.checked_service = ""
+        """The service that the checks cover. If empty, they cover the machine."""
         self.is_reporting = True
         self.probe_failure = ""
         self.failing_per_s = 0
@@ -188,7 +190,11 @@ class Site:
         )
         if self.is_reporting:
             status = CollectorStatus(
-                name="all", checks=tuple(self._checks), ran_ms=self.now_ms, error=self.check_error
+                name="all",
+                service=self.checked_service,
+                checks=tuple(self._checks),
+                ran_ms=self.now_ms,
+                error=self.check_error,
             )
             report = CheckReport(
                 at_ms=self.now_ms,

@@ -181,7 +181,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
             owner = processes.user_name(server) if self.type is StoreType.POSTGRES else ""
             user = ("-u", owner) if owner else ()
             if server.container:
-                words[:0] = ("docker", "exec", "-i", *user, server.container)
+                words[:0] = ("docker", "exec", "-i", *user, server.container[:12])
             elif self.type is not StoreType.REDIS:
                 words[:0] = ("sudo", *user)
         return Store(self.service, self.type, tuple(words))

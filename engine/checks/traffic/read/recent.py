@@ -19,7 +19,7 @@ def recent_requests(service: ServiceTarget) -> tuple[list[Request], int, str]:
     be read.
     """
     if service.containers:
-        shown = ["docker", "logs", "--tail=200", service.containers[0]]
+        shown = ["docker", "logs", "--tail=200", service.containers[0][:12]]
         commands = [
             ["docker", "logs", "--timestamps", f"--tail={MAX_LINES}", "--", it]
             for it in service.containers[:MAX_CONTAINERS]

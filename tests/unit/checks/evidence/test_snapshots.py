@@ -17,7 +17,7 @@ import pytest
 from msgspec.structs import replace
 
 from engine.checks.collector import ServiceTarget
-from engine.checks.evidence.describe import full_lines, summary_lines
+from engine.checks.evidence.describe import blocked_workers, full_lines, summary_lines
 from engine.checks.evidence.model import (
     MAX_SNAPSHOT_BYTES,
     EvidenceSnapshot,
@@ -146,6 +146,8 @@ async def test_python_workers_are_grouped_and_their_peer_is_named(tmp_path: Path
         "3 of 3 workers of payments are in socket.py readinto, called from views.py:3.",
         f"3 of 3 workers of payments wait for bank (127.0.0.1:{port}).",
     )
+    assert blocked_workers(snapshot, ()).startswith("3 of 3 workers of payments wait for bank")
+    assert blocked_workers(snapshot, ["bank"]) == ""
     assert "  INFO host.top: Most CPU: backup." in full_lines(snapshot)
     assert snapshot.top
     assert SECRET.encode() not in encode_snapshot(snapshot)

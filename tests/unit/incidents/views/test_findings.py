@@ -3,6 +3,7 @@
 from pathlib import Path
 
 import msgspec
+import pytest
 
 from engine.checks.model import CheckedObject, CheckReport, CollectorStatus, FindingSeverity
 from engine.consensus.state_machine import IncidentStatus
@@ -166,6 +167,31 @@ def test_one_agent_cannot_change_the_counted_impact() -> None:
 
     felt = traffic.applied_to(UserImpact(is_kept=True), "users", f=1)
     assert (felt.failed, felt.asked, felt.is_kept) == (41, 100, False)
+
+
+@pytest.mark.parametrize(("logged", "shown"), [(1, (0, 0)), (40, (40, 0))])
+def test_an_access_log_never_lowers_the_impact_that_probes_measured(
+    logged: int, shown: tuple[int, int]
+) -> None:
+    traffic = MeasuredTraffic()
+    for agent in "abc":
+        traffic.add(agent, ImpactMeasured(IncidentKey("site/web#1"), WEB, 280, logged))
+
+    felt = traffic.applied_to(UserImpact("users", 900, lasted_ms=47_000), "users", f=1)
+    assert (felt.permille, felt.lasted_ms, (felt.failed, felt.asked)) == (900, 47_000, shown)
+
+
+def test_blocked_workers_are_reported_until_the_cause_is_confirmed(tmp_path: Path) -> None:
+    site = ShownSite(tmp_path)
+    site.failing_per_s = 5
+    site.find(ROUTE, WEB)
+    site.run(10)
+    site.impact.evidence = {site.problem.key: "3 of 3 workers of web wait for db"}
+    assert FieldLabel.EVIDENCE in [it.label for it in site.problem.facts]
+
+    site.lock(queries=3)
+    site.run(10)
+    assert FieldLabel.EVIDENCE not in [it.label for it in site.problem.facts]
 
 
 def test_a_warning_is_muted_during_maintenance(tmp_path: Path) -> None:
