@@ -149,6 +149,18 @@ class CheckResults:
         """Return the current findings that are critical."""
         return [it for it in self.current(now_ms) if it.is_critical]
 
+    def is_awaited(self, service: str, fault: FaultKind) -> bool:
+        """Check whether a working check of ``service`` can find ``fault``, but has not reported it."""
+        can_find = any(
+            check in self.definitions and self.definitions[check].fault is fault
+            for _, report in self._reports.values()
+            for it in report.collectors
+            if it.service == service and not it.error
+            for check in it.checks
+        )
+        found = (it for findings in self._findings.values() for it in findings.values())
+        return can_find and not any(it.service == service and it.is_critical for it in found)
+
     def has_cleared(self, finding: Finding, now_ms: int) -> bool:
         """Check whether a recent report shows that the check of ``finding`` ran and did not find it."""
         node = finding.object.node

@@ -29,6 +29,11 @@ MEAN_OVER_REQUESTS = 500
 RELEARN_LATENCY_MS = 6 * 3_600_000
 """A route that has been slow for this long gets a new mean."""
 LONG_WAIT_MS = 3_000
+TIMEOUT_MS = 10_000
+"""An unusually slow response that takes this long, and longer than the SLO allows, counts as failed.
+
+Its client has probably given up, which a proxy often does not notice, so the log shows HTTP 200.
+"""
 MAX_UPSTREAMS = 64
 MAX_LABELS = 32
 RARE_REQUESTS = 5
@@ -209,8 +214,12 @@ class LogMonitor:
             series.is_served = True
             _note_good(cell.errors, client)
             if is_timed:
-                cell.slow += 0 < self._slo_ms < duration_ms
-                if series.is_unusually_slow(duration_ms):
+                is_slow = series.is_unusually_slow(duration_ms)
+                if is_slow and duration_ms >= max(TIMEOUT_MS, self._slo_ms):
+                    cell.failed += 1
+                else:
+                    cell.slow += 0 < self._slo_ms < duration_ms
+                if is_slow:
                     _note_bad(cell.latency, client, (route, upstream, 0), 1.0)
                     cell.latency.unanswered += 1
                 else:

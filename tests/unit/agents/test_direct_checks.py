@@ -442,6 +442,20 @@ def test_a_log_line_about_an_earlier_cause_is_no_evidence_for_a_finding() -> Non
     assert TOO_MANY not in [it.template for it in site.cause.hypothesis.evidence]
 
 
+@pytest.mark.parametrize("is_checked", [True, False])
+def test_a_restart_waits_briefly_for_a_check_to_name_the_client(*, is_checked: bool) -> None:
+    site = Site()
+    site.checked_service = DB if is_checked else REDIS
+    for second in range(14):
+        for window in site.windows:
+            window.add(LogObservation(site.now_ms, DB, "error", TOO_MANY, 5, "connections-used-up"))
+        site.run(1)
+        if second == 5:
+            assert bool(site.actions) is not is_checked
+
+    assert site.actions
+
+
 def test_a_service_that_fails_since_its_restart_is_not_restarted_again() -> None:
     site = Site()
     site.restart(WEB)

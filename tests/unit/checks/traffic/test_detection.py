@@ -94,6 +94,14 @@ def test_a_broken_route_is_found_in_ten_seconds_and_clears_after_recovery() -> N
     site.stays_quiet(120)
 
 
+def test_a_response_after_the_client_has_given_up_counts_as_failed() -> None:
+    export = change(lambda it: it.path == "/wiki", ms=20_000)
+    site = Site().stays_quiet(60, export)
+    assert sum(it.failed for it in site.result.traffic) == 0  # The route is always slow.
+    site.stays_quiet(2, change(ms=12_000))
+    assert sum(it.failed for it in site.result.traffic) == 4
+
+
 def test_one_failing_replica_is_named() -> None:
     hang = change(lambda it: it.server == "web2", status=504, ms=30_000, flags="sH--")
     found = Site().stays_quiet(60).finds(8, hang)
