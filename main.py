@@ -1030,6 +1030,9 @@ def main(arguments: list[str]) -> int:
     if why_not and chosen != "doctor":
         complain(chosen, why_not)
         return FAILED
+    if released == "engine" and "--config" in arguments:
+        # On an overloaded host, importing the engine at normal priority takes minutes.
+        importlib.import_module("engine.core.process.priority").raise_priority()
     try:
         args = make_parser(chosen).parse_args(arguments)
         code = int(args.run(args))
