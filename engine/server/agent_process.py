@@ -11,6 +11,7 @@ from engine.agents.accusations import Accusations
 from engine.agents.detecting_window import create_window
 from engine.agents.observation_recorder import ObservationRecorder
 from engine.agents.planner import AgentPlanner, Now
+from engine.agents.planning_schedule import ATTENTION_MS, PlanningSchedule
 from engine.agents.probe_evidence import (
     incident_probe_targets,
     latest_probe_results,
@@ -49,6 +50,7 @@ from engine.core.process.disk_space import DiskSpaceGuard
 from engine.core.process.garbage_collection import reduce_gc_frequency
 from engine.core.process.instance_lock import acquire_instance_lock
 from engine.core.process.logging_setup import log_to_stderr
+from engine.core.process.ticks import until_next_tick_s
 from engine.core.process.until import run_until_event
 from engine.core.process.wall_clock import watch_wall_clock
 from engine.core.signing import Ed25519Signer, Ed25519Verifier, Signer
@@ -73,12 +75,14 @@ from engine.telemetry.sliding_window import SlidingWindow
 
 PLAN_INTERVAL_S = 0.25
 """Interval between planner steps while the ledger is idle. A new entry triggers a step at once."""
+AFTER_TELEMETRY_S = 0.0002
+"""Offset that puts a planner step after the intake of telemetry on the same tick."""
 REMIND_EVERY_S = 1.0
 """Interval for resending a request on which the actuator has not reported."""
 REPORT_EVERY_S = 1.0
 STATUS_REPEAT_MS = 5_000
 """Interval for republishing unchanged status: supported ledger formats and probe results."""
-TRACE_EVERY_S = 0.2
+TRACE_EVERY_S = 0.25
 MAX_TRACE = 512
 """Maximum number of queued trace events. The oldest are dropped and counted."""
 MAX_ARCHIVES = 512
@@ -136,6 +140,7 @@ class Agent:
         self._window = self._new_window()
         self._spoken = StatementFile(folder / "spoken")
         self._mind = AgentPlanner(agent, signer, self._council, self._window, self._spoken)
+        self._schedule = PlanningSchedule()
         self._recorder = ObservationRecorder(agent, self._council)
         self._has_caught_up = False
         """Whether the agent has fetched the entries that were ordered before this process started."""
@@ -174,7 +179,7 @@ class Agent:
             *(
                 verifier,
                 clock,
-                lambda it: self._window.add(it),
+                self._see,
                 lambda it: self._window.remember(it),
             ),
             listener=agent,
@@ -225,6 +230,7 @@ class Agent:
             self._window.follow(self._council.manifest)
             if self._council.manifest.watched != fleet.watched:
                 self._another_fleet.set()
+        self._schedule.wake(self._now().monotonic_ms)
         self._awake.set()
         return self._council.proven
 
@@ -330,7 +336,11 @@ class Agent:
     def _see_here(self, seen: Observation) -> None:
         """Add an observation from this agent's own machine to its sliding window of recent telemetry."""
         place = amendments_of(self._council.genesis).places.get(self._id, "")
-        self._window.add(without_moved(seen, self._council.manifest, place))
+        self._see(without_moved(seen, self._council.manifest, place))
+
+    def _see(self, seen: Observation) -> None:
+        self._window.add(seen)
+        self._schedule.see(seen, self._now().monotonic_ms)
 
     def _in_question(self) -> frozenset[str]:
         named = incident_probe_targets(self._council.open_incidents, self._council.manifest)
@@ -338,17 +348,24 @@ class Agent:
 
     async def _think(self) -> None:
         while True:
+            # A timer is cheaper than a timeout, which cancels the task.
+            pause_s = until_next_tick_s(PLAN_INTERVAL_S) + AFTER_TELEMETRY_S
+            timer = asyncio.get_running_loop().call_later(pause_s, self._awake.set)
             try:
-                async with asyncio.timeout(PLAN_INTERVAL_S):
-                    await self._awake.wait()
-            except TimeoutError:
-                pass
+                await self._awake.wait()
+            finally:
+                timer.cancel()
             self._awake.clear()
             self._has_caught_up |= self._runtime.ready
             if not self._in_office or not self._runtime.remembers:
                 continue
             now = self._now()
             self._say_accusations()
+            # The demo's collector writes to the window directly, so the schedule does not see it.
+            if self._council.open_incidents or self._settings is None:
+                self._schedule.wake(now.monotonic_ms, ATTENTION_MS)
+            if not self._schedule.take_turn(now.monotonic_ms):
+                continue
             self._sum_up()
             self._recorder.record_probes(
                 latest_probe_results(self._id, self._window, now.unix_ms), now
@@ -396,7 +413,7 @@ class Agent:
                     f"certificate.{self._id}", encode(ActionRequest(certificate, orders))
                 )
             try:
-                async with asyncio.timeout(REMIND_EVERY_S):
+                async with asyncio.timeout(until_next_tick_s(REMIND_EVERY_S)):
                     await self._runtime.executed_more()
             except TimeoutError:
                 pass
@@ -429,11 +446,11 @@ class Agent:
                 told = as_user
                 for it in as_user:
                     await self._bus.publish(f"status.{self._id}", encode(it))
-            await asyncio.sleep(REPORT_EVERY_S)
+            await asyncio.sleep(until_next_tick_s(REPORT_EVERY_S))
 
     async def _send_trace(self) -> None:
         while True:
-            await asyncio.sleep(TRACE_EVERY_S)
+            await asyncio.sleep(until_next_tick_s(TRACE_EVERY_S))
             if self._trace:
                 events = tuple(self._trace)
                 self._trace.clear()

@@ -23,6 +23,7 @@ from engine.core.clock import Clock
 from engine.core.net.access import ListenConfig
 from engine.core.net.host_names import host_in
 from engine.core.paths import DataPaths
+from engine.core.process.ticks import until_next_tick_s
 from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
 from engine.remediation.resources.bindings import on_aws, on_this_machine
 from engine.server.check_socket import follow_checks, has_checks
@@ -347,8 +348,8 @@ class LiveTelemetrySources:
             self.hear([*self.intake.take(MAX_RECORDS_PER_DRAIN), *sent], now_ms, copied)
             self._tell_losses(now_ms)
             slept_ns = self._clock.monotonic_ns()
-            await asyncio.sleep(DRAIN_INTERVAL_S)
-            late_s = (self._clock.monotonic_ns() - slept_ns) / 1e9 - DRAIN_INTERVAL_S
+            await asyncio.sleep(pause_s := until_next_tick_s(DRAIN_INTERVAL_S))
+            late_s = (self._clock.monotonic_ns() - slept_ns) / 1e9 - pause_s
             self._budget.adapt(late_s)
 
     def _tell_losses(self, now_ms: int) -> None:

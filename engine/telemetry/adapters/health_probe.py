@@ -20,6 +20,7 @@ from engine.checks.synthetic import expectation
 from engine.checks.synthetic.expectation import BodyExpectation
 from engine.core.clock import Clock
 from engine.core.net.host_names import is_address
+from engine.core.process.ticks import until_next_tick_s
 from engine.telemetry import probe_failures
 from engine.telemetry.adapters.health_http import classify, get, location_of, read_start
 from engine.telemetry.adapters.health_tls import DATES_ONLY, SYSTEM, Trust, context_for
@@ -170,7 +171,7 @@ class CheckRunner:
                         urls_under_investigation(address.questions, named),
                     )
                     self._carry_out(effects, address, session, tasks)
-                await asyncio.sleep(TICK_S)
+                await asyncio.sleep(until_next_tick_s(TICK_S))
 
     def _now_ms(self) -> int:
         return self._clock.monotonic_ns() // 1_000_000
