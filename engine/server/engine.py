@@ -37,6 +37,7 @@ from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.state_machine import IncidentStateMachine, StateEvent
 from engine.core.clock import Clock
 from engine.core.codec import Malformed, decode
+from engine.core.idle_schedule import IdleSchedule
 from engine.core.installation import COMMAND
 from engine.core.net.access import ListenConfig
 from engine.core.net.certificates import first_certificate, own_certificate, read_pem
@@ -44,6 +45,7 @@ from engine.core.paths import DataPaths
 from engine.core.process.disk_space import RetriedWrites
 from engine.core.process.garbage_collection import reduce_gc_frequency
 from engine.core.process.supervisor import Supervisor
+from engine.core.process.ticks import until_next_tick_s
 from engine.core.process.until import run_until_event
 from engine.core.process.wall_clock import watch_wall_clock
 from engine.core.signing import Ed25519Verifier
@@ -109,12 +111,14 @@ if TYPE_CHECKING:
 
 SHOW_EVERY_S = 0.1
 """Interval between UI states. The hub sends nothing if nothing has changed."""
+BUSY_AFTER_ENTRY_MS = 5_000
+"""How long after a ledger entry the UI state and the notifier's report are built at the full rate."""
 IGNORED_NAMES_POLL_S = 1.0
 """Interval for rereading the list of ignored service names."""
 _PAIR, _FIVE = b"\x92", b"\x95"
 """MessagePack prefixes of an agent's release message (2 items) and probe result (5 items). Vitals are longer."""
 MAX_PENDING_TRACE_EVENTS = 8192
-"""Maximum number of trace events that wait for the next UI state, which is at most 0.1 s away."""
+"""Maximum number of trace events that wait for the next UI state, which is at most 1 s away."""
 
 log = structlog.get_logger()
 
@@ -202,6 +206,7 @@ class Engine:
         self._own_eyes = EngineHostReporter(paths, lambda: self._council.genesis, clock)
         self._follower = LedgerFollower(bus, genesis, verifier, self._store, clock, self._taken)
         self._shown = ScreenState()
+        self._showing, self._notifying = IdleSchedule(), IdleSchedule()
         self._listen = listen
         self._deployer = deployer
         self._drills = drills
@@ -253,7 +258,8 @@ class Engine:
                 tasks.create_task(self._follower.run())
                 tasks.create_task(self._writes.run())
                 tasks.create_task(self._watch_fleet())
-                tasks.create_task(self._watch_probe())
+                if self._settings is None:  # Only the demo has an SLO probe.
+                    tasks.create_task(self._watch_probe())
                 tasks.create_task(self._show(hub))
                 tasks.create_task(watch_wall_clock(self._clock, self._watch_anew))
                 tasks.create_task(
@@ -295,6 +301,13 @@ class Engine:
         """Apply a new, verified ledger entry to the engine's state. It may not be on disk yet."""
         self._replacements.followed(self._fold(entry, self._follower.received_ms))
         self._snapshots.settle()
+        for schedule in (self._showing, self._notifying):
+            schedule.wake(self._clock.monotonic_ns() // 1_000_000, BUSY_AFTER_ENTRY_MS)
+
+    def _can_skip(self, schedule: IdleSchedule) -> bool:
+        """Check whether a loop may skip its work, because no incident is open and it is not due."""
+        now_ms = self._clock.monotonic_ns() // 1_000_000
+        return not self._council.open_incidents and not schedule.take_turn(now_ms)
 
     def _fold(self, entry: LedgerEntry, received_ms: int) -> Sequence[StateEvent]:
         fleet = self._council.manifest
@@ -496,6 +509,9 @@ class Engine:
 
     async def _show(self, hub: Hub) -> None:
         while True:
+            if not hub.connections and self._can_skip(self._showing):
+                await asyncio.sleep(until_next_tick_s(POLL_INTERVAL_S))
+                continue
             self._shown = self._projection.state(
                 self._clock.unix_ms(),
                 processes=self._supervisor.states,
@@ -629,6 +645,9 @@ class Engine:
         kept = read_incident_details(self._paths.sightings)
         feelings = ImpactTracker({key: it.felt for key, it in kept.items() if it.felt is not None})
         while True:
+            if self._can_skip(self._notifying):
+                await asyncio.sleep(until_next_tick_s(POLL_INTERVAL_S))
+                continue
             if self._projection.story.awaits_times(self._clock.unix_ms()):
                 await asyncio.sleep(SHOW_EVERY_S)
                 continue
