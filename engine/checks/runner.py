@@ -54,6 +54,7 @@ class CheckScheduler:
         self._deep_until_s = 0.0
         self._deepened = asyncio.Event()
         self._state: object = None
+        self._known_services: tuple[ServiceTarget, ...] = ()
         self.on_change: Callable[[], None] = lambda: None
         """Called when a finding appears, disappears or changes its severity."""
 
@@ -75,7 +76,7 @@ class CheckScheduler:
         try:
             async with asyncio.TaskGroup() as tasks:
                 while True:
-                    services = self._services()
+                    services = self._current_services()
                     if (started := [(it.name, it.pids) for it in services]) != known:
                         known = started
                         for collector in await self._add_collectors(services):
@@ -87,7 +88,7 @@ class CheckScheduler:
     async def run_once(self) -> CheckReport:
         """Run all collectors once, at the same time and in full detail, and return their results."""
         try:
-            collectors = await self._add_collectors(self._services())
+            collectors = await self._add_collectors(self._current_services())
             await asyncio.gather(*(self._collect(it, once=True) for it in collectors))
         finally:
             self._close()
@@ -99,6 +100,14 @@ class CheckScheduler:
 
     def _monotonic_s(self) -> float:
         return self._clock.monotonic_ns() / 1e9
+
+    def _current_services(self) -> tuple[ServiceTarget, ...]:
+        """Return the services, or the last known ones if the lookup fails."""
+        try:
+            self._known_services = self._services()
+        except Exception:
+            log.exception("services_not_listed")
+        return self._known_services
 
     async def _add_collectors(self, services: Sequence[ServiceTarget]) -> list[Collector]:
         try:
@@ -129,7 +138,7 @@ class CheckScheduler:
         """Run ``collector`` once and record its result. A scheduled run outlasts its own timeout."""
         context = CheckContext(
             now_ms=self._clock.unix_ms(),
-            services=self._services(),
+            services=self._current_services(),
             deep=once or self._is_deep,
             once=once,
         )

@@ -23,6 +23,9 @@ MAX_NAME_CHARS = 200
 MAX_TOTALS = 256
 """Maximum number of request counters that one collector may report."""
 
+MAX_NUMBER = (1 << 63) - 1
+"""A monitored system can report any number, but a node forwards only those of 64 bits."""
+
 _Identity = tuple[str, str, CheckedObject]
 
 
@@ -120,6 +123,8 @@ class ReportBuilder:
             object=replace(finding.object, name=name),
             summary=self._text(finding.summary),
             next_command=command if is_safe else "",
+            value=max(-MAX_NUMBER, min(finding.value, MAX_NUMBER)),
+            limit=max(-MAX_NUMBER, min(finding.limit, MAX_NUMBER)),
             details=tuple(map(self._text, finding.details[:MAX_DETAILS])),
         )
 

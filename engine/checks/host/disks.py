@@ -27,7 +27,8 @@ FULL = Check(
     title="A filesystem has no space or no inodes left",
     why="Services cannot write to a full filesystem, and databases stop.",
     condition="Less than 5 % and less than 100 MiB, or 100 inodes, are free. Critical for the root "
-    "filesystem and for one that a service writes to; otherwise a warning.",
+    "filesystem and for one that a service writes to. Information for `/boot`, `/efi`, `/media` and "
+    "`/run/user`; otherwise a warning.",
     unit="bytes or inodes in use",
     permission=_PERMISSION,
     fault=FaultKind.USED_UP,
@@ -49,7 +50,8 @@ READ_ONLY = Check(
     title="A filesystem has become read-only",
     why="The kernel makes a filesystem read-only after I/O errors, and all writes then fail.",
     condition="The filesystem was writable earlier, or the kernel has overridden a writable mount. "
-    "Critical for the root filesystem and for one that a service writes to; otherwise a warning.",
+    "Critical for the root filesystem and for one that a service writes to. Otherwise a warning if the "
+    "kernel did it, and information if somebody remounted it.",
     unit="",
     fault=FaultKind.ERRORS,
     cause="read-only",
@@ -65,6 +67,8 @@ _IGNORED_TYPES = frozenset(
 )
 _NETWORK_TYPES = ("nfs", "cifs", "smb", "ceph", "9p", "fuse.", "glusterfs", "lustre")
 _SYSTEM_PATH = re.compile(r"/(?:proc|sys|dev(?!/shm))(?:/|$)|/etc/(?:hosts|hostname|resolv\.conf)$")
+_SIDE_PATH = re.compile(r"/(?:boot|efi|media|run/(?:user|media|credentials))(?:/|$)")
+"""Filesystems that are often nearly full on a healthy server."""
 _ESCAPE = re.compile(r"\\([0-7]{3})")
 
 
@@ -133,6 +137,12 @@ def parse_mounts(mountinfo: str) -> list[Mount]:
     return list(mounts.values())
 
 
+def mount_of(path: str, mounts: Sequence[Mount]) -> Mount | None:
+    """Return the innermost of ``mounts`` that contains ``path``."""
+    above = (it for it in mounts if f"{path}/".startswith(f"{it.path.rstrip('/')}/"))
+    return max(above, key=lambda it: len(it.path), default=None)
+
+
 class DiskEvaluator:
     """Turns successive readings of filesystems into findings."""
 
@@ -155,9 +165,11 @@ class DiskEvaluator:
         mount = disk.mount
         if mount.is_frozen and (mount.is_writable or mount.device in self._was_writable):
             summary = f"The filesystem {_name(disk)} has become read-only."
-            yield _finding(
-                READ_ONLY, _failure_severity(disk), disk, summary, "dmesg -T -l err,crit"
-            )
+            severity = _failure_severity(disk)
+            if severity is not FindingSeverity.CRITICAL:
+                # After an error the kernel leaves the mount's own flag writable; a remount does not.
+                severity = FindingSeverity.WARNING if mount.is_writable else FindingSeverity.INFO
+            yield _finding(READ_ONLY, severity, disk, summary, "dmesg -T -l err,crit")
         if mount.is_frozen or not mount.is_writable:
             return
         self._was_writable.add(mount.device)
@@ -247,8 +259,9 @@ def _name(disk: Filesystem) -> str:
 
 
 def _failure_severity(disk: Filesystem) -> FindingSeverity:
-    is_needed = disk.writers or disk.mount.path == "/"
-    return FindingSeverity.CRITICAL if is_needed else FindingSeverity.WARNING
+    if disk.writers or disk.mount.path == "/":
+        return FindingSeverity.CRITICAL
+    return FindingSeverity.INFO if _SIDE_PATH.match(disk.mount.path) else FindingSeverity.WARNING
 
 
 def _finding(

@@ -29,13 +29,19 @@ LOOKUP = Check(
 CHECKS = (LOOKUP,)
 
 _HOST = r"(?P<host>[A-Za-z][A-Za-z0-9_-]{0,62}(?:\.[A-Za-z0-9_-]{1,63}){0,8})"
-_URL = re.compile(
-    rf"(?:jdbc:)?[a-z][a-z0-9+]{{1,24}}://(?:[^/@\s]*@)?{_HOST}(?::\d+)?(?:[/?][^@]*)?"
+_SCHEME = (
+    r"(?:(?:jdbc|r2dbc):)?(?:(?:http|ws|grpc|redis|valkey|amqp|mqtt|smtp|imap|ldap|ftp)s?|mongodb"
+    r"|(?:postgres|postgresql|postgis|pgsql|mysql2?|mariadb|mssql)(?:\+\w+)?|sqlserver|clickhouse"
+    r"|tcp|udp|tls|ssl|ssh|sftp|nats|kafka|memcached?|bolt|neo4j|pyamqp)"
 )
+"""Schemes that are followed by a host name. In ``s3://`` or ``mongodb+srv://`` the name has no address."""
+_URL = re.compile(rf"{_SCHEME}://(?:[^/@\s]*@)?{_HOST}(?::\d+)?(?:[/?][^@]*)?")
 _HOST_AND_PORT = re.compile(rf"{_HOST}(?::\d+)?")
 _HOST_VARIABLE = re.compile(r"(?:^PG|_)(?:HOST|HOSTNAME|ADDR|ADDRESS|ENDPOINT)$")
-_NOT_CALLED = re.compile(r"VIRTUAL|LETSENCRYPT|ALLOWED|PUBLIC|BIND|LISTEN|DOWNLOAD|ORIGIN|^npm_")
-"""Variables that hold the service's own name, or the origin of its image."""
+_NOT_CALLED = re.compile(
+    r"VIRTUAL|LETSENCRYPT|ALLOWED|PUBLIC|BIND|LISTEN|DOWNLOAD|ORIGIN|^npm_|WALLET|CONTRACT|MAIL_(?:FROM_)?ADDR"
+)
+"""Variables that hold the service's own name, the origin of its image, or another kind of address."""
 
 
 class NameLookup(msgspec.Struct, frozen=True, kw_only=True):

@@ -19,7 +19,8 @@ OVERLOADED = Check(
     id="host.overloaded",
     title="The host is overloaded",
     why="Services wait for a CPU and become slow. Restarting them adds more load.",
-    condition="Warning if the 15-minute load average is 8 times the number of cores. Critical if a "
+    condition="Warning if the 15-minute load average is 8 times the number of cores and tasks "
+    "waited for a CPU half of the last 5 minutes. Critical if a "
     "service waits for a CPU 70 % of the time and 8 times as long as it runs, for 15 s.",
     unit="per cent of the time with tasks waiting",
     fault=FaultKind.OVERLOADED,
@@ -86,6 +87,8 @@ class LoadReading(msgspec.Struct, frozen=True, kw_only=True):
     load_1_min: float = 0.0
     load_15_min: float = 0.0
     cpu: Pressure = Pressure()
+    has_pressure: bool = False
+    """Whether the kernel reports pressure."""
     io: Pressure = Pressure()
     steal_share: float = 0.0
     services: tuple[ServiceLoad, ...] = ()
@@ -138,7 +141,9 @@ def _overload(reading: LoadReading) -> Iterator[CheckFinding]:
         if it.waiting >= max(STARVED_WAIT, STARVED_SLOWDOWN * it.running)
         and it.throttled_periods < 0.5
     )
-    is_lasting = reading.load_15_min >= LOAD_PER_CORE * reading.cores
+    # A container sees the load of the whole machine, and the load also counts waits for I/O.
+    is_waiting = reading.cpu.last_5_min >= 50 or not reading.has_pressure
+    is_lasting = is_waiting and reading.load_15_min >= LOAD_PER_CORE * reading.cores
     severity = FindingSeverity.WARNING if is_lasting else FindingSeverity.INFO
     effect = f" CPU time is short for {listed(starved)}." if starved else ""
     state = "overloaded" if starved or is_lasting else "busy"

@@ -78,6 +78,13 @@ class MemoryReading(msgspec.Struct, frozen=True, kw_only=True):
         return self.available_bytes < LOW_SHARE * self.total_bytes
 
 
+def reclaimable_zfs_cache(arcstats: str) -> int:
+    """Return the bytes that the ZFS cache gives up on demand, which ``MemAvailable`` leaves out."""
+    rows = (it.split() for it in arcstats.splitlines())
+    values = {it[0]: int(it[2]) for it in rows if len(it) == 3 and it[2].isdecimal()}
+    return max(0, values.get("size", 0) - values.get("c_min", 0))
+
+
 def memory_findings(reading: MemoryReading) -> Iterator[CheckFinding]:
     """Yield the findings about memory usage. The caller holds each back until it has lasted."""
     if reading.is_low:

@@ -1,3 +1,4 @@
+import errno
 import os
 import resource
 import subprocess
@@ -12,10 +13,20 @@ from engine.checks.host.disks import DiskEvaluator, Filesystem, Mount, parse_mou
 from engine.checks.host.dns import DnsEvaluator, NameLookup, called_hosts
 from engine.checks.host.lasting import LastingFindings
 from engine.checks.host.load import LoadReading, Pressure, ServiceLoad, load_findings
-from engine.checks.host.memory import MemoryReading, OomKillTracker, ServiceMemory, memory_findings
+from engine.checks.host.memory import (
+    MemoryReading,
+    OomKillTracker,
+    ServiceMemory,
+    memory_findings,
+    reclaimable_zfs_cache,
+)
 from engine.checks.host.processes import ProgramUsage, by_program
+from engine.checks.host.read import cgroups, proc, tables
 from engine.checks.host.read.cgroups import read_cpu_quota, read_memory
+from engine.checks.host.read.disks import DiskCollector
+from engine.checks.host.read.dns import resolve_inside
 from engine.checks.host.read.large_files import LargeFileFinder
+from engine.checks.host.read.resources import ResourceCollector
 from engine.checks.host.read.scheduling import Rates, read_programs
 from engine.checks.host.read.tables import TableCollector
 from engine.checks.host.tables import busiest_destination
@@ -50,6 +61,10 @@ def kinds(findings):
         (disk(50 * GIB, total=1_000 * GIB), []),
         (disk(50 * MIB), [("disk.full", CRITICAL)]),
         (disk(50 * MIB, writers=()), [("disk.full", WARNING)]),
+        (disk(20 * MIB, total=500 * MIB, path="/boot", writers=()), [("disk.full", INFO)]),
+        (disk(40 * MIB, total=500 * MIB, path="/boot/efi", writers=()), [("disk.filling", INFO)]),
+        (disk(0, path="/run/user/1000", writers=()), [("disk.full", INFO)]),
+        (disk(0, path="/media/data"), [("disk.full", CRITICAL)]),
         (disk(60 * MIB, total=64 * MIB), []),
         (disk(5 * GIB, total_inodes=9_000, free_inodes=0), [("disk.full", CRITICAL)]),
         (disk(0, frozen=True), [("disk.read_only", CRITICAL)]),
@@ -164,7 +179,9 @@ def test_local_ports_are_counted_for_each_destination():
     assert busiest_destination(rows, range(32_768, 61_000)) == ("10.0.0.2 port 5432", 5)
 
 
-def test_a_real_process_at_its_file_limit_is_found():
+def test_a_real_process_at_its_file_limit_is_found(monkeypatch):
+    if os.stat("/proc/self/fd").st_size:  # noqa: PTH116 - This kernel counts the files itself.
+        monkeypatch.setattr(tables, "MAX_COUNTED_FILES", 10)
     script = "import os\ntry:\n while True: os.dup(0)\nexcept OSError: print(flush=True); input()"
     with subprocess.Popen(
         [sys.executable, "-c", script],
@@ -191,6 +208,10 @@ def test_only_host_names_are_taken_from_an_environment():
         "VIRTUAL_HOST": "www.example.org",
         "API_HOST": "10.0.0.1",
         "PASSWORD": "hunter2",
+        "BACKUP_URL": "s3://my-bucket/daily",
+        "MONGO_URL": "mongodb+srv://app:s3cret@cluster0.example.net/app",
+        "MAILER_DSN": "null://null",
+        "WALLET_ADDRESS": "bc1qexample",
         "HOSTNAME": "abc123",
     }
     assert called_hosts(environment) == {"DATABASE_URL": "db.internal", "REDIS_HOST": "cache"}
@@ -265,3 +286,104 @@ def test_both_versions_of_cgroups_give_the_same_readings(tmp_path, files):
     memory = read_memory("web", str(tmp_path))
     assert (memory.used_bytes, memory.limit_bytes, memory.oom_kills) == (910, 1000, 2)
     assert read_cpu_quota(str(tmp_path)) == (0.5, 10, 8, 700)
+
+
+@pytest.mark.parametrize(("writers", "severity"), [((), INFO), (("db",), CRITICAL)])
+def test_a_deliberate_remount_matters_only_if_a_service_writes_there(writers, severity):
+    mount = Mount("8:1", "/data", "ext4", is_writable=False, is_frozen=True)
+    remounted = Filesystem(mount=mount, total_bytes=GIB, free_bytes=GIB, writers=writers)
+    assert kinds(judge(disk(5 * GIB, writers=writers), remounted)) == [("disk.read_only", severity)]
+    assert kinds(judge(disk(GIB, writers=(), frozen=True))) == [("disk.read_only", WARNING)]
+
+
+def test_a_filesystem_with_io_errors_does_not_count_as_healthy(monkeypatch):
+    def fail(_):
+        raise OSError(errno.EIO, "Input/output error")
+
+    monkeypatch.setattr(os, "statvfs", fail)
+    result = DiskCollector(network=False).collect(CheckContext(now_ms=1))
+    assert {it.error for it in result.unavailable} == {"it cannot be read (Input/output error)"}
+
+
+def test_the_search_does_not_touch_a_network_filesystem(tmp_path, monkeypatch):
+    (nas := tmp_path / "nas").mkdir()
+    mounts = (Mount("8:1", "/", "ext4", True, False), Mount("0:9", str(nas), "nfs4", True, False))
+    monkeypatch.setattr(proc, "mounts_of", lambda _: mounts)
+    with (nas / "remote.log").open("wb") as remote, (tmp_path / "nas.log").open("wb") as local:
+        for file in (remote, local):
+            file.write(os.urandom(4 * MIB))
+        opened = [it for it, _, _ in proc.local_files("self", proc.written_files("self"))]
+        found = [it.path for it in LargeFileFinder().files("", str(tmp_path), 1, {str(nas)})]
+    for paths in (opened, found):
+        assert [it for it in paths if str(tmp_path) in it] == [local.name]
+
+
+def test_a_service_is_a_writer_of_its_btrfs_filesystem(tmp_path, monkeypatch):
+    table, read = f"1 0 0:999 / {tmp_path} rw - btrfs /dev/sda1 rw\n", proc.read
+    monkeypatch.setattr(proc, "read", lambda it: table if it.endswith("mountinfo") else read(it))
+    full = os.statvfs_result((4096, 4096, 10**6, 0, 0, 0, 0, 0, 0, 255))
+    monkeypatch.setattr(os, "statvfs", lambda _: full)
+    context = CheckContext(now_ms=1, services=(ServiceTarget(name="db", pids=(os.getpid(),)),))
+    with (tmp_path / "wal").open("wb"):
+        (finding,) = DiskCollector(network=False).collect(context).findings
+    assert (finding.service, finding.severity) == ("db", CRITICAL)
+
+
+def test_only_a_regular_file_of_a_service_is_read(tmp_path):
+    (tmp_path / "hosts").write_text("text")
+    (tmp_path / "link").symlink_to(tmp_path / "hosts")
+    paths = (tmp_path / "hosts", tmp_path / "link", "/dev/zero", tmp_path / "missing")
+    assert [proc.read_regular(str(it)) for it in paths] == ["text", "", "", ""]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="chroot needs root")
+def test_a_link_in_a_container_is_resolved_inside_that_container(tmp_path):
+    (tmp_path / "etc").mkdir()
+    (tmp_path / "inner-hosts").write_text("10.0.0.2 db\n")
+    (tmp_path / "etc/hosts").symlink_to("/inner-hosts")
+    (tmp_path / "etc/resolv.conf").write_text("nameserver none\n")
+    script = "import os, sys; os.chroot(sys.argv[1]); print(flush=True); sys.stdin.read()"
+    with subprocess.Popen(
+        [sys.executable, "-c", script, tmp_path], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    ) as child:
+        child.stdout.readline()
+        assert resolve_inside(child.pid, "db") == ""
+
+
+def test_the_zfs_cache_counts_as_available_memory(monkeypatch):
+    files, read = {"/proc/meminfo": "MemTotal: 16777216 kB\nMemAvailable: 300000 kB"}, proc.read
+    monkeypatch.setattr(proc, "read", lambda it: files.get(it) or read(it))
+    monkeypatch.setattr("engine.checks.host.read.resources.ONCE_SAMPLE_S", 0)
+
+    def is_low():
+        result = ResourceCollector().collect(CheckContext(now_ms=1, once=True))
+        return any(it.check == "memory.host" for it in result.findings)
+
+    assert is_low()
+    arcstats = f"name type data\nc_min 4 {GIB}\nsize 4 {12 * GIB}\n"
+    files["/proc/spl/kstat/zfs/arcstats"] = arcstats
+    assert reclaimable_zfs_cache(arcstats) == 11 * GIB
+    assert not is_low()
+
+
+def test_a_container_reports_only_its_own_oom_kills(tmp_path, monkeypatch):
+    files, read = {"/proc/vmstat": "oom_kill 1"}, proc.read
+    monkeypatch.setattr(proc, "read", lambda it: files.get(it) or read(it))
+    monkeypatch.setattr(cgroups, "ROOT", str(tmp_path))
+    collector = ResourceCollector()
+
+    def kills(own, whole_machine):
+        (tmp_path / "memory.events").write_text(f"oom_kill {own}")
+        files["/proc/vmstat"] = f"oom_kill {whole_machine}"
+        found = collector.collect(CheckContext(now_ms=1)).findings
+        return [it.value for it in found if it.check == "memory.oom_kill"]
+
+    assert [kills(0, 1), kills(0, 5), kills(1, 6)] == [[], [], [1]]
+
+
+@pytest.mark.parametrize(("waiting", "severity"), [(2, INFO), (90, WARNING)])
+def test_a_high_load_warns_only_if_tasks_wait_for_a_cpu(waiting, severity):
+    reading = LoadReading(
+        cores=1, load_1_min=12, load_15_min=12, cpu=Pressure(waiting, waiting), has_pressure=True
+    )
+    assert kinds(load_findings(reading)) == [("host.overloaded", severity)]

@@ -1,6 +1,7 @@
 import asyncio
 import threading
 
+import msgspec
 import pytest
 
 from engine.checks.collector import CheckUnavailableError, Collector, CollectorResult
@@ -141,3 +142,26 @@ def test_a_client_with_a_suspect_triggers_deep_collection_and_receives_the_findi
 
     asyncio.run(scenario())
     assert seen[-1].report.findings[0].summary == "/ is full"
+
+
+def test_a_failing_lookup_of_the_services_does_not_end_the_process():
+    disks = Scripted()
+    disks.interval_s = 0.01
+
+    def services():
+        raise OSError("too many open files")
+
+    async def scenario():
+        scheduler = CheckScheduler(lambda _: [disks], services, SystemClock(), redact_example)
+        task = asyncio.create_task(scheduler.run())
+        await until(lambda: task.done() or len(disks.contexts) > 1)
+        assert not task.done()
+        task.cancel()
+
+    asyncio.run(scenario())
+
+
+def test_a_huge_number_from_a_monitored_system_can_be_forwarded():
+    builder = builder_with(disks := Scripted())
+    builder.record(disks, CollectorResult((finding(value=10**30, limit=-(10**30)),)), 1)
+    assert msgspec.msgpack.encode(builder.report(0))

@@ -1,8 +1,8 @@
 """The collector of the filesystems of the host and of its services' containers."""
 
+import errno
 import os
 from collections.abc import Iterator
-from contextlib import suppress
 
 from msgspec.structs import replace
 
@@ -23,6 +23,8 @@ MAX_MOUNTS = 256
 """Maximum number of filesystems that are read in one mount namespace."""
 WRITER_SCAN_MS = 60_000
 """How often the services' open files are listed to find the filesystems that they write to."""
+_BROKEN = frozenset({errno.EIO, errno.ESTALE, errno.EHOSTDOWN, errno.ETIMEDOUT})
+"""The errors of a filesystem that is still mounted but does not work."""
 
 
 class DiskCollector(Collector):
@@ -41,10 +43,12 @@ class DiskCollector(Collector):
         self._writers: dict[str, set[str]] = {}
         """For each device, the services that were seen writing to it. A crashed service stays."""
         self._scanned: dict[str, tuple[tuple[int, ...], int]] = {}
+        self._broken: dict[str, str] = {}
+        """The error of each mount point that the last run could not read."""
 
     def collect(self, context: CheckContext) -> CollectorResult:
         """Read all filesystems, and search for large files on those that are short of space."""
-        parsed, self._mounts = self._mounts, {}
+        parsed, self._mounts, self._broken = self._mounts, {}, {}
         if not (table := proc.read("/proc/self/mountinfo")):
             raise CheckUnavailableError("/proc/self/mountinfo cannot be read")
         found: dict[str, tuple[str, Filesystem]] = {}
@@ -72,7 +76,13 @@ class DiskCollector(Collector):
                 self._with_files(found[it.mount.device][0], it, finding, context.now_ms)
                 for it, finding in judged
             ),
-            unavailable=() if self._network else tuple(_denied(context, denied)),
+            unavailable=(
+                *(() if self._network else _denied(context, denied)),
+                *(
+                    CollectorStatus(name=f"filesystem {path!a}", checks=self.checks, error=error)
+                    for path, error in self._broken.items()
+                ),
+            ),
         )
 
     def _read(
@@ -92,7 +102,7 @@ class DiskCollector(Collector):
             if mount.is_network != self._network or _is_container_layer(mount, root):
                 continue
             device = mount.device
-            if device not in found and (disk := _measure(root, mount, container)):
+            if device not in found and (disk := self._measure(root, mount, container)):
                 # A container's root reports the size of the host filesystem that stores its layers.
                 same = (
                     key
@@ -105,6 +115,15 @@ class DiskCollector(Collector):
             writable += [device] * mount.is_writable
         return writable
 
+    def _measure(self, root: str, mount: Mount, container: str) -> Filesystem | None:
+        try:
+            return _filesystem(os.statvfs(root + mount.path), mount, container)
+        except OSError as error:
+            # After any other error, it was unmounted or belongs to another user's session.
+            if error.errno in _BROKEN:
+                self._broken[mount.path] = f"it cannot be read ({error.strerror})"
+            return None
+
     def _note_writes(self, service: ServiceTarget, now_ms: int) -> None:
         """Record the devices that hold the working directory and the open files of ``service``."""
         pids, scanned_ms = self._scanned.get(service.name, ((), 0))
@@ -112,20 +131,24 @@ class DiskCollector(Collector):
             return
         self._scanned[service.name] = (service.pids, now_ms)
         for pid in proc.processes_of(service):
-            devices = {status.st_dev for _, status in proc.written_files(pid)}
-            if proc.link(f"/proc/{pid}/cwd") != "/":
-                with suppress(OSError):
-                    devices.add(os.stat(f"/proc/{pid}/cwd").st_dev)  # noqa: PTH116
-            for it in devices:
-                self._writers.setdefault(f"{os.major(it)}:{os.minor(it)}", set()).add(service.name)
+            files = list(proc.written_files(pid))
+            if (directory := proc.link(f"/proc/{pid}/cwd")) not in ("", "/"):
+                files.append((directory, f"/proc/{pid}/cwd"))
+            for _, mount, status in proc.local_files(pid, files):
+                device = f"{os.major(status.st_dev)}:{os.minor(status.st_dev)}"
+                if mount is not None and mount.type == "btrfs":
+                    device = mount.device  # A file reports the number of its subvolume instead.
+                self._writers.setdefault(device, set()).add(service.name)
 
     def _with_files(
         self, root: str, disk: Filesystem, finding: CheckFinding, now_ms: int
     ) -> CheckFinding:
-        if finding.limit != disk.total_bytes or self._network:  # Inodes or a read-only mount.
+        is_space = finding.limit == disk.total_bytes  # Not inodes or a read-only mount.
+        if not is_space or self._network:
             return finding
         finder = self._finders.setdefault((disk.mount.device, finding.check), LargeFileFinder())
-        return with_files(finding, finder.files(root, disk.mount.path, now_ms))
+        remote = {it.path for mounts in self._mounts.values() for it in mounts if it.is_network}
+        return with_files(finding, finder.files(root, disk.mount.path, now_ms, remote))
 
 
 def _is_container_layer(mount: Mount, root: str) -> bool:
@@ -133,11 +156,7 @@ def _is_container_layer(mount: Mount, root: str) -> bool:
     return not root and mount.type == "overlay" and mount.path != "/"
 
 
-def _measure(root: str, mount: Mount, container: str) -> Filesystem | None:
-    try:
-        stats = os.statvfs(root + mount.path)
-    except OSError:
-        return None  # The filesystem was unmounted, or belongs to another user's session.
+def _filesystem(stats: os.statvfs_result, mount: Mount, container: str) -> Filesystem:
     return Filesystem(
         mount=mount,
         # Like df, leave out the blocks that are reserved for root.

@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 
 from engine.checks.collector import CheckContext, Collector, CollectorResult, ServiceTarget
+from engine.checks.datastores.read.processes import path_in_root
 from engine.checks.host import dns
 from engine.checks.host.dns import DnsEvaluator, NameLookup, called_hosts, dns_query, has_answer
 from engine.checks.host.lasting import LastingFindings
@@ -123,10 +124,12 @@ def resolve_inside(pid: int, host: str) -> str:
     Raises:
         PermissionError: This process may not enter the network namespace.
     """
-    etc = f"/proc/{pid}/root/etc"
-    if any(host in it.partition("#")[0].split() for it in proc.read(f"{etc}/hosts").splitlines()):
+    hosts, resolver = (
+        proc.read_regular(path_in_root(pid, it)) for it in ("/etc/hosts", "/etc/resolv.conf")
+    )
+    if any(host in it.partition("#")[0].split() for it in hosts.splitlines()):
         return ""
-    rows = [it.split() for it in proc.read(f"{etc}/resolv.conf").splitlines()]
+    rows = [it.split() for it in resolver.splitlines()]
     servers = [it[1] for it in rows if len(it) > 1 and it[0] == "nameserver"] or ["127.0.0.1"]
     domains = [name for it in rows if it[:1] in (["search"], ["domain"]) for name in it[1:]]
     names = [host, *(f"{host}.{it}" for it in domains[:6] if len(it) < 64)]

@@ -5,7 +5,7 @@ import os
 import stat
 import time
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import suppress
 
 from engine.checks.host.disks import FileUsage
@@ -31,13 +31,19 @@ class LargeFileFinder:
         self._searched_ms = 0
         self._pause_ms = 0
 
-    def files(self, root: str, mount_path: str, now_ms: int) -> list[FileUsage]:
-        """Return the largest files found below ``mount_path``, as seen from the directory ``root``."""
+    def files(
+        self, root: str, mount_path: str, now_ms: int, skipped: Collection[str] = ()
+    ) -> list[FileUsage]:
+        """Return the largest files found below ``mount_path``, as seen from the directory ``root``.
+
+        The paths in ``skipped`` are not touched.
+        """
         elapsed_ms = now_ms - self._searched_ms
         if not 0 <= elapsed_ms < self._pause_ms:
             with suppress(OSError):
                 device = os.stat(root + mount_path).st_dev  # noqa: PTH116
-                found = {it.path: it for it in (*_walk(root, mount_path, device), *_open(device))}
+                walked = _walk(root, mount_path, device, skipped)
+                found = {it.path: it for it in (*walked, *_open(device))}
                 largest = heapq.nlargest(MAX_KEPT, found.values(), lambda it: it.size_bytes)
                 self._files = {it.path: self._with_growth(it, elapsed_ms) for it in largest}
             self._searched_ms = now_ms
@@ -50,7 +56,7 @@ class LargeFileFinder:
         return FileUsage(file.path, file.size_bytes, rate, file.held_by)
 
 
-def _walk(root: str, mount_path: str, device: int) -> Iterator[FileUsage]:
+def _walk(root: str, mount_path: str, device: int, skipped: Collection[str]) -> Iterator[FileUsage]:
     """Yield files breadth first, without following links or leaving the filesystem."""
     end_s, seen = time.monotonic() + MAX_SEARCH_S, 0
     directories = deque([root + mount_path])
@@ -60,6 +66,8 @@ def _walk(root: str, mount_path: str, device: int) -> Iterator[FileUsage]:
                 seen += 1
                 if seen > MAX_ENTRIES or time.monotonic() > end_s:
                     return
+                if entry.path[len(root) :] in skipped:
+                    continue
                 with suppress(OSError):
                     status = entry.stat(follow_symlinks=False)
                     if stat.S_ISREG(status.st_mode):
@@ -74,7 +82,7 @@ def _open(device: int) -> Iterator[FileUsage]:
     for pid in proc.entries("/proc", proc.MAX_PROCESSES):
         if time.monotonic() > end_s:
             return
-        for path, status in proc.written_files(pid):
+        for path, _, status in proc.local_files(pid, proc.written_files(pid)):
             if status.st_dev == device and stat.S_ISREG(status.st_mode):
                 name = "" if status.st_nlink else proc.read(f"/proc/{pid}/comm").strip()
                 holder = name and f"{name}, pid {pid}"

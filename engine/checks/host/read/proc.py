@@ -1,11 +1,14 @@
 """Small, bounded reads of ``/proc``. A file that cannot be read counts as empty."""
 
 import os
-from collections.abc import Iterator
+import stat
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from functools import lru_cache
 from itertools import islice
 
 from engine.checks.collector import ServiceTarget
+from engine.checks.host.disks import Mount, mount_of, parse_mounts
 from engine.core.process.halted import tree_of
 
 MAX_FILE_BYTES = 1 << 20
@@ -23,6 +26,22 @@ def read(path: str) -> str:
             return (file.read(MAX_FILE_BYTES) or b"").decode(errors="replace")
     except OSError:
         return ""
+
+
+def read_regular(path: str) -> str:
+    """Read a file that a service controls. Anything but a regular file is not opened.
+
+    Merely opening a device can have an effect: ``/dev/watchdog`` restarts the machine.
+    """
+    try:
+        descriptor = os.open(path, os.O_PATH | os.O_NOFOLLOW)
+    except OSError:
+        return ""
+    try:
+        is_regular = stat.S_ISREG(os.fstat(descriptor).st_mode)
+        return read(f"/proc/self/fd/{descriptor}") if is_regular else ""
+    finally:
+        os.close(descriptor)
 
 
 def number(path: str, position: int = 0) -> int:
@@ -59,8 +78,21 @@ def processes_of(service: ServiceTarget) -> list[int]:
     return [pid for it in service.pids for pid, _ in tree_of(it, limit=MAX_SERVICE_PROCESSES)]
 
 
-def written_files(pid: int | str) -> Iterator[tuple[str, os.stat_result]]:
-    """Yield the path and the status of each file that a process has open for writing."""
+def mounts_of(pid: int | str) -> tuple[Mount, ...]:
+    """Return the mounts that store data, as a process sees them."""
+    return _parsed_mounts(read(f"/proc/{pid}/mountinfo"))
+
+
+@lru_cache(maxsize=32)
+def _parsed_mounts(table: str) -> tuple[Mount, ...]:
+    return tuple(parse_mounts(table))
+
+
+def written_files(pid: int | str) -> Iterator[tuple[str, str]]:
+    """Yield the path and the descriptor's link of each file that a process has open for writing.
+
+    The files themselves are not touched, because that blocks on a network filesystem that hangs.
+    """
     for name in entries(f"/proc/{pid}/fd", MAX_OPEN_FILES):
         descriptor = f"/proc/{pid}/fd/{name}"
         path = link(descriptor)
@@ -68,4 +100,17 @@ def written_files(pid: int | str) -> Iterator[tuple[str, os.stat_result]]:
             with suppress(OSError):
                 # The link's own mode shows how the file was opened.
                 if os.lstat(descriptor).st_mode & 0o200:
-                    yield path, os.stat(descriptor)  # noqa: PTH116
+                    yield path, descriptor
+
+
+def local_files(
+    pid: int | str, files: Iterable[tuple[str, str]]
+) -> Iterator[tuple[str, Mount | None, os.stat_result]]:
+    """Yield the path, the mount and the status of those of a process's ``files`` that are local."""
+    mounts: tuple[Mount, ...] = ()
+    for path, descriptor in files:
+        mounts = mounts or mounts_of(pid)
+        mount = mount_of(path, mounts)
+        if mount is None or not mount.is_network:
+            with suppress(OSError):
+                yield path, mount, os.stat(descriptor)  # noqa: PTH116

@@ -82,11 +82,13 @@ class ResourceCollector(Collector):
         ticks = [int(it) for it in proc.read("/proc/stat").partition("\n")[0].split()[1:9]]
         total, stolen = self._rates.of("ticks", sum(ticks)), self._rates.of("steal", sum(ticks[7:]))
         averages = os.getloadavg()
+        cpu_pressure = proc.read("/proc/pressure/cpu")
         return LoadReading(
             cores=os.cpu_count() or 1,
             load_1_min=averages[0],
             load_15_min=averages[2],
-            cpu=parse_pressure(proc.read("/proc/pressure/cpu"), "some"),
+            cpu=parse_pressure(cpu_pressure, "some"),
+            has_pressure=bool(cpu_pressure),
             io=parse_pressure(proc.read("/proc/pressure/io"), "full"),
             steal_share=stolen / total if total else 0.0,
         )
@@ -96,11 +98,15 @@ def _read_memory(owners: dict[str, str]) -> MemoryReading:
     info = proc.counters("/proc/meminfo")
     if "MemAvailable" not in info:
         raise CheckUnavailableError("/proc/meminfo cannot be read")
+    # This file exists only inside a container, where /proc/vmstat also counts the neighbours' kills.
+    events = proc.counters(f"{cgroups.ROOT}/memory.events") or proc.counters("/proc/vmstat")
+    zfs_cache = memory.reclaimable_zfs_cache(proc.read("/proc/spl/kstat/zfs/arcstats"))
+    total = info["MemTotal"] << 10
     return MemoryReading(
-        total_bytes=info["MemTotal"] << 10,
-        available_bytes=info["MemAvailable"] << 10,
+        total_bytes=total,
+        available_bytes=min(total, (info["MemAvailable"] << 10) + zfs_cache),
         pressure=parse_pressure(proc.read("/proc/pressure/memory"), "full"),
-        oom_kills=proc.counters("/proc/vmstat").get("oom_kill", 0),
+        oom_kills=events.get("oom_kill", 0),
         services=tuple(cgroups.read_memory(name, path) for path, name in owners.items()),
     )
 

@@ -144,7 +144,9 @@ def _open_files(service: ServiceTarget) -> Iterator[TableUsage]:
             suppress(FileNotFoundError, ProcessLookupError),
             os.scandir(f"/proc/{pid}/fd") as files,
         ):
-            used = sum(1 for _ in islice(files, MAX_COUNTED_FILES))
+            # Since Linux 6.2, the directory's size is the number of open files.
+            counted = os.stat(f"/proc/{pid}/fd").st_size  # noqa: PTH116
+            used = counted or sum(1 for _ in islice(files, MAX_COUNTED_FILES))
             if limit := _FILE_LIMIT.search(proc.read(f"/proc/{pid}/limits")):
                 yield TableUsage(
                     check=tables.PROCESS_FILES.id,
