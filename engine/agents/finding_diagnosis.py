@@ -81,7 +81,9 @@ def rests_on_few_clients(window: SlidingWindow, plan: RemediationPlan, now_ms: i
     traffic = [it for it in window.checks.uncleared(now_ms) if it.is_traffic and it.is_critical]
     targets = {it.service for it in plan.actions}
     near = with_dependencies(targets, manifest).union(*map(manifest.callers_of, targets))
-    if not traffic or any(
+    # One client's failures are not critical, but their error lines can still open an incident.
+    has_failures = traffic or not near.isdisjoint(window.checks.failing_for_one_client(now_ms))
+    if not has_failures or any(
         it.service in near and not it.is_silence and it.recorded.limit >= MIN_CLIENTS
         for it in traffic
     ):

@@ -161,6 +161,16 @@ class CheckResults:
         found = (it for findings in self._findings.values() for it in findings.values())
         return can_find and not any(it.service == service and it.is_critical for it in found)
 
+    def failing_for_one_client(self, now_ms: int) -> set[str]:
+        """Return the services in whose access logs only one client fails, at any severity."""
+        return {
+            it.service
+            for at_ms, report in self._reports.values()
+            if now_ms - at_ms <= REPORT_STALE_MS
+            for it in report.findings
+            if it.check.startswith(TRAFFIC_PREFIX) and it.limit == 1
+        }
+
     def has_cleared(self, finding: Finding, now_ms: int) -> bool:
         """Check whether a recent report shows that the check of ``finding`` ran and did not find it."""
         node = finding.object.node

@@ -28,7 +28,8 @@ _PERMISSION = "Read access to the access log, and to /proc/PID/fd of the web ser
 _UNIT = "per mille of requests; the limit is the number of distinct affected clients"
 _SEQUENTIAL = (
     "Critical when a sequential test shows more HTTP 5xx responses and abandoned requests than is "
-    "normal for {}, over at least 5 s. After a restart, timeouts and HTTP 502 to 504 must last for 30 s."
+    "normal for {}, over at least 5 s. After a restart, timeouts and HTTP 502 to 504 must last for 30 s. "
+    "If the site has several clients and only one has failed, it is at most a warning."
 )
 
 ROUTE_ERRORS = Check(
@@ -200,7 +201,21 @@ def _rises(
                 site.window_s,
             )
         chosen = [site] if site.outcomes.labels else sites
-    return [describe(it, log) for it in chosen]
+    found = [describe(it, log) for it in chosen]
+    if not log.is_entry or monitor.silence.recent_clients < MIN_CLIENTS:
+        return found
+    # Anybody can repeat a failing request on a route that nobody else is using. That must not page.
+    return [
+        msgspec.structs.replace(it, severity=min(it.severity, FindingSeverity.WARNING))
+        if it.limit == 1 and _is_one_client(rise)
+        else it
+        for it, rise in zip(found, chosen, strict=True)
+    ]
+
+
+def _is_one_client(rise: _Rise) -> bool:
+    """Check whether a single client sent at least 90 % of the bad requests."""
+    return max(rise.outcomes.bad_clients.values(), default=0) >= 0.9 * rise.outcomes.bad
 
 
 def _is_mostly(rise: _Rise, field: int, names: set[str]) -> bool:

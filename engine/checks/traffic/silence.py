@@ -81,5 +81,10 @@ class SilenceDetector:
             or per_minute * silent_ms < MIN_MISSING_REQUESTS * 60_000
         ):
             return None
+        return Silence(silent_ms, per_minute, self.recent_clients)
+
+    @property
+    def recent_clients(self) -> int:
+        """The distinct clients in the last three minutes with requests, up to ``MIN_CLIENTS``."""
         clients = set[int]().union(*(seen for _, _, seen in list(self._minutes)[-3:]))
-        return Silence(silent_ms, per_minute, min(len(clients), MIN_CLIENTS))
+        return min(len(clients), MIN_CLIENTS)

@@ -476,3 +476,20 @@ def test_an_access_log_that_missed_an_outage_does_not_deny_the_impact() -> None:
 
     assert [it.status.is_closed for it in site.incidents] == [True]
     assert not any(isinstance(it, ImpactMeasured) for it in site.submitted)
+
+
+@pytest.mark.parametrize(("clients", "is_fixed"), [(1, False), (9, True)])
+def test_the_error_lines_of_one_client_cause_no_unattended_action(
+    clients: int, is_fixed: bool
+) -> None:
+    site = Site()
+    site.run(120, step_s=3)
+    site.find(ERRORS, WEB, limit=clients, severity=FindingSeverity.INFO)
+    line = ("error", "Too many open files", 5, "files-used-up")
+    for _ in range(60):
+        for window in site.windows:
+            window.add(LogObservation(site.now_ms, WEB, *line))
+        site.run(1)
+
+    assert site.incidents
+    assert bool(site.actions) is is_fixed

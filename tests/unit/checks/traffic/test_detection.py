@@ -238,3 +238,20 @@ def test_statistics_compare_two_periods() -> None:
     )
     assert (before["GET /issues/:id"].failed, after["GET /issues/:id"].failed) == (0, 30)
     assert (after["app/web1"].requests, after["GET /"].percentile_ms(0.9)) == (75, 25)
+
+
+def test_one_client_on_a_route_that_nobody_else_uses_does_not_page() -> None:
+    site = Site(10).stays_quiet(60, change(lambda it: it.path == "/wiki", client=99))
+    attack = change(lambda it: it.path == "/wiki", status=500, client=99)
+    assert {it.severity for _ in range(60) for it in site.second(attack)} == {
+        FindingSeverity.WARNING
+    }
+    everybody = change(lambda it: it.path == "/wiki", status=500)
+    assert FindingSeverity.CRITICAL in {
+        it.severity for _ in range(10) for it in site.second(everybody)
+    }
+
+
+def test_failures_page_if_a_load_balancer_hides_all_clients() -> None:
+    found = Site(clients=1).stays_quiet(60).finds(15, BROKEN_PAGE)
+    assert found.severity is FindingSeverity.CRITICAL
