@@ -13,6 +13,7 @@ from msgspec.structs import replace
 
 from engine.agents.sources import sources_of
 from engine.consensus.cluster.policy import Automation, Rules
+from engine.core.installation import COMMAND, PACKAGE
 from engine.core.types import (
     Anomaly,
     ChangeInitiator,
@@ -174,11 +175,11 @@ SCENES = (refused, asks, unsure, mended, in_vain)
 
 
 def written() -> Iterator[str]:
-    """Yield each notification as email text."""
+    """Yield each notification as email text, as an installed copy sends it."""
     for scene in SCENES:
         message = scene()
         facts = [f"{it.label}: {it.words}" for it in lines_of(message, UTC)]
-        yield "\n".join([message.headline(), *facts])
+        yield "\n".join([message.headline(), *facts]).replace(COMMAND, PACKAGE)
 
 
 if __name__ == "__main__":

@@ -157,7 +157,7 @@ def ids(path: Path) -> list[str]:
 FORM = (
     '{"alarm":{"id":"shop/checkout#1","kind":"handed-over","why":"nothing left",'
     '"incident":"shop/checkout#1","attempts":4,"service":"","fault":null,"probability_permille":0,'
-    '"remedy":"","line":""},"fleet":"shop","cluster":"abababababab","at_ms":1790000000000}'
+    '"remedy":"","line":"","cause_status":"","finding":null},"fleet":"shop","cluster":"abababababab","at_ms":1790000000000}'
 )
 
 
