@@ -52,7 +52,9 @@ def join_swarm(word: str, args: argparse.Namespace) -> NodeCredentials:
                 f"run: {COMMAND} node add NAME"
             )
         invitation = read_token(word)
-        args = argparse.Namespace(**{**vars(args), "yes": True})
+        # A token join asks no questions, but only the user's own --yes may change a database.
+        declined = getattr(args, "no_accounts", False) or not getattr(args, "yes", False)
+        args = argparse.Namespace(**{**vars(args), "yes": True, "no_accounts": declined})
     else:
         if args.outside:
             _check_monitor_options(args)
