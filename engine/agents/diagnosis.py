@@ -17,7 +17,7 @@ from engine.agents.facts import changed_ms, facts_of
 from engine.agents.finding_anomalies import VISITORS
 from engine.agents.judgement import PlanJudgement
 from engine.agents.logged_causes import find_cause_line
-from engine.agents.new_errors import new_errors
+from engine.agents.new_errors import new_errors, repeats_exception
 from engine.agents.orchestrator_findings import finding_needing_operator
 from engine.agents.persistent_slowness import stays_slow_after_restart
 from engine.agents.probe_evidence import user_impact_since_ms
@@ -43,6 +43,7 @@ from engine.analysis.diagnosis.finding import NOTHING_FOUND, RULED_OUT, find_roo
 from engine.analysis.diagnosis.ranking import RankedSuspect, Ranking
 from engine.consensus.cluster.findings import OrchestratorFindingKind
 from engine.consensus.cluster.fleet_manifest import Manifest
+from engine.core.lifecycle import STOP_OUTAGE_MS
 from engine.core.types import (
     AssessmentVerdict,
     FaultKind,
@@ -304,10 +305,18 @@ def _collect_input(
             seen[name] = seen[name]._replace(onset_ms=it.onset_ms)
     cut_off = {callee for _, callee in graph.ill}
     facts = facts_of(window, manifest, seen, now_ms, replaced, cut_off)
+    impact_ms = user_impact_since_ms(window, now_ms)
+    # A service in a crash loop may be running at each poll, so its downtime gives no onset.
+    crashing = [
+        it for it in overdue_starts(window, now_ms) if repeats_exception(window, it, now_ms)
+    ]
+    for name in (*new_errors(window, now_ms), *crashing):
+        if impact_ms is not None and onset_ms(seen[name], facts[name]) is None:
+            seen[name] = seen[name]._replace(onset_ms=_after_rollout(impact_ms, facts[name]))
     graph = _with_unobserved_calls(
         _without_healthy_store_callers(graph, facts, seen), manifest, facts, window, now_ms
     )
-    users_fail = user_impact_since_ms(window, now_ms) is not None
+    users_fail = impact_ms is not None
     jobs = frozenset(str(it.name) for it in manifest.service if it.job)
     kept_down = frozenset(
         name
@@ -318,6 +327,15 @@ def _collect_input(
     return _DiagnosisInput(
         seen, facts, suspect_contributions(seen, graph), graph, users_fail, jobs, kept_down
     )
+
+
+def _after_rollout(impact_ms: int, fact: ServiceFacts) -> int:
+    """Return the onset of a service's fault, given that users have been affected since ``impact_ms``.
+
+    Failures just before a change went live come from stopping the old process, not from the fault.
+    """
+    live_ms = fact.newest_change_ms or 0
+    return live_ms if 0 < live_ms - impact_ms <= STOP_OUTAGE_MS else impact_ms
 
 
 def _was_changed(window: SlidingWindow, caller: str, now_ms: int) -> bool:

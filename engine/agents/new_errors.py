@@ -49,6 +49,14 @@ def new_errors(window: SlidingWindow, now_ms: int) -> dict[ServiceName, LogCount
     }
 
 
+def repeats_exception(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether ``service`` has recently logged one exception several times."""
+    return any(
+        it.level in ("error", "critical") and it.count >= MIN_LINES and names_exception(it.template)
+        for it in window.logs(service, now_ms - CURRENT_MS, now_ms)
+    )
+
+
 def _new_error(
     window: SlidingWindow, service: ServiceName, probe: LinkSeries, now_ms: int
 ) -> LogCount | None:

@@ -48,7 +48,13 @@ def with_first_step(
     signs = [it.signal.service for it in incident.anomalies]
     service = alarm.service or next(iter(signs), ServiceName(""))
     if service in {it.service for attempt in incident.attempts for it in failed_actions(attempt)}:
-        remedy = f"check the log of {service}, which failed to start"
+        status = window.status(service) if window is not None else None
+        is_running = status is not None and status.alive
+        remedy = (
+            f"check why the fix for {service} could not be applied, and apply it manually"
+            if is_running
+            else f"check the log of {service}, which failed to start"
+        )
     elif window is not None and _needs_manual_start(window, service, now_ms):
         binding = resources.get(service)
         spec = council.manifest.spec(service)

@@ -101,6 +101,8 @@ class Site:
         self.checked_service = ""
         """The service that the checks cover. If empty, they cover the machine."""
         self.is_reporting = True
+        self.has_status = True
+        """Whether the orchestrator responds."""
         self.probe_failure = ""
         self.failing_per_s = 0
         """How many of the ten requests in each second fail."""
@@ -175,7 +177,9 @@ class Site:
         return [action for plan in plans for action in plan.actions]
 
     def _observe(self) -> list[Observation]:
-        seen: list[Observation] = [StatusObservation(self.now_ms, self._status())]
+        seen: list[Observation] = []
+        if self.has_status:
+            seen.append(StatusObservation(self.now_ms, self._status()))
         if self.now_ms % 3_000 == 0:
             self._probes += 1
             self._failed_probes += bool(self.probe_failure)

@@ -1,0 +1,24 @@
+"""Failures while the orchestrator does not respond, as when Docker restarts many containers."""
+
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.types import Anomaly, IncidentOpened, SignalId, SignalKind
+from engine.telemetry.sliding_window import USERS
+from tests.court import AGENTS
+from tests.unit.agents.checked_site import PROXY, Site
+
+UNCONFIRMED = {IncidentStatus.CLAIMED, IncidentStatus.UNFOUNDED}
+
+
+def test_an_early_claim_is_confirmed_only_if_the_failures_outlast_a_restart() -> None:
+    site = Site()
+    site.has_status = False
+    site.fail_users()
+    site.run(3)
+    failing = Anomaly(SignalId(PROXY, SignalKind.ERRORS, USERS), 1_000, 0, 2, 970)
+    key = site.council.next_key(site.council.manifest.objective.subject)
+    site.court.say(AGENTS[0], IncidentOpened(key, (failing,)))
+    site.run(20)
+    assert {it.status for it in site.incidents} <= UNCONFIRMED
+
+    site.run(12)
+    assert {it.status for it in site.incidents} - UNCONFIRMED
