@@ -13,8 +13,13 @@ from engine.agents.stopwatch import Now
 from engine.agents.suppression import awaits_status
 from engine.agents.symptom_attribution import SymptomAttributor
 from engine.consensus.cluster.finding_refs import machine_subject
-from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.consensus.state_machine import (
+    IncidentLifecycleState,
+    IncidentStateMachine,
+    IncidentStatus,
+)
 from engine.consensus.state_machine.incident_opening import MAX_OPEN_INCIDENTS, machine_subjects
+from engine.core.lifecycle import START_OUTAGE_MS
 from engine.core.types import (
     MAX_ITEMS,
     AgentId,
@@ -39,8 +44,8 @@ SETTLE_MS = 4_000
 """Time after an incident closes during which leftover data in the window opens no new one."""
 FURTHER_OPENS_AFTER_MS = 2_000
 """Extra wait while another incident is open, because the anomaly may be one of its symptoms."""
-AWAITS_STATUS_MS = 15_000
-"""Extra wait while the orchestrator does not respond. A call to Docker times out after 10 s."""
+AWAITS_STATUS_MS = START_OUTAGE_MS
+"""Extra wait while the orchestrator does not respond, because it may be restarting the services."""
 RECLAIM_AFTER_MS = 5_000
 """A claim that the state machine has not accepted by then is repeated with the current number."""
 
@@ -58,6 +63,9 @@ class IncidentOpener:
         self._window = window
         self.attributor = SymptomAttributor(council, window)
         self._uneasy_since: int | None = None
+        self._awaited: set[ServiceName] = set()
+        self._awaited_since: int | None = None
+        """Since when there have been anomalies in services about which the orchestrator is silent."""
         self._opened_at = -RECLAIM_AFTER_MS
         self._claimed = ""
         """The subject of the newest claim."""
@@ -79,6 +87,12 @@ class IncidentOpener:
         yield from self._warn(now)
         waiting, manifest = self._council.open_incidents, self._council.manifest
         seen = self._anomalies(now)
+        # The services are remembered, because anomalies briefly vanish when a claim expires.
+        self._awaited |= {it.signal.service for it in seen}
+        if not (self._awaited and awaits_status(self._window, self._awaited, now.unix_ms)):
+            self._awaited, self._awaited_since = set(), None
+        elif self._awaited_since is None:
+            self._awaited_since = now.monotonic_ms
         self.attributor.look(seen, now)
         anomalies = [
             it for it in seen if not any(self.attributor.explains(each, it) for each in waiting)
@@ -100,10 +114,8 @@ class IncidentOpener:
             return  # The claim would be ignored until another incident closes.
         patience = 0 if self._role is AgentRole.DETECTION else DEPUTY_OPENS_AFTER_MS
         patience += FURTHER_OPENS_AFTER_MS if waiting else 0
-        affected = {it.signal.service for it in anomalies}
-        is_alert = any(it.signal.kind is SignalKind.ALERT for it in anomalies)
-        if not is_alert and awaits_status(self._window, affected, now.unix_ms):
-            patience += AWAITS_STATUS_MS
+        if self._may_be_restart(anomalies, now):
+            return
         settled = now.monotonic_ms - self._closed_at >= SETTLE_MS
         quiet = now.monotonic_ms - self._opened_at >= RECLAIM_AFTER_MS
         # A claim that joins an incident uses no number, so the next may follow as soon as it
@@ -112,6 +124,15 @@ class IncidentOpener:
         if settled and quiet and now.monotonic_ms - self._uneasy_since >= patience:
             self._opened_at, self._claimed = now.monotonic_ms, subject
             yield IncidentOpened(self._council.next_key(subject), self._storable(anomalies))
+
+    def _may_be_restart(self, anomalies: Collection[Anomaly], now: Now) -> bool:
+        """Check whether a restart that the orchestrator has not reported yet may explain ``anomalies``."""
+        since_ms = self._awaited_since
+        if since_ms is None or now.monotonic_ms - since_ms >= AWAITS_STATUS_MS:
+            return False
+        affected = {it.signal.service for it in anomalies}
+        is_alert = any(it.signal.kind is SignalKind.ALERT for it in anomalies)
+        return not is_alert and awaits_status(self._window, affected, now.unix_ms)
 
     def _is_in_maintenance(self, anomaly: Anomaly) -> bool:
         """Check whether ``anomaly`` is a finding whose service, or whole machine, is in maintenance."""
@@ -164,7 +185,8 @@ class IncidentOpener:
     def signs_of(self, incident: IncidentLifecycleState, now: Now) -> tuple[Anomaly, ...]:
         """Return this agent's anomalies that belong to ``incident``.
 
-        Anomalies that an earlier or already diagnosed incident explains are left out.
+        Anomalies that an earlier or already diagnosed incident explains are left out. A claim is not
+        confirmed while this agent would itself wait for the orchestrator.
         """
         waiting = self._council.open_incidents
         place = [it.key for it in waiting].index(incident.key)
@@ -179,6 +201,8 @@ class IncidentOpener:
             if self.attributor.explains(incident, it)
             and not any(self.attributor.explains(other, it) for other in elsewhere)
         ]
+        if incident.status is IncidentStatus.CLAIMED and self._may_be_restart(found, now):
+            return ()
         return self._storable(found)
 
     def _anomalies(self, now: Now) -> Sequence[Anomaly]:
