@@ -7,16 +7,26 @@ from engine.core.types import FaultKind, ServiceName
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 
+LOG_DELAY_MS = 3_000
+"""The requests that a stopped process served may be counted this much later."""
+MAX_FINAL_STEPS = 3
+"""A service worked until its proxy's restart if one of this many last intervals had no failure."""
+
 
 def traffic_suspects(window: SlidingWindow, now_ms: int) -> dict[ServiceName, TrackedFinding]:
     """Return the services whose requests fail for no visible reason in a dependency, with the finding.
 
     If the log names no upstream, the suspects are the recently released services behind the proxy.
+    A proxy that has not reached the service since its own restart is the suspect instead.
     """
     manifest = window.manifest
     found: dict[ServiceName, TrackedFinding] = {}
     for it in window.checks.critical(now_ms):
         if not it.is_traffic or it.is_silence or not it.service:
+            continue
+        proxy = _proxy_broken_by_restart(window, it)
+        if proxy is not None and not _is_unhealthy(window, it.service, now_ms):
+            found.setdefault(proxy, it)
             continue
         behind = with_dependencies((it.service,), manifest) - {it.service}
         released = [name for name in sorted(behind) if released_ms(window, name, now_ms)]
@@ -39,7 +49,32 @@ def fails_since_start(window: SlidingWindow, service: ServiceName, now_ms: int) 
     return finding.check.fault is FaultKind.ERRORS and age_ms < RECENT_CHANGE_MS
 
 
+def _proxy_broken_by_restart(window: SlidingWindow, finding: TrackedFinding) -> ServiceName | None:
+    """Return the proxy whose restart began the failures of requests to an unchanged service, or None."""
+    steps = [
+        it
+        for it in window.checks.requests.since(finding.onset_ms - 2 * RECENT_CHANGE_MS)
+        if it.is_entry and it.target == finding.service != it.service
+    ]
+    proxy = ServiceName(steps[0].service) if steps else None
+    front, back = window.life(proxy or ""), window.life(finding.service)
+    if front is None or back is None or finding.onset_ms - front.life.since_ms > RECENT_CHANGE_MS:
+        return None
+    started_ms = front.life.since_ms
+    before = [it for it in steps if back.life.since_ms < it.from_ms and it.at_ms <= started_ms]
+    after = [it for it in steps if it.from_ms > started_ms + LOG_DELAY_MS]
+    worked = any(not it.failed for it in before[:MAX_FINAL_STEPS])
+    # HTTP 500 comes from the service itself, so the proxy has reached it.
+    is_cut_off = all(it.failed == it.requests and not it.internal_errors for it in after)
+    return proxy if worked and after and is_cut_off else None
+
+
 def _is_troubled(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    has_finding = any(it.service == service for it in window.checks.critical(now_ms))
+    return has_finding or _is_unhealthy(window, service, now_ms)
+
+
+def _is_unhealthy(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
     return bool(
         window.dead_for(service, now_ms)[0]
         or is_stopped(window, service)
@@ -47,5 +82,4 @@ def _is_troubled(window: SlidingWindow, service: ServiceName, now_ms: int) -> bo
         or window.keeps_waiting(service, now_ms)
         or window.bad_answers(service, 0, now_ms)
         or find_cause_line(window, service, now_ms)
-        or any(it.service == service for it in window.checks.critical(now_ms))
     )

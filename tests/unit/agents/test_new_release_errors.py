@@ -1,11 +1,12 @@
-"""A release that cannot start is blamed, even if its process is running whenever it is polled."""
+"""The diagnosis of failures that begin with a restart or a release."""
 
 import pytest
 
+from engine.agents.traffic_suspects import traffic_suspects
 from engine.core.types import FaultKind, IncidentDiagnosed
 from engine.telemetry.probe_failures import status_reason
 from engine.telemetry.samples import LogObservation
-from tests.unit.agents.checked_site import WEB, Site
+from tests.unit.agents.checked_site import ERRORS, PROXY, WEB, Site
 
 
 @pytest.mark.parametrize(("release", "kind"), [("2", FaultKind.BAD_DEPLOY), ("", FaultKind.ERRORS)])
@@ -21,3 +22,17 @@ def test_new_errors_behind_a_failing_probe_are_dated(release: str, kind: FaultKi
 
     best = next(it for it in site.submitted if isinstance(it, IncidentDiagnosed)).hypotheses[0]
     assert (best.service, best.kind) == (WEB, kind)
+
+
+@pytest.mark.parametrize(("status", "blamed"), [(503, PROXY), (500, WEB)])
+def test_a_proxy_that_reaches_nothing_since_its_restart_is_blamed(status: int, blamed: str) -> None:
+    site = Site()
+    site.restart(WEB, "2")
+    site.run(20)
+    site.restart(PROXY)
+    site.failing_per_s, site.failure_status = 10, status
+    site.run(20)
+    site.find(ERRORS, WEB, limit=9)
+    site.run(2)
+
+    assert list(traffic_suspects(site.windows[0], site.now_ms)) == [blamed]
