@@ -189,6 +189,8 @@ def _start_netdata(directory: Path, peers: Path) -> subprocess.Popen[bytes]:
     own = "".join(f"{it} = {home}\n" for it in ("config", "log", "cache", "lib", "home", "lock"))
     (home / "netdata.conf").write_text(
         "[global]\nrun as user = root\n[web]\nbind to = 127.0.0.1\n"
+        # On a busy host its alarms fire, and the notification script would count as idle use.
+        "[health]\nscript to execute on alarm = /bin/true\n"
         f"[directories]\n{own}registry = {home}\nweb = {peers}/usr/share/netdata/web\n"
         f"stock config = {peers}/usr/lib/netdata/conf.d\n"
         f"plugins = {peers}/usr/lib/netdata/plugins.d\n"
