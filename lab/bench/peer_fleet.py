@@ -181,7 +181,7 @@ def _libraries(peers: Path) -> str:
 
 
 def _start_netdata(directory: Path, peers: Path) -> subprocess.Popen[bytes]:
-    """Start Netdata with its default collectors, without its cloud connection and usage statistics."""
+    """Start Netdata without its cloud connection and usage statistics."""
     home = directory / "netdata"
     (home / "cloud.d").mkdir(parents=True)
     (home / "cloud.d/cloud.conf").write_text("[global]\nenabled = no\n")
@@ -191,6 +191,8 @@ def _start_netdata(directory: Path, peers: Path) -> subprocess.Popen[bytes]:
         "[global]\nrun as user = root\n[web]\nbind to = 127.0.0.1\n"
         # On a busy host its alarms fire, and the notification script would count as idle use.
         "[health]\nscript to execute on alarm = /bin/true\n"
+        # The fleet has no containers, and the host's must not make Netdata look expensive.
+        "[plugins]\ncgroups = no\n"
         f"[directories]\n{own}registry = {home}\nweb = {peers}/usr/share/netdata/web\n"
         f"stock config = {peers}/usr/lib/netdata/conf.d\n"
         f"plugins = {peers}/usr/lib/netdata/plugins.d\n"
