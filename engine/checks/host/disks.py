@@ -26,7 +26,8 @@ FULL = Check(
     id="disk.full",
     title="A filesystem has no space or no inodes left",
     why="Services cannot write to a full filesystem, and databases stop.",
-    condition="Less than 5 % and less than 100 MiB, or 100 inodes, are free. Critical for the root "
+    condition="Less than 5 % and less than 100 MiB, or 100 inodes, are free; it ends at 1.5 times that. "
+    "Critical for the root "
     "filesystem and for one that a service writes to. Information for `/boot`, `/efi`, `/media` and "
     "`/run/user`; otherwise a warning.",
     unit="bytes or inodes in use",
@@ -39,7 +40,8 @@ FILLING = Check(
     title="A filesystem is running out of space or inodes",
     why="Writes will fail when the filesystem is full.",
     condition="Warning at 90 % unless 20 GiB are free, at 70 % if steady growth fills the filesystem "
-    "within a day, and at 50 % if within 30 minutes. Critical at 80 % if within 5 minutes.",
+    "within a day, and at 50 % if within 30 minutes after 5 minutes of growth, or within 5 minutes. "
+    "Critical at 80 % if within 5 minutes.",
     unit="bytes or inodes in use",
     permission=_PERMISSION,
     role=CheckRole.SYMPTOM,
@@ -147,9 +149,10 @@ class DiskEvaluator:
     """Turns successive readings of filesystems into findings."""
 
     def __init__(self) -> None:
-        self._trends: dict[tuple[str, str], tuple[Trend, Trend]] = {}
+        self._trends: dict[tuple[str, str], tuple[Trend, ...]] = {}
         self._was_writable: set[str] = set()
         self._filling: set[tuple[str, str]] = set()
+        self._full: set[tuple[str, str]] = set()
 
     def evaluate(
         self, filesystems: Sequence[Filesystem], now_ms: int
@@ -158,6 +161,7 @@ class DiskEvaluator:
         devices = {it.mount.device for it in filesystems}
         self._trends = {key: it for key, it in self._trends.items() if key[0] in devices}
         self._filling &= self._trends.keys()
+        self._full &= self._trends.keys()
         self._was_writable &= devices
         return [(it, found) for it in filesystems for found in self._findings(it, now_ms)]
 
@@ -187,21 +191,25 @@ class DiskEvaluator:
         if total <= 0:
             return None
         key, is_space, used = (disk.mount.device, resource), resource == "space", 1 - free / total
-        trends = self._trends.setdefault(key, (Trend(2 * MINUTE_MS), Trend(60 * MINUTE_MS)))
+        trends = self._trends.setdefault(key, tuple(Trend(it * MINUTE_MS) for it in (2, 10, 60)))
         for trend in trends:
             trend.add(now_ms, free)
         left = f"{size(free)} of {size(total)}" if is_space else f"{free:,} of {total:,} inodes"
         options = ("-xh",) if is_space else ("-x", "--inodes")
         command = disk.command("du", *options, "-d", "2", disk.mount.path) + " | sort -rh | head"
-        if free < min(FULL_SHARE * total, FULL_BYTES if is_space else FULL_INODES):
+        # Usage that hovers at the threshold must not open one incident after another.
+        margin = 1.5 if key in self._full else 1
+        self._full.discard(key)
+        if free < margin * min(FULL_SHARE * total, FULL_BYTES if is_space else FULL_INODES):
+            self._full.add(key)
             state = "is full" if is_space else "has no inodes left"
             summary = f"The filesystem {_name(disk)} {state} ({left} free)."
             found = _finding(FULL, _failure_severity(disk), disk, summary, command)
             return replace(found, value=total - free, limit=total)
-        soon_ms, later_ms = (it.ms_until_empty(free) for it in trends)
+        at_once_ms, soon_ms, later_ms = (it.ms_until_empty(free) for it in trends)
         # A warning ends only a little below its threshold, so that it does not flap.
         is_high = used >= (0.88 if key in self._filling else 0.9)
-        severity, full_in_ms = _forecast(used, soon_ms, later_ms)
+        severity, full_in_ms = _forecast(used, at_once_ms, soon_ms, later_ms)
         if severity is None and not (is_high and (free < PLENTY_BYTES or not is_space)):
             self._filling.discard(key)
             return None
@@ -230,11 +238,14 @@ def with_files(finding: CheckFinding, files: Sequence[FileUsage]) -> CheckFindin
 
 
 def _forecast(
-    used: float, soon_ms: int | None, later_ms: int | None
+    used: float, at_once_ms: int | None, soon_ms: int | None, later_ms: int | None
 ) -> tuple[FindingSeverity | None, int]:
-    """Return the severity and the time until full, from the short-term and the long-term forecast."""
-    if soon_ms is not None and used >= 0.8 and soon_ms <= 5 * MINUTE_MS:
-        return FindingSeverity.CRITICAL, soon_ms
+    """Return the severity and the time until full, from the forecasts over 2, 10 and 60 minutes.
+
+    A backup writes fast for a minute or two, so the shortest trend predicts only 5 minutes ahead.
+    """
+    if at_once_ms is not None and used >= 0.5 and at_once_ms <= 5 * MINUTE_MS:
+        return FindingSeverity.CRITICAL if used >= 0.8 else FindingSeverity.WARNING, at_once_ms
     if soon_ms is not None and used >= 0.5 and soon_ms <= 30 * MINUTE_MS:
         return FindingSeverity.WARNING, soon_ms
     if later_ms is not None and used >= 0.7 and later_ms <= 24 * 60 * MINUTE_MS:

@@ -387,3 +387,19 @@ def test_a_high_load_warns_only_if_tasks_wait_for_a_cpu(waiting, severity):
         cores=1, load_1_min=12, load_15_min=12, cpu=Pressure(waiting, waiting), has_pressure=True
     )
     assert kinds(load_findings(reading)) == [("host.overloaded", severity)]
+
+
+def test_a_short_backup_is_quiet_and_lasting_growth_is_not():
+    def growing(seconds):
+        steps = range(0, seconds, 5)
+        return (disk(45 * GIB - it * 50 * MIB, total=100 * GIB) for it in steps)
+
+    assert not judge(*growing(180))
+    assert kinds(judge(*growing(360))) == [("disk.filling", WARNING)]
+
+
+def test_a_disk_that_hovers_at_the_threshold_stays_full():
+    assert kinds(judge(disk(99 * MIB), disk(110 * MIB))) == [("disk.full", CRITICAL)]
+    assert kinds(judge(disk(99 * MIB), disk(200 * MIB), disk(110 * MIB))) == [
+        ("disk.filling", WARNING)
+    ]

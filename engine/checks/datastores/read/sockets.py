@@ -1,11 +1,13 @@
 """Opens sockets to a data store, also in its network namespace or as its operating-system user."""
 
+import errno
 import os
 import socket
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
@@ -16,6 +18,8 @@ from engine.checks.datastores.read.processes import (
     network_of,
 )
 
+MAX_RESPONSE_BYTES = 32 << 20
+"""Maximum size of one response. A list of 50,000 Redis clients fits."""
 _CLONE_NEWNET = 0x40000000
 _CONNECT_AS_USER = """
 import os, socket, sys
@@ -34,6 +38,38 @@ class Endpoint(msgspec.Struct, frozen=True, kw_only=True):
     port: int = 0
     network_pid: int = 0
     """A process in whose network namespace ``host`` is valid. 0 for this process's namespace."""
+
+
+class BoundedSocket(socket.socket):
+    """A socket that fails when one response exceeds ``MAX_RESPONSE_BYTES``.
+
+    The drivers read responses of any size, and any local process can call itself ``redis-server``.
+    """
+
+    _received = 0
+
+    def send(self, *arguments: Any) -> int:  # noqa: ANN401 - Passed on.
+        self._received = 0
+        return super().send(*arguments)
+
+    def sendall(self, *arguments: Any) -> None:  # noqa: ANN401 - Passed on.
+        self._received = 0
+        super().sendall(*arguments)
+
+    def recv(self, *arguments: Any) -> bytes:  # noqa: ANN401 - Passed on.
+        data = super().recv(*arguments)
+        self._count(len(data))
+        return data
+
+    def recv_into(self, *arguments: Any, **options: Any) -> int:  # noqa: ANN401 - Passed on.
+        count = super().recv_into(*arguments, **options)
+        self._count(count)
+        return count
+
+    def _count(self, count: int) -> None:
+        self._received += count
+        if self._received > MAX_RESPONSE_BYTES:
+            raise OSError(errno.EMSGSIZE, f"the response exceeds {MAX_RESPONSE_BYTES >> 20} MiB")
 
 
 def socket_in_network(pid: int, family: int, kind: int, protocol: int = 0) -> socket.socket:
@@ -68,6 +104,14 @@ def open_socket(
     Raises:
         OSError: The connection failed.
     """
+    bounded = BoundedSocket(fileno=_connected(endpoint, timeout_s, as_owner_of).detach())
+    bounded.settimeout(timeout_s)
+    return bounded
+
+
+def _connected(
+    endpoint: Endpoint, timeout_s: float, as_owner_of: ServerProcess | None
+) -> socket.socket:
     if not endpoint.path and not endpoint.network_pid:
         return socket.create_connection((endpoint.host, endpoint.port), timeout_s)
     if endpoint.path:
