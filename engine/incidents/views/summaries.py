@@ -175,7 +175,7 @@ def _with_real_traffic(
     now_ms: int,
 ) -> UserImpact:
     """Return an open incident's user impact according to access logs or, failing that, to probes."""
-    steps = window.checks.requests.since(now_ms - WINDOW_MS)
+    steps = window.checks.requests.since(max(now_ms - WINDOW_MS, min(now_ms, feelings.closed_ms)))
     services = _own_services(incident, council)
     real = current_traffic_impact(steps, services, feelings.traffic.get(incident.key))
     if real is None:

@@ -129,7 +129,8 @@ def build_summary(
         since_ms=seen.since_ms,
         ended_ms=seen.ended_ms,
         felt=seen.felt,
-        signs=tuple(describe_anomaly(it, over=is_over) for it in signs),
+        signs=tuple(describe_anomaly(it, over=is_over) for it in signs)
+        or _slowness(incident, council, over=is_over),
         alerts=seen.alerts,
         suspects=tuple(
             replace(it, is_sure=False) if _is_in_doubt(it, in_vain) else it
@@ -341,3 +342,13 @@ def is_about_database(cause: SuspectedCause) -> bool:
         not cause.told and cause.kind is FaultKind.REFUSED
     )
     return is_login and bool(_DATABASE.search(cause.line))
+
+
+def _slowness(
+    incident: IncidentLifecycleState, council: IncidentStateMachine, *, over: bool
+) -> tuple[str, ...]:
+    """Describe the symptom if the agents found the users' requests slow, and none found them failing."""
+    seen = (it.signal for found in incident.witnesses.values() for it in found)
+    kinds = {it.kind for it in seen if it.caller and council.manifest.spec(it.caller) is None}
+    is_slow = kinds == {SignalKind.LATENCY}
+    return (f"user requests {'were' if over else 'are'} slow",) if is_slow else ()

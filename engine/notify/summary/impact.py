@@ -195,12 +195,19 @@ class ImpactTracker:
         """The error rate in access logs that was last reported for each open incident."""
         self.measured: Mapping[str, MeasuredTraffic] = {}
         """The agents' counts of user requests, by closed incident."""
+        self.closed_ms = 0
+        """When an incident last closed. Requests that failed earlier do not belong to a new one."""
+        self._open: frozenset[str] = frozenset()
         self.failing: int | None = None
         """The current share of failed user requests in per mille, or None if not measured."""
 
     def see(self, state: ScreenState, open_ones: Iterable[str]) -> None:
         """Update the user impact of each of the given open incidents from a state snapshot."""
         self.failing = failing_now(state)
+        open_ones = tuple(open_ones)
+        if not self._open.issubset(open_ones):
+            self.closed_ms = state.at_ms
+        self._open = frozenset(open_ones)
         last_ms = self._recent[-1].at_ms if self._recent else 0
         if last_ms and is_discontinuous(state.at_ms - last_ms):
             self.told = {key: replace(it, since_ms=0) for key, it in self.told.items()}

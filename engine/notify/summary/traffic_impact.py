@@ -35,7 +35,9 @@ def current_traffic_impact(
     failing = [it for it in entering if it.failed and it.target in services]
     last_ms = max((it.at_ms for it in failing), default=0)
     newest_ms = max((it.at_ms for it in entering if it.target in services), default=0)
-    if before is not None and newest_ms and newest_ms - last_ms >= RECOVERY_MS:
+    if newest_ms and newest_ms - last_ms >= RECOVERY_MS:
+        if before is None:
+            return None  # Any failures ended before the incident opened.
         return replace(before, well_since_ms=before.well_since_ms or last_ms or newest_ms)
     failed = sum(it.failed for it in failing)
     if failed < MIN_FAILED:

@@ -7,7 +7,15 @@ import pytest
 
 from engine.checks.model import CheckedObject, CheckReport, CollectorStatus, FindingSeverity
 from engine.consensus.state_machine import IncidentStatus
-from engine.core.types import ImpactMeasured, IncidentKey, MaintenanceStarted
+from engine.core.types import (
+    Anomaly,
+    ImpactMeasured,
+    IncidentKey,
+    IncidentOpened,
+    MaintenanceStarted,
+    SignalId,
+    SignalKind,
+)
 from engine.incidents.finding_store import FILE_NAME, read_findings
 from engine.incidents.mcp_tools.formatting import format_fleet_state
 from engine.incidents.postmortem.listing import row_of, with_finding_text
@@ -22,8 +30,9 @@ from engine.notify.json_payload import body_of
 from engine.notify.summary.model import UserImpact
 from engine.notify.summary.traffic_impact import MeasuredTraffic
 from engine.stream.state import Health, ScreenState
-from tests.court import OPERATOR
-from tests.unit.agents.checked_site import DB, WEB, WIKI
+from engine.telemetry.sliding_window import USERS
+from tests.court import AGENTS, OPERATOR
+from tests.unit.agents.checked_site import DB, PROXY, WEB, WIKI
 from tests.unit.incidents.views.findings_site import (
     COMMAND,
     FILLING,
@@ -157,6 +166,28 @@ def test_failed_requests_do_not_count_for_an_unrelated_incident(tmp_path: Path) 
     site.run(5)
 
     assert "requests fail" not in site.problem.title
+
+
+def test_failures_that_ended_before_an_incident_are_not_its_impact(tmp_path: Path) -> None:
+    site = ShownSite(tmp_path)
+    site.failing_per_s = 10
+    site.run(5)
+    site.heal()
+    site.run(12)
+    site.lock(queries=3)
+    site.run(5)
+
+    assert site.problem.title.startswith("Cause (confirmed)")
+
+
+def test_slow_requests_are_not_said_to_fail(tmp_path: Path) -> None:
+    site = ShownSite(tmp_path)
+    slow = Anomaly(SignalId(PROXY, SignalKind.LATENCY, USERS), 1_000, 0, 3, 970)
+    key = site.council.next_key(site.council.manifest.objective.subject)
+    for agent in AGENTS[:2]:
+        site.court.say(agent, IncidentOpened(key, (slow,)))
+
+    assert site.problem.title.startswith("User requests are slow")
 
 
 def test_one_agent_cannot_change_the_counted_impact() -> None:
