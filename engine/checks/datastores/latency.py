@@ -15,6 +15,8 @@ MAX_SAMPLES = 120
 MIN_SAMPLES = 3
 MIN_FACTOR = 5
 """How many times the usual time a reading must take to count as slow."""
+RECOVERY_MS = 30_000
+"""A critical finding becomes a warning only after this long below its threshold."""
 NEW_NORMAL_MS = 6 * 3_600_000
 """How long a slow state is reported before it becomes the baseline."""
 
@@ -61,6 +63,8 @@ class LatencyHistory:
         self._usual: deque[float] = deque(maxlen=MAX_SAMPLES)
         self._recent: deque[float] = deque(maxlen=MIN_SAMPLES)
         self._slow_since_ms: int | None = None
+        self._high_ms: int | None = None
+        """When the time was last at its critical level."""
 
     @property
     def usual_ms(self) -> float:
@@ -77,7 +81,7 @@ class LatencyHistory:
         slow_ms = max(self._thresholds.warning_ms, MIN_FACTOR * self.usual_ms)
         if len(self._usual) < MIN_SAMPLES or self.recent_ms < slow_ms:
             self._usual.append(value_ms)
-            self._slow_since_ms = None
+            self._slow_since_ms = self._high_ms = None
             return None
         if self._slow_since_ms is None:
             self._slow_since_ms = now_ms
@@ -85,7 +89,10 @@ class LatencyHistory:
             self._usual.clear()
         if not self._usual or now_ms - self._slow_since_ms < self._thresholds.lasting_ms:
             return None
-        is_critical = self.recent_ms >= self._thresholds.critical_ms
+        # A time that passes the warning range on its way back to normal must not notify again.
+        if self.recent_ms >= self._thresholds.critical_ms:
+            self._high_ms = now_ms
+        is_critical = self._high_ms is not None and now_ms - self._high_ms < RECOVERY_MS
         return FindingSeverity.CRITICAL if is_critical else FindingSeverity.WARNING
 
 

@@ -26,6 +26,7 @@ from engine.core.types import (
 )
 from engine.notify.summary.actions import actions_taken, changes_before
 from engine.notify.summary.findings import CHECKS_BY_TITLE, findings_of
+from engine.notify.summary.impact import PROBE_CALLER
 from engine.notify.summary.model import (
     CommitRange,
     ExternalAlert,
@@ -130,7 +131,7 @@ def build_summary(
         ended_ms=seen.ended_ms,
         felt=seen.felt,
         signs=tuple(describe_anomaly(it, over=is_over) for it in signs)
-        or _slowness(incident, council, over=is_over),
+        or _slowness(incident, over=is_over),
         alerts=seen.alerts,
         suspects=tuple(
             replace(it, is_sure=False) if _is_in_doubt(it, in_vain) else it
@@ -344,11 +345,9 @@ def is_about_database(cause: SuspectedCause) -> bool:
     return is_login and bool(_DATABASE.search(cause.line))
 
 
-def _slowness(
-    incident: IncidentLifecycleState, council: IncidentStateMachine, *, over: bool
-) -> tuple[str, ...]:
-    """Describe the symptom if the agents found the users' requests slow, and none found them failing."""
+def _slowness(incident: IncidentLifecycleState, *, over: bool) -> tuple[str, ...]:
+    """Describe the symptom if the agents found their probes slow, and none found them failing."""
     seen = (it.signal for found in incident.witnesses.values() for it in found)
-    kinds = {it.kind for it in seen if it.caller and council.manifest.spec(it.caller) is None}
+    kinds = {it.kind for it in seen if it.caller == PROBE_CALLER}
     is_slow = kinds == {SignalKind.LATENCY}
     return (f"user requests {'were' if over else 'are'} slow",) if is_slow else ()
