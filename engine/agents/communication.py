@@ -13,7 +13,7 @@ template that is missing from the agent's own window is not accepted as evidence
 
 from engine.agents.judgement import PlanJudgement, reject_plan
 from engine.agents.probe_evidence import gets_no_answer
-from engine.agents.repair_fit import is_remedy_for
+from engine.agents.repair_fit import fixes_hypothesis
 from engine.agents.service_internals import find_parameter, internal_state
 from engine.agents.symptom_location import failing_datastore
 from engine.consensus.cluster.fleet_manifest import Manifest
@@ -78,7 +78,7 @@ def _is_coherent(plan: RemediationPlan, manifest: Manifest) -> bool:
         return False
     if any(action.service != suspect for action in plan.actions):
         return False
-    if not all(is_remedy_for(action, hypothesis.kind) for action in plan.actions):
+    if not all(fixes_hypothesis(action, hypothesis) for action in plan.actions):
         return False
     # Evidence about a database comes from its callers, and evidence about a caller from its
     # outgoing calls.

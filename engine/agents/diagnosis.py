@@ -21,7 +21,7 @@ from engine.agents.new_errors import new_errors, repeats_exception
 from engine.agents.orchestrator_findings import finding_needing_operator
 from engine.agents.persistent_slowness import stays_slow_after_restart
 from engine.agents.probe_evidence import user_impact_since_ms
-from engine.agents.repair_fit import is_remedy_for
+from engine.agents.repair_fit import fixes_hypothesis
 from engine.agents.resource_kinds import resource_kind
 from engine.agents.service_internals import settings_changed_ms
 from engine.agents.suppression import is_stopped, overdue_starts
@@ -273,7 +273,7 @@ def assess_against(
 
 def _is_remedy(action: Repair, hypothesis: Hypothesis, window: SlidingWindow, now_ms: int) -> bool:
     """Check whether ``action`` would fix the fault if ``hypothesis`` is right."""
-    if not is_remedy_for(action, hypothesis.kind):
+    if not fixes_hypothesis(action, hypothesis):
         return False
     if isinstance(action, SetParameter) and action.knob is RuntimeParameterKind.ROUTE:
         return action.about in cut_off_callers(window, hypothesis.service, now_ms)

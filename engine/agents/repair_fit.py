@@ -8,7 +8,8 @@ from collections.abc import Mapping
 from types import MappingProxyType
 
 from engine.consensus.cluster.action_catalogue import tag_of
-from engine.core.types import FaultKind, Repair
+from engine.core.types import FaultKind, Hypothesis, Repair, RollBack
+from engine.telemetry.known_causes import cause_in
 
 _FIXED_BY_RESTART = frozenset(
     {
@@ -36,8 +37,21 @@ FAULTS_BY_ACTION: Mapping[str, frozenset[FaultKind]] = MappingProxyType(
     }
 )
 """The kinds of fault that each action fixes, by the action's name in the catalogue."""
+_LEAKS = frozenset({"memory-used-up", "threads-used-up", "files-used-up"})
+"""Logged causes that a leak in a service's own code leads to."""
 
 
 def is_remedy_for(action: Repair, kind: FaultKind) -> bool:
     """Check whether ``action`` is a remedy for a fault of this kind."""
     return kind in FAULTS_BY_ACTION.get(tag_of(action), ())
+
+
+def fixes_hypothesis(action: Repair, hypothesis: Hypothesis) -> bool:
+    """Check whether ``action`` is a remedy if ``hypothesis`` is right.
+
+    A rollback fixes an exhausted resource only if the evidence shows one that a release can leak.
+    """
+    is_leak = hypothesis.kind is FaultKind.USED_UP and any(
+        cause_in(it.template) in _LEAKS for it in hypothesis.evidence
+    )
+    return is_remedy_for(action, hypothesis.kind) or (is_leak and isinstance(action, RollBack))

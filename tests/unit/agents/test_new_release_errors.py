@@ -3,7 +3,8 @@
 import pytest
 
 from engine.agents.traffic_suspects import traffic_suspects
-from engine.core.types import FaultKind, IncidentDiagnosed
+from engine.consensus.state_machine import IncidentStatus
+from engine.core.types import FaultKind, IncidentDiagnosed, RollBack
 from engine.telemetry.probe_failures import status_reason
 from engine.telemetry.samples import LogObservation
 from tests.unit.agents.checked_site import ERRORS, PROXY, WEB, Site
@@ -36,3 +37,17 @@ def test_a_proxy_that_reaches_nothing_since_its_restart_is_blamed(status: int, b
     site.run(2)
 
     assert list(traffic_suspects(site.windows[0], site.now_ms)) == [blamed]
+
+
+def test_a_release_that_runs_out_of_memory_is_rolled_back() -> None:
+    site = Site()
+    site.restart(WEB, "2")
+    site.run(50)
+    line = "NoMemoryError: failed to allocate memory"
+    for _ in range(12):
+        for window in site.windows:
+            window.add(LogObservation(site.now_ms, WEB, "error", line, 2, "memory-used-up"))
+        site.run(1)
+
+    assert [type(it) for it in site.actions] == [RollBack]
+    assert site.incidents[0].status is not IncidentStatus.HANDED_OVER
