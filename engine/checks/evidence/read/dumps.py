@@ -83,11 +83,19 @@ def _java(pid: int, container: str, deadline_s: float) -> list[ThreadStack]:
         owner = f"{_inner_id(pid, 'uid', uids[1])}:{_inner_id(pid, 'gid', gids[1])}"
         command = ["docker", "exec", "--user", owner, container, tool, str([pid, *inner][-1])]
         output = _output([*command, "Thread.print"], deadline_s)
+    elif uids[1] == 0 and _confinement(pid) != _confinement(os.getpid()):
+        raise CheckUnavailableError("the JVM runs as root in a sandbox, which jcmd would not be in")
     elif java.samefile(f"/proc/{pid}/exe"):
         output = _output([tool, str(pid), "Thread.print"], deadline_s, (uids[1], gids[1]))
     else:
         raise CheckUnavailableError("the JVM runs in an unknown container, or was upgraded")
     return parse_thread_print(output.decode(errors="replace"), pid)
+
+
+def _confinement(pid: int) -> tuple[str, list[str]]:
+    """Return what limits a root process: its mount namespace, capabilities and system call filter."""
+    limits = re.findall(r"^(?:CapBnd|Seccomp):.*$", proc_text(pid, "status"), re.MULTILINE)
+    return proc.link(f"/proc/{pid}/ns/mnt"), limits
 
 
 def _inner_id(pid: int, kind: str, outer: int) -> int:
@@ -160,11 +168,15 @@ def _slow_logs(pid: int, config: str, *, is_included: bool = False) -> Iterator[
 
 def _tail(pid: int, path: str, since_s: float = 0.0) -> str:
     """Return the end of a process's regular file, or "" if it was last changed before ``since_s``."""
-    file = Path(path_in_root(pid, path))
     with suppress(OSError):
-        status = file.stat()
-        if stat.S_ISREG(status.st_mode) and status.st_size and status.st_mtime >= since_s:
-            with file.open("rb") as opened:
-                opened.seek(max(0, status.st_size - MAX_FILE_BYTES))
-                return opened.read(MAX_FILE_BYTES).decode(errors="replace")
+        # Hold the file while it is examined, so that the service cannot swap it for a device.
+        held = os.open(path_in_root(pid, path), os.O_PATH | os.O_NOFOLLOW)
+        try:
+            status = os.fstat(held)
+            if stat.S_ISREG(status.st_mode) and status.st_size and status.st_mtime >= since_s:
+                with Path(f"/proc/self/fd/{held}").open("rb") as opened:
+                    opened.seek(max(0, status.st_size - MAX_FILE_BYTES))
+                    return opened.read(MAX_FILE_BYTES).decode(errors="replace")
+        finally:
+            os.close(held)
     return ""
