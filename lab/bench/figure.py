@@ -39,7 +39,7 @@ class Figure(msgspec.Struct, frozen=True):
 def json_rows(figures: list[Figure]) -> list[dict[str, object]]:
     """Return the results for JSON output: ``name`` never changes, and ``label`` is the displayed name."""
     return [
-        msgspec.structs.asdict(it) | {"name": released_name(it.name), "label": it.name}
+        {**msgspec.structs.asdict(it), "name": released_name(it.name), "label": it.name}
         for it in figures
     ]
 

@@ -204,7 +204,7 @@ def test_an_approval_stays_valid_when_more_votes_arrive() -> None:
     assert command_rules.stale_reason(shown, voted) == ""
     assert command_rules.at_current_version(shown, voted) == replace(shown, version=99)
     taken = replace(state, incident=_with(state, version=99, status="taken over"))
-    assert "moved on" in command_rules.stale_reason(shown, taken)
+    assert "the incident changed" in command_rules.stale_reason(shown, taken)
     assert command_rules.at_current_version(shown, taken) == shown
 
 

@@ -97,7 +97,8 @@ class RedisInfo(msgspec.Struct, frozen=True):
         """Return a field, or one part of a field such as ``keys=1,expires=0``. 0 if it is missing."""
         value = self.text(name)
         if part:
-            value = dict(it.partition("=")[::2] for it in value.split(",")).get(part, "")
+            pairs = (it.partition("=") for it in value.split(","))
+            value = next((it for name, _, it in pairs if name == part), "")
         return int(value) if value.isdecimal() else 0
 
     @property

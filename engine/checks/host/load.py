@@ -99,7 +99,7 @@ def parse_pressure(text: str, line: str) -> Pressure:
     """Read the ``some`` or the ``full`` line of a file in ``/proc/pressure``."""
     for row in text.splitlines():
         if row.startswith(line):
-            values = dict(it.partition("=")[::2] for it in row.split()[1:])
+            values = {name: it for name, _, it in (word.partition("=") for word in row.split())}
             return Pressure(float(values.get("avg10", 0)), float(values.get("avg300", 0)))
     return Pressure()
 

@@ -23,7 +23,7 @@ class RedisConnection:
     """One connection. All methods raise ``StoreError``."""
 
     def __init__(self, access: StoreAccess, login: Login) -> None:
-        import redis
+        import redis.exceptions
 
         sockets = [access.open_socket(login)]
         if context := access.tls_context(login):
