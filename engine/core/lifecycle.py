@@ -33,6 +33,7 @@ __all__ = [
     "with_error_response",
     "with_healthy_response",
     "with_orchestrator_report",
+    "with_timeout",
 ]
 
 UNKNOWN_START_MS = 120_000
@@ -45,6 +46,8 @@ MIN_RESTART_GRACE_MS = 60_000
 """A process that a person or a deployment started is not restarted sooner, however fast earlier starts were."""
 START_OUTAGE_MS = 25_000
 """Requests may fail this long during a start, unless the service is known to start more slowly."""
+LOADING_OUTAGE_MS = 45_000
+"""Requests may wait this long for a manually started service that accepts them while it loads."""
 STOP_OUTAGE_MS = 20_000
 """Requests may fail this long after a manual stop, which may be the first half of a restart."""
 ERRORS_OUTAGE_MS = 3_000
@@ -417,6 +420,8 @@ class ObservedLifecycle(msgspec.Struct, frozen=True):
     """When the unbroken series of stops and starts that led to this state began, or 0 if there is none."""
     erring_ms: int = 0
     """When this process first returned an error of its own, which shows that it has started. 0 until then."""
+    is_loading: bool = False
+    """Whether requests have timed out during this manual start, so the process is neither dead nor failing."""
 
     @property
     def outage_from_ms(self) -> int:
@@ -424,7 +429,8 @@ class ObservedLifecycle(msgspec.Struct, frozen=True):
 
         After this time they count as an outage.
         """
-        start_ms = max(START_OUTAGE_MS, self.usual_ms * 5 // 4)
+        least_ms = LOADING_OUTAGE_MS if self.is_loading else START_OUTAGE_MS
+        start_ms = max(least_ms, self.usual_ms * 5 // 4)
         allowed_ms = (
             STOP_OUTAGE_MS if self.life.state is ProcessLifecycleState.STOPPED else start_ms
         )
@@ -574,6 +580,17 @@ def with_error_response(known: ObservedLifecycle, asked_ms: int, at_ms: int) -> 
     ):
         return known
     return msgspec.structs.replace(known, erring_ms=known.erring_ms or at_ms)
+
+
+def with_timeout(known: ObservedLifecycle, at_ms: int) -> ObservedLifecycle:
+    """Return the observed state of a service's process, updated after a request to it timed out.
+
+    Many servers open their port first and then load the application, while requests queue up.
+    """
+    is_manual = known.life.by in _MANUAL_INITIATORS and known.is_coming(at_ms)
+    if not is_manual or known.is_overdue(at_ms):
+        return known
+    return msgspec.structs.replace(known, is_loading=True)
 
 
 def _down_ms(known: ObservedLifecycle, now: ProcessLifecycle) -> int:

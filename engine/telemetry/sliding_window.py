@@ -27,6 +27,7 @@ from engine.core.lifecycle import (
     with_error_response,
     with_healthy_response,
     with_orchestrator_report,
+    with_timeout,
 )
 from engine.core.stats.exhaustion_forecasts import ExhaustionForecaster
 from engine.core.types import ServiceName
@@ -36,7 +37,7 @@ from engine.telemetry.cpu_starvation import CpuStarvation
 from engine.telemetry.firing_alerts import LATE_MS, FiringAlerts
 from engine.telemetry.history import History
 from engine.telemetry.observations_to_records import MAX_LINES, level_of, levels_of, line_of
-from engine.telemetry.probe_failures import PROBE, CheckFailures, status_reason
+from engine.telemetry.probe_failures import PROBE, TIMEOUT, CheckFailures, status_reason
 from engine.telemetry.provenance import Provenance
 from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
 from engine.telemetry.samples import USERS as USERS
@@ -440,6 +441,10 @@ class SlidingWindow:
         view = self._lives.get(service)
         if view is not None and reason in _OWN_ERRORS:
             self._lives[service] = with_error_response(view, asked_ms, at_ms)
+        if reason == TIMEOUT:
+            for name, it in self._lives.items():
+                if name == service or service in self.manifest.callers_of(name):
+                    self._lives[name] = with_timeout(it, at_ms)
 
     def _note_proxied_error(self, service: ServiceName, now_ms: int) -> None:
         """Mark ``service`` as started if the synthetic probe gets its errors through a proxy.

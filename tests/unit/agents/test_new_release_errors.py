@@ -5,7 +5,7 @@ import pytest
 from engine.agents.traffic_suspects import traffic_suspects
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import FaultKind, IncidentDiagnosed, RollBack
-from engine.telemetry.probe_failures import status_reason
+from engine.telemetry.probe_failures import TIMEOUT, status_reason
 from engine.telemetry.samples import LogObservation
 from tests.unit.agents.checked_site import ERRORS, PROXY, WEB, Site
 
@@ -51,3 +51,15 @@ def test_a_release_that_runs_out_of_memory_is_rolled_back() -> None:
 
     assert [type(it) for it in site.actions] == [RollBack]
     assert site.incidents[0].status is not IncidentStatus.HANDED_OVER
+
+
+@pytest.mark.parametrize(("reason", "is_early"), [(TIMEOUT, False), (status_reason(502), True)])
+def test_a_service_that_queues_requests_may_load_for_longer(reason: str, *, is_early: bool) -> None:
+    site = Site()
+    site.restart(WEB)
+    site.probe_failure = reason
+    site.run(40)
+    assert bool(site.incidents) is is_early
+
+    site.run(15)
+    assert site.incidents
