@@ -72,15 +72,17 @@ def main(arguments: list[str]) -> int:
     """Synthesise the cloud assembly for an environment and return the exit code."""
     parser = argparse.ArgumentParser("python -m infra.app")
     parser.add_argument(
-        "--unhealthy", action="store_true", help="simulate a bad update, whose health check fails"
+        "--unhealthy",
+        action="store_true",
+        help="build a deployment whose health check fails on purpose, to test the rollback",
     )
     parser.add_argument(
         "--operator",
         nargs=2,
         metavar=("NAME", "KEY"),
         help=(
-            "use this operator name and public key if accounts.toml lists no operators (for "
-            "the emulator)"
+            "register the first operator (a person who may approve fixes) by name and public "
+            "key, if accounts.toml lists none; meant for the AWS emulator"
         ),
     )
     parser.add_argument("environment")

@@ -26,7 +26,10 @@ _IGNORED_FILES = shutil.ignore_patterns("__pycache__", "*.pyc")
 
 
 def stage_functions(scratch: Path) -> Path:
-    """Stage the Lambda code under its usual package names, and return the directory."""
+    """Copy the Lambda functions' source into ``scratch`` for packaging, and return the new directory.
+
+    The copy keeps the path ``infra/functions``, so that the functions' imports still work.
+    """
     folder = scratch / "functions"
     (folder / "infra").mkdir(parents=True)
     # Use an empty ``__init__``: the real one imports the engine for renamed modules, and Lambdas do

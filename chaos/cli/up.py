@@ -47,7 +47,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--fleet",
         default="shop",
         metavar="NAME_OR_TOML",
-        help="run this sample fleet, or the fleet in a TOML file (default: shop)",
+        help="run the demo on this built-in set of services, or on the services in this TOML "
+        "file (default: shop)",
     )
     _add_drill_options(parser)
     parser.add_argument(
@@ -56,13 +57,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="change nothing; show each fix that the agents would run, with its command",
     )
     parser.add_argument(
-        "--seed", type=int, default=1, help="set the random seed of the drill (default: 1)"
+        "--seed",
+        type=int,
+        default=1,
+        help="seed the random choices of the fault drill with this number, to make them "
+        "repeatable (default: 1)",
     )
     parser.add_argument(
         "--agents",
         type=swarm_size,
         metavar="N",
-        help=f"run N agents, a multiple of 5 (default: 5; {KILL_SHARE_SWARM_SIZE} for {KILL_SHARE})",
+        help=f"run N agents, a multiple of 5 (default: 5, or {KILL_SHARE_SWARM_SIZE} if you "
+        f"inject the agent fault {KILL_SHARE})",
     )
     add_renamed_flag(
         parser,
@@ -94,7 +100,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--window",
         action="store_true",
-        help="also open the 3D window; with --plain, the window is the main UI",
+        help="also open the 3D view of the services and agents; with --plain, it is the only "
+        "interactive display",
     )
     parser.add_argument(
         "--no-install",
@@ -115,7 +122,7 @@ def _add_drill_options(parser: argparse.ArgumentParser) -> None:
         "--drill",
         metavar="NAME",
         default=default,
-        help=f"inject the real faults of this drill; try demo first (default: {default or 'no drill'})",
+        help=f"run this drill, a scripted series of real faults in the demo services; start with the drill named demo (default: {default or 'no drill'})",
     )
     drills.add_argument(
         "--no-drill", dest="drill", action="store_const", const=None, help="inject no faults"

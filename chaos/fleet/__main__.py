@@ -20,13 +20,17 @@ def main() -> None:
         help="read and write the demo's files in this Incident Commander data directory",
     )
     parser.add_argument(
-        "--rate", type=float, default=25.0, help="send this many requests per second (default: 25)"
+        "--rate",
+        type=float,
+        default=25.0,
+        help="send this many simulated customer requests per second to the demo shop (default: 25)",
     )
     parser.add_argument(
         "--seed",
         type=int,
         default=1,
-        help="seed the customers' random behaviour with this number (default: 1)",
+        help="seed the random behaviour of the demo shop's simulated customers with this "
+        "number (default: 1)",
     )
     parser.add_argument(
         "--no-lifeline", action="store_true", help="keep running when standard input closes"

@@ -20,9 +20,9 @@ class LivenessSupervisor:
     def __init__(
         self, floor: ShopServiceManager, note: Callable[[RestartService], None] | None = None
     ) -> None:
-        """Prepare to supervise the demo shop's services, initially disabled.
+        """Create a supervisor that restarts the demo shop's failed services once ``on`` is set to True.
 
-        Each restart is reported to the given callback.
+        The supervisor calls ``note`` for each restart.
         """
         self.on = False
         self.restarts = 0

@@ -132,7 +132,7 @@ def main() -> None:
         "--seed",
         type=int,
         required=True,
-        help="seed the customers' random behaviour with this number",
+        help="seed the random behaviour of the demo shop's simulated customers with this number",
     )
     parser.add_argument(
         "--name",
@@ -143,13 +143,14 @@ def main() -> None:
         "--buying",
         type=int,
         default=CHECKOUT_PERMILLE,
-        help=f"let this many customers per thousand check out (default: {CHECKOUT_PERMILLE})",
+        help="let this many of every 1,000 simulated customers place an order (default: "
+        f"{CHECKOUT_PERMILLE})",
     )
     parser.add_argument(
         "--ready-fd",
         type=int,
         required=True,
-        help="write one byte to this file descriptor when ready",
+        help="write one byte to this file descriptor once the load generator has started",
     )
     given = parser.parse_args()
     paths = DataPaths(given.run_dir)

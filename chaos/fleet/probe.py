@@ -126,13 +126,16 @@ def main() -> None:
         help="read and write the demo's files in this Incident Commander data directory",
     )
     parser.add_argument(
-        "--seed", type=int, required=True, help="seed the random request IDs with this number"
+        "--seed",
+        type=int,
+        required=True,
+        help="seed the generator of the probe's random request IDs with this number",
     )
     parser.add_argument(
         "--ready-fd",
         type=int,
         required=True,
-        help="write one byte to this file descriptor when ready",
+        help="write one byte to this file descriptor once the probe has started",
     )
     given = parser.parse_args()
     asyncio.run(serve(DataPaths(given.run_dir), given.seed, given.ready_fd))

@@ -243,13 +243,14 @@ def main() -> None:
         "--number",
         type=int,
         default=1,
-        help="number this start of the service, to tell it apart from earlier starts (default: 1)",
+        help="identify this process as the Nth start of the service, to tell restarts apart "
+        "(default: 1)",
     )
     parser.add_argument(
         "--ready-fd",
         type=int,
         required=True,
-        help="write one byte to this file descriptor when serving",
+        help="write one byte to this file descriptor once the service accepts requests",
     )
     given = parser.parse_args()
     try:

@@ -119,7 +119,7 @@ def main() -> None:
         "--ready-fd",
         type=int,
         required=True,
-        help="write one byte to this file descriptor when serving",
+        help="write one byte to this file descriptor once the proxy accepts connections",
     )
     given = parser.parse_args()
     asyncio.run(serve(given.fleet, given.ready_fd))

@@ -13,14 +13,16 @@ def add_engine_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--connect",
         metavar="ENGINE",
-        help="connect to a remote engine, by its saved name or by an address such as ws://127.0.0.1:8700",
+        help="connect to a remote Incident Commander server, by its saved name or by an "
+        "address such as ws://127.0.0.1:8700",
     )
     parser.add_argument(
         "--data-dir",
         dest="run_dir",
         metavar="DIR",
         type=Path,
-        help="use the instance in this data directory (default: the newest running instance)",
+        help="show the Incident Commander instance that uses this data directory (default: the "
+        "newest running instance)",
     )
     parser.add_argument("--run-dir", type=Path, help=argparse.SUPPRESS)  # The released spelling.
     parser.add_argument(

@@ -29,7 +29,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--all",
         action="store_true",
-        help="show all known fleets, least healthy first (default: offer this view if there are several fleets)",
+        help="show an overview of all your fleets (groups of monitored services), least "
+        "healthy first (default: offer the overview if there are several fleets)",
     )
     parser.add_argument(
         "--plain",

@@ -21,20 +21,22 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--all",
         action="store_true",
-        help="list all known fleets, least healthy first; each fleet opens in its own window",
+        help="list all your fleets (groups of monitored services), least healthy first; each "
+        "fleet opens in its own window",
     )
     parser.add_argument(
         "--record",
         metavar="FILE",
         type=Path,
-        help="save the replay that --replay selects as an .mp4 video instead of opening a "
+        help="save the incident replay from --replay as an .mp4 video instead of opening a "
         "window; needs no display",
     )
     parser.add_argument(
         "--quality",
         choices=QUALITIES,
         default="auto",
-        help="set the anti-aliasing; auto turns it off for software rendering (default: auto)",
+        help="set the anti-aliasing quality of the 3D view; auto turns anti-aliasing off if "
+        "there is no GPU (default: auto)",
     )
     parser.add_argument(
         "--presentation",

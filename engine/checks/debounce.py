@@ -1,4 +1,4 @@
-"""A filter that holds findings back until they have lasted. No I/O."""
+"""A filter that keeps a finding informational until the problem has lasted for a minimum time. No I/O."""
 
 from collections.abc import Iterable
 
@@ -17,7 +17,7 @@ class Debouncer:
     def apply(
         self, findings: Iterable[CheckFinding], now_ms: int, *, once: bool = False
     ) -> list[CheckFinding]:
-        """Record the current findings and return them. With ``once``, nothing is held back."""
+        """Return the findings, with those that are too recent lowered to informational. ``once`` skips the delay."""
         current = list(findings)
         self._since_ms = {
             it.identity: self._since_ms.get(it.identity, now_ms)

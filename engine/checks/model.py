@@ -24,7 +24,7 @@ class FindingSeverity(IntEnum):
 
 
 class CheckRole(StrEnum):
-    """What the findings of a check say about an outage."""
+    """Whether a check's findings show the cause of an outage or only a symptom."""
 
     CAUSE = "cause"
     """A critical finding shows why services fail, such as a full disk. It can confirm a diagnosis."""
@@ -100,7 +100,7 @@ class CheckFinding(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True
 
     @property
     def identity(self) -> tuple[str, str, CheckedObject]:
-        """The key that stays the same while the problem lasts."""
+        """The key that identifies the same problem across successive runs of a check."""
         return (self.check, self.service, self.object)
 
 

@@ -135,7 +135,7 @@ class CheckScheduler:
             await asyncio.sleep(ended_s + shortest_s - self._monotonic_s())
 
     async def _collect(self, collector: Collector, *, once: bool) -> None:
-        """Run ``collector`` once and record its result. A scheduled run outlasts its own timeout."""
+        """Run ``collector`` once and record its result. A scheduled run that times out continues in its thread."""
         context = CheckContext(
             now_ms=self._clock.unix_ms(),
             services=self._current_services(),
@@ -165,7 +165,7 @@ class CheckScheduler:
         self._publish()
 
     def _publish(self) -> None:
-        """Announce changed findings, and collect deeply while a critical finding is new."""
+        """Report changed findings, and collect more often and in more detail while a critical finding is new."""
         report = self.report
         critical = (it for it in report.findings if it.severity is FindingSeverity.CRITICAL)
         if any(report.at_ms - it.since_ms < DEEP_FINDING_MS for it in critical):

@@ -21,9 +21,9 @@ class ChecksConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Settings of the direct checks. All checks of the host, its logs and its data stores run by default."""
 
     enabled: bool = True
-    """False turns off all direct checks on this machine."""
+    """Whether to run the direct checks on this machine."""
     datastore: dict[str, DatastoreConfig] = {}
-    """By service: how to connect to its data store, if that is not found automatically."""
+    """The connection settings of each data store that is not found automatically, keyed by service name."""
     ignore: tuple[str, ...] = ()
     """Findings to drop, each as ``CHECK`` or ``CHECK:OBJECT`` with ``*`` wildcards, such as ``disk.filling:/mnt/scratch``."""
     traffic: TrafficConfig = TrafficConfig()

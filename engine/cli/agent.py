@@ -30,7 +30,11 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="replace the agent ID with a new process that has a new key",
     )
     parser.add_argument(
-        "agent", nargs="?", type=agent_id, metavar="ID", help="name the agent to replace"
+        "agent",
+        nargs="?",
+        type=agent_id,
+        metavar="ID",
+        help="give the ID of the agent to replace, such as diagnosis-1",
     )
     add_renamed_flag(
         parser,
@@ -53,8 +57,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default=0,
         metavar="N",
         help=(
-            "sign with key number N of this agent; admin replace-agent creates each further "
-            "key (default: 0, the original key)"
+            "use the agent's Nth signing key; the number rises each time admin replace-agent "
+            "replaces the agent (default: 0, the original key)"
         ),
     )
     add_renamed_flag(
@@ -124,8 +128,8 @@ def add_serve_arguments(parser: argparse.ArgumentParser) -> None:
         default=0,
         metavar="N",
         help=(
-            "sign with key number N of this agent; admin replace-agent creates each further "
-            "key (default: 0, the original key)"
+            "use the agent's Nth signing key; the number rises each time admin replace-agent "
+            "replaces the agent (default: 0, the original key)"
         ),
     )
     parser.set_defaults(word=None, agent=None, within=TIMEOUT_S)

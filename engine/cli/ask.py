@@ -56,7 +56,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         help="find the lines of this diff that probably caused the incident; - reads standard input",
     )
-    what.add_argument("--line", metavar="TEXT", help="explain this log line")
+    what.add_argument(
+        "--line", metavar="TEXT", help="explain what this line from a service's log means"
+    )
     what.add_argument(
         "--postmortem", action="store_true", help="draft the incident's postmortem in Markdown"
     )

@@ -64,8 +64,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--mode",
         dest="may",
         choices=MODES,
-        help="choose how fixes run: observe only reports them, ask waits for approval, auto runs them "
-        "(default: observe)",
+        help="choose what happens to proposed fixes: observe only reports them, ask waits for "
+        "your approval, auto runs them (default: observe)",
     )
     add_renamed_flag(
         parser,
@@ -80,7 +80,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--image",
         default="",
-        help="run this container image when you use --install on Kubernetes (default: show how to build one)",
+        help="run Incident Commander from this container image when you use --install on "
+        "Kubernetes (default: show how to build an image)",
     )
     add_renamed_flag(
         parser,

@@ -133,8 +133,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="hand_to",
         metavar="USER",
         help=(
-            "create the data directory, give it to the OS user USER and exit; needs root and "
-            "--config. USER then runs 'serve engine --data-dir DIR --external actuator'"
+            "prepare to run the engine as the unprivileged OS user USER: create the data "
+            "directory, make USER its owner and exit; needs root and --config. USER then runs "
+            "'serve engine --data-dir DIR --external actuator'"
         ),
     )
     parser.add_argument(

@@ -51,7 +51,8 @@ def add_connect(parser: argparse._ActionsContainer) -> None:
         metavar="ENGINE",
         help=(
             "connect to Incident Commander on another machine, by saved name or address "
-            "(default if none runs locally: the one that accepted your key most recently)"
+            "(default: the local instance, else the remote one that most recently accepted "
+            "your key)"
         ),
     )
 

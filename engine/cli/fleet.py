@@ -57,22 +57,22 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "file",
         nargs="?",
         metavar="FILE|SERVICE|NAME",
-        help="give the settings file for fleet set, the service for fleet alias and fleet "
-        "call, or the name for fleet ignore",
+        help="name what to act on: a settings file after set, a monitored service after alias "
+        "or call, or a service to ignore after ignore",
     )
     parser.add_argument(
         "name",
         nargs="?",
         metavar="NAME",
-        help="give the service's name in traces and metrics for fleet alias, or the called "
-        "service for fleet call",
+        help="name a second service: after alias, the other name that appears in telemetry; "
+        "after call, the service that receives the requests",
     )
     parser.add_argument(
         "--config",
         type=Path,
         metavar="FILE",
-        help=f"write the alias to this settings file (default: {DEFAULT_SETTINGS_FILE}, else the "
-        "instance's settings file)",
+        help="save the service's alias (its other name in telemetry) in this settings file "
+        f"(default: {DEFAULT_SETTINGS_FILE}, else the instance's settings file)",
     )
     add_optional_data_dir(parser)
 

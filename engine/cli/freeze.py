@@ -48,7 +48,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="HOST:PORT",
         help=(
             "send the command directly to the actuator (the process that executes fixes) at "
-            "this address; the data directory then needs only genesis.json and charters.json"
+            "this address; of the data directory's files, only genesis.json and charters.json "
+            "are then needed"
         ),
     )
     parser.add_argument(

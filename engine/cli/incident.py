@@ -96,7 +96,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     show.add_argument(
         "--evidence",
         action="store_true",
-        help="print the saved findings, processes and stacks in full, instead of the summary and timeline",
+        help="print the evidence saved during the incident (check results, process lists and "
+        "stack traces) instead of the summary and timeline",
     )
     show.add_argument("--json", action="store_true", help="print the incident's data as JSON")
 

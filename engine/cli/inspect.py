@@ -18,7 +18,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--verbose",
         action="store_true",
-        help="also print findings that are only information, such as the busiest processes",
+        help="also print informational findings that need no action, such as the busiest processes",
     )
     parser.add_argument(
         "--ignore",

@@ -32,8 +32,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="*",
         metavar="TOKEN",
         help=(
-            "join with this token, which node add or node token create printed (default: "
-            "start this machine's node if it has already joined)"
+            "connect this machine to Incident Commander with this join token, printed by node "
+            "add or node token create (default: resume monitoring if this machine has already "
+            "joined)"
         ),
     )
     parser.add_argument(
@@ -84,8 +85,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=_server_address,
         metavar="HOST:PORT",
         help=(
-            "also run a message bus server here for redundancy, on this port and the next "
-            "one; an admin must allow this with node bus"
+            "also run a redundant message bus server on this machine, on this port and the "
+            "next one; an admin must first allow it with the command node bus"
         ),
     )
     add_renamed_flag(

@@ -18,8 +18,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "swarm",
         nargs="?",
         help=(
-            "leave the swarm (installation) with this name; needed only if this machine has "
-            "joined several"
+            "disconnect this machine from the Incident Commander installation with this name; "
+            "needed only if the machine has joined several"
         ),
     )
 

@@ -98,7 +98,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     add_engine_arguments(add)
     listing = actions.add_parser(
-        "list", help="list the nodes with last contact, version, freeze state and services"
+        "list",
+        help="list the nodes (monitored machines) with their last contact, version and "
+        "services, and whether their fixes are frozen",
     )
     listing.add_argument(
         "--json", action="store_true", help="print a JSON array instead of a table"
@@ -116,7 +118,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     add_engine_arguments(move)
     permit = actions.add_parser(
-        "permit", help="allow a node to restart one of its services while it cannot reach the swarm"
+        "permit",
+        help="allow a node (a monitored machine) to restart one of its services while it "
+        "cannot reach the agents",
     )
     permit.add_argument(
         "service", help="allow the node to restart this service while it is disconnected"
@@ -126,7 +130,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=int,
         default=1,
         help=(
-            "allow at most this many restarts per --period; 0 withdraws the permission (default: 1)"
+            "allow the disconnected node to restart the service at most this many times per "
+            "--period; 0 withdraws the permission (default: 1)"
         ),
     )
     add_renamed_flag(
@@ -148,7 +153,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     add_engine_arguments(permit)
     spread = actions.add_parser(
-        "spread", help="distribute the agents over all nodes; each moved agent gets a new key"
+        "spread",
+        help="distribute the agent processes over all nodes (monitored machines); each moved "
+        "agent gets a new signing key",
     )
     add_engine_arguments(spread)
     remove = actions.add_parser("remove", help="remove a node and stop monitoring its services")

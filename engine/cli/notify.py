@@ -84,7 +84,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default=30,
         choices=range(1, 366),
         metavar="N",
-        help="keep the --link valid for N days (default: 30)",
+        help="keep the personal link that --link prints valid for N days (default: 30)",
     )
     parser.add_argument(
         "--config",

@@ -55,7 +55,10 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     actions = parser.add_subparsers(
         dest="action", metavar="invite|accept|enrol|list|dismiss|forget", required=True
     )
-    invite = actions.add_parser("invite", help="print a one-time invitation for a new operator")
+    invite = actions.add_parser(
+        "invite",
+        help="print a one-time invitation that gives another person access to Incident Commander",
+    )
     invite.add_argument(
         "name",
         help="invite the person with this name, such as ana; their actions are recorded under it",
@@ -108,12 +111,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="save the connection under this name, for use with --connect",
     )
     add_engine_arguments(
-        actions.add_parser("enrol", help="become the first operator of a deployment that has none")
+        actions.add_parser(
+            "enrol",
+            help="become the first operator (a person who may approve fixes) of a deployment that "
+            "has no operators yet",
+        )
     )
     add_engine_arguments(
         actions.add_parser(
             "list",
-            help="list the operators, their roles, open invitations and the engines that you can access",
+            help="list the people who have access and their roles, the open invitations, and the "
+            "remote servers that you can access",
         )
     )
     dismiss = actions.add_parser(
@@ -125,7 +133,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     add_engine_arguments(dismiss)
     forget = actions.add_parser(
-        "forget", help="delete your key for a remote engine from this machine"
+        "forget", help="delete your key for a remote Incident Commander server from this machine"
     )
     forget.add_argument(
         "engine", metavar="NAME", help="delete the key for the saved connection with this name"

@@ -23,7 +23,10 @@ _UNITS = {"s": 1.0, "m": 60.0, "h": 3_600.0}
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "folder", type=Path, metavar="DIR", help="write the recording to this new directory"
+        "folder",
+        type=Path,
+        metavar="DIR",
+        help="save the recorded metrics, logs and traces in this new directory",
     )
     where = parser.add_mutually_exclusive_group()
     add_renamed_flag(
@@ -42,8 +45,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         metavar="LEDGER",
         help=(
-            "take the telemetry from the directory of this saved ledger file, such as one "
-            "that lab drill wrote"
+            "export the telemetry that is stored next to this ledger file (a saved audit log, "
+            "such as one from lab drill) instead of an instance's telemetry"
         ),
     )
     parser.add_argument(

@@ -38,7 +38,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "service",
         nargs="?",
-        help="set the automation mode of this service (default: show the modes of all services)",
+        help="change whether fixes for this service run automatically (default: show the "
+        "setting of every service)",
     )
     parser.add_argument(
         "mode",
@@ -55,7 +56,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--fix",
         dest="repair",
         choices=REPAIRS,
-        help="set the automation mode only for this type of fix (default: all types)",
+        help="apply the new mode (observe, ask or auto) only to this type of fix (default: all "
+        "types)",
     )
     add_renamed_flag(
         parser,

@@ -84,8 +84,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         metavar="LEDGER|CERTIFICATE|EVIDENCE",
         help=(
-            "verify this ledger, certificate or evidence file, or the copy of a ledger in "
-            "dynamodb:TABLE[/CLUSTER]"
+            "verify the signatures in this file: a ledger (audit log), a certificate or an "
+            "evidence file; dynamodb:TABLE[/CLUSTER] selects a ledger's copy in DynamoDB"
         ),
     )
 

@@ -103,7 +103,10 @@ class IngestConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     host: str = "127.0.0.1"
     """The address to listen on."""
     port: Port = 4318
-    """The port that feeds all agents. Each of the following ports feeds one agent."""
+    """The port whose telemetry goes to all agents.
+
+    Each of the next port numbers sends telemetry to one agent only.
+    """
     certificate: str = ""
     """The path of the TLS certificate, as a PEM file."""
     key: str = ""
@@ -124,7 +127,7 @@ class LogFile(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     path: str = ""
     """The path of a log file."""
     format: LogFormat = LogFormat.JSON
-    """The format of a log file. The formats of the other sources are known."""
+    """The format of the log file in ``path``. Other log sources need no format."""
     unit: str = ""
     """A systemd unit, read with ``journalctl``."""
     container: str = ""
@@ -151,7 +154,9 @@ class MetricLimitConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True)
     metric: str
     """The metric's name in its source."""
     kind: SignalKind
-    """``memory``, ``disk``, ``files``, ``pool``, ``queue`` or ``quota``."""
+    """The type of resource that the metric measures: ``memory``, ``disk``, ``files``, ``pool``, ``queue`` or
+    ``quota``.
+    """
     limit: Annotated[float, msgspec.Meta(gt=0)]
     """The value at which the resource is used up, in the metric's unit."""
 
@@ -165,10 +170,10 @@ class MetricLimitConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True)
 
 
 class ProbeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """The probe that checks the SLO. Each agent runs it independently."""
+    """The synthetic request that measures whether the site meets its SLO."""
 
     url: HealthUrl = ""
-    """A user-facing URL, or ``tcp://host:port``."""
+    """The address to probe: a user-facing URL, or ``tcp://host:port``."""
     query: str = ""
     """A Prometheus query for the fraction (0 to 1) of user requests that fail, as an alternative to ``url``."""
     service: str = ""
@@ -178,7 +183,7 @@ class ProbeConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     ca_file: str = ""
     """The absolute path of a PEM file with a private certificate authority to trust."""
     verify_tls: bool = True
-    """False checks only the certificate's validity dates, and not its issuer or host name."""
+    """Whether to verify the certificate's issuer and host name. If false, only its validity dates are checked."""
     expect: BodyExpectation | None = None
     """What the page must contain, after any redirects."""
 
@@ -284,9 +289,12 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     policy: str = ""
     """Path of the policy file. Without it, the cautious default policy applies."""
     automation: Automation | None = None
-    """The swarm's autonomy for each risk level, if no policy file is given."""
+    """Whether fixes of each risk level are only reported, need approval or run automatically.
+
+    Used if there is no policy file.
+    """
     handover: EscalationConfig | None = None
-    """The escalation command or webhook, if no policy file is given."""
+    """The command or webhook that receives incidents that the agents escalate. Used if there is no policy file."""
     tell: NotifyConfig | None = None
     """The notification channels and recipients. Notifications are updated as an incident changes."""
     models: LlmConfig | None = None
@@ -300,19 +308,22 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     log: tuple[LogFile, ...] = ()
     """The logs to follow."""
     health: dict[str, HealthUrl] = {}
-    """By service: a URL that returns 200 while the service is healthy, or ``tcp://host:port``."""
+    """The health check of each service: a URL that returns 200 while the service is healthy, or ``tcp://host:port``."""
     promise: ProbeConfig | None = None
-    """The probe that checks the SLO."""
+    """The synthetic request that measures whether the site meets its SLO."""
     limit: tuple[MetricLimitConfig, ...] = ()
-    """The metrics that have a limit."""
+    """Metrics of resources that can run out, such as a connection pool, each with its maximum value."""
     cloudwatch: cloudwatch_settings.CloudWatchConfig | None = None
     """The metrics, log groups and alarms to read from CloudWatch."""
     resources: dict[str, Binding] = {}
-    """By service: the AWS or local resource that runs it. Services without one are only monitored."""
+    """What runs each service, such as a systemd unit or an ECS service.
+
+    A service without an entry is monitored but never fixed.
+    """
     mirror: LedgerMirrorConfig | None = None
     """The DynamoDB table that the ledger is copied to."""
     events: EventExportConfig | None = None
-    """The AWS targets that receive the ledger's operations as events."""
+    """The Kinesis stream or EventBridge bus that receives each ledger entry as an event."""
     runbooks: RunbooksConfig | None = None
     """The location of your runbooks."""
     mcp: dict[str, ExternalMcpServerConfig] = {}
@@ -320,15 +331,15 @@ class EngineSettings(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     alerts: ExternalAlertsConfig = ExternalAlertsConfig()
     """The handling of alerts that other systems send."""
     host: dict[str, HostName] = {}
-    """By service: the host name to send with its health check, if the URL has only an IP address."""
+    """The host name to send with each service's health check, if the URL has only an IP address."""
     changes: GitChangesConfig | None = None
     """The git repository that shows what each release changed."""
     environment: str | tuple[str, ...] = ()
-    """The environment that this instance monitors. Telemetry that names another one is left out."""
+    """The environment to monitor, such as ``production``. Telemetry labelled with another environment is ignored."""
     checks: ChecksConfig = ChecksConfig()
     """The direct checks of real traffic, the host and the data stores."""
     expect: dict[str, BodyExpectation] = {}
-    """By service: what the response to its health check must contain."""
+    """What the response to each service's health check must contain."""
 
     def __post_init__(self) -> None:
         """Reject an empty environment name, and a health check whose address cannot be requested."""

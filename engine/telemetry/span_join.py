@@ -1,12 +1,13 @@
-"""Joining of spans to their parents, and calculation of each span's self time. No I/O.
+"""Links each trace span to its parent, and calculates the span's self time. No I/O.
 
-Spans arrive when they end, so children arrive first and wait in a bounded buffer. A span's self
-time is its duration minus that of its children. For a span that called another service, this is
-transit time (a *gap*: the network, the callee's queue or the caller's own delay); otherwise it is
-*work*.
+A span is reported when it ends, so a child span arrives before its parent and waits in a bounded
+buffer. A span's self time is its duration minus the duration of its children. If the span called
+another service, its self time is called a *gap*: time lost in the network, in the called service's
+queue or in the caller. The self time of any other span is called *work*.
 
-A span whose parent is in another service is an *entry*. The services that an entry calls, directly
-or through spans of its own service, are expected of later entries to the same operation.
+A span whose parent belongs to another service is called an *entry*. This module records which
+services an entry calls, directly or through other spans of its own service. Later entries for the
+same operation are expected to call the same services.
 """
 
 from collections import OrderedDict, deque

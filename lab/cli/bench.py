@@ -113,21 +113,23 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--repeat",
         type=_count,
-        help=f"repeat this many starts or rounds (default: {STARTS}; {stream.ROUNDS} for stream)",
+        help=f"repeat each measurement this many times (default: {STARTS}, or {stream.ROUNDS} "
+        "for the stream benchmark)",
     )
     parser.add_argument(
         "--idle",
         type=float,
         default=30.0,
-        help="measure the idle swarm for this many seconds (default: 30)",
+        help="measure the CPU and memory use of the idle agents for this many seconds "
+        "(default: 30)",
     )
     parser.add_argument(
         "--peers",
         type=Path,
         default=Path("/"),
         metavar="DIR",
-        help="find Netdata and Monit in this directory, into which their Debian packages were "
-        "extracted (default: /)",
+        help="look in this directory for the extracted Debian packages of Netdata and Monit, "
+        "the monitoring tools that the peers benchmark compares with (default: /)",
     )
     parser.add_argument(
         "--clients",
@@ -138,22 +140,22 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--services",
         type=_services,
-        help="measure only the cost of monitoring this many services in the fleet benchmark, at most "
-        f"{MAX_SERVICES}",
+        help="make the fleet benchmark measure only the CPU and memory needed to monitor this "
+        f"many services, at most {MAX_SERVICES}",
     )
     parser.add_argument(
         "--task",
         type=Path,
         metavar="DIR",
-        help="read the test data for runbook-search: a directory with clones of public runbooks and "
-        "alerts, or Ceph's alerts file",
+        help="read the test data of the runbook-search benchmark from this path: a directory "
+        "with clones of public runbook and alert repositories, or Ceph's alerts file",
     )
     parser.add_argument(
         "--json",
         type=Path,
         metavar="FILE",
-        help="also write the results to FILE as JSON; ablation resumes from this file (default for "
-        "ablation: worth.jsonl)",
+        help="also write the results to FILE as JSON; an interrupted ablation benchmark "
+        "resumes from this file (default for ablation: worth.jsonl)",
     )
     worth = parser.add_argument_group(
         "ablation (turns off each detection and diagnosis rule to see which results get worse)"
@@ -162,25 +164,27 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--recordings",
         type=Path,
         metavar="DIR",
-        help="also test each detection and diagnosis rule on the recordings in this directory",
+        help="also use the recorded telemetry in this directory as test cases for the ablation "
+        "benchmark, which turns off one detection or diagnosis heuristic at a time",
     )
     worth.add_argument(
         "--only",
         metavar="NAME",
-        help="test only the detection and diagnosis rules whose name contains NAME (default: "
-        "all rules)",
+        help="make the ablation benchmark turn off only the detection and diagnosis heuristics "
+        "whose name contains NAME (default: all heuristics)",
     )
     worth.add_argument(
         "--fine",
         action="store_true",
-        help="also test each single condition of a detection or diagnosis rule; takes about "
-        "four times as long",
+        help="make the ablation benchmark, which turns off one detection or diagnosis "
+        "heuristic at a time, also turn off each condition inside a heuristic; takes "
+        "about four times as long",
     )
     worth.add_argument(
         "--quick",
         action="store_true",
-        help="stop testing a detection or diagnosis rule as soon as turning it off makes one "
-        "test case worse",
+        help="shorten the ablation benchmark: move on to the next detection or diagnosis "
+        "heuristic as soon as one test case gets worse without the current one",
     )
 
 

@@ -51,7 +51,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "folder",
         type=Path,
         metavar="DIR",
-        help="read the recordings and their true causes from this directory",
+        help="read the recorded incidents, each labelled with its true cause, from this directory",
     )
     parser.add_argument(
         "--own",
@@ -59,8 +59,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="+",
         required=True,
         metavar="FILE",
-        help="score these result files of lab evaluate; if you give several variants, "
-        "cross-validation selects among them (required)",
+        help="read Incident Commander's results from these files, which lab evaluate wrote; if "
+        "you give one file for each of several configurations, cross-validation picks the "
+        "best one (required)",
     )
     parser.add_argument(
         "--with",
@@ -69,15 +70,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="+",
         required=True,
         metavar="FILE",
-        help="compare with these baseline results from lab evaluate --method, labelled by file name (required)",
+        help="read the results of the competing methods from these files, which lab evaluate "
+        "--method wrote; each method is labelled with its file name (required)",
     )
     parser.add_argument(
         "--for",
         dest="purpose",
         choices=MEASURES,
         default="cause",
-        help="choose what to score: cause (diagnosis with a known start time), detection (end to end) "
-        "or warnings (before a limit is reached) (default: cause)",
+        help="choose what to score: cause scores finding the root cause when the fault's start "
+        "time is given, detection scores noticing and diagnosing faults unaided, and "
+        "warnings scores predicting that a resource will run out (default: cause)",
     )
     add_renamed_flag(
         parser,
@@ -85,8 +88,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="signs",
         type=Path,
         metavar="FILE",
-        help="choose the alarm threshold by cross-validation on these results of lab "
-        "evaluate --method anomalies; needs --for detection",
+        help="read anomaly scores from these files, which lab evaluate --method anomalies "
+        "wrote, and pick the score that raises an alarm by cross-validation; needs --for "
+        "detection",
     )
 
 

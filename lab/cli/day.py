@@ -32,7 +32,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "file",
         type=Path,
         metavar="FILE",
-        help="read the scenarios from this TOML file (see docs/how-to/drills.md)",
+        help="read the soak test's scenarios from this TOML file (see docs/how-to/drills.md)",
     )
     parser.add_argument(
         "--only",
@@ -40,15 +40,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="extend",
         default=[],
         metavar="SCENARIO",
-        help="run only these scenarios, even if they have already run (default: all)",
+        help="run only these scenarios of the soak test, even if they have already run "
+        "(default: all)",
     )
     parser.add_argument(
-        "--list", action="store_true", help="list the scenarios, one per line, and exit"
+        "--list", action="store_true", help="list the soak test's scenarios, one per line, and exit"
     )
     parser.add_argument(
         "--cost",
         action="store_true",
-        help="measure the overhead of monitoring by pausing the swarm at intervals; runs no scenarios",
+        help="instead of running the soak test, measure the overhead of monitoring by pausing "
+        "the agents at intervals",
     )
     parser.add_argument("--yes", action="store_true", help="start without asking for confirmation")
     add_renamed_flag(

@@ -54,20 +54,27 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "experiments",
         nargs="*",
         metavar="EXPERIMENT",
-        help="run these experiments: names from --list, or your own YAML files",
+        help="run these fault-injection experiments: names from --list, or your own YAML files",
     )
-    parser.add_argument("--all", action="store_true", help="run every experiment once")
-    parser.add_argument("--list", action="store_true", help="list the experiments, one per line")
+    parser.add_argument(
+        "--all", action="store_true", help="run every built-in fault-injection experiment once"
+    )
+    parser.add_argument(
+        "--list",
+        action="store_true",
+        help="list the built-in fault-injection experiments, one per line",
+    )
     parser.add_argument(
         "--kill-matrix",
         action="store_true",
-        help="kill each process at each numbered step of an incident, and check the safety rules",
+        help="test crash safety: kill each Incident Commander process at each step of handling "
+        "an incident, and check that nothing unsafe happens",
     )
     parser.add_argument(
         "--poison",
         action="store_true",
-        help="test whether 200 malicious texts in logs, changes and runbooks can mislead the agents; "
-        "takes a minute and needs no fleet",
+        help="test whether 200 malicious texts in logs, changes and runbooks can mislead the "
+        "agents; takes a minute and starts no services",
     )
     add_renamed_flag(
         parser,
@@ -75,25 +82,28 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="models",
         type=Path,
         metavar="FILE",
-        help="also test the LLM in the [llm] section of FILE; needs --poison",
+        help="also send the malicious texts of --poison to the LLM that the [llm] section of "
+        "FILE configures",
     )
     parser.add_argument(
         "--sample",
         action="store_true",
-        help="run only a random sample of the --kill-matrix tests, in which each process and "
-        "each incident step occurs once",
+        help="shorten the --kill-matrix crash tests to a random sample that covers each "
+        "process and each step of an incident once",
     )
     parser.add_argument(
         "--victim",
         metavar="NAME",
-        help="kill only this process in the --kill-matrix tests, once at each step of an incident",
+        help="kill only this process in the --kill-matrix crash tests, once at each step of an "
+        "incident",
     )
     parser.add_argument(
         "--policy",
         action="append",
         choices=RESPONDERS,
-        help="choose what responds to the fault: the swarm, a rulebook with all its fixes, a scripted "
-        "runbook, a restart supervisor or nothing; repeat to compare (default: swarm; with "
+        help="choose what responds to the injected fault: the swarm of agents, fixed if-then "
+        "rules with the same fixes (rulebook), a scripted runbook, a supervisor that only "
+        "restarts, or nothing; repeat the option to compare them (default: swarm; with "
         "--report, all except rulebook)",
     )
     add_renamed_flag(
@@ -108,28 +118,36 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--agents",
         type=swarm_size,
         metavar="N",
-        help=f"run N agents, a multiple of 5 (default: 5; {KILL_SHARE_SWARM_SIZE} for {KILL_SHARE})",
+        help=f"run N agents, a multiple of 5 (default: 5, or {KILL_SHARE_SWARM_SIZE} if you "
+        f"inject the agent fault {KILL_SHARE})",
     )
-    parser.add_argument("--seed", type=int, default=1, help="set the random seed (default: 1)")
+    parser.add_argument(
+        "--seed",
+        type=int,
+        default=1,
+        help="seed the drill's random choices with this number, to make them repeatable "
+        "(default: 1)",
+    )
     parser.add_argument(
         "--repeat",
         type=int,
         default=1,
-        help="run each drill this many times, with consecutive random seeds (default: 1)",
+        help="run each drill this many times, each time with different random choices (default: 1)",
     )
     parser.add_argument(
         "--cap",
         type=float,
         default=RECOVERY_CAP_S,
-        help="fail a run that has not recovered after this many seconds; for a slow fault, counted "
-        f"from the first user impact (default: {RECOVERY_CAP_S:.0f})",
+        help="fail a drill if the services have not recovered after this many seconds; for a "
+        "fault that builds up slowly, the time starts when users are first affected "
+        f"(default: {RECOVERY_CAP_S:.0f})",
     )
     parser.add_argument(
         "--report",
         type=Path,
         metavar="DIR",
-        help="write an HTML and a Markdown comparison of the policies to this directory; resumes an "
-        "interrupted comparison",
+        help="compare how well each responder in --policy handles the faults, and write the "
+        "report to this directory as HTML and Markdown; an interrupted comparison resumes",
     )
     add_renamed_flag(
         parser,
@@ -147,7 +165,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--record",
         type=Path,
         metavar="DIR",
-        help="save each run's telemetry in this directory, as a recording for lab evaluate",
+        help="save the metrics, logs and traces of each drill in this directory, so that the "
+        "command lab evaluate can replay them",
     )
     add_descriptor_option(parser)
 

@@ -46,21 +46,22 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "folder",
         type=Path,
         metavar="DIR",
-        help="read the recordings in this directory and its subdirectories",
+        help="replay the recorded telemetry in this directory and its subdirectories",
     )
     parser.add_argument(
         "--out",
         type=Path,
         required=True,
         metavar="FILE",
-        help="write one JSON object per recording to FILE (required)",
+        help="write the detection and diagnosis results to FILE, as one JSON object for each "
+        "replayed recording (required)",
     )
     parser.add_argument(
         "--onsets",
         type=Path,
         metavar="FILE",
-        help="give diagnosis the start time of each fault, from a JSON object that maps recording IDs "
-        "to Unix seconds",
+        help="read the true start time of each fault from this JSON file, which maps recording "
+        "IDs to Unix seconds, and pass that time to the diagnosis",
     )
     parser.add_argument(
         "--method",
@@ -83,7 +84,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--jobs",
         type=int,
         metavar="N",
-        help="replay N recordings in parallel (default: the number of CPU cores)",
+        help="replay N telemetry recordings in parallel (default: the number of CPU cores)",
     )
 
 

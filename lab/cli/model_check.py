@@ -18,30 +18,34 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments for exhaustive search to ``parser``."""
     parser.add_argument(
         "--model-check", action="store_true",
-        help="instead of random simulations, check every possible message order for one " "ledger entry, with four replicas of which one is Byzantine",
+        help="instead of simulating at random, check the consensus protocol under every "
+        "possible message order, for one decision among four replicas of which one is "
+        "malicious",
     )  # fmt: skip
     parser.add_argument(
         "--states",
         type=int,
         metavar="N",
-        help=f"visit at most N states per search (default: {MAX_STATES})",
+        help=f"stop each --model-check search after N protocol states (default: {MAX_STATES})",
     )
     parser.add_argument(
         "--views",
         type=int,
         choices=(1, 2),
-        help="let the model check explore this many consensus views, each with its own "
-        "leader (default: 2)",
+        help="let --model-check explore this many views, which are the terms of successive "
+        "consensus leaders (default: 2)",
     )
     parser.add_argument(
         "--twins", action="store_true",
-        help="instead of random simulations, duplicate one of four replicas at a time, with " "the same key, and try every sequence of network partitions",
+        help="instead of simulating at random, test the consensus protocol with a faulty "
+        "replica: run two copies of one of four replicas, with the same key, under every "
+        "sequence of network partitions",
     )  # fmt: skip
     parser.add_argument(
         "--rounds",
         type=int,
         metavar="N",
-        help="use N network partitions per sequence in --twins (default: 3)",
+        help="split the network N times in a row in each test that --twins runs (default: 3)",
     )
 
 

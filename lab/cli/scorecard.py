@@ -35,7 +35,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "fleets",
         nargs="*",
         metavar="FLEET",
-        help=f"test these fleets: {', '.join(fleet_names())} (default: all)",
+        help=f"inject faults into these test applications: {', '.join(fleet_names())} (default: all)",
     )
     add_renamed_flag(
         parser,
@@ -45,24 +45,34 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="+",
         default=[],
         metavar="NAME",
-        help="run only these scenarios (default: all)",
+        help="run only these fault scenarios (default: all)",
     )
     add(
         "--app",
         default="",
         metavar="NAME",
-        help="choose the application of the compose fleet: redmine, or a small stand-in named light (default: light)",
+        help="choose the application to test under Docker Compose: redmine, or a small "
+        "substitute named light (default: light)",
     )
     add(
-        "--jobs", type=int, default=2, metavar="N", help="run this many fleets at once (default: 2)"
+        "--jobs",
+        type=int,
+        default=2,
+        metavar="N",
+        help="run this many test applications in parallel (default: 2)",
     )
     add(
         "--restart",
         action="store_true",
-        help="discard the stored results of the selected scenarios (default: resume)",
+        help="discard the stored results of the selected fault scenarios and run them again "
+        "(default: resume)",
     )
-    add("--report", action="store_true", help="print the stored results and exit")
-    add("--list", action="store_true", help="list the scenarios and exit")
+    add(
+        "--report",
+        action="store_true",
+        help="print the scorecard from the stored results, without running any test",
+    )
+    add("--list", action="store_true", help="list the fault scenarios and exit")
     add(
         "--json",
         metavar="FILE",
@@ -72,14 +82,15 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--cache",
         type=Path,
         metavar="DIR",
-        help=f"keep built fleets, logs and results here (default: ${CACHE_VARIABLE}, else ~/.cache/incident-commander/fleets)",
+        help="keep the built test applications, logs and results in this directory (default: "
+        f"${CACHE_VARIABLE}, else ~/.cache/incident-commander/fleets)",
     )
     add(
         "--results",
         type=Path,
         metavar="DIR",
-        help="store and resume results in this directory, even across commits (default: results/COMMIT "
-        "in the cache)",
+        help="store the results in this directory, and resume from them even after the Git "
+        "commit changes (default: results/COMMIT in the --cache directory)",
     )
 
 

@@ -43,18 +43,22 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--seeds",
         type=seed_range,
         metavar="A..B",
-        help="run one simulation for each random seed from A up to, but not including, B "
-        "(default: 0..200)",
+        help="run the consensus simulations numbered from A up to, but not including, B; each "
+        "number seeds the random faults of one simulation (default: 0..200)",
     )
     parser.add_argument(
-        "--agents", type=int, metavar="N", help="simulate N replicas (default: 4 to 7 in rotation)"
+        "--agents",
+        type=int,
+        metavar="N",
+        help="simulate N consensus replicas (default: 4 to 7, varying from one simulation to "
+        "the next)",
     )
     parser.add_argument(
         "--minutes",
         type=float,
         metavar="M",
-        help="keep simulating further random seeds for M minutes, instead of stopping at the "
-        "end of --seeds",
+        help="keep running new random simulations for M minutes, instead of stopping after the "
+        "range in --seeds",
     )
     parser.add_argument(
         "--trace",
@@ -67,8 +71,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--only",
         type=item_numbers,
         metavar="I,J",
-        help="inject only the faults with these numbers when you simulate a single random "
-        "seed (default: all)",
+        help="inject only the faults with these numbers, to narrow down a failure when --seeds "
+        "selects a single simulation (default: all)",
     )
     model_check.add_arguments(parser)
 

@@ -11,6 +11,7 @@ HEAD = """\
 # Checks reference
 
 This page lists every direct check. [Direct checks](../how-to/checks.md) explains how to run the checks and how to ignore a finding.
+A finding is a problem that a check reports. Its severity is informational, warning or critical.
 The page is generated from the check definitions: run `python -m tests.hygiene.checks_reference` in the repository to update it.
 """
 
@@ -18,9 +19,9 @@ The page is generated from the check definitions: run `python -m tests.hygiene.c
 def _effect(check: Check) -> str:
     if check.role is CheckRole.SYMPTOM:
         return "opens an incident"
-    cause = "can confirm the cause"
+    cause = "can confirm the root cause"
     return (
-        f"opens an incident and {cause}"
+        f"opens an incident and {cause} of that incident"
         if check.opens_incident
         else f"{cause} of an incident that is already open"
     )
@@ -36,7 +37,7 @@ def _lines() -> Iterator[str]:
             if "critical" in check.condition.lower():
                 yield f"- **Effect:** A critical finding of this check {_effect(check)}."
             if check.permission:
-                yield f"- **Needs:** {check.permission}"
+                yield f"- **Permissions:** This check needs {check.permission}."
             yield ""
 
 

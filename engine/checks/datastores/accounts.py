@@ -65,7 +65,7 @@ def removal_statement(kind: StoreType) -> str:
 
 
 def encode_password(kind: StoreType, password: str, salt: bytes) -> str:
-    """Return the password as the store's statements take it: hashed, if the store accepts a hash."""
+    """Return the password in the form for the account's creation statements: hashed, if the store accepts a hash."""
     if kind is StoreType.REDIS:
         return hashlib.sha256(password.encode()).hexdigest()
     if kind is not StoreType.POSTGRES:

@@ -26,11 +26,14 @@ CONNECTIONS = Check(
     id="datastore.connections",
     title="A data store has run out of connections, or soon will",
     why="The store refuses new clients, so requests and restarted services fail.",
-    condition="Critical if all connections for ordinary clients are in use, or the store refuses "
-    "connections for that reason. Warning at 90 % for 30 s, if steady growth above 50 % reaches the "
-    "limit within an hour, or if a role or database has reached its own limit.",
+    condition="The finding is critical if all connections for non-administrator clients are in use, "
+    "or the data store refuses clients because of its connection limit. The finding is a "
+    "warning if 90 % of the allowed connections have been in use for 30 s. The finding is "
+    "also a warning if half of the allowed connections are in use and steady growth will "
+    "reach the limit within an hour. A role or a database that has reached its own "
+    "connection limit also causes a warning.",
     unit="connections",
-    permission=f"{SQL_PERMISSION}; INFO and CLIENT LIST (Redis)",
+    permission=f"{SQL_PERMISSION}, or the commands INFO and CLIENT LIST in Redis",
     fault=FaultKind.USED_UP,
     cause="connections-used-up",
     restart_helps=True,
@@ -105,7 +108,7 @@ class ConnectionHistory:
 
 
 def refusal_finding(store: Store) -> CheckFinding:
-    """Return the finding for a server that refuses the monitor because it is full."""
+    """Return the finding for a server that rejects the monitoring connection because it has too many clients."""
     return store.finding(
         CONNECTIONS,
         FindingSeverity.CRITICAL,

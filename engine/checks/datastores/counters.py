@@ -22,19 +22,22 @@ WRAPAROUND = Check(
     id="postgres.wraparound",
     title="PostgreSQL is running out of transaction ids",
     why="PostgreSQL stops accepting writes until the database has been vacuumed.",
-    condition="Warning if the oldest transaction or multixact id is 1.5 billion ids old. Critical "
-    "with 12 million ids left.",
+    condition="The finding is a warning if the oldest transaction id or multixact id in a database "
+    "reaches an age of 1.5 billion. The finding is critical if only 12 million ids are "
+    "left before wraparound.",
     unit="transactions",
     fault=FaultKind.USED_UP,
 )
 KEYS = Check(
     id="database.keys",
     title="A sequence or an auto-increment column is running out of values",
-    why="Every insert into the table fails once the values are used up.",
-    condition="Warning at 80 % of the range of the sequence or of its column. Critical with a "
-    "millionth of the range left.",
+    why="Every insert into a table fails once its sequence or auto-increment column has no "
+    "values left.",
+    condition="The finding is a warning if a sequence or an auto-increment column has used 80 % of "
+    "its possible values. The finding is critical if only a millionth of the possible "
+    "values is left.",
     unit="values",
-    permission="SELECT on the sequences (PostgreSQL); REFERENCES on the tables (MySQL)",
+    permission="the SELECT privilege on the sequences in PostgreSQL, or the REFERENCES privilege on the tables in MySQL",
     fault=FaultKind.USED_UP,
 )
 
@@ -50,7 +53,7 @@ class KeyRange(msgspec.Struct, frozen=True):
 
 
 def wraparound_findings(store: Store, database: str, age: int) -> list[CheckFinding]:
-    """Return a finding if ``age``, that of the oldest id in ``database``, is dangerous."""
+    """Return a finding if the ``age`` of the oldest transaction id in ``database`` is close to wraparound."""
     if age < WARNING_AGE:
         return []
     return [
@@ -70,7 +73,7 @@ def wraparound_findings(store: Store, database: str, age: int) -> list[CheckFind
 
 
 def key_findings(store: Store, keys: Sequence[KeyRange]) -> list[CheckFinding]:
-    """Return a finding for each of the keys that are nearest to their maximum."""
+    """Return findings for the sequences and auto-increment columns that are closest to running out of values."""
     scarce = [it for it in keys if it.last >= WARNING_SHARE * it.maximum > 0]
     scarce.sort(key=lambda it: -it.last / it.maximum)
     return [

@@ -39,7 +39,7 @@ class DatabaseReading(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_notable(self) -> bool:
-        """Whether a finding may name clients, so that it is worth looking up their services."""
+        """Whether this reading may produce a finding that names clients, whose services must then be looked up."""
         return (
             2 * self.usage.used >= self.usage.limit
             or any(not it.role or it.is_for_owner for it in self.writes.settings)
@@ -54,7 +54,7 @@ class DatabaseReading(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DatabaseHistory:
-    """What the checks remember about one SQL server."""
+    """The earlier readings of one SQL server, which the checks compare with each new reading."""
 
     def __init__(self) -> None:
         self._locks = locks.LockHistory()
@@ -66,7 +66,7 @@ class DatabaseHistory:
     def findings(
         self, store: Store, reading: DatabaseReading, now_ms: int, *, deep: bool, once: bool
     ) -> list[CheckFinding]:
-        """Record a reading and return its findings."""
+        """Record a new reading of the SQL server, and return the problems that it shows."""
         current = reading.sessions
         unwritable = self._writes.findings(store, reading.writes, current, now_ms)
         unwritable += replication.stalled_commit_findings(store, current)

@@ -23,9 +23,10 @@ NEW_NORMAL_MS = 6 * 3_600_000
 RESPONSE_TIME = Check(
     id="datastore.response_time",
     title="A data store responds much more slowly than usual",
-    why="A request usually makes many queries, so it is delayed many times over.",
-    condition="A trivial query takes at least 5 times its usual time for 15 s. Warning from 250 ms, "
-    "critical from 1 s.",
+    why="A user's request usually makes many queries, and each query adds to the delay.",
+    condition="This check reports a data store if, for 15 s, a trivial query takes at least 5 times "
+    "as long as usual. The finding is a warning if the trivial query takes at least 250 "
+    "ms, and critical if it takes at least 1 s.",
     unit="milliseconds",
     role=CheckRole.SYMPTOM,
     fault=FaultKind.SLOW,
@@ -34,16 +35,18 @@ NETWORK_DELAY = Check(
     id="datastore.network_delay",
     title="The network between a data store and its callers is slow",
     why="Every query is delayed, although the store itself is healthy.",
-    condition="The kernel's round-trip time on the connections of monitored services is at least 5 "
-    "times its usual value for 10 s. Warning from 60 ms, critical from 100 ms.",
+    condition="This check reads the kernel's round-trip time for the connections from monitored "
+    "services to a data store. The data store is reported if the round-trip time stays at "
+    "5 times its usual value or more for 10 s. The finding is a warning if a round trip "
+    "takes at least 60 ms, and critical if it takes at least 100 ms.",
     unit="milliseconds",
-    permission="root, for a store in a container",
+    permission="root access if the data store runs in a container",
     fault=FaultKind.SLOW,
 )
 
 
 class Thresholds(msgspec.Struct, frozen=True):
-    """When a time counts as slow."""
+    """The latencies that cause a warning or a critical finding, and how long they must last."""
 
     warning_ms: int
     critical_ms: int
@@ -56,7 +59,7 @@ NETWORK_THRESHOLDS = Thresholds(60, 100, 10_000)
 
 
 class LatencyHistory:
-    """The usual value of one time, and how long it has been exceeded."""
+    """The baseline of one latency measurement, and how long the latency has been above that baseline."""
 
     def __init__(self, thresholds: Thresholds) -> None:
         self._thresholds = thresholds
@@ -76,7 +79,7 @@ class LatencyHistory:
         return int(median_low(self._recent))
 
     def observe(self, value_ms: float, now_ms: int) -> FindingSeverity | None:
-        """Record a reading, and return the severity if the time has been slow for long enough."""
+        """Record a latency, and return a severity if the latency has been high for long enough."""
         self._recent.append(value_ms)
         slow_ms = max(self._thresholds.warning_ms, MIN_FACTOR * self.usual_ms)
         if len(self._usual) < MIN_SAMPLES or self.recent_ms < slow_ms:

@@ -24,9 +24,11 @@ BLOCKED = Check(
     id="database.blocked",
     title="A database session holds a lock that other queries wait for",
     why="Requests that need the locked table or rows hang, and soon occupy all workers.",
-    condition="Critical if a session has blocked 2 or more queries for 8 s, or one query on a whole "
-    "table for 20 s. Warning if one query has waited for 1 minute, or a schema change for 15 minutes. "
-    "Advisory locks count only if 3 queries wait for an idle transaction.",
+    condition="The finding is critical if a session has blocked two or more queries for 8 s. The "
+    "finding is also critical if one query has waited 20 s for a lock on a whole table. "
+    "The finding is a warning if one query has waited 1 minute for a lock, or a schema "
+    "change has waited 15 minutes. Waits for advisory locks are ignored, unless at least "
+    "three queries wait for a session that is idle in a transaction.",
     unit="queries",
     permission=SQL_PERMISSION,
     fault=FaultKind.LOCKED,
@@ -58,7 +60,7 @@ def waiters_by_root(sessions: Sequence[Session]) -> dict[int | None, list[Sessio
 
 
 class LockHistory:
-    """Since when each transaction has been blocking others.
+    """A record of when each transaction began to block other sessions.
 
     Callers with a short timeout give up and try again, so no single wait shows the duration.
     """
@@ -70,7 +72,7 @@ class LockHistory:
     def findings(
         self, store: Store, sessions: Sequence[Session], now_ms: int
     ) -> list[CheckFinding]:
-        """Record a reading, and return a finding for each root blocker."""
+        """Record the current sessions, and return a finding for each session at the head of a chain of lock waits."""
         by_id = {it.id: it for it in sessions}
         earlier, self._since_ms = self._since_ms, {}
         findings: list[CheckFinding] = []
@@ -141,7 +143,7 @@ def _queue_head(waiters: Sequence[Session]) -> Session | None:
 
 
 def _suspects(by_id: Mapping[int, Session], first_waiter: Session) -> str:
-    """Name the sessions that are old enough to hold a lock whose holder the server does not tell."""
+    """Return a sentence that names the sessions old enough to hold a lock, when the server reports no holder."""
     # MySQL counts in whole seconds.
     old = [
         it

@@ -24,12 +24,15 @@ BACKLOG_JOBS = 1_000
 BACKLOG_MS = 900_000
 
 _STALL_CONDITION = (
-    "Warning if a queue that used to be consumed has not moved for 30 s while jobs keep arriving, or "
-    "for 15 minutes. Critical after 55 s while jobs keep arriving. These times grow to twice the "
-    "longest pause from which the queue has recovered. A queue that was never seen to be consumed is "
-    "at most a warning, after 15 minutes of growth."
+    "The finding is a warning if no job has been taken from a queue for 30 s while new "
+    "jobs keep arriving. The finding is critical if no job has been taken for 55 s while "
+    "new jobs keep arriving. If no new jobs arrive, a queue with waiting jobs causes a "
+    "warning after 15 minutes without progress. If a queue has recovered from a pause "
+    "before, it causes no warning until it has stalled for twice as long as its longest "
+    "pause. A queue from which no job was ever seen to be taken causes only a warning, "
+    "after it has grown for 15 minutes."
 )
-_PERMISSION = "SCAN, SMEMBERS, LLEN, LINDEX and CLIENT LIST (Redis); the monitoring tag (RabbitMQ)"
+_PERMISSION = "a Redis user that may run SCAN, SCARD, SMEMBERS, LLEN, LINDEX and CLIENT LIST, or a RabbitMQ user with the monitoring tag"
 STUCK_CONSUMER = Check(
     id="queue.stuck_consumer",
     title="A worker has stopped taking jobs from its queue",
@@ -45,7 +48,8 @@ UNCONSUMED = Check(
     id="queue.unconsumed",
     title="A queue has jobs, but no known worker takes them",
     why="Background work, such as sending email, is not done.",
-    condition="As for queue.stuck_consumer, if the readings do not show one consuming service.",
+    condition="This check reports a stalled queue whose consumer cannot be identified as one "
+    "service. The thresholds are the same as those of the check `queue.stuck_consumer`.",
     unit="jobs",
     permission=_PERMISSION,
     role=CheckRole.SYMPTOM,
@@ -55,7 +59,8 @@ BACKLOG = Check(
     id="queue.backlog",
     title="A queue grows faster than it is consumed",
     why="Jobs wait longer and longer, and the queue fills the store's memory.",
-    condition="Information from 1,000 jobs. Warning if the queue has kept growing for 15 minutes beyond that.",
+    condition="The finding is informational if a queue holds at least 1,000 jobs. The finding is a "
+    "warning if a queue with at least 1,000 jobs has kept growing for 15 minutes.",
     unit="jobs",
     permission=_PERMISSION,
     role=CheckRole.SYMPTOM,
@@ -82,7 +87,7 @@ class QueueReading(msgspec.Struct, frozen=True, kw_only=True):
 
 @dataclass
 class _Progress:
-    """What is remembered about one queue."""
+    """The history of one queue: when a job was last taken, its usual pauses and its growth."""
 
     last: QueueReading
     moved_ms: int

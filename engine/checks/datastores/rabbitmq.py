@@ -17,10 +17,11 @@ ALARM = Check(
     id="rabbitmq.alarm",
     title="RabbitMQ blocks publishers because memory or disk space is low",
     why="Every request that publishes a message hangs until the alarm ends.",
-    condition="Critical if a memory or disk alarm lasts 10 s. Warning at 90 % of the memory limit, or "
-    "with less than twice the required free disk space.",
+    condition="The finding is critical if a RabbitMQ memory alarm or disk alarm lasts 10 s. The "
+    "finding is a warning if a RabbitMQ node uses 90 % of its memory limit, or has less "
+    "than twice the free disk space that it requires.",
     unit="bytes",
-    permission="a user with the monitoring tag",
+    permission="a RabbitMQ user with the monitoring tag",
     fault=FaultKind.USED_UP,
     follows=("disk.full",),
 )
@@ -41,7 +42,7 @@ class BrokerNode(msgspec.Struct, frozen=True):
 
 
 def alarm_findings(store: Store, nodes: Sequence[BrokerNode]) -> list[CheckFinding]:
-    """Return the present and the imminent alarms. The caller holds them back for ``SETTLE_MS``."""
+    """Return findings for RabbitMQ's active and imminent alarms. The caller delays them by ``SETTLE_MS``."""
     findings: list[CheckFinding] = []
     for it in nodes:
         if it.mem_alarm or it.mem_used >= HIGH_SHARE * it.mem_limit > 0:

@@ -21,9 +21,12 @@ READ_ONLY = Check(
     id="datastore.read_only",
     title="A data store has become read-only",
     why="Every request that writes fails, while pages that only read still work.",
-    condition="Critical if a primary, or a database or role that was writing, becomes read-only, or if "
-    "a former primary rejects writes as a replica. Warning if a primary was read-only from the start, "
-    "and for 15 minutes after a primary becomes a replica. A replica that always was one is not reported.",
+    condition="The finding is critical if a writable primary server, database or role becomes "
+    "read-only. The finding is also critical if a primary has become a replica and "
+    "rejects writes that clients still send. The finding is a warning if a primary has "
+    "been read-only since monitoring began. The finding is also a warning for 15 minutes "
+    "after a primary becomes a replica. A server that has always been a replica is not "
+    "reported.",
     unit="",
     follows=("disk.full",),
 )
@@ -53,7 +56,7 @@ class WriteState(msgspec.Struct, frozen=True):
 
 
 class WriteHistory:
-    """What was writable on one server earlier."""
+    """A record of which parts of a server (the server itself, databases and roles) were writable earlier."""
 
     def __init__(self) -> None:
         self._primary_ms: int | None = None

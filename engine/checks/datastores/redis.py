@@ -29,10 +29,12 @@ MEMORY = Check(
     id="redis.memory",
     title="Redis has reached its memory limit and cannot evict keys",
     why="Redis rejects writes, so sessions, jobs and cache entries cannot be stored.",
-    condition="Critical at maxmemory if the policy leaves nothing to evict, or if writes are being "
-    "rejected for lack of memory. Warning at 90 % with such a policy.",
+    condition="The finding is critical if Redis has reached `maxmemory` and its eviction policy "
+    "leaves no key to evict. The finding is also critical if Redis rejects writes for "
+    "lack of memory. The finding is a warning if Redis uses 90 % of `maxmemory` and has "
+    "no key that it may evict.",
     unit="bytes",
-    permission="INFO",
+    permission="permission to run the Redis command INFO",
     fault=FaultKind.USED_UP,
     cause="memory-limit",
 )
@@ -40,20 +42,23 @@ EVICTIONS = Check(
     id="redis.evictions",
     title="Redis evicts keys",
     why="A cache that is too small passes its load to the database, and evicted sessions or jobs are lost.",
-    condition="Information for any eviction. Warning if a minute's evictions exceed 1,000 and the "
-    "number of stored keys.",
+    condition="The finding is informational if Redis has evicted any key in the last minute. The "
+    "finding is a warning if, in one minute, Redis evicts more than 1,000 keys and more "
+    "keys than it currently holds.",
     unit="keys",
-    permission="INFO",
+    permission="permission to run the Redis command INFO",
     fault=FaultKind.USED_UP,
 )
 SAVES = Check(
     id="redis.saves",
     title="Redis cannot save its data",
-    why="A restart loses recent data, and by default Redis rejects all writes meanwhile.",
-    condition="Warning if the last snapshot or write to the append-only file failed. Critical if "
-    "Redis rejects writes for that reason.",
+    why="A restart would lose recent data, and by default Redis rejects all writes until it "
+    "can save again.",
+    condition="The finding is a warning if Redis failed to save its last snapshot or to write its "
+    "append-only file. The finding is critical if Redis rejects writes because it cannot "
+    "save its data.",
     unit="changes",
-    permission="INFO and PING",
+    permission="permission to run the Redis commands INFO and PING",
     cause="data-not-saved",
     follows=("disk.full",),
 )
@@ -61,10 +66,12 @@ SLOW_COMMANDS = Check(
     id="redis.slow_commands",
     title="Slow commands block Redis",
     why="Redis runs one command at a time, so all other clients wait.",
-    condition="Information for a command of 100 ms in the last minute. Warning if slow commands took "
-    "10 s of that minute. Critical if Redis has rejected commands for 4 s because a script still runs.",
+    condition="The finding is informational if a Redis command took at least 100 ms in the last "
+    "minute. The finding is a warning if slow commands took a total of 10 s in the last "
+    "minute. The finding is critical if Redis has rejected commands for 4 s because a "
+    "script is still running.",
     unit="milliseconds",
-    permission="SLOWLOG GET",
+    permission="permission to run the Redis command SLOWLOG GET",
     fault=FaultKind.SLOW,
 )
 REDIS_CHECKS = (
@@ -133,7 +140,7 @@ class RedisReading(msgspec.Struct, frozen=True):
 
 
 class RedisHistory:
-    """What the checks remember about one Redis server."""
+    """The earlier readings of one Redis server, which the checks compare with each new reading."""
 
     def __init__(self) -> None:
         self._readings: deque[tuple[int, RedisInfo]] = deque(maxlen=MAX_READINGS)
@@ -155,7 +162,7 @@ class RedisHistory:
     def findings(
         self, store: Store, reading: RedisReading, now_ms: int, *, once: bool = False
     ) -> list[CheckFinding]:
-        """Record a reading and return its findings."""
+        """Record a new reading of the Redis server, and return the problems that it shows."""
         info = reading.info
         self._busy.apply([], now_ms)
         while self._readings and now_ms - self._readings[0][0] > WINDOW_MS:
@@ -180,7 +187,7 @@ class RedisHistory:
         return findings
 
     def _rise(self, name: str, part: str = "") -> int:
-        """Return how much a counter has risen within the window."""
+        """Return how much a Redis ``INFO`` counter has risen in the last minute."""
         first, last = (self._readings[at][1].number(name, part) for at in (0, -1))
         return max(0, last - first)
 

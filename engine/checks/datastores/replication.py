@@ -16,14 +16,15 @@ SETTLE_MS = 60_000
 MAX_LAG_MS = 300_000
 SLOT_BYTES = 1 << 30
 COMMIT_WAIT_MS = 10_000
-_PERMISSION = "pg_monitor (PostgreSQL); REPLICATION CLIENT (MySQL); SLAVE MONITOR (MariaDB)"
+_PERMISSION = "the role pg_monitor in PostgreSQL, the privilege REPLICATION CLIENT in MySQL, or the privilege SLAVE MONITOR in MariaDB"
 
 REPLICATION = Check(
     id="datastore.replication",
     title="Replication has stopped or lags behind",
     why="The replica serves old data, and a failover to it would lose recent writes.",
-    condition="Warning if replication has been stopped, or over 5 minutes behind, for 1 minute. "
-    "Critical if commits have waited 10 s for a synchronous replica.",
+    condition="The finding is a warning if replication has been stopped for 1 minute, or a "
+    "replica's lag has stayed above 5 minutes for 1 minute. The finding is critical if "
+    "commits have waited 10 s for a synchronous replica.",
     unit="milliseconds",
     permission=_PERMISSION,
     fault=FaultKind.HANG,
@@ -32,18 +33,20 @@ SLOT = Check(
     id="postgres.replication_slot",
     title="An unused replication slot retains WAL",
     why="PostgreSQL keeps all WAL for the slot until the disk is full.",
-    condition="Information for an inactive slot. Warning if it has retained 1 GiB for 1 minute.",
+    condition="The finding is informational if a replication slot is inactive. The finding is a "
+    "warning if an inactive slot has retained at least 1 GiB of WAL for 1 minute.",
     unit="bytes",
-    permission="pg_monitor",
+    permission="the PostgreSQL role pg_monitor",
     fault=FaultKind.LEAK,
 )
 ARCHIVING = Check(
     id="postgres.archiving",
     title="WAL archiving fails",
     why="Point-in-time recovery misses recent writes, and WAL accumulates until the disk is full.",
-    condition="Warning if the latest attempt to archive has been a failure for 1 minute.",
+    condition="The finding is a warning if PostgreSQL has been failing to archive a WAL file for 1 "
+    "minute.",
     unit="failures",
-    permission="pg_monitor",
+    permission="the PostgreSQL role pg_monitor",
     fault=FaultKind.FAILED,
 )
 
@@ -70,7 +73,7 @@ class ReplicationState(msgspec.Struct, frozen=True):
 
 
 def replication_findings(store: Store, state: ReplicationState) -> list[CheckFinding]:
-    """Return the present problems. The caller holds them back for ``SETTLE_MS``."""
+    """Return findings for replication, slot and archiving problems. The caller delays them by ``SETTLE_MS``."""
     findings = [
         store.finding(
             REPLICATION,

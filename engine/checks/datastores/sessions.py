@@ -39,8 +39,10 @@ LONG_TRANSACTION = Check(
     id="database.long_transaction",
     title="A database transaction has been open for a long time",
     why="An open transaction keeps its locks and prevents the removal of old row versions.",
-    condition="Information after 1 minute. Warning after 10 minutes without a statement, or after "
-    "6 hours. Backups and maintenance statements are only information.",
+    condition="The finding is informational once a transaction has been open for 1 minute. The "
+    "finding is a warning if the transaction has been idle for 10 minutes or open for 6 "
+    "hours. A backup or a running maintenance statement, such as `VACUUM`, never causes a "
+    "warning.",
     unit="milliseconds",
     permission=SQL_PERMISSION,
     fault=FaultKind.LOCKED,
@@ -49,8 +51,10 @@ SLOW_QUERIES = Check(
     id="database.slow_queries",
     title="Database queries are slow",
     why="Each slow query occupies a connection and a worker of its caller.",
-    condition="Information for a query that has run for 2 s. Warning if 3 queries of the same form "
-    "have each run for 10 s while something else is wrong.",
+    condition="The finding is informational if a query has run for 2 s. The finding is a warning if "
+    "three queries that differ only in their values have each run for 10 s. The warning "
+    "about slow queries appears only in the `inspect` command, or shortly after an "
+    "incident or another serious problem begins.",
     unit="milliseconds",
     permission=SQL_PERMISSION,
     fault=FaultKind.SLOW,

@@ -1,4 +1,4 @@
-"""The store that a reading comes from, and how its findings are built. No I/O."""
+"""A description of one data store, with helpers that build its findings. No I/O."""
 
 import shlex
 from collections.abc import Iterable
@@ -9,7 +9,10 @@ from engine.checks.datastores.settings import StoreType
 from engine.checks.model import Check, CheckedObject, CheckFinding, FindingSeverity
 from engine.checks.wording import MAX_DETAILS
 
-SQL_PERMISSION = "pg_monitor (PostgreSQL); PROCESS and SELECT on performance_schema (MySQL)"
+SQL_PERMISSION = (
+    "the role pg_monitor in PostgreSQL, or the privileges PROCESS and SELECT on "
+    "performance_schema in MySQL"
+)
 
 
 class Store(msgspec.Struct, frozen=True):
@@ -22,7 +25,7 @@ class Store(msgspec.Struct, frozen=True):
 
     @property
     def server(self) -> CheckedObject:
-        """The object of findings that concern the whole server."""
+        """The ``CheckedObject`` to use in a finding about the whole server."""
         return CheckedObject("server", self.service)
 
     def command(self, *words: str) -> str:

@@ -24,7 +24,7 @@ MAX_LINE_CHARS = 600
 
 
 def occasion(snapshot: EvidenceSnapshot) -> str:
-    """Say where and why a snapshot was taken, such as ``on north before restart-service web``."""
+    """Describe where and why a snapshot was taken, such as ``on north before restart-service web``."""
     is_opening = snapshot.trigger is SnapshotTrigger.INCIDENT_OPENED
     when = "when the incident opened" if is_opening else f"before {snapshot.action}"
     return _line(f"on {snapshot.node} {when}" if snapshot.node else when)
@@ -59,7 +59,7 @@ def full_lines(snapshot: EvidenceSnapshot) -> tuple[str, ...]:
 
 
 def _line(text: str) -> str:
-    """Limit a text that may come from another machine, and remove its control characters."""
+    """Truncate a text that may come from another machine, and remove its control characters."""
     return "".join(filter(str.isprintable, text[:MAX_LINE_CHARS]))
 
 

@@ -31,7 +31,7 @@ class RequestLimiter:
 def suspect_services(
     named: Sequence[str], findings: Iterable[CheckFinding], local: Sequence[ServiceTarget]
 ) -> list[ServiceTarget]:
-    """Return the local services to examine: those named or with critical findings, then their neighbours."""
+    """Return the local services to examine: suspects and those with critical findings, then their neighbours."""
     critical = (it for it in findings if it.severity is FindingSeverity.CRITICAL)
     found = (name for it in critical for name in (it.service, *it.affected))
     names = [*named[:1], *found, *named[1:]]

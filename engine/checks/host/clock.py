@@ -14,8 +14,10 @@ CLOCK = Check(
     id="host.clock",
     title="The host's clock is not synchronised or has jumped",
     why="Certificates, tokens and signed requests are rejected if the clock is wrong.",
-    condition="Warning if the kernel loses its time synchronisation, and for 10 minutes after the "
-    "clock jumps by 30 s. A clock that was never synchronised is a warning only in `inspect`.",
+    condition="The finding is a warning if the host's clock is no longer synchronised with a time "
+    "server. The finding is also a warning for 10 minutes after the clock jumps by 30 s "
+    "or more. If the clock was never synchronised, only the `inspect` command reports a "
+    "warning.",
     unit="milliseconds",
     cause="clock-wrong",
 )

@@ -20,16 +20,18 @@ PLENTY_BYTES = 20 << 30
 """With this much free space, a high percentage alone is no risk."""
 MINUTE_MS = 60_000
 MAX_FILES = 5
-_PERMISSION = "root, to see containers' mounts and other users' files"
+_PERMISSION = "root access, to see containers' mounts and other users' files"
 
 FULL = Check(
     id="disk.full",
     title="A filesystem has no space or no inodes left",
     why="Services cannot write to a full filesystem, and databases stop.",
-    condition="Less than 5 % and less than 100 MiB, or 100 inodes, are free; it ends at 1.5 times that. "
-    "Critical for the root "
-    "filesystem and for one that a service writes to. Information for `/boot`, `/efi`, `/media` and "
-    "`/run/user`; otherwise a warning.",
+    condition="A filesystem counts as full if its free space is below both 5 % and 100 MiB. A "
+    "filesystem also counts as full if its free inodes are below both 5 % and 100. The "
+    "finding ends when the free space or inodes rise to 1.5 times the threshold. The "
+    "finding is critical if the full filesystem is the root filesystem or a service "
+    "writes to it. Any other full filesystem causes a warning, except that the finding is "
+    "only informational under `/boot`, `/efi`, `/media` and `/run/user`.",
     unit="bytes or inodes in use",
     permission=_PERMISSION,
     fault=FaultKind.USED_UP,
@@ -39,9 +41,14 @@ FILLING = Check(
     id="disk.filling",
     title="A filesystem is running out of space or inodes",
     why="Writes will fail when the filesystem is full.",
-    condition="Warning at 90 % unless 20 GiB are free, at 70 % if steady growth fills the filesystem "
-    "within a day, and at 50 % if within 30 minutes after 5 minutes of growth, or within 5 minutes. "
-    "Critical at 80 % if within 5 minutes.",
+    condition="The finding is a warning if 90 % of a filesystem's inodes are used, or if 90 % of "
+    "its space is used and less than 20 GiB is free. A filesystem that is 70 % full "
+    "causes a warning if steady growth will fill it within a day. A filesystem that is 50 "
+    "% full causes a warning if it will fill up within 5 minutes. If usage has grown "
+    "steadily for 5 minutes, a half-full filesystem causes a warning 30 minutes before it "
+    "will fill up. The finding is critical if the filesystem is 80 % full and will fill "
+    "up within 5 minutes. Only the root filesystem and filesystems that a service writes "
+    "to can cause a critical finding.",
     unit="bytes or inodes in use",
     permission=_PERMISSION,
     role=CheckRole.SYMPTOM,
@@ -51,9 +58,11 @@ READ_ONLY = Check(
     id="disk.read_only",
     title="A filesystem has become read-only",
     why="The kernel makes a filesystem read-only after I/O errors, and all writes then fail.",
-    condition="The filesystem was writable earlier, or the kernel has overridden a writable mount. "
-    "Critical for the root filesystem and for one that a service writes to. Otherwise a warning if the "
-    "kernel did it, and information if somebody remounted it.",
+    condition="This check reports a read-only filesystem that was writable earlier or was mounted "
+    "as writable. The finding is critical if the read-only filesystem is the root "
+    "filesystem or a service writes to it. Any other filesystem causes a warning if the "
+    "kernel made it read-only. If a person remounted such a filesystem as read-only, the "
+    "finding is only informational.",
     unit="",
     fault=FaultKind.ERRORS,
     cause="read-only",
@@ -187,7 +196,7 @@ class DiskEvaluator:
     def _usage(
         self, disk: Filesystem, resource: str, total: int, free: int, now_ms: int
     ) -> CheckFinding | None:
-        """Judge the filesystem's ``space`` or ``inodes``, of which ``free`` of ``total`` remain."""
+        """Return a finding if the filesystem is full or filling up. ``resource`` is ``space`` or ``inodes``."""
         if total <= 0:
             return None
         key, is_space, used = (disk.mount.device, resource), resource == "space", 1 - free / total

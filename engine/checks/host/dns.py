@@ -16,12 +16,14 @@ SLOW_MS = 2_000
 LOOKUP = Check(
     id="dns.lookup",
     title="A host name that a service uses does not resolve",
-    why="The service cannot open new connections to that host.",
-    condition="Host names are taken from the service's environment variables and are looked up from "
-    "inside its container. Critical if a variable's host resolved earlier and no longer does. "
-    "Warning if lookups take 2 s for a minute, and in `inspect` for any name that does not resolve.",
+    why="The service cannot open new connections to a host whose name does not resolve.",
+    condition="This check takes host names from a service's environment variables and looks them up "
+    "from inside the service's container. The finding is critical if the host name in a "
+    "variable resolved earlier and no longer resolves. The finding is a warning if each "
+    "lookup of a name has taken at least 2 s for a minute. The `inspect` command reports "
+    "a warning for every host name that does not resolve.",
     unit="milliseconds",
-    permission="root, to read a service's environment and to enter its network namespace",
+    permission="root access, to read a service's environment and to enter its network namespace",
     fault=FaultKind.UNREACHABLE,
     cause="name-not-resolved",
     opens_incident=False,

@@ -1,4 +1,4 @@
-"""A filter that holds back critical findings and warnings for different times. No I/O."""
+"""A filter that delays critical findings and warnings, each by its own minimum duration. No I/O."""
 
 from collections.abc import Iterable
 
@@ -18,7 +18,7 @@ class LastingFindings:
     def apply(
         self, findings: Iterable[CheckFinding], now_ms: int, *, once: bool
     ) -> tuple[CheckFinding, ...]:
-        """Record the current findings and return them. With ``once``, nothing is held back."""
+        """Return the findings, with a lower severity for those that are too recent. ``once`` skips the delay."""
         current = list({it.identity: it for it in findings}.values())
         critical = (it for it in current if it.severity is FindingSeverity.CRITICAL)
         proven = {

@@ -18,10 +18,11 @@ LOAD_PER_CORE = 8
 OVERLOADED = Check(
     id="host.overloaded",
     title="The host is overloaded",
-    why="Services wait for a CPU and become slow. Restarting them adds more load.",
-    condition="Warning if the 15-minute load average is 8 times the number of cores and tasks "
-    "waited for a CPU half of the last 5 minutes. Critical if a "
-    "service waits for a CPU 70 % of the time and 8 times as long as it runs, for 15 s.",
+    why="Services wait for a CPU and become slow, and restarting them adds more load.",
+    condition="The finding is a warning if the 15-minute load average is 8 times the number of "
+    "cores and processes waited for a CPU during half of the last 5 minutes. The finding "
+    "is critical if a service has been starved of CPU for 15 s. A service counts as "
+    "starved if it waits for a CPU 70 % of the time and waits 8 times as long as it runs.",
     unit="per cent of the time with tasks waiting",
     fault=FaultKind.OVERLOADED,
     opens_incident=False,
@@ -31,8 +32,9 @@ IO_PRESSURE = Check(
     id="host.io_pressure",
     title="Processes wait for the disk",
     why="A saturated or failing disk slows down every service that reads or writes.",
-    condition="Warning if all tasks waited for I/O half of the last 5 minutes. Critical at 80 % of "
-    "the last 10 s, for 15 s, while a service waits for the disk.",
+    condition="The finding is a warning if all processes were stalled on disk I/O during half of "
+    "the last 5 minutes. The finding is critical if, for 15 s, all processes are stalled "
+    "on disk I/O 80 % of the time and a monitored service is waiting for the disk.",
     unit="per cent of the time",
     fault=FaultKind.SLOW,
     opens_incident=False,
@@ -42,7 +44,8 @@ STEAL = Check(
     id="cpu.steal",
     title="The hypervisor withholds CPU time",
     why="A virtual machine that has used up its CPU credits, or has busy neighbours, becomes slow.",
-    condition="Warning if 30 % of the CPU time is stolen for 5 minutes.",
+    condition="The finding is a warning if the hypervisor has withheld 30 % of the host's CPU time "
+    "for 5 minutes.",
     unit="per cent of the CPU time",
     fault=FaultKind.SLOW,
 )
@@ -50,8 +53,9 @@ THROTTLED = Check(
     id="cpu.throttled",
     title="A service is throttled at its CPU limit",
     why="The kernel pauses a service that has used up its CPU quota, which delays its requests.",
-    condition="Warning if the service is throttled in half of its scheduling periods for 5 minutes. "
-    "Critical if it is throttled in 80 % of them and for half of the time, for 15 s.",
+    condition="The finding is a warning if the kernel has throttled a service in half of its CPU "
+    "scheduling periods for 5 minutes. The finding is critical if, for 15 s, the service "
+    "is throttled in 80 % of its scheduling periods and is paused half of the time.",
     unit="per cent of the periods",
     fault=FaultKind.SLOW,
     opens_incident=False,
@@ -105,7 +109,7 @@ def parse_pressure(text: str, line: str) -> Pressure:
 
 
 def load_findings(reading: LoadReading) -> Iterator[CheckFinding]:
-    """Yield the findings of one reading. The caller holds each back until it has lasted."""
+    """Yield the CPU and I/O findings of one reading. The caller reports only those that persist."""
     yield from _overload(reading)
     yield from _io_pressure(reading)
     if reading.steal_share >= 0.3:

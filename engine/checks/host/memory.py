@@ -21,9 +21,10 @@ REPEATED_KILLS = 3
 HOST = Check(
     id="memory.host",
     title="The host is running out of memory",
-    why="The kernel evicts caches and swaps, and finally kills processes.",
-    condition="Warning if less than 5 % of the memory is available for 5 minutes. Critical if all "
-    "tasks also wait for memory 20 % of the time, for 15 s.",
+    why="The kernel drops caches, swaps memory to disk and finally kills processes.",
+    condition="The finding is a warning if less than 5 % of the host's memory has been available "
+    "for 5 minutes. The finding is critical if, for 15 s, less than 5 % of the memory is "
+    "available and all processes are stalled on memory 20 % of the time.",
     unit="bytes in use",
     fault=FaultKind.USED_UP,
     cause="memory-used-up",
@@ -32,7 +33,8 @@ LIMIT = Check(
     id="memory.limit",
     title="A service is close to its memory limit",
     why="The kernel kills a process of the service when the service reaches its limit.",
-    condition="Warning at 90 % of the cgroup's limit for 5 minutes, without the page cache.",
+    condition="The finding is a warning if a service has used 90 % of its cgroup's memory limit for "
+    "5 minutes. The page cache does not count as used memory.",
     unit="bytes in use",
     fault=FaultKind.USED_UP,
 )
@@ -40,8 +42,9 @@ OOM_KILL = Check(
     id="memory.oom_kill",
     title="The kernel has killed a process for lack of memory",
     why="The requests or jobs that the process was working on have failed.",
-    condition="Warning for 10 minutes after a kill. Critical for a minute after the third kill of "
-    "one service's processes in that time.",
+    condition="The finding is a warning for 10 minutes after the kernel kills a process for lack of "
+    "memory. If the kernel kills three processes of one service within 10 minutes, the "
+    "finding is critical for a minute after the latest kill.",
     unit="kills",
     fault=FaultKind.USED_UP,
     cause="memory-used-up",
@@ -86,7 +89,7 @@ def reclaimable_zfs_cache(arcstats: str) -> int:
 
 
 def memory_findings(reading: MemoryReading) -> Iterator[CheckFinding]:
-    """Yield the findings about memory usage. The caller holds each back until it has lasted."""
+    """Yield the findings about memory usage. The caller reports only those that persist."""
     if reading.is_low:
         is_thrashing = reading.pressure.last_10_s >= THRASHING_PERCENT
         yield CheckFinding(

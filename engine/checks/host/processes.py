@@ -13,9 +13,10 @@ TOP = Check(
     id="host.top",
     title="These programs use the most CPU, memory and disk I/O",
     why="A program that nobody monitors, such as a backup, can slow down every service.",
-    condition="Information only. It is collected during incidents and while the host is under pressure.",
+    condition="The list of the busiest programs is only informational. The list is collected during "
+    "incidents and while the host is under pressure.",
     unit="programs",
-    permission="root, for the disk I/O of other users' processes",
+    permission="root access, to read the disk I/O of other users' processes",
     role=CheckRole.SYMPTOM,
 )
 CHECKS = (TOP,)
@@ -36,7 +37,7 @@ class ProgramUsage(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def label(self) -> str:
-        """The program for people, such as ``puma of web (3 processes)``."""
+        """The program's display name, such as ``puma of web (3 processes)``."""
         owner = f" of {self.service}" if self.service and self.service != self.name else ""
         which = (
             f"pid {self.pid}" if self.count == 1 else counted(self.count, "process", "processes")

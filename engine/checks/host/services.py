@@ -6,10 +6,11 @@ from engine.core.types import FaultKind
 SERVICE_DOWN = Check(
     id="service.down",
     title="A service has failed or is unhealthy",
-    why="Its users and the services that call it get errors.",
-    condition="Critical if systemd, Docker or supervisord reports that a service has failed. Warning "
-    "for a failed job or one unhealthy replica. Only `inspect` runs this check, because the agents "
-    "monitor each service's state themselves.",
+    why="The service's users and the services that call it get errors.",
+    condition="The finding is critical if systemd, Docker or supervisord reports that a service has "
+    "failed. The finding is a warning if a job has failed or one replica of a service is "
+    "unhealthy. Only the `inspect` command runs this check, because the agents monitor "
+    "each service's state themselves.",
     unit="",
     permission="access to the orchestrator",
     fault=FaultKind.CRASH,

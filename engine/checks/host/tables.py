@@ -11,14 +11,15 @@ from engine.core.types import FaultKind
 
 WARNING_SHARE = 0.8
 CRITICAL_SHARE = 0.98
-_CONDITION = "Warning at 80 % of the limit for a minute. Critical at 98 % for 5 s."
 
 KERNEL_TABLE = Check(
     id="kernel.table",
     title="A kernel table is nearly full",
     why="New connections, files or processes fail when the table of tracked connections "
     "(conntrack), open files, threads or local ports is full.",
-    condition=_CONDITION,
+    condition="The finding is a warning if the size of a kernel table has been at 80 % of its limit "
+    "for a minute. The finding is critical if the size of a kernel table has been at 98 % "
+    "of its limit for 5 s.",
     unit="entries",
     fault=FaultKind.USED_UP,
     cause="kernel-limit",
@@ -26,10 +27,13 @@ KERNEL_TABLE = Check(
 PROCESS_FILES = Check(
     id="process.files",
     title="A process is close to its limit of open files",
-    why="The process cannot accept connections or open files at its limit.",
-    condition=_CONDITION,
+    why="A process that has reached its limit of open files cannot accept connections or open "
+    "more files.",
+    condition="The finding is a warning if a process's number of open files has been at 80 % of its "
+    "limit for a minute. The finding is critical if a process's number of open files has "
+    "been at 98 % of its limit for 5 s.",
     unit="files",
-    permission="root, or the user of the service",
+    permission="root access, or the same OS user as the service",
     fault=FaultKind.USED_UP,
     cause="files-used-up",
     restart_helps=True,
@@ -38,8 +42,10 @@ PROCESS_FILES = Check(
 SERVICE_TASKS = Check(
     id="process.tasks",
     title="A service is close to its limit of processes and threads",
-    why="The service cannot start a process or a thread at its limit.",
-    condition=_CONDITION,
+    why="A service that has reached its task limit cannot start another process or thread.",
+    condition="The finding is a warning if a service's number of processes and threads has been at "
+    "80 % of its limit for a minute. The finding is critical if a service's number of "
+    "processes and threads has been at 98 % of its limit for 5 s.",
     unit="tasks",
     fault=FaultKind.USED_UP,
     cause="threads-used-up",

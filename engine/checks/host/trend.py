@@ -27,7 +27,7 @@ class Trend:
             self._samples.popleft()
 
     def ms_until_empty(self, free: int) -> int | None:
-        """Return the time until ``free`` is used up, or None without a steady fall over half the window."""
+        """Estimate the time until the resource runs out. Return None unless it fell steadily for half the window."""
         samples = self._samples
         if len(samples) <= PARTS or samples[-1][0] - samples[0][0] < self._window_ms // 2:
             return None

@@ -22,9 +22,12 @@ EXPIRING = Check(
     id="certificate.expiring",
     title="A TLS certificate expires soon",
     why="Clients will refuse to connect once the certificate has expired.",
-    condition="Warning when a seventh of the lifetime of a certificate in the chain is left, at "
-    "most 21 days. Critical when a thirtieth is left, at most 2 days. A certificate that users may "
-    "never get is at most a warning, and only information if it is self-signed.",
+    condition="The finding is a warning if a certificate in the chain expires within 21 days and "
+    "has less than a seventh of its lifetime left. The finding is critical if the "
+    "certificate expires within 2 days and has less than a thirtieth of its lifetime "
+    "left. A port's default certificate, which users may never receive, causes at most a "
+    "warning. If such a default certificate is self-signed, the finding is only "
+    "informational.",
     unit="seconds left",
     role=CheckRole.SYMPTOM,
     fault=FaultKind.REFUSED,
@@ -33,8 +36,9 @@ EXPIRED = Check(
     id="certificate.expired",
     title="A TLS certificate has expired",
     why="Clients refuse to connect.",
-    condition="Critical if a certificate in the chain has expired. A certificate that users may "
-    "never get is a warning, and only information if it is self-signed.",
+    condition="The finding is critical if a certificate in the chain has expired. A port's default "
+    "certificate, which users may never receive, causes at most a warning. If such a "
+    "default certificate is self-signed, the finding is only informational.",
     unit="seconds since expiry",
     fault=FaultKind.REFUSED,
     cause="certificate-expired",
@@ -53,7 +57,7 @@ class Certificate(msgspec.Struct, frozen=True, kw_only=True):
     not_after_ms: int
 
     def severity(self, now_ms: int) -> FindingSeverity:
-        """Return how urgent the renewal is. INFO means that it is not due."""
+        """Return how urgently the certificate must be renewed. INFO means that no renewal is needed yet."""
         left_ms, lifetime_ms = self.not_after_ms - now_ms, self.not_after_ms - self.not_before_ms
         if left_ms < max(0, min(lifetime_ms // CRITICAL_SHARE, MAX_CRITICAL_MS)):
             return FindingSeverity.CRITICAL
@@ -115,7 +119,7 @@ def may_have_users(leaf: Certificate, now_ms: int, *, was_valid: bool) -> bool:
 
 
 def certificate_findings(served: Iterable[ServedChain], now_ms: int) -> tuple[CheckFinding, ...]:
-    """Return one finding for each certificate that is due, however many endpoints present it."""
+    """Return one finding for each expired or expiring certificate, however many endpoints present it."""
     found = [
         _finding(it, certificate, now_ms)
         for it in served

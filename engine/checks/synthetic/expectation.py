@@ -42,7 +42,7 @@ class BodyExpectation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     absent_text: str | tuple[str, ...] = ()
     """A text, or a list of texts, that the body must not contain."""
     json: dict[str, Any] = {}
-    """By path, such as ``checks.db.status`` or ``nodes.0.up``: the value that the JSON body must have."""
+    """The values that the JSON body must contain, keyed by a path such as ``checks.db.status`` or ``nodes.0.up``."""
 
     def __post_init__(self) -> None:
         """Require at least one condition, and values that can be compared."""

@@ -22,9 +22,10 @@ _ATTRIBUTE = re.compile(r"""\s([\w-]+)\s*=\s*(?:"([^"]*)"|'([^']*)'|([^\s>]+))""
 FAILED = Check(
     id="flow.failed",
     title="A multi-step flow fails",
-    why="Users cannot complete the same steps, such as signing in.",
-    condition="Critical if a flow in [[checks.flow]] fails twice in a row, 5 s apart. Warning if "
-    "the flow has never succeeded with its present settings.",
+    why="Users probably cannot complete the steps that the flow tests, such as signing in.",
+    condition="The finding is critical if a flow (a sequence of HTTP requests in `[[checks.flow]]`) "
+    "fails and then fails again 5 s later. The finding is only a warning if the flow has "
+    "never succeeded with its current settings.",
     unit="step number",
     role=CheckRole.SYMPTOM,
 )

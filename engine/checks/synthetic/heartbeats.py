@@ -19,9 +19,12 @@ MISSED = Check(
     id="heartbeat.missed",
     title="A scheduled job is late or has failed",
     why="The job's work, such as a backup, is not being done.",
-    condition="Warning if a job in [[checks.heartbeat]] reports a failure, runs for longer than its "
-    "grace time, or has not succeeded for its period plus its grace time. Critical after a further "
-    "critical_after (by default one period, at least 10 min), unless the job has never run.",
+    condition="The finding is a warning if a job in `[[checks.heartbeat]]` reports a failure or "
+    "runs for longer than its `grace` setting allows. The finding is also a warning if "
+    "the job is overdue, which means that its last success is older than `period` plus "
+    "`grace`. The finding is critical if the job stays overdue for the time set in "
+    "`critical_after`. By default, `critical_after` equals the job's `period`, but is at "
+    "least 10 minutes. A job that has never run causes at most a warning.",
     unit="seconds since the last success",
     role=CheckRole.SYMPTOM,
     fault=FaultKind.FAILED,
@@ -30,7 +33,7 @@ CHECKS = (MISSED,)
 
 
 class JobState(msgspec.Struct, frozen=True, kw_only=True):
-    """What the pings of one job have shown. Times are Unix milliseconds, and 0 means never."""
+    """The state of one scheduled job, derived from its heartbeat pings. Times are Unix milliseconds; 0 means never."""
 
     counted_from_ms: int
     """When the present period began: at the last success, or later if pings may have been lost."""
@@ -49,7 +52,7 @@ def ping_path(secret: str, name: str) -> str:
 
 
 def after_ping(state: JobState, signal: str, now_ms: int) -> JobState | None:
-    """Apply a ping whose URL ends in ``signal``. Return None if that ending has no meaning."""
+    """Return a job's state after a ping whose URL ends in ``signal``, or None if the signal is unknown."""
     if signal == "start":
         # A job that hangs at every run must not look fresh with each start.
         return replace(state, started_ms=state.started_ms or now_ms)

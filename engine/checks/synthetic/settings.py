@@ -120,7 +120,7 @@ class CaptureConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A regular expression with one group, which is searched for in the body."""
 
     def __post_init__(self) -> None:
-        """Require exactly one place, and a valid regular expression."""
+        """Require exactly one source for the captured value, and check that any regular expression is valid."""
         if sum(map(bool, msgspec.structs.astuple(self))) != 1:
             raise ValueError("set exactly one of input, json, header, cookie and regex")
         try:
@@ -151,7 +151,7 @@ class StepConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     expect: BodyExpectation | None = None
     """What the response must contain."""
     capture: dict[str, CaptureConfig] = {}
-    """By name: the values to take from the response for later steps."""
+    """The values to extract from the response for use in later steps, keyed by name."""
 
     def __post_init__(self) -> None:
         """Validate the method, the body, the headers and the status."""
@@ -192,13 +192,13 @@ class FlowConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     timeout: str = "10s"
     """The time limit of each step, including its redirects."""
     secrets: dict[str, SecretConfig] = {}
-    """By name: the secrets that the steps use as ``${name}``."""
+    """The secrets, such as passwords, that the flow's steps insert with ``${name}``, keyed by name."""
     connect_to: str = ""
     """An IP address to connect to in place of the host in ``url``."""
     ca_file: str = ""
     """The absolute path of a PEM file with a private certificate authority to trust."""
     verify_tls: bool = True
-    """False accepts any certificate."""
+    """Whether to verify the server's TLS certificate. If false, any certificate is accepted."""
 
     def __post_init__(self) -> None:
         """Validate the flow, and require that each placeholder has a value when its step runs."""
@@ -244,19 +244,25 @@ class HeartbeatConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A scheduled job, which either requests its heartbeat URL or writes a file."""
 
     name: str
-    """The job's name. Its heartbeat URL changes with it."""
+    """The job's name. Renaming the job changes its heartbeat URL."""
     period: str
     """The longest regular time between two runs, such as ``1d``."""
     grace: str = ""
     """How late the job may be, and how long it may run after ``/start``. Defaults to ``period``, at most 1h."""
     critical_after: str = ""
-    """How long after the grace time the job is critical, or ``never``. Defaults to ``period``, at least 10m."""
+    """How long after ``grace`` has passed a late job's finding becomes critical, or ``never``.
+
+    Defaults to ``period``, but at least 10m.
+    """
     service: str = ""
     """The service that the job belongs to."""
     files: str = ""
-    """A pattern such as ``/var/backups/db-*.gz``. The newest matching file then replaces the pings."""
+    """A pattern for the job's output files, such as ``/var/backups/db-*.gz``.
+
+    If set, the newest file's age is checked instead of heartbeat pings.
+    """
     min_bytes: int = 1
-    """Files that are smaller than this do not count."""
+    """The minimum size, in bytes, for an output file to count as a successful run of the job."""
 
     def __post_init__(self) -> None:
         """Validate the name, the durations and the pattern."""

@@ -171,7 +171,7 @@ class TrafficCollector(Collector):
                     log.source.close()
 
     def _update_services(self, context: CheckContext) -> None:
-        """Note restarts, and search the services whose logs may have changed."""
+        """Record service restarts, and look again for the access logs of services whose logs may have changed."""
         now_ms, before = context.now_ms, self._services
         named = {it.service: ServiceTarget(name=it.service) for it in self._settings.access_log}
         self._services = named | {it.name: it for it in context.services}
@@ -277,7 +277,7 @@ class TrafficCollector(Collector):
         self._replay(log, requests, written_ms, context)
 
     def _read_recent_output(self, service: ServiceTarget, context: CheckContext) -> None:
-        """Judge the end of a web server's output, which no stream follows in a single run."""
+        """Analyse a web server's most recent output. A one-off inspection needs this, because it follows no logs."""
         requests, written_ms, command = recent_requests(service)
         if requests:
             monitor = LogMonitor(self._settings, self._slo_ms)
@@ -373,7 +373,7 @@ class TrafficCollector(Collector):
         return self._resolved[key]
 
     def _last_restart_ms(self, service: str) -> int:
-        """Return when the processes of ``service`` or of anything behind it last changed."""
+        """Return when the processes of ``service``, or of a service that it depends on, last changed."""
         reached = [service]
         for name in reached:
             calls = self._services[name].calls if name in self._services else ()

@@ -158,7 +158,7 @@ class CusumTest:
             self._test_rise(now_ms, episode, outcomes, normal)
 
     def reset(self) -> None:
-        """End the current episode. A significant burst, such as a restart, does not become normal."""
+        """End the current episode of bad requests. A significant burst, as during a restart, stays out of the baseline."""
         if self.episode is not None and self.episode.is_significant:
             self._pending.clear()
         self.is_alarmed, self.episode, self._recovery = False, None, 0.0

@@ -24,20 +24,25 @@ MAX_ROUTE_FINDINGS = 3
 MIN_UNSERVED_REQUESTS = 10
 UNSERVED_RECENT_MS = 300_000
 
-_PERMISSION = "Read access to the access log, and to /proc/PID/fd of the web server to find it"
+_PERMISSION = (
+    "read access to the access log, and to the web server's /proc/PID/fd to locate that log"
+)
 _UNIT = "per mille of requests; the limit is the number of distinct affected clients"
 _SEQUENTIAL = (
-    "Critical when a sequential test shows more HTTP 5xx responses and abandoned requests than is "
-    "normal for {}, over at least 5 s. After a restart, timeouts and HTTP 502 to 504 must last for 30 s. "
-    "If the site has several clients and only one has failed, it is at most a warning."
+    "The finding is critical if {} has had more failed requests than usual for at least 5 "
+    "s, according to a sequential statistical test. A request counts as failed if it gets "
+    "an HTTP 5xx response or the client gives up. After a service restarts, timeouts and "
+    "HTTP 502 to 504 responses are critical only if they last for 30 s. The finding is at "
+    "most a warning if the site has several clients and the requests of only one client "
+    "fail."
 )
 
 ROUTE_ERRORS = Check(
     id="traffic.route_errors",
     title="Requests for one route fail",
-    why="Users cannot use this page or API call, although health checks may pass.",
-    condition=_SEQUENTIAL.format("the route")
-    + " A warning if a route has failed for all of at least 10 requests and has never worked.",
+    why="Users cannot use the affected page or API call, although health checks may pass.",
+    condition=_SEQUENTIAL.format("a route")
+    + " A route that has never worked causes a warning once at least 10 requests for it have failed.",
     unit=_UNIT,
     permission=_PERMISSION,
     role=CheckRole.SYMPTOM,
@@ -45,8 +50,9 @@ ROUTE_ERRORS = Check(
 UPSTREAM_ERRORS = Check(
     id="traffic.upstream_errors",
     title="Requests to one replica fail",
-    why="Users get errors whenever the proxy chooses this replica.",
-    condition=_SEQUENTIAL.format("the upstream") + " The service's other replicas must work.",
+    why="Users get errors whenever the proxy sends their request to the failing replica.",
+    condition=_SEQUENTIAL.format("a replica")
+    + " A replica is reported only if another replica of the same service still works.",
     unit=_UNIT,
     permission=_PERMISSION,
     role=CheckRole.SYMPTOM,
@@ -64,8 +70,11 @@ LATENCY = Check(
     id="traffic.latency",
     title="Requests are much slower than usual",
     why="Users wait, and slow requests occupy workers until other requests fail.",
-    condition="Critical when, for 20 s, at least half of the requests of a route, a replica or the "
-    "site take more than 1 s and five times their route's mean. The log must contain durations. After six hours, the new durations count as normal.",
+    condition="The finding is critical if at least half of the requests to a route, a replica or "
+    "the whole site have been slow for 20 s. A request is slow if it takes more than 1 s "
+    "and more than five times the mean duration for its route. This check works only if "
+    "the access log records request durations. If requests stay slow for six hours, their "
+    "durations become the new baseline.",
     unit=_UNIT,
     permission=_PERMISSION,
     role=CheckRole.SYMPTOM,
@@ -75,8 +84,11 @@ SILENCE = Check(
     id="traffic.silence",
     title="Steady traffic has stopped",
     why="Users may be unable to reach the server, for example because of DNS, TLS or a firewall.",
-    condition="Critical when five minutes of steady traffic from at least five clients are followed "
-    "by no request for 30 s and four times the longest usual gap, and 40 requests are missing.",
+    condition="The finding is critical if a site with steady traffic receives no request for at "
+    "least 30 s. Traffic counts as steady if it has lasted five minutes and comes from at "
+    "least five clients. The pause in traffic must also last four times as long as the "
+    "longest usual gap between requests. At the earlier request rate, at least 40 "
+    "requests must have been expected during the pause.",
     unit=_UNIT,
     permission=_PERMISSION,
     role=CheckRole.SYMPTOM,
@@ -84,16 +96,18 @@ SILENCE = Check(
 )
 SAMPLING = Check(
     id="traffic.sampling",
-    title="An access log is sampled",
-    why="Request counts are estimates, and a fault on a rare route is found later.",
-    condition="Information only, while the access logs grow by more than 10,000 lines a second.",
+    title="An access log grows too fast to be read in full",
+    why="Only some lines of the log are read, so request counts are estimates and a fault on "
+    "a rarely used route is found later.",
+    condition="The finding appears while the access logs grow by more than 10,000 lines a second, "
+    "and it is only informational.",
     unit="lines skipped",
     role=CheckRole.SYMPTOM,
 )
 
 
 class LogContext(msgspec.Struct, frozen=True, kw_only=True):
-    """What the findings of one log need besides its requests."""
+    """The facts about an access log, other than its requests, that are needed to build findings."""
 
     now_ms: int
     service: str
@@ -108,7 +122,7 @@ class LogContext(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def log_findings(monitor: LogMonitor, log: LogContext) -> list[CheckFinding]:
-    """Return the current findings of one log. Each problem is reported for its narrowest object."""
+    """Return one log's findings. Each names the most specific thing that fails: a replica, a route or the site."""
     found = [
         *_rises(monitor, log, lambda it: it.errors, _error_finding),
         *_rises(monitor, log, lambda it: it.latency, _latency_finding),
@@ -135,7 +149,7 @@ def log_findings(monitor: LogMonitor, log: LogContext) -> list[CheckFinding]:
 
 
 class _Rise(msgspec.Struct, frozen=True):
-    """A confirmed rise in bad requests."""
+    """A confirmed increase in the share of failed or slow requests."""
 
     object: CheckedObject
     outcomes: Outcomes
@@ -247,9 +261,9 @@ def _has_healthy_peer(
 
 
 def _affected_clients(rise: _Rise) -> int:
-    """Count the clients with bad requests. Return 1 if there is no rise without the worst one.
+    """Count the clients with failed or slow requests, or return 1 if one client alone explains the increase.
 
-    Otherwise the usual sporadic errors of others would make one client look like several.
+    Otherwise the usual sporadic errors of other clients would make one client look like several.
     """
     outcomes = rise.outcomes
     rest = outcomes.bad - max(outcomes.bad_clients.values(), default=0)
@@ -260,7 +274,10 @@ def _affected_clients(rise: _Rise) -> int:
 
 
 def _is_restart(rise: _Rise, log: LogContext) -> bool:
-    """Check whether a restart explains ``rise``. HTTP 500 shows that the application is running."""
+    """Check whether a service restart explains the increase in bad requests.
+
+    HTTP 500 responses do not count, because they show that the application is running.
+    """
     return (
         2 * rise.outcomes.unanswered >= rise.outcomes.bad
         and log.restarted_ms >= rise.started_ms - RESTART_GRACE_MS

@@ -158,7 +158,7 @@ def parse_haproxy(line: str) -> Request | None:
 
 
 def _haproxy_status(status: int, flags: str, waited_ms: int) -> int:
-    """Return the status that stands for HAProxy's termination ``flags``: a cause, then a phase."""
+    """Convert HAProxy's termination ``flags`` (a letter for the cause, then one for the phase) to an HTTP status."""
     if flags in ("CQ", "CC", "CH") or (flags == "CD" and waited_ms >= PATIENCE_MS):
         return ABANDONED
     if flags in ("CR", "cR", "cH", "PR", "PT"):  # An incomplete, denied or tarpitted request.
@@ -181,7 +181,7 @@ def parse_envoy(line: str) -> Request | None:
 
 
 def _envoy_status(status: int, flags: str) -> int:
-    """Return the status that stands for a response code of 0, which means that none was sent."""
+    """Return the HTTP status to use when Envoy logs the response code 0, which means that it sent no response."""
     if status:
         return status
     names = flags.split(",")

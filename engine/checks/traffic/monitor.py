@@ -61,7 +61,7 @@ class Reading(msgspec.Struct, gc=False):
 
 
 class Series:
-    """The statistics and tests of one route, one upstream or a whole log."""
+    """The request statistics and the error and latency tests of one route, one upstream or a whole log."""
 
     def __init__(self, first_ms: int, now_ms: int) -> None:
         self.errors = CusumTest(ERROR_RISES, ERROR_DURATION_MS, first_ms)
@@ -271,21 +271,21 @@ class LogMonitor:
 
 
 def _evidence_of(request: Request, route: Series) -> float:
-    """Return how surely a failed request shows a fault. A client may leave for its own reasons."""
+    """Return a failed request's weight as evidence of a fault. A client may disconnect for unrelated reasons."""
     if request.status != ABANDONED or request.duration_ms >= max(LONG_WAIT_MS, route.slow_limit_ms):
         return 1.0
     return 0.0 if 0 <= request.duration_ms < PATIENCE_MS else 0.6
 
 
 def _end_with_site(series: Series, now_ms: int) -> None:
-    """End the episode of a route that failed with the site, without waiting for its next requests."""
+    """Mark a route as recovered when a site-wide failure ends, without waiting for the route's next requests."""
     episode = series.errors.episode
     if episode is not None and episode.last_bad_ms < now_ms:
         series.errors.reset()
 
 
 def _end_with_route(test: CusumTest, route: str) -> None:
-    """End the episode of a site or an upstream if it was due to ``route``, which has recovered."""
+    """Mark a site or an upstream as recovered if its failures came from ``route``, which has recovered."""
     if test.episode is not None:
         total = test.episode.total()
         if sum(n for label, n in total.labels.items() if label[0] == route) >= 0.8 * total.bad:

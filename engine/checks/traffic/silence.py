@@ -32,7 +32,7 @@ class Silence(msgspec.Struct, frozen=True):
 
 
 class SilenceDetector:
-    """Learns the gaps between the users' requests in one log, by their time of arrival."""
+    """Detects a stop in traffic by learning the usual gaps between the users' requests in one access log."""
 
     def __init__(self) -> None:
         self._steady_since_ms = self._last_ms = 0
@@ -64,7 +64,7 @@ class SilenceDetector:
         self._minutes.clear()
 
     def silence(self, now_ms: int) -> Silence | None:
-        """Return the current gap if it is much longer than the earlier traffic explains."""
+        """Return the current pause in requests if it is much longer than earlier traffic makes likely, or None."""
         silent_ms = now_ms - self._last_ms
         if (
             not MIN_SILENCE_MS <= silent_ms <= MAX_SILENCE_MS

@@ -52,7 +52,7 @@ class AccessLogStream:
         return self._parser.has_format
 
     def feed(self, lines: Sequence[bytes]) -> list[bytes]:
-        """Take the access lines among ``lines``, and return all lines except successful requests."""
+        """Store the requests found in ``lines``, and return all lines except those of successful requests."""
         rest = []
         with self._lock:
             for line in lines:

@@ -29,10 +29,10 @@ class WrittenFile(msgspec.Struct, frozen=True):
 
 
 def looks_like_log(end: bytes) -> bool:
-    """Check whether the end of a file looks like a log, with mostly text or JSON lines.
+    """Check whether the last bytes of a file consist mostly of text or JSON lines, as a log does.
 
-    This excludes database tables, write-ahead logs and Redis append-only files, which are opened in
-    the same way.
+    Services also keep data files open for writing, such as database tables, write-ahead logs and
+    Redis append-only files. This test keeps such files from being mistaken for logs.
     """
     lines = [line for line in end.split(b"\n") if line.strip()]
     if not lines or _CONTROL.search(end):

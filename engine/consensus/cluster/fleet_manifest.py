@@ -71,17 +71,20 @@ class ServiceSpec(ManifestSection, frozen=True):
     name: Annotated[ServiceName, _NAME]
     """The name of the service."""
     kind: str
-    """``http``, ``postgres`` or ``redis``."""
+    """The type of service: ``http``, ``postgres`` or ``redis``."""
     release: Release
     """The release that is live when the fleet starts."""
     stateful: bool = False
-    """Whether a restart may lose or delay other services' data, which raises its risk."""
+    """Whether the service holds data that other services need. Restarting such a service counts as a riskier fix."""
     aliases: tuple[str, ...] = ()
     """Other names for the service, spelled as in telemetry or as users write them."""
     may: dict[str, Policy] = {}
-    """By action, the highest autonomy allowed on this service, whatever the policy allows for the risk."""
+    """The most automatic mode that each type of fix may use on this service, even if the policy allows more."""
     bound: str = ""
-    """Digest of the service's resource binding, including its commands. Empty if it is not pinned."""
+    """A hash of the service's resource settings and commands, used to detect changes to them.
+
+    Empty if they are not pinned.
+    """
     job: bool = False
     """Whether the service is a job that runs to completion. Plans never restart a job."""
     place: str = ""
@@ -134,7 +137,7 @@ class Permit(ManifestSection, frozen=True):
     service: Annotated[ServiceName, _NAME]
     """The service that the action may run on."""
     repair: str
-    """The action's name in the catalogue."""
+    """The name of the fix that the node may run, such as ``restart-service``."""
     times: Annotated[int, msgspec.Meta(ge=1, le=100)]
     """Maximum number of executions within ``within_ms``."""
     within_ms: Millis
@@ -157,10 +160,10 @@ class Manifest(ManifestSection, frozen=True):
     drillable: bool = False
     """Whether faults may be injected at all."""
     earns_trust: bool = False
-    """Whether autonomy is granted service by service.
+    """Whether automatic fixes are enabled separately for each service.
 
-    If so, a service's ``may`` overrides the policy, and an action that has never fixed that service
-    needs approval first.
+    If so, a service's ``may`` setting overrides the policy, and a fix that has never worked on that
+    service needs approval.
     """
     promise: tuple[Objective, ...] = ()
     """Additional SLOs besides the main one."""

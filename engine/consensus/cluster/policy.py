@@ -19,11 +19,16 @@ class Automation(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The automation mode (observe, ask or auto) for each risk level."""
 
     low: Policy = Policy.AUTO
-    """The mode for low-risk actions."""
+    """Whether low-risk fixes are only reported (``observe``), need approval (``ask``) or run automatically (``auto``).
+    """
     medium: Policy = Policy.ASK
-    """The mode for medium-risk actions."""
+    """Whether medium-risk fixes are only reported (``observe``), need approval (``ask``) or run automatically
+    (``auto``).
+    """
     high: Policy = Policy.ASK
-    """The mode for high-risk actions."""
+    """Whether high-risk fixes are only reported (``observe``), need approval (``ask``) or run automatically
+    (``auto``).
+    """
 
     def mode(self, risk: RiskLevel) -> Policy:
         """Return the mode for ``risk``."""
@@ -58,12 +63,12 @@ class Limits(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class PlanLifetimes(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """How long a decided plan may still be executed, in milliseconds."""
+    """How long a plan for a fix stays valid after the agents agree on it."""
 
     auto_ms: DurationMs = 60_000
-    """How far in the future a plan's ``not_after_ms`` may be when an agent signs it."""
+    """The longest time for which a plan for an automatic fix may stay valid after an agent signs it."""
     ask_ms: DurationMs = 900_000
-    """How far in the future ``not_after_ms`` may be for a plan that needs an operator's approval."""
+    """The longest time for which a plan that needs an operator's approval may stay valid."""
     undo_ms: DurationMs = 300_000
     """How long after an action the agents may trigger its undo. An operator can do so at any time."""
 
@@ -115,11 +120,11 @@ class Rules(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The contents of the policy file."""
 
     automation: Automation = Automation()
-    """The mode for each risk level."""
+    """Whether fixes of each risk level are only reported, need approval or run automatically."""
     limits: Limits = Limits()
     """The limits on the number of actions."""
     spans: PlanLifetimes = PlanLifetimes()
-    """How long a decided plan may still be executed."""
+    """How long a plan for a fix stays valid after the agents agree on it."""
     patience: StepTimeouts = StepTimeouts()
     """How long an agent waits for each step of an incident."""
     handover: EscalationConfig = EscalationConfig()

@@ -59,9 +59,11 @@ class CustomParameter(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     knob: RuntimeParameterKind
     """The kind of runtime parameter."""
     read: Argv
-    """Prints the current value, followed by ``full`` if the limit that it sets is used up."""
+    """The command that prints the parameter's current value, followed by ``full`` if the service has reached that
+    limit.
+    """
     turn: Argv
-    """Sets the value that is substituted for ``{value}``."""
+    """The command that changes the parameter. ``{value}`` in the command is replaced by the new value."""
     values: tuple[str | int, ...] = ()
     """The allowed values, starting with the normal one. A fix moves one step along the list. A ``settings`` parameter has none, because it reverts to an earlier value."""
     caller: str = ""

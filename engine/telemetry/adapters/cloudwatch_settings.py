@@ -54,7 +54,7 @@ class CloudWatchConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     because SQS delivers a message to only one reader.
     """
     states_s: float = 30.0
-    """Polling interval for all alarm states, to recover alarms that were lost or preceded a restart."""
+    """Seconds between reads of all CloudWatch alarm states. These reads find alarms whose notification was missed."""
     alarm_services: dict[str, str] = {}
     """Maps alarm names to services."""
     alarm_dimension: str = "ServiceName"

@@ -1,1 +1,1 @@
-"""Shells that find data stores, connect to them and read their state."""
+"""The I/O code that finds data stores, connects to them and reads their state."""

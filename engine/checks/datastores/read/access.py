@@ -1,4 +1,4 @@
-"""Decides where and as whom to connect to a data store, and opens the connection."""
+"""Chooses the address and the account for connecting to a data store, and opens the connection."""
 
 import re
 import socket
@@ -81,7 +81,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         return next((it.port for it in self.endpoints if it.port), 0)
 
     def account_logins(self) -> list[Login]:
-        """Return the logins with the configured or the stored account."""
+        """Return the ways to log in with the monitoring account, which is either configured or saved by ``connect``."""
         user, password = self.config.user, configured_password(self.config)
         if not (user or password):
             stored = load_account(self.credentials_dir, self.service)
@@ -168,7 +168,7 @@ class StoreAccess(msgspec.Struct, frozen=True, kw_only=True):
         )
 
     def describe(self) -> Store:
-        """Return the store with the command that starts its client."""
+        """Return a ``Store`` that describes this data store, including the command that starts its client."""
         server = self.server
         program = {
             StoreType.POSTGRES: "psql",

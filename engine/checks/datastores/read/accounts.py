@@ -1,4 +1,4 @@
-"""Creates monitoring accounts through the access that the local administrator has without a password."""
+"""Creates monitoring accounts in data stores, by logging in as the local administrator without a password."""
 
 import os
 import secrets
@@ -95,7 +95,7 @@ def _statements(account: StoredAccount) -> list[str]:
 
 
 def _rabbitmq_alternative(statement: str) -> str:
-    """Return the statement for a user that exists, or for an old server without the global command."""
+    """Return the RabbitMQ command to try if the user already exists or the server is too old for global permissions."""
     return statement.replace("add_user", "change_password").replace("_globally", "")
 
 

@@ -1,4 +1,4 @@
-"""The part that all collectors of data stores share: one connection that is kept open."""
+"""The base class of the data store collectors, which keeps one connection open."""
 
 import time
 from abc import abstractmethod
@@ -97,7 +97,7 @@ class PacedReading(Generic[ValueT]):
 
 
 class StoreCollector(Collector, Generic[ConnectionT]):
-    """A collector that keeps one connection, so that it can still read a store that is full."""
+    """A collector that keeps one connection open, so that it can read a store that has run out of connections."""
 
     type: StoreType
     permission: str

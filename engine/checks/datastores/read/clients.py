@@ -47,7 +47,7 @@ class ClientDirectory:
 
     @cached_property
     def _shared_networks(self) -> dict[int, int]:
-        """A process in each namespace whose address does not identify one service."""
+        """One process from each network namespace whose IP address does not identify a single service."""
         pids = [self._server.pid] if self._server else []
         return {processes.network_of(it): it for it in pids} | {processes.network_of("self"): 0}
 

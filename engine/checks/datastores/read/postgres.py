@@ -123,7 +123,7 @@ _masked = lru_cache(maxsize=256)(mask_literals)
 
 
 class _Background(msgspec.Struct, frozen=True):
-    """The readings that change slowly."""
+    """The PostgreSQL readings that change slowly and are therefore refreshed less often."""
 
     replication: ReplicationState = ReplicationState()
     own_limits: tuple[tuple[CheckedObject, int], ...] = ()
@@ -227,7 +227,7 @@ class PostgresCollector(StoreCollector[PostgresConnection]):
                 self._keys[name] = earlier if isinstance(earlier, list) and is_locked else error
 
     def _read_sequences(self, database: str, access: StoreAccess, login: Login) -> list[KeyRange]:
-        """Read one database on a short connection, because a lasting one would block ``DROP DATABASE``."""
+        """Read one database's sequences on a temporary connection, because an open one blocks ``DROP DATABASE``."""
         try:
             connection = PostgresConnection(access, login, database)
         except AccessDeniedError:

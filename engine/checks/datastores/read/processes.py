@@ -129,7 +129,7 @@ def local_addresses(pid: int | str) -> list[str]:
 
 
 def is_on_attached_network(address: str) -> bool:
-    """Check whether this process reaches an IPv4 address without a gateway, as it does a bridge."""
+    """Check whether an IPv4 address is on a directly attached network, such as a Docker bridge."""
     routes = [it.split() for it in proc_text("self", "net/route").splitlines()[1:]]
     return any(
         ipaddress.ip_address(address)

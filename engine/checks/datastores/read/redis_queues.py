@@ -179,7 +179,7 @@ def _raise_denial(replies: Sequence[object]) -> None:
 
 
 def _queues_in(database: int, registry: bytes, members: Sequence[bytes]) -> Iterator[_Queue]:
-    """Yield the queues that a set registers. The set's key may start with an application's prefix."""
+    """Yield the job queues that are listed in a Redis set. The set's key may start with an application's prefix."""
     for member in members:
         if _CELERY_BINDING in registry:
             system, name = "Celery", member.rpartition(_CELERY_SEPARATOR)[2]

@@ -74,7 +74,7 @@ def unix_peers(pid: int) -> dict[int, int]:
 
 
 def plain_address(address: str) -> str:
-    """Return an IPv4 address that is written as IPv6 in its usual form, and any other text unchanged."""
+    """Convert an IPv4-mapped IPv6 address to plain IPv4. Return any other text unchanged."""
     try:
         return str(ipaddress.IPv6Address(address).ipv4_mapped or address)
     except ValueError:

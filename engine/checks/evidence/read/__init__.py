@@ -1,1 +1,1 @@
-"""The shells that read processes and stacks for a snapshot of evidence."""
+"""The I/O code that reads process states and stack traces for a snapshot of evidence."""

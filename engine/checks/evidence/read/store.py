@@ -45,7 +45,7 @@ class SnapshotStore:
             self._path(digest).unlink()
 
     def read(self) -> Iterator[tuple[bytes, EvidenceSnapshot]]:
-        """Yield each snapshot in both forms, newest first. A file that was changed is skipped."""
+        """Yield each stored snapshot, both encoded and decoded, newest first. A modified file is skipped."""
         for path, size in self._newest_first()[:MAX_FILES]:
             with suppress(OSError):
                 raw = path.read_bytes() if 0 < size <= MAX_SNAPSHOT_BYTES else b""

@@ -93,7 +93,7 @@ class DiskCollector(Collector):
         found: dict[str, tuple[str, Filesystem]],
         container: str = "",
     ) -> list[str]:
-        """Add the filesystems of one mount table to ``found``, and return the writable devices."""
+        """Add the filesystems of one mount table to ``found``, and return the devices that are mounted as writable."""
         mounts = self._mounts[table] = parsed.get(table) or sorted(
             parse_mounts(table), key=lambda it: (not it.is_writable, len(it.path))
         )

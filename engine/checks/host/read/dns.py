@@ -103,7 +103,7 @@ class DnsCollector(Collector):
 
 
 def _hosts_of(service: ServiceTarget) -> dict[str, str]:
-    """Return the host names in a service's environment, except those that this process inherited too."""
+    """Return the host names in a service's environment variables, except those also in this process's own."""
     with open(f"/proc/{service.pids[0]}/environ", "rb") as file:  # noqa: PTH123
         entries = file.read(proc.MAX_FILE_BYTES).decode(errors="replace").split("\0")
     pairs = (it.partition("=") for it in entries)

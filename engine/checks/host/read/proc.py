@@ -106,7 +106,7 @@ def written_files(pid: int | str) -> Iterator[tuple[str, str]]:
 def local_files(
     pid: int | str, files: Iterable[tuple[str, str]]
 ) -> Iterator[tuple[str, Mount | None, os.stat_result]]:
-    """Yield the path, the mount and the status of those of a process's ``files`` that are local."""
+    """Yield the path, mount and ``os.stat`` result of each open file in ``files``, except on network filesystems."""
     mounts: tuple[Mount, ...] = ()
     for path, descriptor in files:
         mounts = mounts or mounts_of(pid)

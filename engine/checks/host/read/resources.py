@@ -38,7 +38,7 @@ class ResourceCollector(Collector):
         self._programs_due_ms = 0
 
     def collect(self, context: CheckContext) -> CollectorResult:
-        """Read the load and the memory, and return the findings that have lasted."""
+        """Read the host's load and memory usage, and return the problems that have persisted long enough to report."""
         if context.once:
             self._read(context)
             time.sleep(ONCE_SAMPLE_S)

@@ -29,7 +29,7 @@ class Rates:
         self._began_s = self._elapsed_s = 0.0
 
     def begin(self) -> None:
-        """Start a new round. Counters that the last round did not read are forgotten."""
+        """Start a new round of counter readings, and drop the counters that the previous round did not read."""
         now_s = time.monotonic()
         self._elapsed_s, self._began_s = now_s - self._began_s, now_s
         self._before, self._now = self._now if self._elapsed_s <= MAX_GAP_S else {}, {}

@@ -32,7 +32,7 @@ class TableCollector(Collector):
         self._lasting = LastingFindings(critical_ms=5_000, warning_ms=60_000)
 
     def collect(self, context: CheckContext) -> CollectorResult:
-        """Read the host's tables and the limits of each service."""
+        """Return findings if the host or a service is near its limit of open files, threads, connections or ports."""
         usage = [*_host_tables(), *_ports("self", ""), *_tasks(context)]
         denied: list[str] = []
         for service in context.services:
@@ -90,7 +90,7 @@ def _host_tables() -> Iterator[TableUsage]:
 
 
 def _ports(pid: str, service: str) -> Iterator[TableUsage]:
-    """Yield the use of local ports in a process's network namespace, if it has enough sockets to matter."""
+    """Yield how many local ports a process's network namespace uses, unless it has too few sockets to run out."""
     port_range = "/proc/sys/net/ipv4/ip_local_port_range"
     ports = range(proc.number(port_range), proc.number(port_range, 1) + 1)
     counts = _TCP_SOCKETS.search(proc.read(f"/proc/{pid}/net/sockstat"))

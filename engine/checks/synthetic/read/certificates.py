@@ -62,7 +62,7 @@ class CertificateCollector(Collector):
         self._readings: dict[TlsEndpoint, _Reading] = {}
 
     def collect(self, context: CheckContext) -> CollectorResult:
-        """Repeat the handshakes that are due, and evaluate all known certificates."""
+        """Read the certificates of the servers that are due for a check, and return findings for all known ones."""
         self._find_endpoints(context)
         every = (*filter(None, [self._site]), *self._configured, *self._listeners)
         self._readings = {it: self._readings.get(it) or _Reading() for it in every[:MAX_ENDPOINTS]}

@@ -75,7 +75,7 @@ class FlowCollector(Collector):
         return CollectorResult()
 
     def _run(self) -> tuple[int, str] | None:
-        """Return the number of the first step that fails with the reason, or None."""
+        """Run the flow's steps. Return the first failed step's number and the reason, or None if all succeed."""
         flow, origin = self._flow, origin_of(self._flow.url)
         values = {name: _secret(name, it) for name, it in flow.secrets.items()}
         try:

@@ -88,7 +88,7 @@ class PingCollector(Collector):
             return CollectorResult(tuple(filter(None, found)))
 
     def close(self) -> None:
-        """Close the port, and record until when it was open."""
+        """Stop listening for heartbeat pings, and record when listening stopped."""
         if self._server is not None:
             self._server.stop()
             with self._lock:

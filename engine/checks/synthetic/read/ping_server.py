@@ -19,7 +19,7 @@ _REQUEST_LINE = re.compile(
 
 
 class PingServer(socketserver.ThreadingTCPServer):
-    """Passes each ping to a callback, in threads. Only the first line of a request has a meaning."""
+    """A threaded HTTP server that passes each heartbeat ping to a callback. It uses only the request line."""
 
     allow_reuse_address = daemon_threads = True
     request_queue_size = MAX_CLIENTS

@@ -42,10 +42,11 @@ class FoundLogs(msgspec.Struct):
 def find_access_logs(
     service: ServiceTarget, named: Iterable[str], candidates: Iterable[str], known: Collection[str]
 ) -> FoundLogs:
-    """Search ``service`` for access logs.
+    """Find the access logs of ``service``.
 
-    The paths in ``named`` are access logs. Those in ``candidates`` are if their lines look so.
-    ``known`` has the ``log_name`` of each log that was already recognized.
+    The paths in ``named`` always count as access logs. A path in ``candidates`` counts if its lines
+    are in an access log format. ``known`` holds the ``log_name`` of each log that was already
+    recognized.
     """
     pids = [it for pid in service.pids for it in process_tree(pid)]
     found = FoundLogs(web_server_of(pids))

@@ -31,11 +31,14 @@ class CommandBinding(OrchestratorBinding, frozen=True, forbid_unknown_fields=Tru
 
     keeps_log: ClassVar[bool] = False
     status: Argv
-    """Exits with 0 if the service is running, and with 1 to 3 if not. Its output identifies the process instance."""
+    """The command that exits with 0 if the service is running, and with 1 to 3 if not.
+
+    Its output must identify the running process.
+    """
     restart: Argv
-    """Restarts the service."""
+    """The command that restarts the service."""
     roll_back: tuple[str, ...] = ()
-    """Deploys the release that is substituted for ``{release}``."""
+    """The command that rolls the service back. ``{release}`` in the command is replaced by the release to deploy."""
     within_s: CommandTimeouts | Seconds = CommandTimeouts()
     """Command timeouts. A single number applies to ``restart`` and ``roll_back``."""
 
