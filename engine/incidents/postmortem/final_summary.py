@@ -14,8 +14,9 @@ from engine.notify.summary.builder import (
     unfrozen_by_in,
     was_escalated_in,
 )
-from engine.notify.summary.impact import MIN_IMPACT_PERMILLE, ImpactMeter
+from engine.notify.summary.impact import MIN_IMPACT_PERMILLE, ImpactMeter, estimate_logged_requests
 from engine.notify.summary.model import IncidentSummary, UserImpact
+from engine.notify.summary.traffic_impact import MIN_FAILED
 from engine.stream.state import ScreenState
 
 
@@ -30,7 +31,7 @@ def build_final_summary(
         noticed_ms=gathered.opened_ms if felt.by_page else 0,
         ended_ms=gathered.closed_ms,
         felt=gathered.traffic.applied_to(
-            _user_impact(gathered, felt, seen, began_ms),
+            _with_logged_requests(_user_impact(gathered, felt, seen, began_ms), gathered, seen),
             gathered.council.manifest.objective.subject,
             gathered.council.genesis.f,
         ),
@@ -67,6 +68,27 @@ def _user_impact(
     counted = _impact_from_history(gathered, seen, began_ms)
     is_shared = bool(gathered.before or gathered.meanwhile)
     return counted if counted.permille >= MIN_IMPACT_PERMILLE and not is_shared else UserImpact()
+
+
+def _with_logged_requests(
+    felt: UserImpact, gathered: IncidentCollector, seen: Sequence[ScreenState]
+) -> UserImpact:
+    """Add what access logs show so far to an open incident, whose requests the ledger does not count yet."""
+    is_shared = not felt.subject and (gathered.before or gathered.meanwhile)
+    if gathered.closed_ms or felt.failed or is_shared:
+        return felt
+    failed, asked = estimate_logged_requests(it for it in seen if it.at_ms >= gathered.opened_ms)
+    has_probe_failed = bool(felt.subject) and not felt.is_kept
+    if failed < MIN_FAILED or 1_000 * failed < MIN_IMPACT_PERMILLE * asked:
+        return replace(felt, is_probe_only=has_probe_failed and asked > 0)
+    permille = round(1_000 * failed / asked)
+    return replace(
+        felt if has_probe_failed else UserImpact(gathered.council.manifest.objective.subject),
+        permille=permille,
+        failed=failed,
+        asked=asked,
+        is_lower_bound=has_probe_failed and permille < felt.permille,
+    )
 
 
 def _impact_from_history(

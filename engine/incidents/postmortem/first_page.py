@@ -13,14 +13,14 @@ from engine.notify.summary.findings import is_symptom
 from engine.notify.summary.formatting import (
     capitalize_first,
     describe_change,
-    describe_failure,
     describe_losses,
     describe_no_impact,
     describe_page,
     describe_problem,
     describe_response,
+    describe_what_fails,
+    format_impact_share,
     format_time_span,
-    format_user_share,
 )
 from engine.notify.summary.impact import MIN_IMPACT_PERMILLE
 from engine.notify.summary.model import IncidentSummary, UserImpact
@@ -76,7 +76,7 @@ def _symptom(account: IncidentSummary) -> str:
     if symptom := next(filter(is_symptom, account.findings), None):
         return symptom.statement
     if account.felt.subject and not account.felt.is_kept:
-        return capitalize_first(describe_failure(account.felt.subject, over=account.is_over))
+        return capitalize_first(describe_what_fails(account.felt, over=account.is_over))
     seen = (
         account.signs[0].partition(" (usually ")[0] if account.signs else describe_problem(account)
     )
@@ -87,14 +87,16 @@ def _affected_users(account: IncidentSummary, failed_probes: int) -> str:
     felt = account.felt
     if felt.is_kept:
         return f"{capitalize_first(describe_no_impact(felt))}."
-    share = capitalize_first(format_user_share(felt.permille))
+    share = capitalize_first(format_impact_share(felt))
+    if felt.is_probe_only:
+        return "Users of the probed URL; the share of user requests that failed is unknown."
     is_measured = felt.is_counted or felt.permille >= MIN_IMPACT_PERMILLE
     if EXTERNAL_CALLER in (felt.subject, account.subject):
-        return (
-            f"{share} of all user requests."
-            if is_measured
-            else "Users: the probe of the user-facing URL failed."
-        )
+        if not is_measured:
+            return "Users: the probe of the user-facing URL failed."
+        if felt.asked:
+            return f"{share} of all user requests."
+        return f"{share} of user requests, as estimated by probes."
     if felt.subject:
         return (
             f"{share} of {felt.subject} requests." if is_measured else f"Users of {felt.subject}."

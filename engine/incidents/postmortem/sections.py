@@ -146,18 +146,23 @@ class PostmortemSections:
         by = f" The first report came from {first}." if first else ""
         return Paragraph(f"The agents detected the incident {when}.{by}")
 
+    def _probe_results(self, *, is_counted: bool) -> str:
+        """Describe the probes' results for an incident in which they measured no outage."""
+        if failed := self._told.impact.failed_probes:
+            return f"{failed} of the agents' probes failed."
+        if {permille for it in self._told.served for _, permille in it.points} == {1_000}:
+            return "The recorded probes succeeded, but they do not request every URL."
+        if is_counted:
+            return "The probes showed no outage."
+        return "No data: no probe results cover this incident."
+
     def _impact(self) -> Iterator[Block]:
         felt, account = self._told.impact, self._told.account
         is_counted = account is not None and account.felt.is_counted
         if account is not None and is_counted:
             yield Paragraph(f"According to the access logs, {describe_losses(account)}.")
         if not felt.subject:
-            known = "No data: no probe results cover this incident."
-            if is_counted:
-                known = "The probes showed no outage."
-            if felt.failed_probes:
-                known = f"{felt.failed_probes} of the agents' probes failed."
-            yield Paragraph(f"{known} The agents observed:")
+            yield Paragraph(f"{self._probe_results(is_counted=is_counted)} The agents observed:")
         elif not felt.bad:
             yield Paragraph(
                 f"No user impact was measured: {felt.evidence}. Requests that the probe does not "
@@ -183,8 +188,10 @@ class PostmortemSections:
                 how = "The agents measured this by probing the user-facing URL."
             # For an ongoing failure, the duration is known only up to the newest entry.
             least = "" if all(end_ms for _, end_ms in felt.bad) else "at least "
+            is_probe_only = account is not None and account.felt.is_probe_only
+            what = "probes" if is_probe_only else request_name(felt.subject)
             yield Paragraph(
-                f"{capitalize_first(request_name(felt.subject))} failed for "
+                f"{capitalize_first(what)} failed for "
                 f"{least}{format_elapsed(felt.bad_ms)}, {join_with_and(spans)}{more}. "
                 f"{how}"
             )
@@ -204,7 +211,7 @@ class PostmortemSections:
         marks = self._marks()
         if told.served:
             name = told.served[0].name
-            yield Plot(f"Successful requests: {name}", tuple(map(_line, told.served)), marks)
+            yield Plot(f"Successful probes: {name}", tuple(map(_line, told.served)), marks)
         if told.failing:
             yield Plot("Failed requests, by service", tuple(map(_line, told.failing)), marks)
         if not told.served and not told.failing:

@@ -16,6 +16,7 @@ from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.consensus.state_machine.state import IncidentLifecycleState, ProposalState
 from engine.core.installation import COMMAND
 from engine.core.types import (
+    FaultKind,
     IncidentAcknowledged,
     IncidentKey,
 )
@@ -44,6 +45,7 @@ from engine.notify.engine_status import (
     OpenProblem,
 )
 from engine.notify.message import MAX_TEXT_CHARACTERS, RUN_PREFIX
+from engine.notify.summary.findings import failing_routes
 from engine.notify.summary.formatting import (
     broke,
     capitalize_first,
@@ -80,6 +82,7 @@ _PROGRESS_TEXTS = {
 _PLAN_CHOSEN = frozenset(
     {IncidentStatus.DECIDED, IncidentStatus.CERTIFIED, IncidentStatus.ACTED, IncidentStatus.UNDOING}
 )
+_SYMPTOM_KINDS = frozenset({FaultKind.ERRORS, FaultKind.HANG, FaultKind.SLOW})
 
 
 def troubles(
@@ -248,7 +251,7 @@ def _impact(
     if account.felt.subject or incident.subject == subject:
         yield NotificationField(
             FieldLabel.AFFECTED,
-            "all users" if subject == EXTERNAL_CALLER else f"users of {subject}",
+            _affected_users(account) if subject == EXTERNAL_CALLER else f"users of {subject}",
         )
     elif callers:
         is_one = len(callers) == 1 and callers[0] != EXTERNAL_CALLER
@@ -256,6 +259,13 @@ def _impact(
             FieldLabel.AFFECTED,
             f"{', '.join(callers)}, which depend{'s' if is_one else ''} on {incident.subject}",
         )
+
+
+def _affected_users(account: IncidentSummary) -> str:
+    """Name the affected users. A failing probe or route does not show that all users are affected."""
+    if routes := failing_routes(account.findings):
+        return f"users of {', '.join(routes[:MAX_NAMED])}"
+    return "users of the probed URL" if account.felt.is_probe_only else "users"
 
 
 # --- Cause ----------------------------------------------------------------------------------------
@@ -272,7 +282,13 @@ def _cause(account: IncidentSummary) -> Iterator[NotificationField]:
         yield NotificationField(FieldLabel.CAUSE, "unknown")
         return
     best = account.suspects[0]
-    named = [best] if best.is_sure else account.suspects
+    # Errors, hangs and slowness of one service are one suspicion, so only the likeliest is named.
+    others = (
+        it
+        for it in account.suspects[1:]
+        if it.service != best.service or not {it.kind, best.kind} <= _SYMPTOM_KINDS
+    )
+    named = [best] if best.is_sure else [best, *others]
     yield NotificationField(
         FieldLabel.CONFIRMED if best.is_confirmed else FieldLabel.SUSPECTED,
         ", or ".join(dict.fromkeys(broke(it, over=False) for it in named)),

@@ -110,6 +110,9 @@ def open_incident_summary(
 
     It uses only facts that several agents or the engine confirm, so one Byzantine agent cannot inject text.
     """
+    if window is not None and feelings is not None:
+        is_entry = window.checks.requests.is_entry
+        feelings.has_access_log = any(is_entry(it.name) for it in council.manifest.service)
     felt = _current_impact(incident, council, feelings)
     if window is not None and feelings is not None:
         felt = _with_real_traffic(felt, incident, council, window, feelings, now_ms)
@@ -181,11 +184,16 @@ def _with_real_traffic(
     if real is None:
         return probed
     feelings.traffic[incident.key] = real
-    is_probe_failing = probed.subject and not probed.well_since_ms
-    is_lower = real.well_since_ms or real.permille < probed.permille
-    if real.permille < MIN_IMPACT_PERMILLE or (is_lower and is_probe_failing):
-        return probed  # A proxy that is down logs nothing, and a hung request is logged late.
-    return replace(real, subject=council.manifest.objective.subject, since_ms=probed.since_ms)
+    is_probe_failing = bool(probed.subject) and not probed.well_since_ms
+    if real.permille < MIN_IMPACT_PERMILLE or (real.well_since_ms and is_probe_failing):
+        return probed  # A proxy that is down logs nothing.
+    return replace(
+        real,
+        subject=council.manifest.objective.subject,
+        since_ms=probed.since_ms,
+        # A request that hangs is logged late, or as a success.
+        is_lower_bound=is_probe_failing and real.permille < probed.permille,
+    )
 
 
 def _own_services(incident: IncidentLifecycleState, council: IncidentStateMachine) -> set[str]:

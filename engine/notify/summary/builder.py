@@ -25,7 +25,7 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.notify.summary.actions import actions_taken, changes_before
-from engine.notify.summary.findings import CHECKS_BY_TITLE, findings_of
+from engine.notify.summary.findings import CHECKS_BY_TITLE, as_past, findings_of
 from engine.notify.summary.impact import PROBE_CALLER
 from engine.notify.summary.model import (
     CommitRange,
@@ -119,6 +119,7 @@ def build_summary(
     signs = incident.anomalies if seen.signs is None else seen.signs
     signs = sorted(signs, key=lambda it: -it.likelihood_permille)
     ended = incident.ended
+    texts = [as_past(it) for it in seen.findings] if is_over else seen.findings
     noticed_ms = seen.noticed_ms or seen.since_ms
     deeds = tuple(actions_taken(incident, council, noticed_ms, seen.ended_ms, seen.taken_over_by))
     in_vain = {it.service for it in deeds if it.by is ChangeInitiator.SWARM and it.helped is False}
@@ -135,7 +136,7 @@ def build_summary(
         alerts=seen.alerts,
         suspects=tuple(
             replace(it, is_sure=False) if _is_in_doubt(it, in_vain) else it
-            for it in suspects_of(incident, council, reads, seen.findings)
+            for it in suspects_of(incident, council, reads, texts)
         ),
         changes=tuple(changes_before(incident, council, noticed_ms, seen.commits)),
         called=seen.called,
@@ -149,7 +150,7 @@ def build_summary(
         is_frozen=council is not None and is_held_by_freeze(incident, council),
         frozen_ms=seen.frozen_ms,
         thawed_by=seen.thawed_by,
-        findings=findings_of(incident, council, seen.findings),
+        findings=findings_of(incident, council, texts),
     )
 
 

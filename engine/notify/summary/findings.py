@@ -5,10 +5,14 @@ result may go to an LLM. The result of ``reported_finding`` has text from the mo
 is for people only.
 """
 
+import re
 from collections.abc import Iterator, Sequence
+
+from msgspec.structs import replace
 
 from engine.checks.model import MAX_TEXT_CHARS, CheckFinding, CheckRole, FindingSeverity
 from engine.checks.registry import CHECKS
+from engine.checks.traffic.findings import ALL_ROUTES
 from engine.consensus.cluster.finding_refs import (
     check_finding_digest,
     finding_digest,
@@ -23,12 +27,14 @@ from engine.core.types import Digest, Finding, SourceKind
 from engine.notify.summary.phrases import is_finding_anomaly
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.state import WarningRow
+from engine.telemetry.check_results import TRAFFIC_PREFIX
 
 MAX_DETAILS = 12
 MAX_FINDINGS_PER_INCIDENT = 8
 CHECKS_BY_TITLE = {it.title: it for it in CHECKS.values()}
 """A diagnosis cites a finding by the title of its check."""
 _DIGEST_NAME = "sha256:"
+_RECENT_PERIOD = re.compile(r"\bin the last (?:(?=\d)|(?P<one>(?=minute|hour)))")
 
 
 def registry_finding(finding: Finding) -> ShownFinding:
@@ -89,6 +95,22 @@ def reported_finding(finding: CheckFinding, node: str) -> ShownFinding:
 
 def _line(text: str) -> str:
     return "".join(it if it.isprintable() else " " for it in text[:MAX_TEXT_CHARS])
+
+
+def as_past(finding: ShownFinding) -> ShownFinding:
+    """Reword a finding for a closed incident: ``in the last 44 s`` becomes ``within 44 s``."""
+    summary = _RECENT_PERIOD.sub(
+        lambda it: "within " if it["one"] is None else "within one ", finding.summary
+    )
+    return replace(finding, summary=summary)
+
+
+def failing_routes(findings: Sequence[ShownFinding]) -> list[str]:
+    """Return the routes that the findings name, or none if a finding is about all requests to a service."""
+    objects = [it.object for it in findings if it.check.startswith(TRAFFIC_PREFIX)]
+    is_route = (it.kind == "route" and it.name != ALL_ROUTES for it in objects)
+    names = [it.name for it in objects if not it.name.startswith(_DIGEST_NAME)]
+    return list(dict.fromkeys(names)) if all(is_route) else []
 
 
 def is_new_worst(finding: ShownFinding, other: ShownFinding) -> bool:

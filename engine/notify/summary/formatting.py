@@ -138,6 +138,20 @@ def format_user_share(permille: int) -> str:
     return f"{10 * round(permille / 100) if permille >= 95 else round(permille / 10)}%"
 
 
+def format_impact_share(felt: UserImpact) -> str:
+    """Format the share of failed requests, such as ``40%`` or ``at least 30%``. A lower bound is rounded down."""
+    if not felt.is_lower_bound or not 10 <= felt.permille < 950:
+        return format_user_share(felt.permille)
+    return f"at least {10 * (felt.permille // 100) or felt.permille // 10}%"
+
+
+def describe_what_fails(felt: UserImpact, *, over: bool) -> str:
+    """Return a phrase such as ``user requests fail``, which names the probes if only they failed."""
+    if felt.is_probe_only:
+        return f"probes of the user-facing URL {'failed' if over else 'fail'}"
+    return describe_failure(felt.subject, over=over)
+
+
 def slo_subject_name(subject: str) -> str:
     """Return the display name of the feature that the SLO covers, or "requests" if it has none."""
     return "requests" if subject == EXTERNAL_CALLER else subject
@@ -160,13 +174,12 @@ def describe_impact(account: IncidentSummary) -> str:
         return ""
     if _has_recovered(account):
         return f"{request_name(felt.subject)} succeed again"
-    share = (
-        f"{format_user_share(felt.permille)} of " if felt.permille >= MIN_IMPACT_PERMILLE else ""
-    )
+    has_share = felt.permille >= MIN_IMPACT_PERMILLE and not felt.is_probe_only
+    share = f"{format_impact_share(felt)} of " if has_share else ""
     lasted = (
         f" for {format_time_span(felt.lasted_ms)}" if felt.lasted_ms and account.is_over else ""
     )
-    return f"{share}{describe_failure(felt.subject, over=account.is_over)}{lasted}"
+    return f"{share}{describe_what_fails(felt, over=account.is_over)}{lasted}"
 
 
 def _has_recovered(account: IncidentSummary) -> bool:
@@ -237,14 +250,15 @@ def describe_losses(account: IncidentSummary) -> str:
         return f"at least {felt.failed:,} user requests failed"
     if felt.is_counted:
         share = f"{felt.permille / 10:.3g}%" if felt.permille else "less than 0.1%"
-        return f"{felt.failed:,} of {felt.asked:,} user requests failed ({share})"
+        least = "at least " if felt.is_lower_bound else ""
+        return f"{least}{felt.failed:,} of {felt.asked:,} user requests failed ({share})"
     if felt.failed:
         of_all = f" of {format_approximate(felt.asked)}" if felt.asked else ""
         return f"about {format_approximate(felt.failed)}{of_all} user requests failed"
     if felt.subject and felt.lasted_ms:
         lasted = format_time_span(felt.lasted_ms)
         return (
-            f"{request_name(felt.subject)} failed for {lasted}; the failed requests were not "
+            f"{describe_what_fails(felt, over=True)} for {lasted}; the failed requests were not "
             "counted"
         )
     return ""

@@ -7,6 +7,7 @@ requests is reported only when the failure rate comes from them too.
 
 from collections import deque
 from collections.abc import Iterable, Mapping
+from itertools import pairwise
 from math import exp
 
 from msgspec.structs import replace
@@ -14,7 +15,7 @@ from msgspec.structs import replace
 from engine.notify.summary.model import CommitRange, IncidentSummary, OffLedgerDetails, UserImpact
 from engine.notify.summary.traffic_impact import MeasuredTraffic  # noqa: TC001
 from engine.stream.findings import FindingsByIncident  # noqa: TC001
-from engine.stream.state import Health, LinkRow, ScreenState
+from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow
 
 MAX_GAP_MS = 5_000
 """Maximum gap between two state snapshots. Requests during a longer gap are not counted."""
@@ -33,6 +34,8 @@ MIN_IMPACT_PERMILLE = 20
 """Minimum share of failed requests, in per mille, that counts as user impact."""
 MAX_TRACKED_INCIDENTS = 64
 """Maximum number of incidents whose user impact is tracked."""
+RATE_ROUNDING = 0.1
+"""Request rates in state snapshots are rounded to this many requests per second."""
 PROBE_CALLER = "users"
 """Caller name of the swarm's own probe, which requests the user-facing URL every few seconds."""
 
@@ -162,6 +165,27 @@ class ImpactMeter:
         )
 
 
+def estimate_logged_requests(states: Iterable[ScreenState]) -> tuple[int, int]:
+    """Estimate the failed and the total user requests from the access log rates in state snapshots.
+
+    The row of a probed service has the rate of its access log if that exceeds the rate on its links.
+    """
+    failed = asked = 0.0
+    logged: dict[str, tuple[int, ServiceRow]] = {}
+    for before, state in pairwise(states):
+        links = before.links.values()
+        for name in {it.callee for it in links if it.caller == PROBE_CALLER}:
+            row = before.services.get(name)
+            on_links = sum(it.rate for it in links if it.callee == name)
+            if row is not None and row.rate > on_links + RATE_ROUNDING:
+                logged[name] = (before.at_ms, row)
+        for at_ms, row in logged.values():
+            if at_ms <= before.at_ms < state.at_ms <= at_ms + MAX_GAP_MS:
+                requests = row.rate * (state.at_ms - before.at_ms) / 1_000
+                asked, failed = asked + requests, failed + requests * row.errors
+    return round(failed), round(asked)
+
+
 def failing_now(state: ScreenState) -> int | None:
     """Return the current share of failed user requests in per mille, or None if not measured."""
     if state.slo is not None and state.slo.history:
@@ -195,6 +219,8 @@ class ImpactTracker:
         """The error rate in access logs that was last reported for each open incident."""
         self.measured: Mapping[str, MeasuredTraffic] = {}
         """The agents' counts of user requests, by closed incident."""
+        self.has_access_log = False
+        """Whether an access log of user requests is read, so that probes do not stand in for users."""
         self.closed_ms = 0
         """When an incident last closed. Requests that failed earlier do not belong to a new one."""
         self._open: frozenset[str] = frozenset()
@@ -240,7 +266,12 @@ class ImpactTracker:
     def of(self, incident: str, subject: str) -> UserImpact:
         """Return the user impact of an open incident so far. ``subject`` names the affected feature."""
         feeling = self._by_incident.get(incident)
-        return feeling.felt(subject, is_over=False) if feeling is not None else UserImpact(subject)
+        if feeling is None:
+            return UserImpact(subject)
+        return self._marked(feeling.felt(subject, is_over=False))
+
+    def _marked(self, felt: UserImpact) -> UserImpact:
+        return replace(felt, is_probe_only=self.has_access_log and not felt.failed)
 
     def end(self, incident: str, subject: str, *, is_shared: bool) -> UserImpact:
         """Return the total user impact of a closed incident. It is computed once and then reused.
@@ -250,7 +281,7 @@ class ImpactTracker:
         """
         feeling = self._by_incident.get(incident)
         if incident not in self.over and feeling is not None:
-            felt = feeling.felt(subject)
+            felt = self._marked(feeling.felt(subject))
             is_its_own = felt.permille >= MIN_IMPACT_PERMILLE and not is_shared
             self.over[incident] = felt if is_its_own else UserImpact()
         return self.over.get(incident, UserImpact())

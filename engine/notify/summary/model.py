@@ -33,6 +33,10 @@ class UserImpact(SummaryStruct, frozen=True):
     """If ``is_kept`` is set, the measurements that show no impact, such as ``3 probes succeeded``."""
     is_counted: bool = False
     """Whether ``failed`` and ``asked`` were counted in access logs. Without ``asked``, ``failed`` is a lower bound."""
+    is_lower_bound: bool = False
+    """Whether ``permille`` is from access logs and may be too low, because probes failed more often."""
+    is_probe_only: bool = False
+    """Whether probes failed but the fleet's access logs do not show it, so that the share of user requests is unknown."""
 
 
 class SuspectedCause(SummaryStruct, frozen=True):

@@ -1,7 +1,8 @@
 """An incident's user impact according to access logs. No I/O.
 
 A log gives a lower bound: it lacks the requests that never reached the proxy, and may show a request
-whose client gave up as a success. It therefore never lowers the impact that probes measured.
+whose client gave up as a success. A probe measures only one URL. If probes fail more often than
+logged requests, the log's rate is therefore reported as "at least".
 """
 
 from collections.abc import Collection, Iterable
@@ -77,17 +78,17 @@ class MeasuredTraffic:
     def applied_to(self, felt: UserImpact, subject: str, f: int) -> UserImpact:
         """Return the given user impact with counted requests in place of estimates, if any request failed.
 
-        If probes failed at a higher rate, keep that rate and add only the number of failed requests.
+        If probes failed at a higher rate, the result is marked as a lower bound.
         """
         failed, requests = self.totals(f) or (0, 0)
         has_probe_failed = not felt.is_kept and bool(felt.permille or felt.lasted_ms)
         if failed < (MIN_FAILED if has_probe_failed else 1):
-            return felt
+            is_probe_only = has_probe_failed and requests > 0 and not felt.failed
+            return replace(felt, is_probe_only=True) if is_probe_only else felt
         permille = round(1_000 * failed / max(requests, failed))
-        if has_probe_failed and permille < felt.permille:
-            if failed <= felt.failed:
-                return felt
-            return replace(felt, subject=subject, failed=failed, asked=0, is_counted=True)
+        is_lower_bound = has_probe_failed and permille < felt.permille
+        if is_lower_bound and failed <= felt.failed:
+            return felt  # Request metrics counted more failures than the log.
         return replace(
             felt if not felt.is_kept else UserImpact(),
             subject=subject,
@@ -95,4 +96,6 @@ class MeasuredTraffic:
             failed=failed,
             asked=max(requests, failed),
             is_counted=True,
+            is_lower_bound=is_lower_bound,
+            is_probe_only=False,
         )

@@ -68,8 +68,8 @@ def test_all_of_it_fits_into_a_narrow_panel(tmp_path: Path) -> None:
     ("permille", "whom"),
     [
         (0, "the probe of the user-facing URL failed"),
-        (400, "40% of all user requests"),
-        (990, "Nearly 100% of all user requests."),
+        (400, "40% of user requests, as estimated by probes"),
+        (990, "Nearly 100% of user requests, as estimated by probes."),
     ],
 )
 def test_a_failed_probe_is_reported_as_user_impact(

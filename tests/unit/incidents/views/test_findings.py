@@ -27,8 +27,11 @@ from engine.notify.delivery import DeliveryAction
 from engine.notify.engine_status import EngineStatusReport, FieldLabel
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.json_payload import body_of
-from engine.notify.summary.model import UserImpact
+from engine.notify.summary.findings import as_past, failing_routes
+from engine.notify.summary.formatting import describe_impact
+from engine.notify.summary.model import IncidentSummary, UserImpact
 from engine.notify.summary.traffic_impact import MeasuredTraffic
+from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.state import Health, ScreenState
 from engine.telemetry.sliding_window import USERS
 from tests.court import AGENTS, OPERATOR
@@ -200,16 +203,31 @@ def test_one_agent_cannot_change_the_counted_impact() -> None:
     assert (felt.failed, felt.asked, felt.is_kept) == (41, 100, False)
 
 
-@pytest.mark.parametrize(("logged", "shown"), [(1, (0, 0)), (40, (40, 0))])
-def test_an_access_log_never_lowers_the_impact_that_probes_measured(
-    logged: int, shown: tuple[int, int]
+@pytest.mark.parametrize(
+    ("logged", "shown"),
+    [
+        (1, "probes of the user-facing URL failed for 47 s"),
+        (106, "at least 30% of user requests failed for 47 s"),
+        (280, "nearly 100% of user requests failed for 47 s"),
+    ],
+)
+def test_a_failing_probe_does_not_stand_in_for_the_users_in_an_access_log(
+    logged: int, shown: str
 ) -> None:
     traffic = MeasuredTraffic()
     for agent in "abc":
         traffic.add(agent, ImpactMeasured(IncidentKey("site/web#1"), WEB, 280, logged))
 
-    felt = traffic.applied_to(UserImpact("users", 900, lasted_ms=47_000), "users", f=1)
-    assert (felt.permille, felt.lasted_ms, (felt.failed, felt.asked)) == (900, 47_000, shown)
+    felt = traffic.applied_to(UserImpact("user", 990, lasted_ms=47_000), "user", f=1)
+    assert describe_impact(IncidentSummary("site/web#1", "", WEB, is_over=True, felt=felt)) == shown
+
+
+def test_a_closed_incident_does_not_speak_of_the_last_seconds() -> None:
+    route = FindingObject("route", "GET /orders")
+    finding = ShownFinding("", "traffic.route_errors", route, "9 failed in the last 44 s.")
+
+    assert as_past(finding).summary == "9 failed within 44 s."
+    assert failing_routes([finding]) == ["GET /orders"]
 
 
 def test_blocked_workers_are_reported_until_the_cause_is_confirmed(tmp_path: Path) -> None:

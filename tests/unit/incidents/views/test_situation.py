@@ -72,7 +72,7 @@ def asking(mode: Policy = Policy.ASK) -> Court:
     return court
 
 
-def test_where_nothing_has_a_name_of_its_own_it_is_for_all_users(
+def test_where_nothing_has_a_name_of_its_own_it_is_for_users(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     objective = replace(MANIFEST.objective, subject=EXTERNAL_CALLER)
@@ -82,7 +82,7 @@ def test_where_nothing_has_a_name_of_its_own_it_is_for_all_users(
     court.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
     court.say(PREDICTION, IncidentCorroborated(key, (ANOMALY,)))
 
-    assert facts(only(court))["Affected"] == "all users"
+    assert facts(only(court))["Affected"] == "users"
 
 
 def test_a_message_says_what_is_broken_why_and_what_its_reader_can_do() -> None:
