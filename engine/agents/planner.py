@@ -24,6 +24,7 @@ from engine.agents.finding_anomalies import bad_requests_since
 from engine.agents.finding_diagnosis import is_futile, with_direct_cause
 from engine.agents.finding_reports import FindingReporter
 from engine.agents.impact import ImpactMeter
+from engine.agents.incident_endings import IncidentEndings
 from engine.agents.opening import (
     DEPUTY_OPENS_AFTER_MS,
     FURTHER_OPENS_AFTER_MS,
@@ -45,7 +46,7 @@ from engine.agents.probe_evidence import (
 from engine.agents.resource_kinds import known_evidence, known_hypotheses
 from engine.agents.scope import causes_of, is_about_findings, suspects
 from engine.agents.similar_incidents import weigh_by_history
-from engine.agents.sources import cited_by, sources_of, unrecovered_sources
+from engine.agents.sources import cited_by, sources_of
 from engine.agents.stopwatch import Now, Stopwatch
 from engine.agents.suppression import (
     is_overdue,
@@ -59,7 +60,7 @@ from engine.agents.timeouts import (
     adjust_deadlines,
     deadlines,
 )
-from engine.agents.verification import has_failed, is_over
+from engine.agents.verification import has_failed
 from engine.consensus.cluster.certificate import certificate_digest, sign_body
 from engine.consensus.state_machine import (
     IncidentLifecycleState,
@@ -166,6 +167,7 @@ class AgentPlanner:
         self._lookout = IncidentOpener(agent, role, council, window)
         self._findings = self._lookout.attributor.findings
         self._reporter = FindingReporter(agent, council, window)
+        self._endings = IncidentEndings(council, window, self._findings)
         self._impact = ImpactMeter(council, window)
         self._stopwatch = Stopwatch()
         self._said: set[tuple[str, ...]] = set()
@@ -194,6 +196,7 @@ class AgentPlanner:
         # Keep state for open incidents only, so that memory use is bounded.
         live = {incident.key for incident in self._council.open_incidents}
         self._stopwatch.keep_only(live)
+        self._endings.keep_only(live)
         self._said = {key for key in self._said if key[1] in live or key[1] == epoch}
         known = self._council.incidents  # A claim may not have been ordered yet.
         kept = [it for it in self._seen.items() if it[0] in live or it[0] not in known]
@@ -562,11 +565,7 @@ class AgentPlanner:
         if incident.status in underway or self.agent in attempt.recovered:
             return
         since_ms = self._stopwatch.entered(incident, now).unix_ms
-        if self._findings.keeps_open(incident):
-            return
-        if not is_over(incident, self._council, self._window, since_ms, now.unix_ms):
-            return
-        if unrecovered_sources(incident, self._council, self._window, since_ms, now.unix_ms):
+        if not self._endings.has_ended(incident, since_ms, now.unix_ms):
             return
         number = str(attempt.number)
         if self._had_gone(incident, now) and self._once("eased", incident.key, number):

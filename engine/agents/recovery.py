@@ -8,10 +8,11 @@ machine neither keeps an incident open nor counts against a fix.
 """
 
 from collections.abc import Collection
+from typing import NamedTuple
 
 from engine.agents.backlogs import growing_queue
 from engine.agents.clean_exits import has_quit_unmissed, misses_stopped
-from engine.agents.exception_surges import own_error_spike
+from engine.agents.exception_surges import ERROR_LEVELS, own_error_spike
 from engine.agents.logged_causes import CAUSE_VALID_MS, still_logs_cause
 from engine.agents.orchestrator_findings import persistent_finding
 from engine.agents.probe_evidence import probe_passes
@@ -39,6 +40,18 @@ RECENT_SPAN_MS, MIN_RECENT_REQUESTS = 3_000, 5
 NO_SERVICES: frozenset[ServiceName] = frozenset()
 
 
+class Leftovers(NamedTuple):
+    """The traces of a fault that do not count, because a check shows that the fault has ended."""
+
+    logs_until_ms: int = 0
+    """Log lines before this time are ignored."""
+    sustained: bool = False
+    """Whether sustained anomalies, which outlast their cause, are ignored."""
+
+
+NO_LEFTOVERS = Leftovers()
+
+
 def has_recovered(
     window: SlidingWindow,
     manifest: Manifest,
@@ -47,6 +60,7 @@ def has_recovered(
     about: Collection[ServiceName] = (),
     apart: Collection[ServiceName] = (),
     felt: Collection[Link] = (),
+    ignored: Leftovers = NO_LEFTOVERS,
 ) -> bool:
     """Check whether the services and their calls have returned to normal since ``since_ms``.
 
@@ -57,12 +71,12 @@ def has_recovered(
     if window.is_stale(now_ms) or now_ms - since_ms < MIN_RECOVERY_MS:
         return False
     judged = _with_callers(manifest, about) - (set(apart) - set(about))
-    if any(
+    if not ignored.sustained and any(
         it.signal.service in judged and it.likelihood_permille >= ALARM_PERMILLE
         for it in find_sustained_anomalies(window, manifest, now_ms)
     ):
         return False
-    if not all(_is_healthy(window, name, since_ms, now_ms) for name in judged):
+    if not all(_is_healthy(window, name, since_ms, now_ms, ignored) for name in judged):
         return False
     elsewhere = set(apart) - set(about)
     return all(
@@ -175,7 +189,13 @@ def _outgoing_links(
 # --- Checks of one service or link ----------------------------------------------------------------
 
 
-def _is_healthy(window: SlidingWindow, service: ServiceName, since_ms: int, now_ms: int) -> bool:
+def _is_healthy(
+    window: SlidingWindow,
+    service: ServiceName,
+    since_ms: int,
+    now_ms: int,
+    ignored: Leftovers = NO_LEFTOVERS,
+) -> bool:
     """Check whether the status, health checks, logs and alerts show ``service`` as healthy."""
     from_ms = max(since_ms, now_ms - SETTLED_SPAN_MS)
     if is_stopped(window, service) and window.knows_status(service, now_ms):
@@ -196,8 +216,10 @@ def _is_healthy(window: SlidingWindow, service: ServiceName, since_ms: int, now_
         and view.life.state is not ProcessLifecycleState.ENDED
     ):
         return False  # A job that is running again has not yet shown that it succeeds.
-    if still_logs_cause(window, service, now_ms - CAUSE_VALID_MS, now_ms) or own_error_spike(
-        window, service, now_ms
+    logs_from_ms = max(now_ms - CAUSE_VALID_MS, ignored.logs_until_ms)
+    if still_logs_cause(window, service, logs_from_ms, now_ms) or (
+        own_error_spike(window, service, now_ms)
+        and any(it.level in ERROR_LEVELS for it in window.logs(service, logs_from_ms, now_ms))
     ):
         return False  # Its log still reports the problem.
     if growing_queue(window, service, now_ms) or misses_stopped(window, service, now_ms):

@@ -32,6 +32,7 @@ def is_over(
     window: SlidingWindow,
     since_ms: int,
     now_ms: int,
+    ignored: recovery.Leftovers = recovery.NO_LEFTOVERS,
 ) -> bool:
     """Check whether the services of ``incident``, including merged ones, are back at baseline.
 
@@ -62,7 +63,9 @@ def is_over(
     if not causes and not recovery.are_healthy(window, excused, since_ms, now_ms):
         return False
     felt = _affected_user_links(incident, council.manifest)
-    return recovery.has_recovered(window, council.manifest, since_ms, now_ms, about, apart, felt)
+    return recovery.has_recovered(
+        window, council.manifest, since_ms, now_ms, about, apart, felt, ignored
+    )
 
 
 def _opened_by(incident: IncidentLifecycleState) -> set[ServiceName]:

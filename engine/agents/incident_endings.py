@@ -1,0 +1,98 @@
+"""Decides when an incident has ended, so that a later failure gets its own incident. No I/O.
+
+Log lines and sustained anomalies keep an incident open for up to a minute after its fault. If a
+check confirmed the cause, that check shows when the fault ended. Earlier log lines then no longer
+count, and once the services have recovered, a new failure ends the incident instead of joining it.
+"""
+
+from collections.abc import Collection
+
+import msgspec
+
+from engine.agents import detection
+from engine.agents.incident_findings import IncidentFindings
+from engine.agents.recovery import ALARM_PERMILLE, NO_LEFTOVERS, SETTLED_SPAN_MS, Leftovers
+from engine.agents.sources import unrecovered_sources
+from engine.agents.verification import is_over
+from engine.consensus.cluster.finding_refs import finding_digest
+from engine.consensus.state_machine import IncidentLifecycleState, IncidentStateMachine
+from engine.consensus.state_machine.cause_status import incident_cause
+from engine.core.types import Finding, IncidentKey, SignalId
+from engine.telemetry.sliding_window import SlidingWindow
+
+LOG_DELAY_MS = 2_000
+"""Time for the last log lines about a fault to arrive after the fault has ended."""
+
+
+class _ClearedCause(msgspec.Struct):
+    """What has happened since the check of an incident's confirmed cause stopped finding it."""
+
+    cleared_ms: int
+    recovered_ms: int = 0
+    """When the services were first healthy again, or 0 if they have not been."""
+    other_signals: frozenset[SignalId] = frozenset()
+    """The signals that were still anomalous at that time, such as those of another incident."""
+    is_superseded: bool = False
+    """Whether another failure has begun since the recovery."""
+
+
+class IncidentEndings:
+    """Tracks, for one agent, whether each open incident has ended."""
+
+    def __init__(
+        self, council: IncidentStateMachine, window: SlidingWindow, findings: IncidentFindings
+    ) -> None:
+        """Start with no history. The caller keeps all three arguments up to date."""
+        self._council = council
+        self._window = window
+        self._findings = findings
+        self._cleared: dict[IncidentKey, _ClearedCause] = {}
+
+    def has_ended(self, incident: IncidentLifecycleState, since_ms: int, now_ms: int) -> bool:
+        """Check whether ``incident`` has ended, by the data after ``since_ms``. Call this at each step."""
+        finding = incident_cause(self._council, incident).finding
+        if finding is None or not self._has_cleared(finding, now_ms):
+            self._cleared.pop(incident.key, None)
+            return self._has_recovered(incident, since_ms, now_ms, NO_LEFTOVERS)
+        cause = self._cleared.setdefault(incident.key, _ClearedCause(now_ms))
+        since_ms = max(since_ms, cause.cleared_ms)
+        if cause.recovered_ms:
+            failing = self._failing(cause.recovered_ms, now_ms)
+            cause.is_superseded |= not failing <= cause.other_signals
+        elif self._has_recovered(
+            incident, since_ms, now_ms, Leftovers(now_ms - SETTLED_SPAN_MS, sustained=True)
+        ):
+            cause.recovered_ms, cause.other_signals = now_ms, self._failing(now_ms, now_ms)
+        return cause.is_superseded or (
+            bool(cause.recovered_ms)
+            and self._has_recovered(
+                incident, since_ms, now_ms, Leftovers(cause.cleared_ms + LOG_DELAY_MS)
+            )
+        )
+
+    def keep_only(self, keys: Collection[IncidentKey]) -> None:
+        """Forget all incidents except those in ``keys``."""
+        self._cleared = {key: it for key, it in self._cleared.items() if key in keys}
+
+    def _has_cleared(self, finding: Finding, now_ms: int) -> bool:
+        """Check whether the check of ``finding`` no longer reports it, or only at a lower severity."""
+        checks, digest = self._window.checks, finding_digest(finding)
+        return checks.has_cleared(finding, now_ms) or any(
+            it.digest == digest and it.recorded.severity < finding.severity
+            for it in checks.current(now_ms)
+        )
+
+    def _has_recovered(
+        self, incident: IncidentLifecycleState, since_ms: int, now_ms: int, ignored: Leftovers
+    ) -> bool:
+        council, window = self._council, self._window
+        return (
+            not self._findings.keeps_open(incident)
+            and is_over(incident, council, window, since_ms, now_ms, ignored)
+            and not unrecovered_sources(incident, council, window, since_ms, now_ms)
+        )
+
+    def _failing(self, since_ms: int, now_ms: int) -> frozenset[SignalId]:
+        """Return the signals that could open an incident, by the calls and logs after ``since_ms``."""
+        found = detection.fast_anomalies(self._window, self._council.manifest, now_ms, since_ms)
+        return frozenset(it.signal for it in found if it.likelihood_permille >= ALARM_PERMILLE)

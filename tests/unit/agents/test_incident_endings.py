@@ -1,0 +1,66 @@
+"""An incident ends with its confirmed cause, and a later failure gets its own diagnosis."""
+
+import pytest
+
+from engine.checks.datastores.redis import MEMORY
+from engine.checks.model import FindingSeverity
+from engine.consensus.state_machine.cause_status import CauseStatus
+from engine.core.types import FaultKind
+from engine.telemetry.probe_failures import status_reason
+from engine.telemetry.samples import LogObservation
+from tests.unit.agents.checked_site import CHECKS, REDIS, WEB, Site
+
+OOM = ("ReplyError: OOM command not allowed when used memory > <text>.", "memory-limit")
+DENIED = ("Access denied for user <text>@<text> (using password: YES)", "credential-refused")
+
+
+def log(site: Site, line: tuple[str, str], seconds: int) -> None:
+    """Let ``web`` log a line with a known cause twice in each second."""
+    for _ in range(seconds):
+        for window in site.windows:
+            window.add(LogObservation(site.now_ms, WEB, "error", line[0], 2, line[1]))
+        site.run(1)
+
+
+def fail(site: Site, line: tuple[str, str], seconds: int) -> None:
+    site.probe_failure, site.failing_per_s = status_reason(500), 7
+    log(site, line, seconds)
+
+
+def after_full_redis() -> Site:
+    site = Site(checks={**CHECKS, MEMORY.id: MEMORY})
+    site.find(MEMORY, REDIS)
+    site.run(2)
+    fail(site, OOM, 38)
+    assert (len(site.incidents), site.cause.status) == (1, CauseStatus.CONFIRMED)
+    site.heal()
+    return site
+
+
+@pytest.mark.parametrize("still_warns", [False, True])
+def test_old_log_lines_do_not_keep_an_incident_open(*, still_warns: bool) -> None:
+    site = after_full_redis()
+    if still_warns:
+        site.find(MEMORY, REDIS, severity=FindingSeverity.WARNING)
+    site.run(15)
+    assert [it.status.is_closed for it in site.incidents] == [True]
+    site.run(60)
+    assert len(site.incidents) == 1
+
+
+@pytest.mark.parametrize("late_lines_s", [0, 6])
+def test_a_failure_after_the_recovery_is_a_new_incident(late_lines_s: int) -> None:
+    site = after_full_redis()
+    log(site, OOM, late_lines_s)
+    site.run(40 - late_lines_s)
+    assert site.incidents[0].status.is_closed == (not late_lines_s)
+
+    fail(site, DENIED, 30)
+    assert [it.status.is_closed for it in site.incidents] == [True, False]
+    assert site.cause[:3] == (CauseStatus.SUSPECTED, WEB, FaultKind.REFUSED)
+
+
+def test_an_incident_stays_open_if_users_still_fail_after_its_finding_clears() -> None:
+    site = after_full_redis()
+    fail(site, OOM, 40)
+    assert [it.status.is_closed for it in site.incidents] == [False]
