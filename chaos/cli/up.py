@@ -100,8 +100,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "--window",
         action="store_true",
-        help="also open the 3D view of the services and agents; with --plain, it is the only "
-        "interactive display",
+        help="also open the 3D view of the services and agents; add --plain to open it without the terminal console",
     )
     parser.add_argument(
         "--no-install",

@@ -85,8 +85,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=_server_address,
         metavar="HOST:PORT",
         help=(
-            "also run a redundant message bus server on this machine, on this port and the "
-            "next one; an admin must first allow it with the command node bus"
+            "also run a redundant message bus server on this machine, using the given port and the one after it; "
+            "an admin must first allow this by running 'node bus'"
         ),
     )
     add_renamed_flag(
