@@ -101,5 +101,5 @@ def _summary(report: CheckReport) -> str:
     )
     found = " and ".join(counted(*it) for it in counts if it[0]) or "no problems"
     skipped = len(_unavailable(report))
-    rest = f" {counted(skipped, 'subject')} could not be checked." if skipped else ""
+    rest = f" {counted(skipped, 'group')} of checks could not run." if skipped else ""
     return f"Found {found}.{rest}"

@@ -104,9 +104,13 @@ def _all_findings(config: Path | None, run_dir: Path | None) -> Iterator[DoctorF
         from engine.cli.doctor_heartbeats import examine_heartbeats
         from engine.cli.doctor_ledger import examine_ledger
 
-        yield from examine_instance(root)
+        heartbeats = list(examine_heartbeats(root))
+        for it in examine_instance(root):
+            # A late job is listed once, with its URL.
+            if not any(job.detail.startswith(f"{it.detail}.") for job in heartbeats):
+                yield it
         yield from examine_ledger(root)
-        yield from examine_heartbeats(root)
+        yield from heartbeats
     if run_dir is not None:
         from engine.cli.doctor_disk import examine_disk
 
@@ -175,9 +179,9 @@ def _check_demo() -> Iterator[DoctorFinding]:
         return
     postgres, lacking = server_binaries.postgres_bin_directory(), DoctorStatus.OPTIONAL
     program = postgres / "postgres" if postgres else None
-    yield _server("PostgreSQL", program, "apt-get install postgresql", lacking)
+    yield _server("demo PostgreSQL", program, "apt-get install postgresql", lacking)
     redis = server_binaries.redis_server()
-    yield _server("Redis", redis, "apt-get install redis-server", lacking)
+    yield _server("demo Redis", redis, "apt-get install redis-server", lacking)
 
 
 def _server(

@@ -86,9 +86,11 @@ def examine_notify(
         )
     if not called and not (handover and NotifierProcessConfig(handover=handover).ways):
         detail = "nobody is paged: [notify] has no paging channel"
-        yield DoctorFinding(
-            "notify", DoctorStatus.MISSING, detail, 'in [notify]: page = "pagerduty", or "mail"'
-        )
+        fix = 'in [notify]: page = "pagerduty", or "mail"'
+        if tell.webhook:
+            detail = "the webhook receives notifications, but nobody is paged: page is not set"
+            fix = 'in [notify]: page = "webhook", "pagerduty" or "mail"'
+        yield DoctorFinding("notify", DoctorStatus.MISSING, detail, fix)
 
 
 def examine_handover(handover: EscalationConfig) -> Iterator[DoctorFinding]:

@@ -310,10 +310,17 @@ def _prepare_instance(args: argparse.Namespace) -> tuple[DataPaths, int]:
         f"{COMMAND} console --data-dir {root}" if paths.apart is None else f"{COMMAND} console"
     )
     print(f"data directory {root}; open the console with: {screens}", flush=True)
-    if ends_with_terminal():
-        print(
-            "the engine stops when this terminal closes. To install it as a service, "
-            f"run: {COMMAND} connect --install {args.config}",
-            flush=True,
-        )
+    _print_lifetime(args.config)
     return paths, settings.agents
+
+
+def _print_lifetime(config: Path) -> None:
+    """Print how long the engine runs and how to install it, unless systemd has started it."""
+    if ends_with_terminal():
+        lifetime = "the engine stops when this terminal closes"
+    elif "INVOCATION_ID" not in os.environ:
+        lifetime = "the engine runs in the foreground until it is stopped"
+    else:
+        return
+    install = f"{COMMAND} connect --install {config}"
+    print(f"{lifetime}. To install it as a service, run: {install}", flush=True)

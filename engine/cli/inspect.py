@@ -2,6 +2,7 @@
 
 import argparse
 import json
+import os
 import sys
 from pathlib import Path
 
@@ -31,7 +32,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--config",
         type=Path,
         metavar="FILE",
-        help="apply the [checks] section of this settings file (default: use no settings)",
+        help="apply the [checks] section of this settings file, and use the monitoring accounts of "
+        "its instance (default: use no settings)",
     )
     parser.add_argument(
         "--supervisord",
@@ -41,6 +43,32 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         metavar="FILE",
         help="also inspect the programs of the supervisord that has this configuration file",
     )
+
+
+def find_credentials_dir(config: Path | None) -> Path | None:
+    """Return the directory with the monitoring accounts that ``connect`` stored, or None.
+
+    With a settings file, only that file's instance counts. Without one, the running instances are
+    tried first, and then the instance of the default settings file.
+    """
+    from engine.cli.instance_config import data_dir_for
+    from engine.core.paths import DataPaths
+    from engine.stream.local_instances import live_instances
+
+    running = [it.paths for it in live_instances()]
+    if config is not None:
+        running = [it for it in running if _names(it.settings_place, config)]
+    default = DataPaths(data_dir_for(config or Path("incident-commander.toml")))
+    directories = (it.actuator / "credentials" for it in (*running, default))
+    return next((it for it in directories if os.access(it, os.R_OK | os.X_OK)), None)
+
+
+def _names(path_file: Path, config: Path) -> bool:
+    """Check whether the one-line file ``path_file`` holds the path of ``config``."""
+    try:
+        return path_file.read_text(errors="replace").strip() == str(config.resolve())
+    except OSError:
+        return False
 
 
 def run(args: argparse.Namespace) -> int:
@@ -64,7 +92,8 @@ def run(args: argparse.Namespace) -> int:
     if sys.stderr.isatty():
         print("Inspecting this machine. Nothing is changed.\n", file=sys.stderr, flush=True)
     supervisord = [str(it.absolute()) for it in args.supervisord]
-    found = asyncio.run(inspect_machine(replace(config, ignore=ignore), supervisord))
+    accounts = find_credentials_dir(args.config)
+    found = asyncio.run(inspect_machine(replace(config, ignore=ignore), supervisord, accounts))
     names = [it.name for it in found.services]
     if args.json:
         print(json.dumps(report_data(found.report, names), indent=2))

@@ -3,6 +3,7 @@
 import shlex
 from collections.abc import Iterator, Sequence
 from functools import partial
+from pathlib import Path
 
 import msgspec
 
@@ -53,8 +54,13 @@ class Inspection(msgspec.Struct, frozen=True):
     report: CheckReport
 
 
-async def inspect_machine(config: ChecksConfig, supervisord: Sequence[str] = ()) -> Inspection:
-    """Find this machine's services and check them and the host. A remote Docker host is left out."""
+async def inspect_machine(
+    config: ChecksConfig, supervisord: Sequence[str] = (), credentials_dir: Path | None = None
+) -> Inspection:
+    """Find this machine's services and check them and the host. A remote Docker host is left out.
+
+    ``credentials_dir`` holds the monitoring accounts that ``connect`` stored, if there are any.
+    """
     tools = ("systemd", "supervisord", *(() if await docker_host() else ("docker",)))
     results: list[DiscoveryResult] = []
     found = await list_services(DiscoveryOptions(tools, tuple(supervisord)), results.append)
@@ -66,7 +72,7 @@ async def inspect_machine(config: ChecksConfig, supervisord: Sequence[str] = ())
     ]
     services = (*targets, *_unmanaged_servers(targets))
     report = await CheckScheduler(
-        partial(machine_collectors, config=config, credentials_dir=None),
+        partial(machine_collectors, config=config, credentials_dir=credentials_dir),
         lambda: services,
         SystemClock(),
         redact_example,

@@ -17,7 +17,7 @@ CLOCK = Check(
     condition="The finding is a warning if the host's clock is no longer synchronised with a time "
     "server. The finding is also a warning for 10 minutes after the clock jumps by 30 s "
     "or more. If the clock was never synchronised, only the `inspect` command reports a "
-    "warning.",
+    "warning, and only if a time service is installed or running.",
     unit="milliseconds",
     cause="clock-wrong",
 )
@@ -30,6 +30,8 @@ class ClockReading(msgspec.Struct, frozen=True):
     unix_ms: int
     uptime_ms: int
     is_synchronised: bool
+    has_time_service: bool = False
+    """Whether a program that synchronises the clock is installed or running. Only ``inspect`` reads this."""
 
 
 class ClockEvaluator:
@@ -54,7 +56,7 @@ class ClockEvaluator:
             summary = f"The host's clock was set {direction} by {duration(abs(step_ms))}."
             yield _finding(FindingSeverity.WARNING, summary, abs(step_ms))
         elif not reading.is_synchronised:
-            is_news = once or self._was_synchronised
+            is_news = (once and reading.has_time_service) or self._was_synchronised
             severity = FindingSeverity.WARNING if is_news else FindingSeverity.INFO
             yield _finding(severity, "The host's clock is not synchronised with a time server.", 0)
 

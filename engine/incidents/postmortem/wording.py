@@ -79,7 +79,9 @@ def why(cause: RootCauseAnalysis) -> str:
     """
     assert cause.suspect is not None, "the analysis must have a suspect"
     if cause.is_confirmed:
-        return f"{capitalize_first(cause.suspect.text)} (confirmed)"
+        # Only the first sentence is confirmed. Any further one may be an inference.
+        first, stop, rest = capitalize_first(cause.suspect.text).partition(". ")
+        return f"{first} (confirmed){stop}{rest}"
     doubt = "" if cause.is_sure else "; the evidence is weak"
     return f"{capitalize_first(cause.suspect.text)} (suspected{doubt})"
 

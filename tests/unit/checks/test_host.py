@@ -251,6 +251,13 @@ def test_the_clock_warns_when_it_jumps_or_loses_its_synchronisation():
     assert judged(1_860, 960, False) == [(WARNING, 0)]
 
 
+@pytest.mark.parametrize(("has_service", "severity"), [(False, INFO), (True, WARNING)])
+def test_inspect_warns_about_the_clock_only_if_a_time_service_should_set_it(has_service, severity):
+    reading = ClockReading(1_000, 0, is_synchronised=False, has_time_service=has_service)
+
+    assert [it.severity for it in ClockEvaluator().evaluate(reading, once=True)] == [severity]
+
+
 def test_the_local_collectors_run_here_and_report_only_their_registered_checks():
     for collector in host_collectors():
         assert set(collector.checks) <= CHECKS.keys()

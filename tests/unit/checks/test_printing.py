@@ -49,7 +49,7 @@ def test_the_text_and_the_json_name_the_problem_the_next_step_and_what_was_not_c
     assert lines[0] == "CRITICAL  /data is full. [disk.full]"
     assert {"Next: df /data", "Needs: pg_monitor", "Checked: disks."} <= set(lines)
     assert not any(it.startswith("INFO") for it in lines)
-    assert lines[-1] == "Found 1 critical problem. 1 subject could not be checked."
+    assert lines[-1] == "Found 1 critical problem. 1 group of checks could not run."
     data = json.loads(json.dumps(report_data(given, ["db"])))
     assert (data["status"], data["unavailable"][0]["permission"]) == ("critical", "pg_monitor")
     assert data["findings"][0]["object"] == {"kind": "mount", "name": "/data"}

@@ -79,5 +79,7 @@ def test_an_escalation_command_makes_a_paging_channel_unnecessary(secrets: Path)
             it.detail for it in examine_notify(tell, handover) if it.status is DoctorStatus.MISSING
         ]
 
-    assert missing(EscalationConfig()) == ["nobody is paged: [notify] has no paging channel"]
+    assert missing(EscalationConfig()) == [
+        "the webhook receives notifications, but nobody is paged: page is not set"
+    ]
     assert missing(EscalationConfig(command=("page",))) == []

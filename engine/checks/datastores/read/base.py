@@ -106,7 +106,8 @@ class StoreCollector(Collector, Generic[ConnectionT]):
     timeout_s = 20.0
 
     def __init__(self, service: str, config: DatastoreConfig, credentials_dir: Path | None) -> None:
-        self.name = f"{PRODUCT_NAMES[self.type]} {service}"
+        product = PRODUCT_NAMES[self.type]
+        self.name = product if service == product.lower() else f"{product} {service}"
         self.service = service
         self.store = Store(service, self.type)
         if config.address:

@@ -1,6 +1,7 @@
 """Rates of CPU use, CPU waiting and I/O, from the differences between two readings of ``/proc``."""
 
 import os
+import sys
 import time
 from collections.abc import Mapping, Sequence
 
@@ -40,6 +41,15 @@ class Rates:
         return max(0, value - self._before.get(name, value)) / max(self._elapsed_s, 1e-3)
 
 
+def _program_name(pid: str, name: str, *, is_service: bool) -> str:
+    """Return a process's name. If that is the start of a path, which a title set, name the program."""
+    if not name.startswith("/"):
+        return name
+    if not is_service and name == sys.executable[:15]:
+        return "Incident Commander"  # The fork server's children have this title.
+    return proc.link(f"/proc/{pid}/exe").rpartition("/")[2] or name
+
+
 def read_programs(services: Sequence[ServiceTarget], rates: Rates) -> tuple[ProgramUsage, ...]:
     """Return the usage of every program on the host."""
     owners = {str(pid): it.name for it in services for pid in proc.processes_of(it)}
@@ -52,7 +62,7 @@ def read_programs(services: Sequence[ServiceTarget], rates: Rates) -> tuple[Prog
         key, moved = f"{pid} {fields[19]}", io.get("read_bytes", 0) + io.get("write_bytes", 0)
         found.append(
             ProgramUsage(
-                name=name,
+                name=_program_name(pid, name, is_service=pid in owners),
                 pid=int(pid),
                 service=owners.get(pid, ""),
                 cpu_cores=rates.of(f"cpu {key}", int(fields[11]) + int(fields[12])) / _TICKS,
