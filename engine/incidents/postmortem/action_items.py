@@ -76,7 +76,9 @@ def derive_action_items(
     suspect = confirmed or (diagnosis.hypotheses[0] if diagnosis is not None else None)
     finding = confirmed.finding if confirmed is not None else None
     if finding is not None and finding.next_command and not incident.status.is_closed:
-        yield ActionItem(text="Look at the cause.", command=finding.next_command)
+        yield ActionItem(
+            text="To see the current state of the cause, run:", command=finding.next_command
+        )
     if suspect is not None and is_sure:
         known = CAUSES.get(told)
         exactly = (

@@ -20,6 +20,7 @@ from engine.core.types import (
     EvidenceSaved,
     ExternalNoteAdded,
     FactsRecorded,
+    FaultKind,
     FindingsCleared,
     FindingsRaised,
     FleetEdited,
@@ -168,7 +169,7 @@ def _describe_newest(operation: NewestOperation) -> str:  # noqa: C901 -- one li
             why = ", because the checks cannot run" if operation.unverified else ""
             return f"withdraws {len(operation.findings)} of its findings{why}"
         case CauseIdentified():
-            return f"has direct evidence of the cause: {operation.service or 'host'}, {operation.fault}"
+            return f"has direct evidence of the cause: {operation.service or 'host'}, {fault_in_words(operation.fault)}"
         case ImpactMeasured():
             return (
                 f"the access log of {operation.service} shows a failure for {operation.failed} of "
@@ -263,6 +264,11 @@ def _format_in_words(upgraded: CatalogueUpgraded) -> str:
         return f"format {decode_catalogue(upgraded.catalogue).label}"
     except Malformed as error:
         return f"invalid format ({error})"
+
+
+def fault_in_words(kind: FaultKind) -> str:
+    """Return the name of a fault kind, reworded if its stored spelling is not clear alone."""
+    return "resource exhaustion" if kind is FaultKind.USED_UP else kind
 
 
 def format_utc_time(at_ms: int) -> str:

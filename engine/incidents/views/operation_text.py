@@ -51,7 +51,7 @@ from engine.core.types import (
     UndoRequested,
     UndoStepExecuted,
 )
-from engine.incidents.views.later_text import describe_later, format_utc_time
+from engine.incidents.views.later_text import describe_later, fault_in_words, format_utc_time
 
 MAX_NAMED = 2
 """Maximum number of anomalies, hypotheses or reasons that are listed. The rest are only counted."""
@@ -182,7 +182,7 @@ def plan_in_words(plan: RemediationPlan) -> str:
 
 def hypothesis_in_words(hypothesis: Hypothesis) -> str:
     """Describe a hypothesis, as in ``payments crash``."""
-    return f"{hypothesis.service} {hypothesis.kind}"
+    return f"{hypothesis.service} {fault_in_words(hypothesis.kind)}"
 
 
 def signal_in_words(signal: SignalId) -> str:
@@ -232,8 +232,10 @@ def _diagnosis_in_words(diagnosed: IncidentDiagnosed) -> str:
     reasons = _listed([evidence_in_words(evidence) for evidence in best.evidence])
     ranking = [hypothesis_in_words(hypothesis) for hypothesis in diagnosed.hypotheses]
     if reasons:
-        ranking[0] += f" ({reasons})"
-    ruled_out = ", ".join(f"{it.service} {it.kind}" for it in diagnosed.ruled_out[:MAX_NAMED])
+        ranking[0] += f" (evidence and weights: {reasons})"
+    ruled_out = ", ".join(
+        f"{it.service} {fault_in_words(it.kind)}" for it in diagnosed.ruled_out[:MAX_NAMED]
+    )
     return _listed(ranking) + (f"; ruled out: {ruled_out}" if ruled_out else "")
 
 

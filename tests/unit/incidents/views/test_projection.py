@@ -173,7 +173,11 @@ def test_the_timeline_covers_an_incident_from_its_claim_to_its_end() -> None:
         ("opened", "detection-1", seen),
         ("corroborated", "prediction-1", seen),
         ("open", "council", "confirmed by 2 agents"),
-        ("diagnosed", "diagnosis-1", "payments crash (payments liveness +4.2)"),
+        (
+            "diagnosed",
+            "diagnosis-1",
+            "payments crash (evidence and weights: payments liveness +4.2)",
+        ),
         (
             "proposed",
             "resolution-1",
