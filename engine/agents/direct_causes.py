@@ -3,6 +3,9 @@
 A finding explains an incident if it is about an affected service or one of its dependencies, and if
 it began at about the same time. It *confirms* the cause only if nothing else can have led to it and
 no unrelated finding competes with it. Otherwise it is still the top suspect.
+
+A warning explains an incident only if a service logs the same cause, as it does when it cannot write
+to a full disk on which it keeps no file open.
 """
 
 from collections.abc import Collection
@@ -60,7 +63,7 @@ class DirectCause(NamedTuple):
 
 
 def find_direct_cause(window: SlidingWindow, outage: Outage, now_ms: int) -> DirectCause | None:
-    """Return the critical finding that best explains ``outage``, or None."""
+    """Return the finding that best explains ``outage``, or None."""
     manifest = window.manifest
     related = [it for it in window.checks.uncleared(now_ms) if explains(it, outage, manifest)]
     critical = window.checks.critical(now_ms)
@@ -73,7 +76,7 @@ def find_direct_cause(window: SlidingWindow, outage: Outage, now_ms: int) -> Dir
     ]
     roots = [it for it in candidates if not any(may_follow(it, by, manifest) for by in candidates)]
     if not candidates:
-        return _overload(window, outage, now_ms)
+        return _logged_warning(window, outage, now_ms) or _overload(window, outage, now_ms)
     best = min(
         roots or candidates,
         key=lambda it: (not it.service, it.onset_ms // SETTLE_MS, it.digest),
@@ -154,6 +157,40 @@ def died_by_itself(
             if it.is_cause
         )
     )
+
+
+def _logged_warning(window: SlidingWindow, outage: Outage, now_ms: int) -> DirectCause | None:
+    """Return a recent warning whose cause is logged by a service of ``outage`` or by a dependency.
+
+    The warning confirms the cause only if no other finding near that service has the same cause.
+    """
+    manifest = window.manifest
+    findings = [it for it in window.checks.current(now_ms) if it.is_cause and it.check.cause]
+    recent = [it for it in findings if not it.is_critical and onset_fits(it, outage)]
+    if not recent or outage.opened_by:
+        return None
+    for service in sorted(with_dependencies(outage.services, manifest)):
+        line = find_cause_line(window, service, now_ms)
+        if line is None:
+            continue
+        needed = with_dependencies((service,), manifest)
+        alike = [
+            it
+            for it in findings
+            if it.check.cause == line.cause
+            and (it.service in needed or _shares_machine(it, (service,), manifest))
+        ]
+        best = max((it for it in alike if it in recent), key=lambda it: it.onset_ms, default=None)
+        if best is None:
+            continue
+        is_doubtful = (
+            len(alike) > 1
+            or any(may_follow(best, it, manifest) for it in _recent(window, outage, now_ms))
+            or (may_be_effect(best) and _is_unsettled(best, window, now_ms))
+            or _has_other_death(best._replace(affected=(service,)), outage, window, now_ms)
+        )
+        return DirectCause(best, best.service or service, not is_doubtful)
+    return None
 
 
 def _overload(window: SlidingWindow, outage: Outage, now_ms: int) -> DirectCause | None:

@@ -46,7 +46,11 @@ def with_direct_cause(
     )
     evidence = next((it.evidence for it in inferred if it.service == cause.service), ())
     # A log line about another cause may be left over from an earlier incident.
-    supporting = [it for it in evidence if cause_in(it.template) in ("", check.cause)]
+    supporting = [
+        it
+        for it in evidence
+        if it.template != shown.template and cause_in(it.template) in ("", check.cause)
+    ]
     first = Hypothesis(cause.service, check.fault, permille, (shown, *supporting)[:MAX_EVIDENCE])
     others = [
         replace(it, probability_permille=it.probability_permille * (1_000 - permille) // 1_000)

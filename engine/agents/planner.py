@@ -94,7 +94,9 @@ from engine.core.types import (
     RecordedFact,
     RecoveryPrecededAction,
     ServiceName,
+    SourceKind,
     StepTimedOut,
+    SymptomSource,
     SymptomSourcesCited,
     SymptomSourcesCleared,
 )
@@ -228,6 +230,7 @@ class AgentPlanner:
         self._stopwatch.entered(incident, now)
         yield from self._corroborate(incident, now)
         yield from self._cite(incident)
+        yield from self._cite_warning(incident)
         yield from self._identify_cause(incident, now)
         yield from self._report_expired(incident, now)
         if self._council.worked_on(incident) is not None:
@@ -317,6 +320,18 @@ class AgentPlanner:
             sources = (*sources, *self._findings.sources_of(incident))[:MAX_ITEMS]
         if sources:
             yield SymptomSourcesCited(incident.key, sources)
+
+    def _cite_warning(self, incident: IncidentLifecycleState) -> Iterator[Operation]:
+        """Cite a warning that explains the incident, so that reports name its object even if it is unconfirmed."""
+        cause = self._findings.cause_of(incident)
+        if cause is None or cause.finding.is_critical or self.agent not in incident.witnesses:
+            return
+        found = cause.finding
+        if self._council.law.catalogue.allows(CauseIdentified) and self._once(
+            "cited", incident.key, found.digest.hex()
+        ):
+            source = SymptomSource(SourceKind.CHECK, found.service, found.digest)
+            yield SymptomSourcesCited(incident.key, (source,))
 
     def _identify_cause(self, incident: IncidentLifecycleState, now: Now) -> Iterator[Operation]:
         """Yield the cause that direct evidence confirms, in any status of the incident."""

@@ -8,7 +8,7 @@ from engine.agents.orchestrator_findings import has_failing_replica
 from engine.agents.routes import DEGRADED_SHARE, RECENT_MS, REMEMBERED_MS, removable_replicas
 from engine.analysis.diagnosis.internal_state import ServiceInternals
 from engine.consensus.cluster.runtime_parameters import RuntimeParameter
-from engine.core.types import FaultKind, RuntimeParameterKind, ServiceName, SignalKind
+from engine.core.types import MAX_TEXT, FaultKind, RuntimeParameterKind, ServiceName, SignalKind
 from engine.telemetry.samples import HealthCheckResult
 from engine.telemetry.series import Counts, LinkSeries
 from engine.telemetry.sliding_window import SlidingWindow
@@ -34,16 +34,19 @@ def internal_state(
         return ServiceInternals()
     if is_cut_off is None:
         is_cut_off = bool(cut_off_callers(window, service, now_ms))
+    used_up = [
+        it.check.title[:MAX_TEXT]
+        for it in window.checks.critical(now_ms)
+        if it.is_cause and it.service == service and it.check.fault is FaultKind.USED_UP
+    ]
     return ServiceInternals(
         settings_ms=settings_changed_ms(window, service, now_ms),
         waiting=max((it.waiting for it in status.blockers), default=0),
         is_full=any(it.is_full for it in status.dials)
         or any(not it.waiting for it in status.blockers)
         or any(it.kind is SignalKind.FILES and it.used >= it.limit for it in status.uses)
-        or any(
-            it.is_cause and it.service == service and it.check.fault is FaultKind.USED_UP
-            for it in window.checks.critical(now_ms)
-        ),
+        or bool(used_up),
+        full_by_check=next(iter(used_up), ""),
         # Retries caused by lost responses are not an overload.
         asked_times=0.0 if is_cut_off else _load_factor(window, service, now_ms),
         is_cut_off=is_cut_off,

@@ -55,7 +55,7 @@ CAUSES: Mapping[str, KnownCause] = {
     ),
     "database-full": KnownCause(
         "a database is out of space",
-        "enlarge the tablespace, file group or log that the log line names, or free space in it",
+        "enlarge the full tablespace, file group or log, or free space in it",
     ),
     "inodes-used-up": KnownCause(
         "a disk is out of inodes",
@@ -63,8 +63,7 @@ CAUSES: Mapping[str, KnownCause] = {
     ),
     "kernel-limit": KnownCause(
         "a kernel limit is reached",
-        "raise the kernel limit for the resource in the log line, or stop the process "
-        "that uses it up",
+        "raise that kernel limit, or stop the process that uses up the resource",
     ),
     "data-not-saved": KnownCause(
         "it cannot save its data",
@@ -103,12 +102,12 @@ CAUSES: Mapping[str, KnownCause] = {
     ),
     "permission-denied": KnownCause(
         "a permission is missing",
-        "grant the service's account the permission that the log line names",
+        "grant the service's account the missing permission",
         may_come_with_release=True,
     ),
     "rights-refused": KnownCause(
         "a permission is missing",
-        "grant the account that the service logs in with the permission that the log line names",
+        "grant the account that the service logs in with the missing permission",
         may_come_with_release=True,
     ),
     "clock-wrong": KnownCause(
@@ -121,7 +120,7 @@ CAUSES: Mapping[str, KnownCause] = {
     ),
     "settings-refused": KnownCause(
         "its configuration is invalid",
-        "correct the setting that the log line names, and restart the service",
+        "correct the invalid setting, and restart the service",
         may_come_with_release=True,
     ),
     "workers-used-up": KnownCause(
@@ -142,7 +141,7 @@ CAUSES: Mapping[str, KnownCause] = {
     ),
     "memory-limit": KnownCause(
         "a memory limit in its configuration is reached",
-        "raise the limit that the log line names, or find what uses the memory",
+        "raise the memory limit, or find what uses the memory",
         may_come_with_release=True,
         may_pass=True,
     ),

@@ -69,6 +69,8 @@ class ServiceInternals(NamedTuple):
     """Whether one of the service's instances is unresponsive while others respond."""
     named: str = ""
     """ID in ``engine.telemetry.known_causes`` of the cause that the service's log names."""
+    full_by_check: str = ""
+    """Title of the direct check that found a resource of the service used up, if one did."""
 
 
 def internal_state_evidence(service: str, inside: ServiceInternals) -> Iterator[CauseEvidence]:
@@ -77,9 +79,8 @@ def internal_state_evidence(service: str, inside: ServiceInternals) -> Iterator[
         words = f"{inside.waiting} sessions are blocked by a session that holds a lock"
         yield CauseEvidence(service, EvidenceKind.EVENTS, REPORTED_WEIGHT, words)
     if inside.is_full:
-        yield CauseEvidence(
-            service, EvidenceKind.EVENTS, REPORTED_WEIGHT, "it is full and rejects new data"
-        )
+        words = inside.full_by_check or "it is full and rejects new data"
+        yield CauseEvidence(service, EvidenceKind.EVENTS, REPORTED_WEIGHT, words)
     if inside.has_ill_run:
         yield CauseEvidence(
             service, EvidenceKind.EVENTS, REPORTED_WEIGHT, "one of its replicas is not responding"

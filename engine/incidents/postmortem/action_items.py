@@ -97,12 +97,7 @@ def derive_action_items(
             )
         )
     else:
-        yield ActionItem(
-            text=(
-                f"Find the root cause of the failure at {incident.subject}. The agents did "
-                "not identify it."
-            )
-        )
+        yield ActionItem(text="Find the root cause, which the agents did not identify.")
     if alike:
         times = len(alike) + 1
         keys = join_with_and([it.key for it in alike[-3:]])
@@ -113,7 +108,9 @@ def derive_action_items(
             )
         )
     yield from _after_a_roll_back(incident)
-    yield from _after_escalation(incident, suspect.service if suspect else incident.subject)
+    yield from _after_escalation(
+        incident, suspect.service if suspect else _subject_service(incident)
+    )
     for attempt in incident.attempts:
         if why_not := not_done_because(attempt):
             yield ActionItem(text=f"Find out why a fix could not be applied: {why_not}")
@@ -132,6 +129,12 @@ def derive_action_items(
         )
 
 
+def _subject_service(incident: IncidentLifecycleState) -> str:
+    """Return the service that ``incident`` is about, or "" if it is about an SLO, such as ``customers``."""
+    is_service = any(it.signal.service == incident.subject for it in incident.anomalies)
+    return incident.subject if is_service else ""
+
+
 def _after_a_roll_back(incident: IncidentLifecycleState) -> Iterator[ActionItem]:
     for attempt in incident.attempts:
         for action in () if attempt.undo_outcomes else completed_actions(attempt):
@@ -143,7 +146,7 @@ def _after_a_roll_back(incident: IncidentLifecycleState) -> Iterator[ActionItem]
 
 
 def _after_escalation(incident: IncidentLifecycleState, service: str) -> Iterator[ActionItem]:
-    if incident.status in (IncidentStatus.OBSERVED, IncidentStatus.UNAIDED):
+    if service and incident.status in (IncidentStatus.OBSERVED, IncidentStatus.UNAIDED):
         yield ActionItem(
             text=f"Decide whether the agents may fix {service} next time, after your approval.",
             command=f"{COMMAND} policy trust {service} ask",

@@ -1,6 +1,6 @@
 """Selects the findings that are warnings: something is at risk, but no incident is open. No I/O."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 from engine.agents.scope import scope_of
 from engine.checks.registry import CHECKS
@@ -40,7 +40,10 @@ def active_warnings(
     troubled = {name for it in incidents for name in scope_of(it, council.manifest).shows_at}
     subjects = {it.subject for it in incidents}
     found: dict[str, ActiveWarning] = {}
-    for digest, finding in sorted(recorded.items(), key=lambda it: (it[1].since_ms, it[0])):
+    cleared = cleared_ids(council, window, now_ms)
+    for digest, finding in sorted(
+        recorded.items(), key=lambda it: (it[0].hex() in cleared, it[1].since_ms, it[0])
+    ):
         shown = texts.get(digest.hex()) or registry_finding(finding)
         check, kind, node = CHECKS.get(finding.check), finding.object.kind, finding.object.node
         name = "" if kind in _SHORT_LIVED_KINDS else finding.object.name
@@ -68,12 +71,24 @@ def _is_in_maintenance(finding: ShownFinding, council: IncidentStateMachine) -> 
     return bool(concerned) and all(it in council.planned for it in concerned)
 
 
-def warning_rows(warnings: Iterable[ActiveWarning]) -> dict[str, WarningRow]:
-    """Return a UI row for each warning that has not become an incident."""
+def cleared_ids(council: IncidentStateMachine, window: SlidingWindow, now_ms: int) -> set[str]:
+    """Return the ids of the findings that the ledger still has, but that their checks no longer report.
+
+    The agents withdraw a warning only after a minute, so that it does not flap in notifications.
+    """
+    recorded = active_findings(council).items()
+    return {digest.hex() for digest, it in recorded if window.checks.has_cleared(it, now_ms)}
+
+
+def warning_rows(
+    warnings: Iterable[ActiveWarning], cleared: Collection[str] = ()
+) -> dict[str, WarningRow]:
+    """Return a UI row for each warning that has not become an incident and whose id is not in ``cleared``."""
     return {
         it.id: WarningRow(
             *(it.id, it.check, it.object.kind, it.object.name, it.summary, it.next_command),
             *(it.service, it.node, it.since_ms),
         )
         for it in (warning.finding for warning in warnings if not warning.is_incident)
+        if it.id not in cleared
     }

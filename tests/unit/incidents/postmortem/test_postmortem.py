@@ -286,7 +286,7 @@ def test_nothing_contradicts_that_a_fix_was_unsuccessful(tmp_path: Path) -> None
     assert it.tries[0].outcome == "applied, but it did not help"
     assert it.times.mend_ms is None
     assert "Payments stopped responding (suspected; the evidence is weak)" in text
-    assert "Find the root cause of the failure at checkout" in text
+    assert "Find the root cause, which the agents did not identify" in text
     assert "nobody had to act" not in text
 
 
