@@ -68,7 +68,7 @@ from engine.core.types import (
 from engine.incidents.message_trace import MessageTrace
 from engine.incidents.state_history import StateHistory, read_incident_details
 from engine.incidents.views import Projection
-from engine.incidents.views.warnings import active_warnings, warning_rows
+from engine.incidents.views.warnings import active_warnings, cleared_ids, warning_rows
 from engine.notify.summary.impact import ImpactTracker
 from engine.notify.summary.traffic_impact import MeasuredTraffic
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
@@ -659,7 +659,8 @@ class Engine:
             warnings = active_warnings(
                 self._council, self._window, self._findings.newest, self._clock.unix_ms()
             )
-            self._projection.warnings = warning_rows(warnings)
+            cleared = cleared_ids(self._council, self._window, self._clock.unix_ms())
+            self._projection.warnings = warning_rows(warnings, cleared)
             situation = situation_of(
                 self._replay,
                 self._window,
