@@ -315,10 +315,10 @@ def _prepare_instance(args: argparse.Namespace) -> tuple[DataPaths, int]:
 
 
 def _print_lifetime(config: Path) -> None:
-    """Print how long the engine runs and how to install it, unless systemd has started it."""
+    """Print how long the engine runs and how to install it, unless it runs in the background."""
     if ends_with_terminal():
         lifetime = "the engine stops when this terminal closes"
-    elif "INVOCATION_ID" not in os.environ:
+    elif os.getsid(0) != os.getpid():  # A service or a detached engine leads its own session.
         lifetime = "the engine runs in the foreground until it is stopped"
     else:
         return
