@@ -588,9 +588,7 @@ def with_timeout(known: ObservedLifecycle, at_ms: int) -> ObservedLifecycle:
     Many servers open their port first and then load the application, while requests queue up.
     """
     is_manual = known.life.by in _MANUAL_INITIATORS and known.is_coming(at_ms)
-    if not is_manual or known.is_overdue(at_ms):
-        return known
-    return msgspec.structs.replace(known, is_loading=True)
+    return msgspec.structs.replace(known, is_loading=True) if is_manual else known
 
 
 def _down_ms(known: ObservedLifecycle, now: ProcessLifecycle) -> int:

@@ -63,3 +63,14 @@ def test_a_service_that_queues_requests_may_load_for_longer(reason: str, *, is_e
 
     site.run(15)
     assert site.incidents
+
+
+def test_a_first_timeout_that_comes_late_in_a_start_opens_no_claim() -> None:
+    site = Site()
+    site.restart(WEB)
+    site.probe_failure = status_reason(502)
+    site.run(24)
+    site.fail_users()
+    site.run(16)
+
+    assert not site.incidents
