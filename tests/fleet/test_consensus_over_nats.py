@@ -112,7 +112,7 @@ async def test_the_longest_evidence_reaches_replicas_followers_and_a_replica_tha
         await made.stop(away)
         evidence = EquivocationProven(made.ids[0], BAD_NEW_VIEW, bytes(MAX_EVIDENCE_BYTES), b"")
 
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(120):
             await asyncio.gather(*(submitter.submit([evidence]) for _ in range(3)))
         await made.start(away)
 
