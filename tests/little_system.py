@@ -27,7 +27,7 @@ WORK_MS = {"front": 4.0, "shop": 9.0, "search": 30.0, "pay": 14.0, "store": 3.0}
 Record = MetricPoint | LogRecord | TraceSpan
 
 
-class Trouble:
+class ServiceFailure:
     """A fault of one service that starts at ``ONSET_S``."""
 
     def __init__(self, service: str = "", kind: str = "") -> None:
@@ -59,11 +59,11 @@ class Trouble:
 
 
 def records(
-    trouble: Trouble | None = None, seed: int = 1, *, spans: bool = True, logs: bool = True
+    trouble: ServiceFailure | None = None, seed: int = 1, *, spans: bool = True, logs: bool = True
 ) -> Iterator[Record]:
     """Yield twenty minutes of telemetry in order of arrival."""
     rng = random.Random(seed)
-    trouble = trouble or Trouble()
+    trouble = trouble or ServiceFailure()
     for step in range(STEPS):
         came: list[Record] = []
         for _ in range(3):
@@ -81,7 +81,7 @@ def records(
 
 
 def _request(
-    came: list[Record], rng: random.Random, trouble: Trouble, step: int, begin_s: float
+    came: list[Record], rng: random.Random, trouble: ServiceFailure, step: int, begin_s: float
 ) -> None:
     trace = f"{step}-{begin_s}"
 
@@ -122,7 +122,7 @@ def _request(
 
 
 def _metrics(
-    rng: random.Random, trouble: Trouble, step: int, came: list[Record]
+    rng: random.Random, trouble: ServiceFailure, step: int, came: list[Record]
 ) -> Iterator[MetricPoint]:
     at_s = (step + 1) * STEP_S - 0.01
     for service in SERVICES:
@@ -143,7 +143,7 @@ def _metrics(
 
 
 def history(
-    trouble: Trouble | None = None,
+    trouble: ServiceFailure | None = None,
     seed: int = 1,
     change: Callable[[Record], Record] = lambda record: record,
     names: Mapping[str, str] | None = None,

@@ -149,7 +149,7 @@ def one_source() -> Cases:
     from engine.analysis.diagnosis.finding import find_root_cause
     from engine.telemetry.history import History
     from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
-    from tests.little_system import CALLS, END_S, ONSET_S, SERVICES, Trouble, records
+    from tests.little_system import CALLS, END_S, ONSET_S, SERVICES, ServiceFailure, records
     from tests.unit.analysis.detection.test_kinds_of_fault import crying, killed, noticed
 
     def is_first(service: str, source: type, make: Callable[[], Iterator[object]]) -> float:
@@ -162,12 +162,14 @@ def one_source() -> Cases:
 
     for source in (TraceSpan, MetricPoint, LogRecord):
         for kind, service in TROUBLES.items():
-            make = partial(records, Trouble(service, kind))
+            make = partial(records, ServiceFailure(service, kind))
             yield f"{source.__name__} {kind}", partial(is_first, service, source, make)
         yield f"{source.__name__} killed", partial(is_first, "pay", source, partial(killed, "pay"))
 
     def is_noticed(kind: str) -> float:
-        traces = (it for it in records(Trouble(TROUBLES[kind], kind)) if isinstance(it, TraceSpan))
+        traces = (
+            it for it in records(ServiceFailure(TROUBLES[kind], kind)) if isinstance(it, TraceSpan)
+        )
         return float(bool(noticed(traces)[0]))
 
     yield from ((f"traces, {kind}, noticed", partial(is_noticed, kind)) for kind in TROUBLES)
@@ -193,10 +195,10 @@ def counted_alarms() -> Cases:
     from msgspec.structs import replace
 
     from engine.telemetry.records import MetricPoint
-    from tests.little_system import ONSET_S, Record, Trouble, records
+    from tests.little_system import ONSET_S, Record, ServiceFailure, records
     from tests.unit.analysis.detection.test_kinds_of_fault import noticed
 
-    def half_each(trouble: Trouble, *busy: str) -> float:
+    def half_each(trouble: ServiceFailure, *busy: str) -> float:
         def told(it: Record) -> Record:
             is_hit = isinstance(it, MetricPoint) and it.service in busy and it.metric == "cpu_pct"
             return replace(it, value=4 * it.value) if is_hit and it.t >= ONSET_S else it
@@ -206,8 +208,8 @@ def counted_alarms() -> Cases:
         return ((len(alarms) == bool(trouble.kind) + len(busy)) + _soon(took_s, 180)) / 2
 
     for kind in ("hot", "slow", "failing"):
-        yield kind, partial(half_each, Trouble("pay", kind))
-    yield "two at once", partial(half_each, Trouble(), "search", "store")
+        yield kind, partial(half_each, ServiceFailure("pay", kind))
+    yield "two at once", partial(half_each, ServiceFailure(), "search", "store")
 
 
 def live_fleet() -> Cases:

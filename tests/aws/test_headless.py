@@ -51,11 +51,11 @@ async def test_an_alarm_is_remediated_on_aws_and_the_ledger_copy_verifies(
         await until(lambda: monitored_s(paths) > 15, 60)  # A new service is not evaluated yet.
         os.kill(sick, signal.SIGUSR1)
 
-        def mended() -> bool:
+        def is_fixed() -> bool:
             watch.poll()
             return watch.council is not None and watch.council.closed > 0
 
-        await until(mended, 90)
+        await until(is_fixed, 90)
         assert watch.council is not None
         [incident] = watch.council.incidents.values()
         assert incident.status is IncidentStatus.RECOVERED

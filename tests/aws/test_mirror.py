@@ -34,8 +34,8 @@ from engine.core.signing import Ed25519Verifier
 from engine.core.types import LedgerEntry
 from infra.localaws import LocalAws, RunningEmulator
 from lab.bench.aws import make_ledger_table
-from tests.court import Court, restart
-from tests.unit.consensus.ledger.notary import Notary
+from tests.cluster_harness import ClusterHarness, restart
+from tests.unit.consensus.ledger.ledger_writer import Notary
 
 pytestmark = [pytest.mark.fleet, pytest.mark.timeout(300)]
 
@@ -57,10 +57,10 @@ def table_for_ledger(aws: RunningEmulator, name: str) -> Client:
 
 def _resolved_ledger(folder: Path, extra: int = 0) -> tuple[Notary, Path]:
     """Build the ledger of a resolved incident, followed by ``extra`` null batches."""
-    court = Court()
-    court.run_to_acted(restart())
-    court.recover()
-    notary = Notary(court, folder)
+    harness = ClusterHarness()
+    harness.run_to_acted(restart())
+    harness.recover()
+    notary = Notary(harness, folder)
     first = len(notary.entries) + 1
     notary.entries += [notary.entry(number) for number in range(first, first + extra)]
     return notary, notary.database()
@@ -221,7 +221,7 @@ def test_a_transaction_takes_the_consecutive_entries_that_fit() -> None:
 
 
 async def test_an_entry_longer_than_an_item_comes_back_whole(aws: RunningEmulator) -> None:
-    genesis = Court().genesis
+    genesis = ClusterHarness().genesis
     client = table_for_ledger(aws, "long")
     entries = [LedgerEntry(number, 0, (bytes([number]) * 700_000,), ()) for number in (1, 2, 3)]
     rows = [

@@ -3,16 +3,16 @@
 import pytest
 
 from controlroom.console.app import ConsoleApp
-from tests.hurried import Hurry, hurried
+from tests.fast_clock import FastClock, fast_time
 
-__all__ = ["hurried"]
+__all__ = ["fast_time"]
 
 
 @pytest.fixture(autouse=True)
-def _one_time(hurried: Hurry, monkeypatch: pytest.MonkeyPatch) -> None:
+def _one_time(fast_time: FastClock, monkeypatch: pytest.MonkeyPatch) -> None:
     """Patch the fast clock into modules that bound the clock at import time."""
-    monkeypatch.setattr("textual._time.get_time", hurried.monotonic)
-    monkeypatch.setattr("textual._wait.monotonic", hurried.monotonic)
+    monkeypatch.setattr("textual._time.get_time", fast_time.monotonic)
+    monkeypatch.setattr("textual._wait.monotonic", fast_time.monotonic)
     monkeypatch.setitem(
-        ConsoleApp.__init__.__kwdefaults__ or {}, "monotonic_ns", hurried.monotonic_ns
+        ConsoleApp.__init__.__kwdefaults__ or {}, "monotonic_ns", fast_time.monotonic_ns
     )

@@ -7,14 +7,14 @@ from pathlib import Path
 
 from controlroom.console.app import ConsoleApp
 from engine.incidents.ask.flow import generate_answers
-from tests import story
+from tests import incident_states
 from tests.console.test_console import Stage, press, whole_screen
-from tests.unit.incidents.postmortem.clerk import mended, write_down
+from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 from tests.until import until
 
 
 async def test_a_question_is_answered_and_the_answer_gets_better(tmp_path: Path) -> None:
-    ledger, goes_on = write_down(mended(), tmp_path / "past"), threading.Event()
+    ledger, goes_on = write_ledger(fixed_crash(), tmp_path / "past"), threading.Event()
 
     def answer(text: str, width: int) -> Iterator[str]:
         yield from generate_answers(ledger, text, width)
@@ -22,10 +22,10 @@ async def test_a_question_is_answered_and_the_answer_gets_better(tmp_path: Path)
         yield "a model's words"
 
     stage = Stage(tmp_path)
-    async with stage.engine(story.calm()):
+    async with stage.engine(incident_states.calm()):
         app = ConsoleApp(stage.place, zone=UTC, answer=answer)
         async with app.run_test(size=(140, 45)) as pilot:
-            await until(lambda: app.store.live == story.calm())
+            await until(lambda: app.store.live == incident_states.calm())
             await press(pilot, "e", *"payments", "enter")
             await until(lambda: "Payments crashed (suspected)" in whole_screen(app))
             goes_on.set()
@@ -42,10 +42,10 @@ async def test_one_key_rates_whether_the_llm_answer_helped(tmp_path: Path) -> No
         return judged.append if text == "cart" else None
 
     stage = Stage(tmp_path)
-    async with stage.engine(story.calm()):
+    async with stage.engine(incident_states.calm()):
         app = ConsoleApp(stage.place, zone=UTC, answer=answer)
         async with app.run_test(size=(140, 45)) as pilot:
-            await until(lambda: app.store.live == story.calm())
+            await until(lambda: app.store.live == incident_states.calm())
             await press(pilot, "e", *"orders", "enter")
             await until(lambda: "about orders" in whole_screen(app))
             await press(pilot, "plus", "escape", "e", *"cart", "enter")
@@ -57,13 +57,13 @@ async def test_one_key_rates_whether_the_llm_answer_helped(tmp_path: Path) -> No
 
 async def test_an_unanswerable_question_shows_the_reason(tmp_path: Path) -> None:
     stage = Stage(tmp_path)
-    async with stage.engine(story.calm()):
+    async with stage.engine(incident_states.calm()):
         app = ConsoleApp(
             stage.place,
             zone=UTC,
             answer=lambda text, width: generate_answers(tmp_path / "none", text, width),
         )
         async with app.run_test(size=(140, 45)) as pilot:
-            await until(lambda: app.store.live == story.calm())
+            await until(lambda: app.store.live == incident_states.calm())
             await press(pilot, "e", "enter")
             await until(lambda: "no ledger found" in whole_screen(app))

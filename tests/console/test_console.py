@@ -41,7 +41,7 @@ from engine.stream.local_instances import EngineLocator
 from engine.stream.recording import RecordedState, StreamRecording
 from engine.stream.state import ScreenState
 from engine.stream.wire import CommandReply, SignedCommand
-from tests import story
+from tests import incident_states
 from tests.until import until
 
 if TYPE_CHECKING:
@@ -50,10 +50,15 @@ if TYPE_CHECKING:
 
 def waiting_plan() -> ScreenState:
     """Return a state with a plan that needs an operator's approval."""
-    state = story.calm()
-    for step in (story.failing, story.opened, story.corroborated, story.diagnosed):
+    state = incident_states.calm()
+    for step in (
+        incident_states.failing,
+        incident_states.opened,
+        incident_states.corroborated,
+        incident_states.diagnosed,
+    ):
         state = step(state)
-    return story.proposed(state, ask=True)
+    return incident_states.proposed(state, ask=True)
 
 
 class Stage:
@@ -64,7 +69,7 @@ class Stage:
         self.key = Ed25519Signer.load_or_create(self.paths.operator_key)
         members = tuple(
             AgentMember(AgentId(AuthorId(name)), AgentRole(role), bytes([place]) * 32)
-            for place, (name, role) in enumerate(story.AGENTS.items())
+            for place, (name, role) in enumerate(incident_states.AGENTS.items())
         )
         operators = {AuthorId("anna"): self.key.public_key}
         digests = (NO_DIGEST, NO_DIGEST, NO_DIGEST)
@@ -138,7 +143,7 @@ async def press(pilot: "Pilot[ExitChoice]", *keys: str) -> None:
 
 
 async def test_a_replay_is_labelled_and_accepts_no_commands() -> None:
-    frames = tuple(RecordedState(0, state) for state in story.story())
+    frames = tuple(RecordedState(0, state) for state in incident_states.story())
     place = RecordingSource(StreamRecording("ledger.sqlite", frames), time.monotonic_ns)
     app = ConsoleApp(place, zone=UTC)
     async with app.run_test(size=(140, 45)) as pilot:
@@ -173,7 +178,7 @@ async def test_the_top_line_shows_the_cause_and_severity(
 
 
 async def test_at_140_columns_everything_is_there(stage: Stage) -> None:
-    async with stage.both(story.story()[-1]) as (_, app, _):
+    async with stage.both(incident_states.story()[-1]) as (_, app, _):
         await until(lambda: "recovered" in text_of(app, "timeline"))
 
         assert "◆" not in text_of(app, "fleet")
@@ -185,7 +190,7 @@ async def test_at_140_columns_everything_is_there(stage: Stage) -> None:
 
 
 async def test_the_fleet_panel_shows_which_service_affects_which(stage: Stage) -> None:
-    async with stage.both(story.failing(story.calm())) as (_, app, _):
+    async with stage.both(incident_states.failing(incident_states.calm())) as (_, app, _):
         await until(lambda: "broken" in text_of(app, "fleet"))
         rows = {row.split()[0]: row for row in text_of(app, "fleet").splitlines() if row.split()}
 
@@ -207,7 +212,7 @@ async def test_a_small_terminal_drops_what_matters_least(
 
 
 async def test_a_terminal_below_the_minimum_size_shows_a_notice(stage: Stage) -> None:
-    async with stage.both(story.calm(), (50, 12)) as (_, app, _):
+    async with stage.both(incident_states.calm(), (50, 12)) as (_, app, _):
         await until(lambda: "60×16" in whole_screen(app))
 
 
@@ -217,7 +222,7 @@ async def test_it_starts_without_an_engine_and_waits_visibly(stage: Stage) -> No
         assert "not up yet" in text_of(app, "banners")
         assert "no engine" in text_of(app, "top")
 
-        async with stage.engine(story.calm()):
+        async with stage.engine(incident_states.calm()):
             await until(lambda: "NO INCIDENT" in text_of(app, "top"))
             assert text_of(app, "banners") == ""
         await until(lambda: "data as of" in text_of(app, "banners"))
@@ -225,7 +230,7 @@ async def test_it_starts_without_an_engine_and_waits_visibly(stage: Stage) -> No
 
 
 async def test_a_freeze_is_shown_in_a_banner(stage: Stage) -> None:
-    state = story.calm()
+    state = incident_states.calm()
     assert state.swarm is not None
     frozen = replace(state, swarm=replace(state.swarm, frozen=True), notices=("quorum lost",))
     async with stage.both(frozen) as (_, app, _):
@@ -237,7 +242,7 @@ async def test_status_is_never_shown_by_colour_alone(
     stage: Stage, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("NO_COLOR", "1")
-    async with stage.both(story.failing(story.calm())) as (_, app, _):
+    async with stage.both(incident_states.failing(incident_states.calm())) as (_, app, _):
         await until(lambda: "✖ broken" in text_of(app, "fleet"))
         assert "▲ warn" in text_of(app, "fleet")
         assert "✖ red" in text_of(app, "slo")
@@ -375,7 +380,7 @@ async def test_refuse_take_over_and_note_are_signed_and_sent(stage: Stage) -> No
 
 
 async def test_space_freezes_and_unfreezes_after_one_confirmation(stage: Stage) -> None:
-    state = story.calm()
+    state = incident_states.calm()
     assert state.swarm is not None
     async with stage.both(state) as (hub, app, pilot):
         await press(pilot, "space", "enter")
@@ -393,28 +398,28 @@ async def test_space_freezes_and_unfreezes_after_one_confirmation(stage: Stage) 
 
 async def test_a_rejected_command_is_reported(stage: Stage) -> None:
     stage.refuse_with = "the bus is down"
-    async with stage.both(story.calm()) as (_, app, pilot):
+    async with stage.both(incident_states.calm()) as (_, app, pilot):
         await press(pilot, "space", "y")
         await until(lambda: any("the bus is down" in n.message for n in app._notifications))
 
 
 async def test_a_missing_signing_key_is_reported_and_nothing_is_sent(stage: Stage) -> None:
     stage.paths.operator_key.unlink()
-    async with stage.both(story.calm()) as (_, app, pilot):
+    async with stage.both(incident_states.calm()) as (_, app, pilot):
         await press(pilot, "space", "y")
         await until(lambda: any("cannot read the key" in n.message for n in app._notifications))
         assert stage.commands == []
 
 
 async def test_keys_that_do_not_currently_apply_do_nothing(stage: Stage) -> None:
-    async with stage.both(story.calm()) as (_, app, pilot):
+    async with stage.both(incident_states.calm()) as (_, app, pilot):
         for key in ("a", "r", "t", "u", "n"):
             await press(pilot, key)
             assert not isinstance(app.screen, ChoiceDialog | NoteInput)
 
 
 async def test_pause_holds_the_screen_while_the_engine_goes_on(stage: Stage) -> None:
-    frames = story.story()
+    frames = incident_states.story()
     async with stage.both(frames[0]) as (hub, app, pilot):
         await press(pilot, "p")
         for frame in frames[1:4]:
@@ -432,7 +437,7 @@ async def test_pause_holds_the_screen_while_the_engine_goes_on(stage: Stage) -> 
 
 
 async def test_y_copies_the_chosen_entry_whole(stage: Stage) -> None:
-    async with stage.both(story.story()[4]) as (_, app, pilot):
+    async with stage.both(incident_states.story()[4]) as (_, app, pilot):
         await until(lambda: "diagnosed" in text_of(app, "timeline"))
         await press(pilot, "up", "y")
 
@@ -441,7 +446,7 @@ async def test_y_copies_the_chosen_entry_whole(stage: Stage) -> None:
 
 
 async def test_enter_shows_an_entry_with_its_evidence(stage: Stage) -> None:
-    async with stage.both(story.story()[4]) as (_, app, pilot):
+    async with stage.both(incident_states.story()[4]) as (_, app, pilot):
         await until(lambda: "diagnosed" in text_of(app, "timeline"))
         await press(pilot, "up", "enter")
         assert isinstance(app.screen, Details)
@@ -450,7 +455,7 @@ async def test_enter_shows_an_entry_with_its_evidence(stage: Stage) -> None:
 
 
 async def test_the_keys_are_listed_from_the_bindings(stage: Stage) -> None:
-    async with stage.both(story.calm()) as (_, app, pilot):
+    async with stage.both(incident_states.calm()) as (_, app, pilot):
         await press(pilot, "question_mark")
         await until(lambda: isinstance(app.screen, Details) and "Take over" in whole_screen(app))
 

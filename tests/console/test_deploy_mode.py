@@ -20,7 +20,7 @@ from engine.stream.deploy_commands import DeployCommand, DeployVerb
 from engine.stream.direct_commands import DirectCommandVerifier
 from engine.stream.state import DeployRow, Health, ScreenState
 from engine.stream.wire import CommandReply, SignedCommand
-from tests import story
+from tests import incident_states
 from tests.console.test_console import Stage, press, whole_screen
 from tests.until import until
 
@@ -54,7 +54,7 @@ def row(environment: str = "local", **changes: object) -> DeployRow:
 
 
 def with_deploys(*rows: DeployRow) -> ScreenState:
-    return replace(story.calm(), deploys={each.environment: each for each in rows})
+    return replace(incident_states.calm(), deploys={each.environment: each for each in rows})
 
 
 @dataclass

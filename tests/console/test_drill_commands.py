@@ -20,12 +20,12 @@ from engine.stream.direct_commands import DirectCommandVerifier
 from engine.stream.drill_commands import DrillCommand
 from engine.stream.state import DrillRow, ScreenState
 from engine.stream.wire import CommandReply, SignedCommand
-from tests import story
+from tests import incident_states
 from tests.console.test_console import Stage, press
 from tests.until import until
 
 OFFERS = ("kill-payments the payments service is killed", "quiet nothing is broken")
-IDLE = replace(story.calm(), drill=DrillRow(running=False, offers=OFFERS))
+IDLE = replace(incident_states.calm(), drill=DrillRow(running=False, offers=OFFERS))
 RUNNING = replace(IDLE, drill=DrillRow(running=True, text="against this fleet", offers=OFFERS))
 
 
@@ -102,11 +102,11 @@ def test_the_available_drills_depend_on_the_state() -> None:
     assert [offer.name for offer in available_drills(IDLE)] == ["kill-payments", "quiet"]
     assert available_drills(IDLE)[1].summary == "nothing is broken"
     assert drill_blocker(IDLE) == ""
-    assert "drills are not allowed" in drill_blocker(story.calm())
+    assert "drills are not allowed" in drill_blocker(incident_states.calm())
     assert "already running" in drill_blocker(RUNNING)
-    assert "is open" in drill_blocker(story.opened(story.failing(IDLE)))
+    assert "is open" in drill_blocker(incident_states.opened(incident_states.failing(IDLE)))
     assert finished_drill(ScreenState(), IDLE) is None
-    assert 0 <= seed_of(story.START_MS) < 10_000
+    assert 0 <= seed_of(incident_states.START_MS) < 10_000
 
 
 def test_a_command_is_valid_once_for_a_minute_and_only_from_an_operator(tmp_path: Path) -> None:
@@ -114,7 +114,7 @@ def test_a_command_is_valid_once_for_a_minute_and_only_from_an_operator(tmp_path
     genesis = read_genesis(stage.paths.genesis)
     operator = stage.place.operator()
     desk = DirectCommandVerifier(genesis, Ed25519Verifier())
-    now_ms = story.START_MS
+    now_ms = incident_states.START_MS
     command = operator.drill("quiet", 7, now_ms)
 
     with pytest.raises(Malformed, match="has expired"):

@@ -13,7 +13,7 @@ from controlroom.console.fleets_app import FleetsApp
 from controlroom.console.fleets_screen import FleetScreen, FleetsScreen
 from controlroom.console.panel import Panel
 from controlroom.shared.fleet_poller import FleetEndpoint, FleetPoller
-from tests import story
+from tests import incident_states
 from tests.console.test_console import Stage, press, waiting_plan
 from tests.until import until
 
@@ -34,9 +34,12 @@ class Two:
     @asynccontextmanager
     async def console(self) -> AsyncGenerator[tuple[FleetsApp, "Pilot[ExitChoice]"]]:
         """Run the console, showing the fleet list."""
-        watch = FleetPoller(self.known, lambda: story.START_MS)
+        watch = FleetPoller(self.known, lambda: incident_states.START_MS)
         app = FleetsApp(
-            watch, lambda it: ConsoleTarget(it.place), zone=UTC, unix_ms=lambda: story.START_MS
+            watch,
+            lambda it: ConsoleTarget(it.place),
+            zone=UTC,
+            unix_ms=lambda: incident_states.START_MS,
         )
         async with app.run_test(size=(140, 30)) as pilot:
             await pilot.pause()
@@ -65,7 +68,7 @@ def shown(app: FleetsApp, panel: str) -> str:
 async def test_the_worst_fleet_is_listed_first_and_opens_like_a_single_fleet(two: Two) -> None:
     books, shop = two.stages.values()
     async with (
-        books.engine(story.calm()),
+        books.engine(incident_states.calm()),
         shop.engine(waiting_plan()) as hub,
         two.console() as (app, pilot),
     ):
@@ -87,7 +90,7 @@ async def test_the_worst_fleet_is_listed_first_and_opens_like_a_single_fleet(two
 
         await press(pilot, "escape")
         assert isinstance(app.screen, FleetsScreen)
-        hub.publish(story.calm())
+        hub.publish(incident_states.calm())
         await until(lambda: "user impact" not in listed(app)[0])
         # The fleet is no longer streamed at the full rate.
         await until(lambda: [it.name for it in app.workers] == ["fleets"])
@@ -96,8 +99,8 @@ async def test_the_worst_fleet_is_listed_first_and_opens_like_a_single_fleet(two
 async def test_a_failure_in_another_fleet_is_shown_while_one_fleet_is_open(two: Two) -> None:
     books, shop = two.stages.values()
     async with (
-        books.engine(story.calm()),
-        shop.engine(story.calm()) as hub,
+        books.engine(incident_states.calm()),
+        shop.engine(incident_states.calm()) as hub,
         two.console() as (app, pilot),
     ):
         await until(lambda: sum("healthy" in row for row in listed(app)) == 2)
@@ -112,8 +115,8 @@ async def test_a_failure_in_another_fleet_is_shown_while_one_fleet_is_open(two: 
 
 async def test_a_disconnected_engine_is_never_shown_as_healthy(two: Two) -> None:
     books, shop = two.stages.values()
-    async with books.engine(story.calm()), two.console() as (app, _):
-        async with shop.engine(story.calm()):
+    async with books.engine(incident_states.calm()), two.console() as (app, _):
+        async with shop.engine(incident_states.calm()):
             await until(lambda: sum("healthy" in row for row in listed(app)) == 2)
         await until(lambda: "○ unreachable" in listed(app)[0])
 

@@ -15,9 +15,9 @@ from controlroom.shared.playback import Playback
 from engine.incidents.postmortem.history import IncidentHistory
 from engine.stream.recording import RecordedState, StreamRecording
 from engine.stream.state import ScreenState
-from tests import story
+from tests import incident_states
 from tests.console.test_console import Stage, press, whole_screen
-from tests.unit.incidents.postmortem.clerk import mended, passing, write_down
+from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, passing, write_ledger
 from tests.until import until
 
 SECOND = 1_000_000_000
@@ -26,9 +26,9 @@ SECOND = 1_000_000_000
 @pytest.fixture
 def ledger(tmp_path: Path) -> Path:
     """Return a ledger with a fixed crash and an incident that resolved by itself."""
-    court = mended()
-    passing(court)
-    return write_down(court, tmp_path / "past")
+    harness = fixed_crash()
+    passing(harness)
+    return write_ledger(harness, tmp_path / "past")
 
 
 @asynccontextmanager
@@ -50,7 +50,7 @@ async def history(tmp_path: Path, ledger: Path, state: ScreenState, size=(140, 4
 async def test_past_incidents_are_listed_with_the_timeline_of_the_selected_one(
     tmp_path: Path, ledger: Path, size: tuple[int, int]
 ) -> None:
-    async with history(tmp_path, ledger, story.calm(), size) as (app, pilot):
+    async with history(tmp_path, ledger, incident_states.calm(), size) as (app, pilot):
         await press(pilot, "down", "down")
         await until(lambda: "requests failed" in whole_screen(app))
 
@@ -61,7 +61,7 @@ async def test_past_incidents_are_listed_with_the_timeline_of_the_selected_one(
 
 
 async def test_a_search_filters_as_you_type(tmp_path: Path, ledger: Path) -> None:
-    async with history(tmp_path, ledger, story.calm()) as (app, pilot):
+    async with history(tmp_path, ledger, incident_states.calm()) as (app, pilot):
         await press(pilot, "slash", *"crash")
         await until(lambda: "1 of 2 incidents" in whole_screen(app))
 
@@ -72,7 +72,7 @@ async def test_a_search_filters_as_you_type(tmp_path: Path, ledger: Path) -> Non
 
 
 async def test_an_incident_is_opened_and_scrubbed(tmp_path: Path, ledger: Path) -> None:
-    async with history(tmp_path, ledger, story.calm()) as (app, pilot):
+    async with history(tmp_path, ledger, incident_states.calm()) as (app, pilot):
         await press(pilot, "slash", *"crash", "enter", "enter")
         await until(lambda: isinstance(app.screen, PastScreen))
         await until(lambda: "UNCONFIRMED" in whole_screen(app))
@@ -93,7 +93,7 @@ async def test_an_incident_is_opened_and_scrubbed(tmp_path: Path, ledger: Path) 
 async def test_a_current_failure_is_visible_while_viewing_history(
     tmp_path: Path, ledger: Path
 ) -> None:
-    now = story.opened(story.failing(story.calm()))
+    now = incident_states.opened(incident_states.failing(incident_states.calm()))
     async with history(tmp_path, ledger, now) as (app, pilot):
         assert "now: ✖" in whole_screen(app)
         await press(pilot, "enter")
@@ -104,7 +104,7 @@ async def test_a_current_failure_is_visible_while_viewing_history(
 
 async def test_unreadable_history_is_reported(tmp_path: Path) -> None:
     stage = Stage(tmp_path)
-    async with stage.engine(story.calm()):
+    async with stage.engine(incident_states.calm()):
         app = ConsoleApp(
             stage.place, zone=UTC, past=lambda: IncidentHistory(tmp_path / "none", tmp_path)
         )
@@ -118,7 +118,7 @@ async def test_unreadable_history_is_reported(tmp_path: Path) -> None:
 
 def playback(*lengths: int) -> Playback:
     """Return a playback with one frame per second and timelines of the given lengths."""
-    rows = story.story()[-1].timeline
+    rows = incident_states.story()[-1].timeline
     frames = (
         RecordedState(place * SECOND, ScreenState(at_ms=1_000 * place, timeline=rows[:length]))
         for place, length in enumerate(lengths)
@@ -134,7 +134,7 @@ def test_a_playback_begins_with_the_first_thing_that_happened() -> None:
 
 
 def test_a_playback_begins_with_its_own_incident_where_another_one_ends_before() -> None:
-    [shown, *_] = [it for it in story.story() if it.incident is not None]
+    [shown, *_] = [it for it in incident_states.story() if it.incident is not None]
     former = replace(shown.incident, key="shop/cart#1")
     states = (ScreenState(incident=it) for it in (former, former, shown.incident, shown.incident))
     frames = tuple(RecordedState(place * SECOND, state) for place, state in enumerate(states))

@@ -11,7 +11,7 @@ from controlroom.console.literal import literal
 from controlroom.console.modals import ChoiceDialog, DialogChoice
 from controlroom.console.panel import Panel
 from engine.stream.state import DrillRow
-from tests import story
+from tests import incident_states
 from tests.console.test_console import Stage
 from tests.until import until
 
@@ -20,8 +20,10 @@ SHOWN = "prod [/b] [red]x[/red] ·[2J·2J"
 
 
 async def test_a_notice_shows_brackets_and_the_console_goes_on(tmp_path: Path):
-    running = replace(story.calm(), drill=DrillRow(running=True, text="against this fleet"))
-    over = replace(story.calm(), drill=DrillRow(running=False, last=HOSTILE))
+    running = replace(
+        incident_states.calm(), drill=DrillRow(running=True, text="against this fleet")
+    )
+    over = replace(incident_states.calm(), drill=DrillRow(running=False, last=HOSTILE))
     stage = Stage(tmp_path)
     app = ConsoleApp(stage.place)
     async with stage.engine(running) as hub, app.run_test(notifications=True) as pilot:
@@ -35,7 +37,7 @@ async def test_a_notice_shows_brackets_and_the_console_goes_on(tmp_path: Path):
 
 
 async def test_a_dialog_shows_its_subject_literally(tmp_path: Path):
-    async with Stage(tmp_path).both(story.calm()) as (_, app, pilot):
+    async with Stage(tmp_path).both(incident_states.calm()) as (_, app, pilot):
         question = ChoiceDialog(
             HOSTILE, [HOSTILE], [DialogChoice("y", "yes", "yes")], "no", lambda _: HOSTILE
         )
@@ -50,7 +52,7 @@ async def test_a_dialog_shows_its_subject_literally(tmp_path: Path):
 
 
 async def test_a_panel_keeps_the_title_that_it_was_given(tmp_path: Path):
-    async with Stage(tmp_path).both(story.calm()) as (_, app, _):
+    async with Stage(tmp_path).both(incident_states.calm()) as (_, app, _):
         panel = app.screen.query_one("#fleet", Panel)
         panel.border_title = HOSTILE  # Lasts until the next repaint.
 

@@ -12,7 +12,7 @@ from controlroom.console.modals import ChoiceDialog
 from controlroom.console.plain_text import describe_changes
 from engine.stream.hub import Hub
 from engine.stream.state import QuestionRow, ScreenState
-from tests import story
+from tests import incident_states
 from tests.console.test_console import Stage, press, text_of, whole_screen
 from tests.until import until
 
@@ -64,7 +64,7 @@ async def asked(
         return "counts from epoch 1 on"
 
     stage = Stage(folder)
-    state = replace(story.calm(), questions={row.name: row for row in rows})
+    state = replace(incident_states.calm(), questions={row.name: row for row in rows})
     async with stage.engine(state) as hub:
         app = ConsoleApp(stage.place, name_sender=name_sender if can_answer else None)
         async with app.run_test(size=(140, 45)) as pilot:

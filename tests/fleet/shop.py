@@ -105,7 +105,7 @@ class RunningShop:
     def failed_requests(self) -> int:
         return sum(second.bad for second in self.load_log())
 
-    async def mend(self) -> None:
+    async def undo_faults(self) -> None:
         await self.door.say(UndoAllFaults())
 
     def members(self) -> set[int]:

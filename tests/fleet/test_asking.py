@@ -7,14 +7,14 @@ import pytest
 
 from engine.core.codec import Malformed
 from engine.notify.ask_subprocess import AskRunner
-from tests.unit.incidents.postmortem.clerk import mended, write_down
+from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 
 pytestmark = pytest.mark.fleet
 
 
 async def test_a_question_is_answered_by_the_command(tmp_path: Path) -> None:
     (tmp_path / "run" / "engine").mkdir(parents=True)
-    write_down(mended(), tmp_path / "run" / "engine")
+    write_ledger(fixed_crash(), tmp_path / "run" / "engine")
     own = {"XDG_CACHE_HOME": str(tmp_path), "SLACK_BOT_TOKEN": "xoxb-of-the-teller"}
     asking = AskRunner(tmp_path / "run", {**os.environ, **own})
 

@@ -15,7 +15,7 @@ from engine.core.process.supervisor import end
 from engine.llm.mcp.external_tools import call_configured_tools
 from engine.llm.mcp.settings import ExternalMcpServerConfig, ToolCallContext
 from main import VERSION
-from tests.unit.incidents.postmortem.clerk import mended, write_down
+from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 
 pytestmark = pytest.mark.fleet
 ROOT = Path(__file__).resolve().parents[2]
@@ -27,7 +27,7 @@ async def test_an_assistant_reads_everything_and_gets_commands_to_show(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    ledger = write_down(mended(), tmp_path)
+    ledger = write_ledger(fixed_crash(), tmp_path)
     command = StdioServerParameters(
         command=sys.executable,
         args=[str(ROOT / "main.py"), "mcp", "--ledger", str(ledger)],

@@ -21,9 +21,9 @@ from engine.llm.model_selection import create_model_clients, priced_models
 from engine.llm.request_socket import serve_requests
 from engine.llm.router import LlmRouter
 from engine.llm.settings import LlmBudget, LlmConfig
-from tests.court import SHOP
+from tests.cluster_harness import SHOP
 from tests.model_server import EVIDENCE, ModelServer, answer, open_model_server
-from tests.unit.incidents.postmortem.clerk import mended, write_down
+from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 
 pytestmark = pytest.mark.fleet
 FOREIGN = [sys.executable, str(Path(__file__).with_name("foreign_server.py"))]
@@ -76,7 +76,7 @@ async def test_tools_are_called_after_the_built_in_text_and_their_output_can_be_
     )  # A busy machine is slow to start a tool.
     paths, calls = DataPaths(tmp_path / "run"), tmp_path / "calls"
     paths.engine.mkdir(parents=True)
-    write_down(mended(), paths.engine)
+    write_ledger(fixed_crash(), paths.engine)
     paths.manifest.write_text(SHOP.read_text())
     (paths.root / "shop.toml").write_text(SHOP.read_text())
     paths.settings.write_text(SETTINGS.format(command=json.dumps([*FOREIGN, str(calls)])))

@@ -93,4 +93,4 @@ async def test_each_runtime_parameter_is_fixed_by_name_and_only_while_the_action
         is OutcomeKind.DONE
     )
     assert not await present(shop, full)
-    await shop.mend()
+    await shop.undo_faults()

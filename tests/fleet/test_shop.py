@@ -268,11 +268,11 @@ async def test_an_undone_fault_stays_undone(shop: RunningShop) -> None:
     fault_id = await kill(shop, "catalog")
 
     await shop.door.say(UndoFault(fault_id))
-    mended = shop.generation("catalog")
+    is_fixed = shop.generation("catalog")
     await shop.door.say(UndoFault(fault_id))
-    await shop.mend()
+    await shop.undo_faults()
 
-    assert shop.generation("catalog") == mended
+    assert shop.generation("catalog") == is_fixed
     assert not await present(shop, fault_id)
 
 
@@ -300,10 +300,10 @@ async def test_a_policy_restarts_what_died_and_only_while_it_is_on(
     await shop.door.say(SetResponder(policy))
     fault_id = await kill(shop, PAYMENTS)
 
-    async def mended() -> bool:
+    async def is_fixed() -> bool:
         return not await present(shop, fault_id)
 
-    await eventually(mended)
+    await eventually(is_fixed)
     await shop.door.say(SetResponder("off"))
 
     # Count only payments, because a restart from an earlier test may be reported late.

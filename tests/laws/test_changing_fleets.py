@@ -12,7 +12,7 @@ from engine.core.codec import encode
 from engine.core.types import FleetReplaced, IncidentOpened, ServiceName
 from engine.incidents.views.state import Projection
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import AGENTS, ANOMALY, OPERATOR, Court, signer_of
+from tests.cluster_harness import AGENTS, ANOMALY, OPERATOR, ClusterHarness, signer_of
 from tests.shop_stream import ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_planner import Memory
 
@@ -49,36 +49,36 @@ def another(fleet: Manifest, rng: Random) -> Manifest:
 def test_agents_and_ui_clients_continue_while_the_fleet_changes_under_open_incidents(
     seed: int,
 ) -> None:
-    rng, court = Random(seed), Court()
+    rng, harness = Random(seed), ClusterHarness()
     windows = [
-        SlidingWindow(court.council.manifest, awaits_all=rng.random() < 0.5) for _ in AGENTS[:2]
+        SlidingWindow(harness.council.manifest, awaits_all=rng.random() < 0.5) for _ in AGENTS[:2]
     ]
     minds = [
-        AgentPlanner(agent, signer_of(agent), court.council, window, Memory())
+        AgentPlanner(agent, signer_of(agent), harness.council, window, Memory())
         for agent, window in zip(AGENTS, windows, strict=False)
     ]
-    projection = Projection(court.council, windows[0])
+    projection = Projection(harness.council, windows[0])
     stream = SimulatedShop(seed=seed)
     stream.live(8, *windows)
-    victim = rng.choice([it.name for it in court.council.manifest.service])
+    victim = rng.choice([it.name for it in harness.council.manifest.service])
     stream.configure(victim, ServiceImpairment(error_share=0.9))
     for _ in range(4):
-        for subject in rng.sample([it.name for it in court.council.manifest.service], 2):
-            claim = IncidentOpened(court.council.next_key(subject), (ANOMALY,))
-            court.all_say(AGENTS[3:], claim)
-        wanted = another(court.council.manifest, rng)
-        court.say(OPERATOR, FleetReplaced(court.command(), encode(wanted)))
-        if court.council.changes.boundary is not None:
-            court.begin_epoch()
+        for subject in rng.sample([it.name for it in harness.council.manifest.service], 2):
+            claim = IncidentOpened(harness.council.next_key(subject), (ANOMALY,))
+            harness.all_say(AGENTS[3:], claim)
+        wanted = another(harness.council.manifest, rng)
+        harness.say(OPERATOR, FleetReplaced(harness.command(), encode(wanted)))
+        if harness.council.changes.boundary is not None:
+            harness.begin_epoch()
         for second in range(6):
             stream.live(1, *windows)
             now_ms = stream.now_ms
             for agent, mind in zip(AGENTS, minds, strict=False):
                 for operation in mind.step(Now(now_ms, now_ms)):
-                    court.say(agent, operation)
+                    harness.say(agent, operation)
             projection.state(now_ms)
             if (
                 second == 2
             ):  # The telemetry window gets the change slightly later than the state machine.
                 for window in windows:
-                    window.follow(court.council.manifest)
+                    window.follow(harness.council.manifest)

@@ -26,26 +26,26 @@ from engine.consensus.ledger.reading import read_any, read_keys
 from engine.core.codec import MAX_FRAME_BYTES, Malformed, decode, encode
 from engine.core.types import Certificate, LedgerEntry, ServiceName, Signed, Submission
 from engine.remediation.actuator.authorization import ActionRequest
-from tests.court import AGENTS, SHOP, Court, restart
+from tests.cluster_harness import AGENTS, SHOP, ClusterHarness, restart
 
 FUZZ = settings(max_examples=150, deadline=None)
 
-COURT = Court()
-COURT.run_to_acted(restart())
-CERTIFICATE = COURT.attempt.certificate
+HARNESS = ClusterHarness()
+HARNESS.run_to_acted(restart())
+CERTIFICATE = HARNESS.attempt.certificate
 ENDPOINTS = Endpoints(
     "http://127.0.0.1:1/status",
     ("http://127.0.0.1:2/metrics",),
     {ServiceName("payments"): ServiceEndpoints("http://127.0.0.1:3", "", "payments.log")},
 )
 
-ENTRY = LedgerEntry(1, 0, (COURT.log[0][2],), ())
+ENTRY = LedgerEntry(1, 0, (HARNESS.log[0][2],), ())
 
 FRAMES: dict[Any, bytes] = {
-    Submission: encode(COURT.log[0][1]),
-    Signed: COURT.log[0][2],
+    Submission: encode(HARNESS.log[0][1]),
+    Signed: HARNESS.log[0][2],
     Certificate: encode(CERTIFICATE),
-    ActionRequest: encode(ActionRequest(CERTIFICATE, (COURT.log[0][2],))),  # type: ignore[arg-type]
+    ActionRequest: encode(ActionRequest(CERTIFICATE, (HARNESS.log[0][2],))),  # type: ignore[arg-type]
     LedgerEntry: encode(ENTRY),
     ByzantineEvidence: encode(ByzantineEvidence(AGENTS[0], "double-commit", b"1", b"2")),
 }
@@ -116,7 +116,7 @@ Reader = Callable[[Path], object]
 
 
 def _files() -> dict[str, tuple[Reader, bytes]]:
-    genesis = json.dumps(json.loads(msgspec.json.encode(COURT.genesis)), indent=1).encode()
+    genesis = json.dumps(json.loads(msgspec.json.encode(HARNESS.genesis)), indent=1).encode()
     rules = "\n".join(
         f"[{name}]\n" + "\n".join(f"{key} = {json.dumps(value)}" for key, value in part.items())
         for name, part in msgspec.to_builtins(Rules()).items()
@@ -128,7 +128,7 @@ def _files() -> dict[str, tuple[Reader, bytes]]:
         "fleet.toml": (read_manifest, SHOP.read_bytes()),
         "endpoints.json": (read_endpoints, msgspec.json.encode(ENDPOINTS)),
         "certificate.json": (read_any, msgspec.json.encode(CERTIFICATE)),
-        "ledger.jsonl": (read_any, "".join(export_lines(COURT.genesis, [ENTRY], None)).encode()),
+        "ledger.jsonl": (read_any, "".join(export_lines(HARNESS.genesis, [ENTRY], None)).encode()),
     }
 
 
@@ -255,7 +255,7 @@ def test_nonsense_is_refused_with_its_reason(
 @pytest.mark.parametrize("number", [-1, 1 << 63, -(1 << 63), (1 << 64) - 1])
 def test_export_with_an_impossible_number_is_malformed(tmp_path: Path, number: int) -> None:
     path = tmp_path / "ledger.jsonl"
-    good = "".join(export_lines(COURT.genesis, [ENTRY], None))
+    good = "".join(export_lines(HARNESS.genesis, [ENTRY], None))
     entry = base64.b64encode(encode(msgspec.structs.replace(ENTRY, sequence_number=number)))
     fields = {**json.loads(good.splitlines()[1]), "entry": entry.decode()}
     path.write_text(good.splitlines()[0] + "\n" + json.dumps(fields) + "\n")
@@ -265,9 +265,9 @@ def test_export_with_an_impossible_number_is_malformed(tmp_path: Path, number: i
 
 
 def test_two_agents_with_one_key_are_refused(tmp_path: Path) -> None:
-    first, second, *others = COURT.genesis.agents
+    first, second, *others = HARNESS.genesis.agents
     twin = msgspec.structs.replace(second, public_key=first.public_key)
-    genesis = msgspec.structs.replace(COURT.genesis, agents=(first, twin, *others))
+    genesis = msgspec.structs.replace(HARNESS.genesis, agents=(first, twin, *others))
     genesis_file.write(genesis, tmp_path / "genesis.json")
 
     with pytest.raises(Malformed, match="two members have the same key"):

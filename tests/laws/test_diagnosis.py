@@ -15,12 +15,21 @@ from msgspec.structs import replace
 from engine.analysis.diagnosis.finding import RootCauseResult, find_root_cause
 from engine.telemetry.history import History
 from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
-from tests.little_system import CALLS, END_S, ONSET_S, SERVICES, Record, Trouble, history, records
+from tests.little_system import (
+    CALLS,
+    END_S,
+    ONSET_S,
+    SERVICES,
+    Record,
+    ServiceFailure,
+    history,
+    records,
+)
 
 ROOT = Path(__file__).parents[2]
 
 troubles = st.builds(
-    Trouble,
+    ServiceFailure,
     st.sampled_from([name for name in SERVICES if name != "front"]),
     st.sampled_from(["slow", "way", "failing", "hot"]),
 )
@@ -42,7 +51,7 @@ def found_in(seen: History, shift_s: float = 0.0) -> RootCauseResult:
 @settings(max_examples=4, deadline=None)
 @given(troubles, seeds, st.permutations([f"svc-{letter}" for letter in "kqxzv"]))
 def test_renaming_services_renames_the_ranking_and_nothing_else(
-    trouble: Trouble, seed: int, others: list[str]
+    trouble: ServiceFailure, seed: int, others: list[str]
 ) -> None:
     names = dict(zip(SERVICES, others, strict=True))
 
@@ -57,7 +66,7 @@ def test_renaming_services_renames_the_ranking_and_nothing_else(
 
 @settings(max_examples=4, deadline=None)
 @given(troubles, seeds, st.integers(-5_000, 5_000))
-def test_the_time_of_day_does_not_matter(trouble: Trouble, seed: int, bins: int) -> None:
+def test_the_time_of_day_does_not_matter(trouble: ServiceFailure, seed: int, bins: int) -> None:
     shift_s = bins * 15.0
 
     def shifted(record: Record) -> Record:
@@ -71,7 +80,9 @@ def test_the_time_of_day_does_not_matter(trouble: Trouble, seed: int, bins: int)
 
 @settings(max_examples=4, deadline=None)
 @given(troubles, seeds, st.sampled_from([1e-3, 0.25, 60.0, 1e6]))
-def test_the_unit_of_a_metric_does_not_matter(trouble: Trouble, seed: int, unit: float) -> None:
+def test_the_unit_of_a_metric_does_not_matter(
+    trouble: ServiceFailure, seed: int, unit: float
+) -> None:
     def scaled(record: Record) -> Record:
         if isinstance(record, MetricPoint) and record.metric == "request_latency_ms":
             return replace(record, value=record.value * unit)
@@ -85,7 +96,7 @@ def test_the_unit_of_a_metric_does_not_matter(trouble: Trouble, seed: int, unit:
 @settings(max_examples=4, deadline=None)
 @given(troubles, seeds, st.sampled_from([0.0, 7.0, 1e6]), st.integers(20, 55))
 def test_the_start_value_and_resets_of_an_undeclared_counter_do_not_matter(
-    trouble: Trouble, seed: int, first: float, restarted: int
+    trouble: ServiceFailure, seed: int, first: float, restarted: int
 ) -> None:
     def counting(first: float, restarted: int) -> Callable[[Record], Record]:
         counted = dict.fromkeys(SERVICES, first)
@@ -110,7 +121,7 @@ def test_the_start_value_and_resets_of_an_undeclared_counter_do_not_matter(
 @settings(max_examples=4, deadline=None)
 @given(troubles, seeds, st.randoms(use_true_random=False))
 def test_the_order_of_rows_of_one_moment_and_of_services_does_not_matter(
-    trouble: Trouble, seed: int, rng: random.Random
+    trouble: ServiceFailure, seed: int, rng: random.Random
 ) -> None:
     shuffled = History(rng.sample(SERVICES, len(SERVICES)), rng.sample(CALLS, len(CALLS)))
     for _, together in groupby(records(trouble, seed), key=moment):
@@ -138,7 +149,9 @@ def hostile(text: str) -> Callable[[Record], Record]:
 
 @settings(max_examples=4, deadline=None)
 @given(troubles, st.text(max_size=60))
-def test_words_in_harmless_lines_do_not_choose_the_culprit(trouble: Trouble, text: str) -> None:
+def test_words_in_harmless_lines_do_not_choose_the_culprit(
+    trouble: ServiceFailure, text: str
+) -> None:
     plain, loud = history(trouble, 3), history(trouble, 3, hostile(text))
 
     assert ranking(found_in(plain))[0][0] == ranking(found_in(loud))[0][0]
@@ -185,7 +198,7 @@ FAILING_STRANGER = [
 @given(st.lists(anything, max_size=60))
 @example(FAILING_STRANGER)
 def test_only_existing_services_are_suspected_for_any_telemetry(told: list[Record]) -> None:
-    seen = history(Trouble("pay", "slow"), 2, spans=False, logs=False)
+    seen = history(ServiceFailure("pay", "slow"), 2, spans=False, logs=False)
     for record in told:
         seen.add(record)
 

@@ -16,19 +16,26 @@ from engine.consensus.effects import EpochStartProof
 from engine.consensus.epochs import SavedEpochState
 from engine.consensus.ledger.epoch_file import read_unverified_epoch_proofs
 from engine.core.codec import Malformed, decode, encode
-from tests.court import AGENTS, COMMUNICATION, OPERATOR, VERIFIER, Court, signer_of
+from tests.cluster_harness import (
+    AGENTS,
+    COMMUNICATION,
+    OPERATOR,
+    VERIFIER,
+    ClusterHarness,
+    signer_of,
+)
 
-COURT = Court()
-COURT.say(OPERATOR, COURT.replaced(COMMUNICATION))
-COURT.say(OPERATOR, COURT.configured(Rules()))
-BEGAN = encode(EpochStartProof(COURT.council.changes.charter(bytes(32)), (b"a", b"b")))
+HARNESS = ClusterHarness()
+HARNESS.say(OPERATOR, HARNESS.replaced(COMMUNICATION))
+HARNESS.say(OPERATOR, HARNESS.configured(Rules()))
+BEGAN = encode(EpochStartProof(HARNESS.council.changes.charter(bytes(32)), (b"a", b"b")))
 KEPT = encode(
     SavedEpochState(
-        (COURT.council.changes.charter(bytes(32)),), tuple(COURT.council.changes.ordered)
+        (HARNESS.council.changes.charter(bytes(32)),), tuple(HARNESS.council.changes.ordered)
     )
 )
 WISH = sign_operator_request(
-    StartSuccessorRequest(COURT.genesis.cluster, OPERATOR, 5, COMMUNICATION), signer_of(OPERATOR)
+    StartSuccessorRequest(HARNESS.genesis.cluster, OPERATOR, 5, COMMUNICATION), signer_of(OPERATOR)
 )
 
 
@@ -67,7 +74,7 @@ def test_an_applied_policy_is_read_canonically_or_rejected(data: bytes) -> None:
 @given(damaged(WISH), st.integers(0, 10))
 def test_a_modified_successor_request_is_not_authenticated(data: bytes, now_ms: int) -> None:
     try:
-        wish = read_operator_request(data, COURT.genesis, VERIFIER, now_ms)
+        wish = read_operator_request(data, HARNESS.genesis, VERIFIER, now_ms)
     except Malformed:
         return
     assert data == WISH
@@ -98,5 +105,5 @@ def test_the_unmodified_fuzz_inputs_decode() -> None:
     )
     assert len(decode(KEPT, SavedEpochState).pending) == 2
     assert decode_rules(Rules().encoded) == Rules()
-    assert read_operator_request(WISH, COURT.genesis, VERIFIER, 5).operator == OPERATOR
+    assert read_operator_request(WISH, HARNESS.genesis, VERIFIER, 5).operator == OPERATOR
     assert len(AGENTS) == 5

@@ -27,7 +27,7 @@ from engine.stream.commands import DisplayedPlan
 from engine.stream.connection import Connected, ReconnectPending, ReplyReceived, StateReceived
 from engine.stream.state import Health, LinkRow, ScreenState, ServiceRow, TimelineEntry
 from engine.stream.wire import CommandReply, StateSnapshot
-from tests.story import START_MS, calm, story
+from tests.incident_states import START_MS, calm, story
 
 frames = st.sampled_from(story())
 widths = st.integers(MIN_WIDTH, 240)

@@ -12,21 +12,21 @@ from hypothesis import strategies as st
 from engine.consensus.ledger.replay import Replay
 from engine.core.types import LedgerEntry
 from engine.incidents.views.timelines import IncidentTimelines
-from tests.court import AGENTS, OPERATOR, Court
-from tests.laws.test_council import arbitrary, play
+from tests.cluster_harness import AGENTS, OPERATOR, ClusterHarness
+from tests.laws.test_state_machine_laws import arbitrary, play
 from tests.unit.consensus.ledger.chronicle import Chronicle
-from tests.unit.consensus.ledger.notary import Notary
+from tests.unit.consensus.ledger.ledger_writer import Notary
 
 
 class Restarted:
     """A replay that is saved and restored after each entry."""
 
-    def __init__(self, court: Court) -> None:
-        self.court = court
+    def __init__(self, harness: ClusterHarness) -> None:
+        self.harness = harness
         self.replay, self.story = self.begin()
 
     def begin(self) -> tuple[Replay, IncidentTimelines]:
-        council = self.court.new_council()
+        council = self.harness.new_council()
         return Replay(council), IncidentTimelines(council)
 
     def restart(self) -> None:
@@ -36,8 +36,8 @@ class Restarted:
         self.story.resume(told)
 
 
-def check(court: Court, entries: list[LedgerEntry]) -> Restarted:
-    whole, parted = Restarted(court), Restarted(court)
+def check(harness: ClusterHarness, entries: list[LedgerEntry]) -> Restarted:
+    whole, parted = Restarted(harness), Restarted(harness)
     for entry in entries:
         happenings = whole.replay.apply(entry)
         assert parted.replay.apply(entry) == happenings
@@ -54,35 +54,35 @@ def check(court: Court, entries: list[LedgerEntry]) -> Restarted:
     return parted
 
 
-def entries_of(court: Court) -> list[LedgerEntry]:
+def entries_of(harness: ClusterHarness) -> list[LedgerEntry]:
     with TemporaryDirectory() as folder:
-        return Notary(court, Path(folder) / "n").entries
+        return Notary(harness, Path(folder) / "n").entries
 
 
 @settings(max_examples=25, deadline=None)
 @given(st.integers(0, 1 << 32), st.integers(0, 80))
 def test_a_restart_at_any_point_changes_nothing(seed: int, lines: int) -> None:
-    court = play(seed, lines)
-    court.genesis = court.council.constitutions[0]
+    harness = play(seed, lines)
+    harness.genesis = harness.council.constitutions[0]
 
-    check(court, entries_of(court))
+    check(harness, entries_of(harness))
 
 
 @settings(max_examples=25, deadline=None)
 @given(st.lists(st.tuples(st.sampled_from((*AGENTS, OPERATOR)), arbitrary), max_size=20))
 def test_any_state_can_be_saved_in_a_snapshot(script: list) -> None:
-    court = Court(probe=True)
-    court.open()
+    harness = ClusterHarness(probe=True)
+    harness.open()
     for author, operation in script:
-        court.say(author, operation)
+        harness.say(author, operation)
 
-    check(court, entries_of(court))
+    check(harness, entries_of(harness))
 
 
 def test_a_restart_around_a_new_epoch_changes_nothing(tmp_path: Path) -> None:
     chronicle = Chronicle(tmp_path)
 
-    parted = check(chronicle.court, chronicle.entries)
+    parted = check(chronicle.harness, chronicle.entries)
 
     assert parted.replay.council.genesis.epoch == 1
 
@@ -90,11 +90,11 @@ def test_a_restart_around_a_new_epoch_changes_nothing(tmp_path: Path) -> None:
 SUM_IN_A_PROCESS = """
 from engine.consensus.ledger.replay import Replay
 from engine.consensus.ledger.snapshot import digest_of_state
-from tests.laws.test_council import play
+from tests.laws.test_state_machine_laws import play
 from tests.laws.test_snapshots import entries_of
-court = play(7, 60)
-replay = Replay(court.new_council())
-for entry in entries_of(court):
+harness = play(7, 60)
+replay = Replay(harness.new_council())
+for entry in entries_of(harness):
     replay.apply(entry)
 print(digest_of_state(replay.state()).hex())
 """

@@ -66,7 +66,7 @@ from engine.stream.wire import (
     decode_from_server,
     encode_message,
 )
-from tests.story import story
+from tests.incident_states import story
 
 names = st.sampled_from(["gateway", "orders", "payments", "redis"])
 figures = st.floats(0, 1e6, allow_nan=False)

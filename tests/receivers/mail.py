@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import cast
 
 from engine.core.net.certificates import make_certificate
-from tests.hurried import LISTENS
+from tests.fast_clock import LISTENS
 
 
 class MailServer(socketserver.ThreadingTCPServer):

@@ -28,7 +28,7 @@ from engine.consensus.replica import Replica
 from engine.consensus.state import ReplicaState
 from engine.consensus.view_changer import ViewChanger
 from lab.simulator.fault_simulation import FaultSimulation
-from tests.court import AGENTS
+from tests.cluster_harness import AGENTS
 from tests.simulator import test_attacks as attacks
 from tests.simulator import test_scenarios_clients as clients
 from tests.simulator import test_scenarios_epochs as epochs

@@ -59,7 +59,7 @@ def message_in(frame: bytes, speaker: Speaker) -> AnyMessage | Packet | None:
     return packet
 
 
-class Court(Checker):
+class EvidenceChecker(Checker):
     """A checker that keeps the evidence."""
 
     def __init__(self, members: Members, settings: ConsensusSettings, quorum: int | None) -> None:
@@ -97,7 +97,7 @@ class Stage(SimulatedCluster):
     ) -> None:
         """``liars`` are indexes. With ``puppets`` the scenario acts for them, else their replicas run."""
         super().__init__(n, f, seed, quorum=quorum, settings=settings)
-        self.checker = self._court = Court(self.members, settings, quorum)
+        self.checker = self._court = EvidenceChecker(self.members, settings, quorum)
         self.speaker = Speaker(n, f)
         self.rules: list[Rule] = []
         self.lag: Lag = lambda _sender, _receiver, _frame: 0

@@ -1,5 +1,5 @@
 """Fixtures for all unit tests."""
 
-from tests.hurried import hurried
+from tests.fast_clock import fast_time
 
-__all__ = ["hurried"]
+__all__ = ["fast_time"]

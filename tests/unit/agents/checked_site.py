@@ -38,7 +38,14 @@ from engine.telemetry.samples import (
     StatusObservation,
 )
 from engine.telemetry.sliding_window import USERS, SlidingWindow
-from tests.court import AGENTS, MANIFEST, VERIFIER, Court, make_genesis, signer_of
+from tests.cluster_harness import (
+    AGENTS,
+    MANIFEST,
+    VERIFIER,
+    ClusterHarness,
+    make_genesis,
+    signer_of,
+)
 from tests.unit.agents.test_planner import Memory
 
 BEGAN_MS = 1_800_000_000_000
@@ -84,10 +91,10 @@ class Site:
     """A proxy in front of ``web``. That and a worker use two data stores. ``wiki`` is unrelated."""
 
     def __init__(self, catalogue: Catalogue = NEWEST, checks: Mapping[str, Check] = CHECKS) -> None:
-        self.court, self.now_ms, self._checks = Court(), BEGAN_MS, checks
-        self.court.genesis = replace(make_genesis(manifest=FLEET), catalogue=catalogue.digest)
-        self.council = self.court.council = IncidentStateMachine(
-            self.court.genesis, self.court.rules, FLEET, VERIFIER
+        self.harness, self.now_ms, self._checks = ClusterHarness(), BEGAN_MS, checks
+        self.harness.genesis = replace(make_genesis(manifest=FLEET), catalogue=catalogue.digest)
+        self.council = self.harness.council = IncidentStateMachine(
+            self.harness.genesis, self.harness.rules, FLEET, VERIFIER
         )
         self.restart_agents()
         self.processes = {
@@ -159,7 +166,7 @@ class Site:
                     window.add(it)
                 for operation in planner.step(Now(self.now_ms, self.now_ms)):
                     self.submitted.append(operation)
-                    self.court.say(planner.agent, operation)
+                    self.harness.say(planner.agent, operation)
 
     @property
     def incidents(self) -> list[IncidentLifecycleState]:

@@ -10,7 +10,14 @@ from engine.consensus.ledger.replay import Replay
 from engine.consensus.messages import Commit
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.core.types import AgentId, EquivocationProven
-from tests.court import AGENTS, COMMUNICATION, DETECTION, MANIFEST, VERIFIER, Court
+from tests.cluster_harness import (
+    AGENTS,
+    COMMUNICATION,
+    DETECTION,
+    MANIFEST,
+    VERIFIER,
+    ClusterHarness,
+)
 from tests.unit.consensus.ledger.chronicle import Chronicle
 
 
@@ -19,7 +26,7 @@ class Pressing:
 
     def __init__(self, folder: Path) -> None:
         self.chronicle = Chronicle(folder)
-        rules, genesis = Court().rules, self.chronicle.genesis
+        rules, genesis = ClusterHarness().rules, self.chronicle.genesis
         self.council = IncidentStateMachine(
             genesis, rules, MANIFEST, VERIFIER, make_evidence_checker(VERIFIER)
         )

@@ -17,7 +17,7 @@ from engine.core.codec import decode
 from engine.core.paths import DataPaths
 from engine.core.types import AgentId, StateDigestReported, Vitals
 from engine.server.agent_process import Agent
-from tests.court import AGENTS, COMMUNICATION, MANIFEST, Court, signer_of
+from tests.cluster_harness import AGENTS, COMMUNICATION, MANIFEST, ClusterHarness, signer_of
 from tests.unit.consensus.ledger.chronicle import Chronicle
 from tests.until import until
 
@@ -30,7 +30,7 @@ def begun(agent: AgentId, chronicle: Chronicle, paths: DataPaths, bus: MemoryBus
     ledger.append(chronicle.entries, 0)
     ledger.close()
     VoteLog(folder / "votes", may_begin=True).close()
-    constitution = (chronicle.genesis, Court().rules, MANIFEST)
+    constitution = (chronicle.genesis, ClusterHarness().rules, MANIFEST)
     return Agent(agent, signer_of(agent), constitution, paths, bus, SystemClock())
 
 
@@ -70,7 +70,7 @@ async def test_an_agent_reports_its_state_digest_when_one_is_due(
     running.cancel()
     await asyncio.gather(running, return_exceptions=True)
 
-    replay, last = Replay(chronicle.court.new_council()), len(chronicle.entries) // 16 * 16
+    replay, last = Replay(chronicle.harness.new_council()), len(chronicle.entries) // 16 * 16
     for entry in chronicle.entries[:last]:
         replay.apply(entry)
     assert said[0] == StateDigestReported(last, digest_of_state(replay.state()))

@@ -22,7 +22,7 @@ from engine.core.types import (
 )
 from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import DETECTION, MANIFEST, OPERATOR, PAYMENTS, Court, signer_of
+from tests.cluster_harness import DETECTION, MANIFEST, OPERATOR, PAYMENTS, ClusterHarness, signer_of
 from tests.unit.agents.test_planner import Memory
 
 MAILER = ServiceStatus(ServiceName("mailer"), alive=True, generation=InstanceId(1, 2, "2.0"))
@@ -35,34 +35,34 @@ def seeing(*services: ServiceStatus) -> SlidingWindow:
 
 
 def test_a_new_service_is_reported_once_it_has_been_present_long_enough() -> None:
-    court, window = Court(), seeing(MAILER)
+    harness, window = ClusterHarness(), seeing(MAILER)
 
-    assert list(due(court.council, window, DETECTION, 1_000 + KNOWN_AFTER_MS - 1)) == []
-    assert list(due(court.council, window, DETECTION, 1_000 + KNOWN_AFTER_MS)) == [
+    assert list(due(harness.council, window, DETECTION, 1_000 + KNOWN_AFTER_MS - 1)) == []
+    assert list(due(harness.council, window, DETECTION, 1_000 + KNOWN_AFTER_MS)) == [
         ServiceDiscovered(ServiceName("mailer"), release="2.0")
     ]
 
 
 def test_a_maintenance_window_ends_at_its_end_time() -> None:
-    court, window = Court(), seeing()
-    court.say(OPERATOR, MaintenanceStarted(CommandId("pause"), (PAYMENTS,), 5_000))
+    harness, window = ClusterHarness(), seeing()
+    harness.say(OPERATOR, MaintenanceStarted(CommandId("pause"), (PAYMENTS,), 5_000))
 
-    assert list(due(court.council, window, DETECTION, 4_999)) == []
-    assert list(due(court.council, window, DETECTION, 5_000)) == [
+    assert list(due(harness.council, window, DETECTION, 4_999)) == []
+    assert list(due(harness.council, window, DETECTION, 5_000)) == [
         CommandExpired(OPERATOR, CommandId("pause"))
     ]
 
 
 def test_a_format_1_cluster_gets_no_newer_operations() -> None:
-    court, window = Court(), seeing(MAILER)
-    court.council.law = court.council.law._replace(catalogue=FIRST)
+    harness, window = ClusterHarness(), seeing(MAILER)
+    harness.council.law = harness.council.law._replace(catalogue=FIRST)
 
-    assert list(due(court.council, window, DETECTION, 99_000)) == []
+    assert list(due(harness.council, window, DETECTION, 99_000)) == []
 
 
 def test_frequent_restarts_are_each_reported_without_growing_memory() -> None:
-    court, window = Court(), SlidingWindow(MANIFEST, awaits_all=False)
-    mind = AgentPlanner(DETECTION, signer_of(DETECTION), court.council, window, Memory())
+    harness, window = ClusterHarness(), SlidingWindow(MANIFEST, awaits_all=False)
+    mind = AgentPlanner(DETECTION, signer_of(DETECTION), harness.council, window, Memory())
     told = 0
     for minute in range(1, 61):
         now_ms = 60_000 * minute
@@ -79,7 +79,7 @@ def test_frequent_restarts_are_each_reported_without_growing_memory() -> None:
 
 
 def test_a_restart_is_reported_once_although_the_new_process_starts_later() -> None:
-    court, told = Court(), set[int]()
+    harness, told = ClusterHarness(), set[int]()
     for since_ms, ordered_ms in ((900, 0), (950, 900)):
         life = ProcessLifecycle(
             ProcessLifecycleState.RESTARTED, since_ms, Who.PERSON, ordered_ms=ordered_ms
@@ -87,7 +87,7 @@ def test_a_restart_is_reported_once_although_the_new_process_starts_later() -> N
         window = seeing(ServiceStatus(PAYMENTS, False, InstanceId(2, since_ms, ""), life=life))
         told |= {
             it.at_ms
-            for it in due(court.council, window, DETECTION, 1_000)
+            for it in due(harness.council, window, DETECTION, 1_000)
             if isinstance(it, ServiceChangeObserved)
         }
 
@@ -95,7 +95,7 @@ def test_a_restart_is_reported_once_although_the_new_process_starts_later() -> N
 
 
 def test_the_exit_of_a_server_is_reported_but_the_exit_of_a_job_is_not() -> None:
-    court = Court()
+    harness = ClusterHarness()
     ended = ProcessLifecycle(ProcessLifecycleState.ENDED, 900_000)
     status = ServiceStatus(PAYMENTS, False, InstanceId(7, 1, ""), "code 0", life=ended)
     jobs = tuple(replace(it, job=it.name == PAYMENTS) for it in MANIFEST.service)
@@ -108,15 +108,15 @@ def test_the_exit_of_a_server_is_reported_but_the_exit_of_a_job_is_not() -> None
     ):
         window = SlidingWindow(manifest, awaits_all=False)
         window.add(StatusObservation(901_000, FleetStatus((status,))))
-        assert list(due(court.council, window, DETECTION, 902_000)) == told
+        assert list(due(harness.council, window, DETECTION, 902_000)) == told
 
 
 def test_the_next_run_of_a_job_is_no_restart() -> None:
-    court = Court()
+    harness = ClusterHarness()
     jobs = tuple(replace(it, job=it.name == PAYMENTS) for it in MANIFEST.service)
     life = ProcessLifecycle(ProcessLifecycleState.RESTARTED, 900_000, Who.UNKNOWN)
     status = ServiceStatus(PAYMENTS, True, InstanceId(7, 1, ""), life=life)
     for manifest, told in ((MANIFEST, 1), (replace(MANIFEST, service=jobs), 0)):
         window = SlidingWindow(manifest, awaits_all=False)
         window.add(StatusObservation(901_000, FleetStatus((status,))))
-        assert len(list(due(court.council, window, DETECTION, 902_000))) == told
+        assert len(list(due(harness.council, window, DETECTION, 902_000))) == told

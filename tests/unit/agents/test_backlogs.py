@@ -5,7 +5,7 @@ from engine.consensus.state_machine import IncidentStatus
 from engine.incidents.views.alarms import escalation_alarms
 from engine.telemetry.records import MetricPoint
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import DETECTION, MANIFEST
+from tests.cluster_harness import DETECTION, MANIFEST
 from tests.unit.agents.test_exception_surges import CATALOG, LoggedFleet
 
 
@@ -60,5 +60,5 @@ def test_a_stalled_worker_is_escalated() -> None:
     (incident,) = fleet.incidents
     assert (incident.subject, incident.status) == (CATALOG, IncidentStatus.HANDED_OVER)
     window = fleet.windows[DETECTION]
-    (alarm,) = escalation_alarms(fleet.court.council, window, fleet.stream.now_ms)
+    (alarm,) = escalation_alarms(fleet.harness.council, window, fleet.stream.now_ms)
     assert alarm.why == "the service's backlog keeps growing"

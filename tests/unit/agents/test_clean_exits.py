@@ -13,7 +13,7 @@ from engine.core.types import (
 from engine.notify.summary.actions import changes_before
 from engine.telemetry.samples import LinkObservation, StatusObservation
 from engine.telemetry.sliding_window import USERS
-from tests.court import MANIFEST
+from tests.cluster_harness import MANIFEST
 from tests.unit.agents.test_sources import LONG_AGO_MS, Fleet
 
 POSTGRES = ServiceName("postgres")
@@ -55,7 +55,7 @@ def test_a_database_that_exited_cleanly_is_restarted_once_pages_fail() -> None:
     site.ended_ms = site.now_ms
     assert MANIFEST.is_server(POSTGRES)
     site.live(20)
-    assert not site.court.council.open_incidents
+    assert not site.harness.council.open_incidents
 
     said = site.live(20, pages_fail=True)
 
@@ -65,6 +65,6 @@ def test_a_database_that_exited_cleanly_is_restarted_once_pages_fail() -> None:
     verdicts = {it.verdict for it in said if isinstance(it, PlanAssessed)}
     assert AssessmentVerdict.ACCEPT in verdicts
     assert AssessmentVerdict.REJECT not in verdicts
-    (incident,) = site.court.council.open_incidents
-    before = changes_before(incident, site.court.council, site.now_ms)
+    (incident,) = site.harness.council.open_incidents
+    before = changes_before(incident, site.harness.council, site.now_ms)
     assert [it.text for it in before] == ["postgres exited by itself"]

@@ -21,7 +21,7 @@ from engine.core.types import (
 from engine.telemetry.check_results import UNVERIFIED_MS
 from engine.telemetry.probe_failures import status_reason
 from engine.telemetry.samples import LogObservation
-from tests.court import AGENTS, OPERATOR
+from tests.cluster_harness import AGENTS, OPERATOR
 from tests.unit.agents.checked_site import (
     CONNECTIONS,
     DB,
@@ -138,7 +138,7 @@ def test_restarted_agents_without_a_report_do_not_resolve_the_incident() -> None
 
 def test_a_finding_opens_no_incident_during_maintenance_or_a_restart() -> None:
     site = Site()
-    site.court.say(OPERATOR, MaintenanceStarted(site.court.command(), (DB,), site.now_ms * 2))
+    site.harness.say(OPERATOR, MaintenanceStarted(site.harness.command(), (DB,), site.now_ms * 2))
     site.find(LOCK, DB)
     site.restart(REDIS)
     site.run(1)

@@ -24,7 +24,14 @@ from engine.telemetry.samples import (
     StatusObservation,
 )
 from engine.telemetry.sliding_window import USERS, SlidingWindow
-from tests.court import AGENTS, MANIFEST, VERIFIER, Court, make_genesis, signer_of
+from tests.cluster_harness import (
+    AGENTS,
+    MANIFEST,
+    VERIFIER,
+    ClusterHarness,
+    make_genesis,
+    signer_of,
+)
 from tests.unit.agents.test_planner import Memory
 
 BEGAN_MS = 1_800_000_000_000
@@ -50,14 +57,14 @@ class Site:
     """The probe requests ``proxy``, which calls ``shop``, which calls ``redis``."""
 
     def __init__(self, *routine: tuple[ServiceName, str], has_health_check: bool = True) -> None:
-        self.court, self.now_ms = Court(), BEGAN_MS
-        self.court.genesis = make_genesis(manifest=FLEET)
-        self.court.council = IncidentStateMachine(
-            self.court.genesis, self.court.rules, FLEET, VERIFIER
+        self.harness, self.now_ms = ClusterHarness(), BEGAN_MS
+        self.harness.genesis = make_genesis(manifest=FLEET)
+        self.harness.council = IncidentStateMachine(
+            self.harness.genesis, self.harness.rules, FLEET, VERIFIER
         )
         self.windows = [SlidingWindow(FLEET, awaits_all=False) for _ in AGENTS]
         self.minds = [
-            AgentPlanner(agent, signer_of(agent), self.court.council, window, Memory())
+            AgentPlanner(agent, signer_of(agent), self.harness.council, window, Memory())
             for agent, window in zip(AGENTS, self.windows, strict=True)
         ]
         self.looks = {
@@ -91,7 +98,7 @@ class Site:
                     window.add(it)
             for mind in self.minds:
                 for operation in mind.step(Now(self.now_ms, self.now_ms)):
-                    self.court.say(mind.agent, operation)
+                    self.harness.say(mind.agent, operation)
                     if isinstance(operation, PlanProposed):
                         self.plans.append(operation)
 
@@ -105,11 +112,11 @@ class Site:
 
     @property
     def statuses(self) -> list[IncidentStatus]:
-        return [it.status for it in self.court.council.incidents.values()]
+        return [it.status for it in self.harness.council.incidents.values()]
 
     @property
     def suspect(self) -> Hypothesis:
-        (incident,) = self.court.council.open_incidents
+        (incident,) = self.harness.council.open_incidents
         assert incident.told_diagnosis is not None
         return incident.told_diagnosis.hypotheses[0]
 
@@ -128,7 +135,7 @@ def test_a_release_that_answers_500_is_the_suspect_and_is_not_restarted(
     assert site.suspect.probability_permille >= SURE_PERMILLE
     assert site.suspect.evidence[0].template == TYPE_ERROR[1]
     assert "starting" not in restart_block_reason(site.windows[0], SHOP, site.now_ms)
-    state = Projection(site.court.council, site.windows[0]).state(site.now_ms)
+    state = Projection(site.harness.council, site.windows[0]).state(site.now_ms)
     assert "starting" not in str(state)
     site.run(35, 500, TYPE_ERROR, FRAME)
     assert site.plans == []

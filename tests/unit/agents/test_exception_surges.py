@@ -10,7 +10,7 @@ from engine.incidents.views.alarms import escalation_alarms
 from engine.telemetry.logs import TemplateCounter
 from engine.telemetry.samples import LinkObservation, LogObservation, StatusObservation
 from engine.telemetry.sliding_window import USERS, SlidingWindow
-from tests.court import AGENTS, DETECTION, MANIFEST
+from tests.cluster_harness import AGENTS, DETECTION, MANIFEST
 from tests.unit.agents.test_several_incidents import ActingSwarm
 
 CATALOG = ServiceName("catalog")
@@ -54,7 +54,7 @@ def after_a_calm_while() -> SlidingWindow:
     return window
 
 
-def is_outcry(window: SlidingWindow, second: int, level: str, line: str) -> bool:
+def is_log_spike(window: SlidingWindow, second: int, level: str, line: str) -> bool:
     """Log ``line`` at ``second`` and check whether the service now has an error-log spike."""
     window.add(LogObservation(1_000 * second, CATALOG, level, template_of(level, line), 2))
     return own_error_spike(window, CATALOG, 1_000 * second) is not None
@@ -89,7 +89,7 @@ def test_a_repeated_exception_is_escalated_with_its_log_line(
 
     (incident,) = fleet.incidents
     assert (incident.subject, incident.status) == (CATALOG, IncidentStatus.HANDED_OVER)
-    (alarm,) = escalation_alarms(fleet.court.council, fleet.windows[DETECTION])
+    (alarm,) = escalation_alarms(fleet.harness.council, fleet.windows[DETECTION])
     assert alarm.line.startswith(line.partition(" (")[0])
     assert alarm.remedy == remedy
 
@@ -128,7 +128,7 @@ def test_a_repeated_exception_is_escalated_with_its_log_line(
 def test_client_errors_are_not_an_error_log_spike(level: str, line: str) -> None:
     window = after_a_calm_while()
 
-    assert not any(is_outcry(window, second, level, line) for second in range(200, 300))
+    assert not any(is_log_spike(window, second, level, line) for second in range(200, 300))
 
 
 @pytest.mark.parametrize(
@@ -154,7 +154,7 @@ def test_a_crash_is_not_taken_for_a_client_error_whatever_its_file_and_class_nam
 ) -> None:
     window = after_a_calm_while()
 
-    assert any(is_outcry(window, second, "error", line) for second in range(200, 300))
+    assert any(is_log_spike(window, second, "error", line) for second in range(200, 300))
 
 
 def test_a_single_or_occasional_traceback_is_not_an_error_log_spike() -> None:
@@ -162,7 +162,7 @@ def test_a_single_or_occasional_traceback_is_not_an_error_log_spike() -> None:
 
     said = [second for second in range(200, 700) if second % 90 < 3]
 
-    assert not any(is_outcry(window, second, "error", THROWN) for second in said)
+    assert not any(is_log_spike(window, second, "error", THROWN) for second in said)
 
 
 def test_exceptions_that_a_service_has_always_logged_are_its_baseline() -> None:
@@ -207,6 +207,6 @@ def test_a_healthy_front_page_does_not_suppress_an_error_log_spike() -> None:
     for asked in range(12):
         second = 200 + 6 * asked
         window.add(LinkObservation(1_000 * second, USERS, CATALOG, asked, busy_ms=80 * asked))
-        found = is_outcry(window, second, "error", THROWN)
+        found = is_log_spike(window, second, "error", THROWN)
 
     assert found

@@ -14,14 +14,14 @@ from engine.telemetry.samples import (
     RelayMarker,
 )
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import DETECTION, MANIFEST, PAYMENTS
+from tests.cluster_harness import DETECTION, MANIFEST, PAYMENTS
 from tests.shop_stream import ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_backlogs import CALM, window_with
 from tests.unit.agents.test_exception_surges import CATALOG
 from tests.unit.agents.test_several_incidents import ActingSwarm
 
 
-class ToldByRelay(SimulatedShop):
+class RelayedShop(SimulatedShop):
     """A shop whose call metrics and logs arrive only by relay. Agents check its health directly."""
 
     def observe(self) -> list[Observation]:
@@ -54,7 +54,7 @@ def swarm_of(stream: type[SimulatedShop], rules: Rules | None = None) -> ActingS
 
 
 def test_errors_forged_by_the_relay_cause_no_action_and_are_escalated_with_the_reason() -> None:
-    swarm = swarm_of(ToldByRelay)
+    swarm = swarm_of(RelayedShop)
     swarm.stream.harm[PAYMENTS] = ServiceImpairment(error_share=0.9)
 
     for _ in range(60):
@@ -63,12 +63,14 @@ def test_errors_forged_by_the_relay_cause_no_action_and_are_escalated_with_the_r
 
     (incident,) = swarm.incidents
     assert incident.status is IncidentStatus.HANDED_OVER
-    (alarm,) = escalation_alarms(swarm.court.council, swarm.windows[DETECTION], swarm.stream.now_ms)
+    (alarm,) = escalation_alarms(
+        swarm.harness.council, swarm.windows[DETECTION], swarm.stream.now_ms
+    )
     assert alarm.why == RELAYED_ONLY
 
 
 def test_the_same_errors_are_repaired_when_agents_also_have_direct_evidence() -> None:
-    swarm = swarm_of(ToldByRelay)
+    swarm = swarm_of(RelayedShop)
     swarm.stream.page = HealthCheckResult.UNWELL
     swarm.stream.harm[PAYMENTS] = ServiceImpairment(error_share=0.9)
 
@@ -76,7 +78,7 @@ def test_the_same_errors_are_repaired_when_agents_also_have_direct_evidence() ->
 
 
 def test_a_process_exit_is_direct_evidence_even_if_call_metrics_are_relayed() -> None:
-    swarm = swarm_of(ToldByRelay)
+    swarm = swarm_of(RelayedShop)
     swarm.stream.kill(PAYMENTS)
 
     assert swarm.until_acted(20) == [PAYMENTS]

@@ -4,7 +4,7 @@ import pytest
 
 from engine.consensus.state_machine import IncidentStatus
 from engine.telemetry.samples import HealthCheckResult, HealthObservation
-from tests.court import AGENTS, MANIFEST
+from tests.cluster_harness import AGENTS, MANIFEST
 from tests.unit.agents.test_exception_surges import LoggedFleet
 
 APPS = [it.name for it in MANIFEST.service if it.kind == "http"]

@@ -12,7 +12,7 @@ from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.types import FaultKind, InstanceId, RestartService, ServiceName
 from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import AGENTS, MANIFEST, VERIFIER, Court, signer_of
+from tests.cluster_harness import AGENTS, MANIFEST, VERIFIER, ClusterHarness, signer_of
 from tests.unit.agents.test_planner import Memory
 
 BEGAN_MS = 1_800_000_000_000
@@ -26,13 +26,13 @@ class Fleet:
 
     def __init__(self) -> None:
         self.now_ms, self.halted = BEGAN_MS, False
-        self.court = Court()
-        self.court.council = IncidentStateMachine(
-            self.court.genesis, self.court.rules, FLEET, VERIFIER
+        self.harness = ClusterHarness()
+        self.harness.council = IncidentStateMachine(
+            self.harness.genesis, self.harness.rules, FLEET, VERIFIER
         )
         self.windows = {agent: SlidingWindow(FLEET, awaits_all=False) for agent in AGENTS}
         self.minds = {
-            agent: AgentPlanner(agent, signer_of(agent), self.court.council, window, Memory())
+            agent: AgentPlanner(agent, signer_of(agent), self.harness.council, window, Memory())
             for agent, window in self.windows.items()
         }
 
@@ -46,7 +46,7 @@ class Fleet:
             for agent, mind in self.minds.items():
                 self.windows[agent].add(StatusObservation(self.now_ms, FleetStatus(tuple(told))))
                 for operation in mind.step(Now(self.now_ms, self.now_ms)):
-                    self.court.say(agent, operation)
+                    self.harness.say(agent, operation)
 
 
 def test_a_suspended_worker_is_restarted_although_no_caller_fails() -> None:
@@ -55,7 +55,7 @@ def test_a_suspended_worker_is_restarted_although_no_caller_fails() -> None:
     fleet.halted = True
     fleet.live(25)
 
-    [incident] = fleet.court.council.incidents.values()
+    [incident] = fleet.harness.council.incidents.values()
     assert incident.attempt.live is not None
     plan = incident.attempt.live.plan
     assert (plan.hypothesis.service, plan.hypothesis.kind) == (WORKER, FaultKind.HANG)
@@ -69,13 +69,13 @@ def test_a_brief_debugger_pause_opens_no_incident_and_resuming_resolves_an_open_
     fleet.live(8)
     fleet.halted = False
     fleet.live(20)
-    assert not fleet.court.council.incidents
+    assert not fleet.harness.council.incidents
 
     fleet.halted = True
     fleet.live(14)
     fleet.halted = False
     fleet.live(40)
-    [incident] = fleet.court.council.incidents.values()
+    [incident] = fleet.harness.council.incidents.values()
     assert incident.status is IncidentStatus.SUBSIDED
 
 

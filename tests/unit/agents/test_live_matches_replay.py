@@ -8,13 +8,15 @@ from engine.telemetry import recording
 from engine.telemetry.records import MetricPoint, TraceSpan
 from lab.evaluation import replay
 from lab.evaluation.methods import OWN
-from tests.little_system import ONSET_S, Trouble, records
+from tests.little_system import ONSET_S, ServiceFailure, records
 from tests.lived_run import BEGIN_S, LivedRun
 from tests.unit.analysis.detection.test_kinds_of_fault import killed
 
 FAULTS = {
-    "slow, and within what users are promised": lambda: records(Trouble("pay", "slow")),
-    "hot, by its metrics alone": lambda: records(Trouble("pay", "hot"), spans=False, logs=False),
+    "slow, and within what users are promised": lambda: records(ServiceFailure("pay", "slow")),
+    "hot, by its metrics alone": lambda: records(
+        ServiceFailure("pay", "hot"), spans=False, logs=False
+    ),
     "gone": lambda: killed("pay"),
 }
 
@@ -38,7 +40,7 @@ def test_a_recording_of_a_live_run_gives_the_same_alarms_and_the_same_suspect(
 def test_one_clock_that_is_a_century_ahead_does_not_break_detection(tmp_path: Path) -> None:
     run = LivedRun(tmp_path)
     ahead = TraceSpan(3e9, "search", "serve", "ahead", "1", "", 5.0, error=False)
-    told = records(Trouble("pay", "hot"), logs=False)
+    told = records(ServiceFailure("pay", "hot"), logs=False)
     run.hear(ahead, MetricPoint(3e9, "search", "request_latency_ms", 30.0))
     run.live(told)
 

@@ -9,7 +9,7 @@ from engine.core.types import ServiceName, SignalKind
 from engine.server.paging import escalation_alarms
 from engine.telemetry.samples import LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import DETECTION, RESOLUTION
+from tests.cluster_harness import DETECTION, RESOLUTION
 from tests.shop_stream import SHOP, ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_several_incidents import ActingSwarm
 
@@ -41,7 +41,7 @@ def test_a_full_disk_is_escalated_within_seconds_and_nothing_is_restarted() -> N
     evidence = incident.last_diagnosis.hypotheses[0].evidence[0]
     assert (evidence.signal.service, evidence.signal.kind) == ("payments", SignalKind.LOGS)
     assert evidence.template == LINE
-    (alarm,) = escalation_alarms(swarm.court.council, swarm.windows[DETECTION])
+    (alarm,) = escalation_alarms(swarm.harness.council, swarm.windows[DETECTION])
     assert (
         alarm.in_words
         == f"payments: a disk is full; free space on the disk, or enlarge it (“{LINE}”)"
@@ -232,7 +232,7 @@ def test_an_escalation_lists_the_unsuccessful_actions_and_where_to_look_next() -
         if any(it.status is IncidentStatus.HANDED_OVER for it in swarm.incidents):
             break
 
-    (alarm,) = escalation_alarms(swarm.court.council, swarm.windows[DETECTION])
+    (alarm,) = escalation_alarms(swarm.harness.council, swarm.windows[DETECTION])
 
     assert alarm.in_words.startswith(
         "orders: the failure persists after an attempt to restart orders (pid "
@@ -241,14 +241,14 @@ def test_an_escalation_lists_the_unsuccessful_actions_and_where_to_look_next() -
     assert incident.last_diagnosis is not None
     nothing_left = msgspec.structs.replace(incident.last_diagnosis, hypotheses=())
     incident.attempt.diagnoses["later"] = nothing_left
-    assert escalation_alarms(swarm.court.council, swarm.windows[DETECTION]) == [alarm]
+    assert escalation_alarms(swarm.harness.council, swarm.windows[DETECTION]) == [alarm]
     # An old log line with a cause that a restart fixes is ignored, because a restart was already
     # tried.
     said = LogObservation(
         swarm.stream.now_ms, "orders", "error", "MemoryError", 5, "memory-used-up"
     )
     swarm.windows[DETECTION].add(said)
-    assert escalation_alarms(swarm.court.council, swarm.windows[DETECTION]) == [alarm]
+    assert escalation_alarms(swarm.harness.council, swarm.windows[DETECTION]) == [alarm]
     assert "check the log of orders and of its dependencies: " in alarm.in_words
     assert "payments" in alarm.remedy
 

@@ -11,7 +11,7 @@ from engine.core.types import (
     Policy,
     StepTimedOut,
 )
-from tests.court import AGENTS, CHECKOUT, NOT_AFTER_MS, OPERATOR, Court, restart
+from tests.cluster_harness import AGENTS, CHECKOUT, NOT_AFTER_MS, OPERATOR, ClusterHarness, restart
 from tests.unit.agents.test_planner import IN_TIME_MS, at, mind_of
 
 LATE_MS = NOT_AFTER_MS + 3_600_000
@@ -22,31 +22,31 @@ class Waiting:
 
     def __init__(self, policy: Policy, *, frozen: bool, from_ms: int = IN_TIME_MS) -> None:
         automation = Automation(policy, policy, policy)
-        self.court = Court(Rules(automation=automation, limits=Limits(attempts=1)))
-        self.court.open()
+        self.harness = ClusterHarness(Rules(automation=automation, limits=Limits(attempts=1)))
+        self.harness.open()
         if frozen:
             self.freeze()
-        self.court.propose(restart())
-        self.court.accept(*AGENTS)
-        self.incident = self.court.council.incidents[CHECKOUT]
+        self.harness.propose(restart())
+        self.harness.accept(*AGENTS)
+        self.incident = self.harness.council.incidents[CHECKOUT]
         self.start_agents()
         self.live(from_ms)
 
     def start_agents(self) -> None:
-        self.minds = {it: mind_of(self.court, it) for it in AGENTS}
+        self.minds = {it: mind_of(self.harness, it) for it in AGENTS}
 
     def freeze(self) -> None:
-        self.court.say(OPERATOR, AutomationFrozen(self.court.command()))
+        self.harness.say(OPERATOR, AutomationFrozen(self.harness.command()))
 
     def unfreeze(self) -> None:
-        self.court.say(OPERATOR, AutomationUnfrozen(self.court.command()))
+        self.harness.say(OPERATOR, AutomationUnfrozen(self.harness.command()))
 
     def live(self, from_ms: int, seconds: int = 1) -> None:
         for now_ms in range(from_ms, from_ms + 1_000 * seconds, 1_000):
             said = [(who, it) for who, mind in self.minds.items() for it in mind.step(at(now_ms))]
             for who, it in said:
                 if isinstance(it, StepTimedOut | PlanOutdated) and len(self.incident.attempts) == 1:
-                    self.court.say(who, it)
+                    self.harness.say(who, it)
 
     @property
     def is_planned_again(self) -> bool:
@@ -84,7 +84,7 @@ def test_a_plan_whose_approval_was_requested_just_before_expiry_is_replanned() -
 def test_an_approval_held_back_by_a_freeze_does_not_count_as_missing() -> None:
     swarm = Waiting(Policy.ASK, frozen=False)
     swarm.freeze()
-    swarm.court.approve()
+    swarm.harness.approve()
 
     swarm.live(NOT_AFTER_MS, 20)
 

@@ -20,7 +20,15 @@ from engine.core.types import (
 )
 from engine.telemetry.samples import AlertObservation, StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import AGENTS, DETECTION, MANIFEST, PREDICTION, VERIFIER, Court, signer_of
+from tests.cluster_harness import (
+    AGENTS,
+    DETECTION,
+    MANIFEST,
+    PREDICTION,
+    VERIFIER,
+    ClusterHarness,
+    signer_of,
+)
 from tests.unit.agents.test_planner import Memory
 
 BEGAN_MS = 1_800_000_000_000
@@ -32,13 +40,13 @@ class Crowd:
     """Sixteen incidents opened by alerts, and agents that observe all of these alerts."""
 
     def __init__(self) -> None:
-        self.court, self.now_ms = Court(), BEGAN_MS
-        self.court.council = IncidentStateMachine(
-            self.court.genesis, self.court.rules, FLEET, VERIFIER
+        self.harness, self.now_ms = ClusterHarness(), BEGAN_MS
+        self.harness.council = IncidentStateMachine(
+            self.harness.genesis, self.harness.rules, FLEET, VERIFIER
         )
         self.windows = {agent: SlidingWindow(FLEET, awaits_all=False) for agent in AGENTS}
         self.minds = {
-            agent: AgentPlanner(agent, signer_of(agent), self.court.council, window, Memory())
+            agent: AgentPlanner(agent, signer_of(agent), self.harness.council, window, Memory())
             for agent, window in self.windows.items()
         }
         self.claims: list[tuple[AgentId, str]] = []
@@ -46,9 +54,9 @@ class Crowd:
         for name in MANY[:16]:
             self.alert(name, firing=True)
             alert = Anomaly(SignalId(name, SignalKind.ALERT), 0, 1_000, 1, 970)
-            key = self.court.council.next_key(name)
-            self.court.all_say((DETECTION, PREDICTION), IncidentOpened(key, (alert,)))
-            self.court.council.incidents[key].status = IncidentStatus.HANDED_OVER
+            key = self.harness.council.next_key(name)
+            self.harness.all_say((DETECTION, PREDICTION), IncidentOpened(key, (alert,)))
+            self.harness.council.incidents[key].status = IncidentStatus.HANDED_OVER
 
     def alert(self, name: ServiceName, *, firing: bool) -> None:
         for window in self.windows.values():
@@ -64,12 +72,12 @@ class Crowd:
                 for operation in mind.step(Now(self.now_ms, self.now_ms)):
                     if isinstance(operation, IncidentOpened):
                         self.claims.append((agent, operation.incident))
-                    self.court.say(agent, operation)
+                    self.harness.say(agent, operation)
 
 
 def test_an_extra_failure_is_reported_once_and_keeps_the_incident_it_joined_open() -> None:
     crowd = Crowd()
-    council = crowd.court.council
+    council = crowd.harness.council
     newest = council.open_incidents[-1]
     late = MANY[16:]
     for name in late:

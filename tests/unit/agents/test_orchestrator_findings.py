@@ -14,7 +14,7 @@ from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import ChangeInitiator, FaultKind, ServiceChangeKind, ServiceName
 from engine.remediation.resources.bindings import Kubernetes
 from engine.server.paging import escalation_alarms
-from tests.court import DETECTION
+from tests.cluster_harness import DETECTION
 from tests.unit.agents.test_several_incidents import ActingSwarm
 
 PAYMENTS = ServiceName("payments")
@@ -33,7 +33,7 @@ def until_people_have_it(swarm: ActingSwarm, within: int) -> str:
         swarm.live(1)
         assert swarm.act() == [], "nothing may be changed"
         if any(it.status is IncidentStatus.HANDED_OVER for it in swarm.incidents):
-            (alarm,) = escalation_alarms(swarm.court.council, swarm.windows[DETECTION])
+            (alarm,) = escalation_alarms(swarm.harness.council, swarm.windows[DETECTION])
             return alarm.in_words
     raise AssertionError(f"people were not told: {swarm.incidents}")
 
@@ -72,9 +72,9 @@ def test_a_new_release_that_exits_at_once_is_suspected_once_its_log_shows_the_ca
     window = swarm.windows[DETECTION]
 
     assert persistent_finding(window, PAYMENTS, swarm.stream.now_ms) is None
-    kinds = rank(window, swarm.court.council.manifest, swarm.stream.now_ms).hypotheses
+    kinds = rank(window, swarm.harness.council.manifest, swarm.stream.now_ms).hypotheses
     assert (kinds[0].service, kinds[0].kind) == (PAYMENTS, FaultKind.BAD_DEPLOY)
-    told = swarm.court.council.lives[PAYMENTS][-1]
+    told = swarm.harness.council.lives[PAYMENTS][-1]
     assert (told.what, told.by, told.at_ms, told.new) == (
         ServiceChangeKind.RELEASED,
         ChangeInitiator.DEPLOYMENT,
@@ -85,14 +85,14 @@ def test_a_new_release_that_exits_at_once_is_suspected_once_its_log_shows_the_ca
     swarm.live(70)
     binding = Kubernetes("prod", "shop", "payments")
     (alarm,) = escalation_alarms(
-        swarm.court.council, window, swarm.stream.now_ms, {PAYMENTS: binding}
+        swarm.harness.council, window, swarm.stream.now_ms, {PAYMENTS: binding}
     )
     back = "kubectl --context prod --namespace shop rollout undo deployment/payments"
     assert alarm.remedy == f"roll back the new release: {back}"
     complain(swarm)
     swarm.stream.live(1, window)
     (alarm,) = escalation_alarms(
-        swarm.court.council, window, swarm.stream.now_ms, {PAYMENTS: binding}
+        swarm.harness.council, window, swarm.stream.now_ms, {PAYMENTS: binding}
     )
     assert alarm.why == "the problem that the orchestrator reported has cleared"
 

@@ -11,7 +11,7 @@ from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus
 from engine.core.types import InstanceId, ServiceName
 from engine.telemetry.samples import AlertObservation, StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import AGENTS, MANIFEST, VERIFIER, Court, signer_of
+from tests.cluster_harness import AGENTS, MANIFEST, VERIFIER, ClusterHarness, signer_of
 from tests.unit.agents.test_planner import Memory
 
 BEGAN_MS = 1_800_000_000_000
@@ -20,11 +20,11 @@ FLEET = Manifest("tiny", MANIFEST.objective, (ServiceSpec(ORDERS, "http", "1"),)
 
 
 def test_a_plan_is_proposed_once_the_orchestrator_responds_again() -> None:
-    court = Court()
-    court.council = IncidentStateMachine(court.genesis, court.rules, FLEET, VERIFIER)
+    harness = ClusterHarness()
+    harness.council = IncidentStateMachine(harness.genesis, harness.rules, FLEET, VERIFIER)
     windows = {agent: SlidingWindow(FLEET, awaits_all=False) for agent in AGENTS}
     minds = {
-        agent: AgentPlanner(agent, signer_of(agent), court.council, window, Memory())
+        agent: AgentPlanner(agent, signer_of(agent), harness.council, window, Memory())
         for agent, window in windows.items()
     }
     up = ServiceStatus(ORDERS, True, InstanceId(7, BEGAN_MS - 3_600_000, "1"))
@@ -38,11 +38,11 @@ def test_a_plan_is_proposed_once_the_orchestrator_responds_again() -> None:
             if second == 40:
                 window.add(AlertObservation(now_ms, ORDERS, "errors", firing=True))
             for operation in minds[agent].step(Now(now_ms, now_ms)):
-                court.say(agent, operation)
-        [*incidents] = court.council.incidents.values()
+                harness.say(agent, operation)
+        [*incidents] = harness.council.incidents.values()
         gave_plans |= {it.number for one in incidents for it in one.attempts if it.proposals}
 
-    [incident] = court.council.incidents.values()
+    [incident] = harness.council.incidents.values()
     assert gave_plans, incident.status
     assert incident.attempts[0].proposals == {}
     assert incident.status is not IncidentStatus.HANDED_OVER

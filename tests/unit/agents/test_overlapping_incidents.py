@@ -7,7 +7,7 @@ from engine.consensus.cluster.fleet_manifest import FleetStatus, ServiceStatus
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import InstanceId, ServiceName, SourceKind, SymptomSource
 from engine.telemetry.samples import HealthCheckResult, HealthObservation, StatusObservation
-from tests.court import AGENTS, MANIFEST, PAYMENTS
+from tests.cluster_harness import AGENTS, MANIFEST, PAYMENTS
 from tests.unit.agents.test_sources import LONG_AGO_MS, Fleet
 
 PROXY = ServiceName("gateway")
@@ -30,15 +30,15 @@ class OverlappingFleet(Fleet):
             )
             for agent, (mind, _) in self.minds.items():
                 for operation in mind.step(Now(self.now_ms, self.now_ms)):
-                    self.court.say(agent, operation)
+                    self.harness.say(agent, operation)
 
 
 def with_payments_incident() -> OverlappingFleet:
     fleet = OverlappingFleet()
     fleet.run(30, payments=HealthCheckResult.WELL)
     fleet.run(60, payments=HealthCheckResult.REFUSED)
-    assert [it.subject for it in fleet.court.council.open_incidents] == [PAYMENTS]
-    assert causes_of(fleet.court.council.open_incidents[0]) == {PAYMENTS}
+    assert [it.subject for it in fleet.harness.council.open_incidents] == [PAYMENTS]
+    assert causes_of(fleet.harness.council.open_incidents[0]) == {PAYMENTS}
     return fleet
 
 
@@ -47,7 +47,7 @@ def test_a_stopped_proxy_is_one_incident_that_stays_open() -> None:
 
     fleet.run(45, payments=HealthCheckResult.REFUSED, is_halted=True)
 
-    _, *later = fleet.court.council.incidents.values()
+    _, *later = fleet.harness.council.incidents.values()
     assert [(it.subject, it.status.is_closed) for it in later] == [(PROXY, False)]
     diagnosis = later[0].last_diagnosis
     assert diagnosis is not None
@@ -60,7 +60,7 @@ def test_the_proxy_incident_resolves_when_the_proxy_resumes_while_the_other_stay
 
     fleet.run(30, payments=HealthCheckResult.REFUSED)
 
-    first, second = fleet.court.council.incidents.values()
+    first, second = fleet.harness.council.incidents.values()
     assert not first.status.is_closed
     assert second.status is IncidentStatus.SUBSIDED
 

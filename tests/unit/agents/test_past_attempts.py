@@ -22,7 +22,15 @@ from engine.core.types import (
 )
 from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import DETECTION, MANIFEST, Court, plan_of, restart, roll_back, signer_of
+from tests.cluster_harness import (
+    DETECTION,
+    MANIFEST,
+    ClusterHarness,
+    plan_of,
+    restart,
+    roll_back,
+    signer_of,
+)
 from tests.shop_stream import ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_planner import Memory
 
@@ -31,18 +39,18 @@ LEFT = InstanceId(pid=5000, started_ms=1_000, release="1.0.0")
 NEXT = InstanceId(pid=6000, started_ms=2_000, release="1.0.0")
 
 
-def acted_on(court: Court) -> None:
+def acted_on(harness: ClusterHarness) -> None:
     """Record that the plan was executed and started the process instance ``LEFT``."""
-    court.say(ACTUATOR, StepExecuted(court.certificate_name, 0, OutcomeKind.DONE, LEFT))
+    harness.say(ACTUATOR, StepExecuted(harness.certificate_name, 0, OutcomeKind.DONE, LEFT))
 
 
-def restarted() -> Court:
-    court = Court()
-    court.open()
-    court.decide(restart())
-    court.certify()
-    acted_on(court)
-    return court
+def restarted() -> ClusterHarness:
+    harness = ClusterHarness()
+    harness.open()
+    harness.decide(restart())
+    harness.certify()
+    acted_on(harness)
+    return harness
 
 
 def seeing(generation: InstanceId, *, alive: bool) -> SlidingWindow:
@@ -79,30 +87,30 @@ def test_an_action_counts_as_holding_unless_its_process_is_known_to_be_gone() ->
 def test_a_restart_is_not_repeated_until_its_new_process_is_gone_too(
     generation: InstanceId, *, alive: bool, expected: set[tuple[ServiceName, str]]
 ) -> None:
-    court = restarted()
-    court.worsen()
+    harness = restarted()
+    harness.worsen()
 
-    assert len(court.incident.attempts) == 2
-    assert exhausted_actions(court.incident, seeing(generation, alive=alive)) == expected
+    assert len(harness.incident.attempts) == 2
+    assert exhausted_actions(harness.incident, seeing(generation, alive=alive)) == expected
 
 
 def test_an_action_that_could_not_be_executed_is_retried_once() -> None:
-    court, found = Court(), []
-    court.open()
+    harness, found = ClusterHarness(), []
+    harness.open()
     for pid in (1, 2, 3):
-        court.decide(restart(pid=pid))
-        court.certify()
-        court.say(ACTUATOR, StepExecuted(court.certificate_name, 0, OutcomeKind.NOT_DONE, None))
-        found.append(exhausted_actions(court.incident, seeing(LEFT, alive=False)))
+        harness.decide(restart(pid=pid))
+        harness.certify()
+        harness.say(ACTUATOR, StepExecuted(harness.certificate_name, 0, OutcomeKind.NOT_DONE, None))
+        found.append(exhausted_actions(harness.incident, seeing(LEFT, alive=False)))
 
     assert [bool(it) for it in found] == [False, True, True]
 
 
 def test_the_planner_ends_an_attempt_at_once_if_its_restart_did_not_hold() -> None:
-    court = restarted()
+    harness = restarted()
     window = seeing(LEFT, alive=False)
-    mind = AgentPlanner(DETECTION, signer_of(DETECTION), court.council, window, Memory())
-    worse = IncidentWorsened(court.incident.key, 1)
+    mind = AgentPlanner(DETECTION, signer_of(DETECTION), harness.council, window, Memory())
+    worse = IncidentWorsened(harness.incident.key, 1)
 
     # Until the action finished, the new process instance counted as starting.
     assert worse not in mind.step(Now(3_000, 3_000))
@@ -112,13 +120,13 @@ def test_the_planner_ends_an_attempt_at_once_if_its_restart_did_not_hold() -> No
 
 
 def test_a_rollback_whose_process_died_is_not_reverted_to_the_bad_release() -> None:
-    court = Court()
-    court.open()
-    court.decide(roll_back())
-    court.certify()
-    acted_on(court)
+    harness = ClusterHarness()
+    harness.open()
+    harness.decide(roll_back())
+    harness.certify()
+    acted_on(harness)
     window = seeing(LEFT, alive=False)
-    mind = AgentPlanner(DETECTION, signer_of(DETECTION), court.council, window, Memory())
+    mind = AgentPlanner(DETECTION, signer_of(DETECTION), harness.council, window, Memory())
 
     said = mind.step(Now(2_900, 2_900))
 
@@ -136,14 +144,14 @@ class Shedding:
         self.stream.live(40, self.window)
         self.stream.harm["payments"] = ServiceImpairment(error_share=0.5)
         self.stream.live(7, self.window)
-        self.court = Court()
-        self.court.open()
+        self.harness = ClusterHarness()
+        self.harness.open()
         self.mind = AgentPlanner(
-            DETECTION, signer_of(DETECTION), self.court.council, self.window, Memory()
+            DETECTION, signer_of(DETECTION), self.harness.council, self.window, Memory()
         )
         self.mind.step(self.now)
         shed = SetParameter(PAYMENTS, RuntimeParameterKind.ADMITTED, "1000", "150", lapses_s=10)
-        self.court.run_to_acted(plan_of(shed, service=PAYMENTS))
+        self.harness.run_to_acted(plan_of(shed, service=PAYMENTS))
         self._admit("150", "1000")
         self.stream.harm["payments"] = ServiceImpairment(error_share=0.85)
         self.mind.step(self.now)
@@ -190,7 +198,7 @@ def test_more_failures_after_load_shedding_ends_count_as_worsening() -> None:
     shop.said_in(10)
     shop.let_in(ServiceImpairment(error_share=0.95))
 
-    assert shop.said_in(10) == [IncidentWorsened(shop.court.incident.key, 1)]
+    assert shop.said_in(10) == [IncidentWorsened(shop.harness.incident.key, 1)]
 
 
 def test_the_recovery_timeout_starts_when_load_shedding_ends() -> None:
@@ -199,4 +207,4 @@ def test_the_recovery_timeout_starts_when_load_shedding_ends() -> None:
     shop.let_in(ServiceImpairment(error_share=0.5))
 
     assert shop.said_in(28) == []
-    assert shop.said_in(4) == [StepTimedOut(shop.court.incident.key, 1, IncidentStep.RECOVER)]
+    assert shop.said_in(4) == [StepTimedOut(shop.harness.incident.key, 1, IncidentStep.RECOVER)]

@@ -45,7 +45,7 @@ from engine.telemetry.samples import (
     StatusObservation,
 )
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import (
+from tests.cluster_harness import (
     AGENTS,
     CHECKOUT,
     DETECTION,
@@ -55,7 +55,7 @@ from tests.court import (
     OPERATOR,
     PAYMENTS,
     RESOLUTION,
-    Court,
+    ClusterHarness,
     restart,
     signer_of,
 )
@@ -78,10 +78,12 @@ class Memory:
         self.said[identity] = operation
 
 
-def mind_of(court: Court, agent: AgentId = DETECTION, memory: Memory | None = None) -> AgentPlanner:
+def mind_of(
+    harness: ClusterHarness, agent: AgentId = DETECTION, memory: Memory | None = None
+) -> AgentPlanner:
     """Return a planner with an empty telemetry window."""
     return AgentPlanner(
-        agent, signer_of(agent), court.council, SlidingWindow(MANIFEST), memory or Memory()
+        agent, signer_of(agent), harness.council, SlidingWindow(MANIFEST), memory or Memory()
     )
 
 
@@ -90,29 +92,29 @@ def at(unix_ms: int) -> Now:
     return Now(unix_ms, unix_ms)
 
 
-def decided() -> Court:
-    court = Court()
-    court.open()
-    court.decide(restart())
-    return court
+def decided() -> ClusterHarness:
+    harness = ClusterHarness()
+    harness.open()
+    harness.decide(restart())
+    return harness
 
 
-def proposed() -> Court:
-    court = Court()
-    court.open()
-    court.propose(restart())
-    return court
+def proposed() -> ClusterHarness:
+    harness = ClusterHarness()
+    harness.open()
+    harness.propose(restart())
+    return harness
 
 
 # --- waiting --------------------------------------------------------------------------------------
 
 
 def test_planning_does_not_time_out_while_the_orchestrator_restarts_the_suspect() -> None:
-    court = Court()
-    court.open()
+    harness = ClusterHarness()
+    harness.open()
     crashed = Hypothesis(ServiceName("payments"), FaultKind.CRASH, 900, ())
-    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (crashed,)))
-    mind = mind_of(court)
+    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (crashed,)))
+    mind = mind_of(harness)
 
     def said_at(second: int) -> list[Operation]:
         at_ms = 1_000 * second
@@ -131,13 +133,13 @@ def test_planning_does_not_time_out_while_the_orchestrator_restarts_the_suspect(
 
 
 def test_certifies_a_decided_plan_once() -> None:
-    court = decided()
-    mind = mind_of(court)
+    harness = decided()
+    mind = mind_of(harness)
 
     (certified,) = mind.step(at(IN_TIME_MS))
 
     assert isinstance(certified, CertificateSigned)
-    assert court.say(DETECTION, certified)[0].kind == "certified"
+    assert harness.say(DETECTION, certified)[0].kind == "certified"
     assert mind.step(at(IN_TIME_MS + 1)) == []
 
 
@@ -147,20 +149,20 @@ def test_does_not_sign_a_plan_that_has_expired_or_outlives_the_policy_limit(now_
 
 
 def test_does_not_sign_while_frozen() -> None:
-    court = decided()
-    court.say(OPERATOR, AutomationFrozen(court.command()))
+    harness = decided()
+    harness.say(OPERATOR, AutomationFrozen(harness.command()))
 
-    assert mind_of(court).step(at(IN_TIME_MS)) == []
+    assert mind_of(harness).step(at(IN_TIME_MS)) == []
 
 
 def test_abandons_a_decision_only_after_its_certificate_has_expired_for_all_agents() -> None:
-    court = decided()
-    mind = mind_of(court)
-    court.say(OPERATOR, AutomationFrozen(court.command()))
+    harness = decided()
+    mind = mind_of(harness)
+    harness.say(OPERATOR, AutomationFrozen(harness.command()))
 
     for now_ms in (IN_TIME_MS, NOT_AFTER_MS, NOT_AFTER_MS + 999):
         assert mind.step(at(now_ms)) == []
-    assert mind.step(at(NOT_AFTER_MS + 1_000)) == [PlanOutdated(CHECKOUT, court.proposal.digest)]
+    assert mind.step(at(NOT_AFTER_MS + 1_000)) == [PlanOutdated(CHECKOUT, harness.proposal.digest)]
 
 
 def test_a_withheld_signature_does_not_make_certification_time_out_before_expiry() -> None:
@@ -176,11 +178,11 @@ def test_a_withheld_signature_does_not_make_certification_time_out_before_expiry
 
 @pytest.mark.parametrize("now_ms", [NOT_AFTER_MS, NOT_AFTER_MS - SPAN_MS - 1])
 def test_rejects_a_plan_that_it_would_not_sign(now_ms: int) -> None:
-    court = proposed()
+    harness = proposed()
 
-    said = mind_of(court).step(at(now_ms))
+    said = mind_of(harness).step(at(now_ms))
 
-    assert said == [PlanAssessed(CHECKOUT, court.proposal.digest, AssessmentVerdict.REJECT, 0)]
+    assert said == [PlanAssessed(CHECKOUT, harness.proposal.digest, AssessmentVerdict.REJECT, 0)]
 
 
 def test_abstains_only_after_having_waited_for_its_window() -> None:
@@ -194,16 +196,16 @@ def test_abstains_only_after_having_waited_for_its_window() -> None:
 
 
 def test_repeats_the_same_vote_after_a_crash_and_is_not_quarantined() -> None:
-    court, memory = proposed(), Memory()
-    (first,) = mind_of(court, memory=memory).step(at(NOT_AFTER_MS))
+    harness, memory = proposed(), Memory()
+    (first,) = mind_of(harness, memory=memory).step(at(NOT_AFTER_MS))
 
     # The agent would now assess the plan differently, but it has already voted.
-    (second,) = mind_of(court, memory=memory).step(at(IN_TIME_MS))
-    court.say(DETECTION, first)
-    court.say(DETECTION, second)
+    (second,) = mind_of(harness, memory=memory).step(at(IN_TIME_MS))
+    harness.say(DETECTION, first)
+    harness.say(DETECTION, second)
 
     assert first == second
-    assert not court.council.convicted
+    assert not harness.council.convicted
 
 
 def test_statements_survive_a_crash_on_disk_and_a_torn_record_is_discarded(
@@ -229,8 +231,8 @@ def test_statements_survive_a_crash_on_disk_and_a_torn_record_is_discarded(
 
 
 def restart_digest() -> Digest:
-    court = proposed()
-    return court.proposal.digest
+    harness = proposed()
+    return harness.proposal.digest
 
 
 # --- timeouts -------------------------------------------------------------------------------------
@@ -258,25 +260,25 @@ def test_backup_agents_get_a_turn_before_the_attempt_is_abandoned() -> None:
 
 
 def test_agents_without_telemetry_eventually_escalate() -> None:
-    court = Court()
-    court.open()
-    minds = {agent: mind_of(court, agent) for agent in AGENTS}
+    harness = ClusterHarness()
+    harness.open()
+    minds = {agent: mind_of(harness, agent) for agent in AGENTS}
     now_ms = IN_TIME_MS
 
     for _ in range(400):
         now_ms += 500
         for agent, mind in minds.items():
             for operation in mind.step(at(now_ms)):
-                court.say(agent, operation)
+                harness.say(agent, operation)
 
-    assert court.status() is IncidentStatus.HANDED_OVER
-    assert court.attempt.number == court.rules.limits.attempts
-    assert len(court.log) < 200
+    assert harness.status() is IncidentStatus.HANDED_OVER
+    assert harness.attempt.number == harness.rules.limits.attempts
+    assert len(harness.log) < 200
 
 
 def test_a_timeout_is_reported_once_and_not_early() -> None:
-    court = proposed()
-    mind = mind_of(court)
+    harness = proposed()
+    mind = mind_of(harness)
     said = [
         operation
         for tick in range(40)
@@ -288,24 +290,24 @@ def test_a_timeout_is_reported_once_and_not_early() -> None:
 
 
 def test_agents_never_accept_a_plan_that_expires_too_far_in_the_future() -> None:
-    court = Court()
-    court.open()
+    harness = ClusterHarness()
+    harness.open()
     endless = msgspec.structs.replace(restart(), not_after_ms=1 << 50)
-    court.say(RESOLUTION, PlanProposed(CHECKOUT, 1, endless))
+    harness.say(RESOLUTION, PlanProposed(CHECKOUT, 1, endless))
 
     for agent in AGENTS:
-        for operation in mind_of(court, agent).step(at(IN_TIME_MS)):
-            court.say(agent, operation)
+        for operation in mind_of(harness, agent).step(at(IN_TIME_MS)):
+            harness.say(agent, operation)
 
-    assert court.attempt.number == 2
+    assert harness.attempt.number == 2
 
 
 def test_another_role_opens_an_incident_if_detection_does_not_in_time() -> None:
-    court, opened_ms = Court(), dict[AgentId, int]()
+    harness, opened_ms = ClusterHarness(), dict[AgentId, int]()
     for agent in (DETECTION, RESOLUTION):
         window = SlidingWindow(MANIFEST)
         window.add(AlertObservation(IN_TIME_MS, "payments", "page", firing=True))
-        mind = AgentPlanner(agent, signer_of(agent), court.council, window, Memory())
+        mind = AgentPlanner(agent, signer_of(agent), harness.council, window, Memory())
         for after_ms in range(0, 2 * DEPUTY_OPENS_AFTER_MS, 250):
             said = mind.step(at(IN_TIME_MS + after_ms))
             if any(isinstance(it, IncidentOpened) for it in said):
@@ -315,21 +317,21 @@ def test_another_role_opens_an_incident_if_detection_does_not_in_time() -> None:
 
 
 def test_agents_of_one_role_propose_one_after_the_other() -> None:
-    court, window, stream = Court(), SlidingWindow(MANIFEST), SimulatedShop(seed=1)
+    harness, window, stream = ClusterHarness(), SlidingWindow(MANIFEST), SimulatedShop(seed=1)
     roles = (AgentRole.DETECTION, AgentRole.DIAGNOSIS, *[AgentRole.RESOLUTION] * 3)
     agents = tuple(
         msgspec.structs.replace(member, role=role)
-        for member, role in zip(court.genesis.agents, roles, strict=True)
+        for member, role in zip(harness.genesis.agents, roles, strict=True)
     )
-    court.genesis = msgspec.structs.replace(court.genesis, agents=agents)
-    court.council = court.new_council()
-    court.open()
-    court.say(
+    harness.genesis = msgspec.structs.replace(harness.genesis, agents=agents)
+    harness.council = harness.new_council()
+    harness.open()
+    harness.say(
         AGENTS[1], IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900),), ())
     )
     stream.live(40, window)
     minds = {
-        it: AgentPlanner(it, signer_of(it), court.council, window, Memory()) for it in AGENTS[2:]
+        it: AgentPlanner(it, signer_of(it), harness.council, window, Memory()) for it in AGENTS[2:]
     }
 
     proposed_ms = dict[AgentId, int]()
@@ -344,15 +346,19 @@ def test_agents_of_one_role_propose_one_after_the_other() -> None:
 
 
 def test_a_slow_service_is_restarted_only_after_its_own_metrics_confirm_the_latency() -> None:
-    court, window, stream = Court(), SlidingWindow(MANIFEST), SimulatedShop(seed=1, per_second=30)
+    harness, window, stream = (
+        ClusterHarness(),
+        SlidingWindow(MANIFEST),
+        SimulatedShop(seed=1, per_second=30),
+    )
     stream.live(40, window)
     stream.harm["payments"] = ServiceImpairment(delay_ms=1_300)
     stream.live(1, window)
-    court.open()
-    court.say(
+    harness.open()
+    harness.say(
         DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.SLOW, 900),), ())
     )
-    mind = AgentPlanner(RESOLUTION, signer_of(RESOLUTION), court.council, window, Memory())
+    mind = AgentPlanner(RESOLUTION, signer_of(RESOLUTION), harness.council, window, Memory())
     heard_ms = window.said("payments")
 
     while not (said := [it for it in mind.step(at(stream.now_ms)) if isinstance(it, PlanProposed)]):
@@ -364,18 +370,18 @@ def test_a_slow_service_is_restarted_only_after_its_own_metrics_confirm_the_late
 
 
 def test_an_incident_pauses_during_manual_work_and_resumes_where_it_was() -> None:
-    court = Court()
-    court.open()
+    harness = ClusterHarness()
+    harness.open()
     pause = MaintenanceStarted(CommandId("pause"), (ServiceName("payments"),), 9_000_000)
-    court.say(OPERATOR, pause)
-    court.say(
+    harness.say(OPERATOR, pause)
+    harness.say(
         DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900),))
     )
-    mind = mind_of(court)
+    mind = mind_of(harness)
     mind.step(at(0))
 
     assert not [it for it in mind.step(at(600_000)) if isinstance(it, StepTimedOut)]
-    court.say(OPERATOR, MaintenanceEnded(CommandId("done"), (ServiceName("payments"),)))
+    harness.say(OPERATOR, MaintenanceEnded(CommandId("done"), (ServiceName("payments"),)))
 
     assert not [it for it in mind.step(at(600_001)) if isinstance(it, StepTimedOut)]
     late = [it for it in mind.step(at(700_000)) if isinstance(it, StepTimedOut)]
@@ -383,11 +389,11 @@ def test_an_incident_pauses_during_manual_work_and_resumes_where_it_was() -> Non
 
 
 def test_an_incident_resolved_before_the_clock_was_set_back_hides_no_new_one() -> None:
-    court, window, stream = Court(), SlidingWindow(MANIFEST), SimulatedShop(seed=1)
-    court.open()
-    mind = AgentPlanner(DETECTION, signer_of(DETECTION), court.council, window, Memory())
+    harness, window, stream = ClusterHarness(), SlidingWindow(MANIFEST), SimulatedShop(seed=1)
+    harness.open()
+    mind = AgentPlanner(DETECTION, signer_of(DETECTION), harness.council, window, Memory())
     mind.step(Now(stream.now_ms, 0))
-    court.recover(*AGENTS)
+    harness.recover(*AGENTS)
     mind.step(Now(stream.now_ms, 1_000))
 
     stream.now_ms -= 3_600_000
@@ -413,15 +419,15 @@ def told_of(run: InstanceId, now_ms: int) -> SlidingWindow:
 
 
 def test_reports_once_that_the_process_targeted_by_a_waiting_plan_is_gone() -> None:
-    court = proposed()
+    harness = proposed()
     window = told_of(InstanceId(5_000, 9_000, "1.0.0"), IN_TIME_MS)
-    mind = AgentPlanner(DETECTION, signer_of(DETECTION), court.council, window, Memory())
+    mind = AgentPlanner(DETECTION, signer_of(DETECTION), harness.council, window, Memory())
 
     said = [
         it for _ in range(2) for it in mind.step(at(IN_TIME_MS)) if isinstance(it, PlanOutdated)
     ]
 
-    assert said == [PlanOutdated(CHECKOUT, court.proposal.digest)]
+    assert said == [PlanOutdated(CHECKOUT, harness.proposal.digest)]
 
 
 def test_a_plan_whose_target_process_still_runs_is_not_outdated() -> None:

@@ -55,7 +55,7 @@ from engine.telemetry.samples import (
 )
 from engine.telemetry.sliding_window import USERS, SlidingWindow, health_source_name
 from engine.telemetry.source_register import SourceRegister
-from tests.court import MANIFEST
+from tests.cluster_harness import MANIFEST
 
 FRONT, APP, STORE, MAILER = map(ServiceName, ("front", "app", "store", "mailer"))
 SITE = Manifest(

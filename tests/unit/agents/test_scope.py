@@ -14,7 +14,7 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from tests.court import MANIFEST
+from tests.cluster_harness import MANIFEST
 
 PAYMENTS, ORDERS, CART = map(ServiceName, ("payments", "orders", "cart"))
 

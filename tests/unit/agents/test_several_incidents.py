@@ -19,7 +19,7 @@ from engine.core.types import (
     StepExecuted,
 )
 from engine.telemetry.samples import AlertObservation
-from tests.court import MANIFEST
+from tests.cluster_harness import MANIFEST
 from tests.shop_stream import ServiceImpairment
 from tests.unit.agents.test_warnings import Swarm
 
@@ -32,7 +32,7 @@ class ActingSwarm(Swarm):
     def act(self) -> list[str]:
         """Execute the currently certified plans and return the services acted on."""
         done = []
-        for incident in self.court.council.open_incidents:
+        for incident in self.harness.council.open_incidents:
             if incident.status is not IncidentStatus.CERTIFIED:
                 continue
             certificate = incident.attempt.certificate
@@ -46,7 +46,7 @@ class ActingSwarm(Swarm):
             done.append(str(action.service))
             run = self.stream.status[action.service].generation
             name = certificate_digest(certificate.body)
-            self.court.say(ACTUATOR, StepExecuted(name, 0, OutcomeKind.DONE, run))
+            self.harness.say(ACTUATOR, StepExecuted(name, 0, OutcomeKind.DONE, run))
         return done
 
     def until_acted(self, within: int) -> list[str]:
@@ -54,19 +54,19 @@ class ActingSwarm(Swarm):
             self.live(1)
             if done := self.act():
                 return done
-        raise AssertionError(f"nothing was done: {self.court.council.open_incidents}")
+        raise AssertionError(f"nothing was done: {self.harness.council.open_incidents}")
 
     def until_all_closed(self, within: int) -> None:
         for _ in range(within):
             self.live(1)
             self.act()
-            if not self.court.council.open_incidents:
+            if not self.harness.council.open_incidents:
                 return
-        raise AssertionError(f"still open: {self.court.council.open_incidents}")
+        raise AssertionError(f"still open: {self.harness.council.open_incidents}")
 
     @property
     def incidents(self) -> list[IncidentLifecycleState]:
-        return list(self.court.council.incidents.values())
+        return list(self.harness.council.incidents.values())
 
 
 @pytest.mark.parametrize("second", [CATALOG, REDIS])

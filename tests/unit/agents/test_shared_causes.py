@@ -44,7 +44,7 @@ def with_replicas(service: str = SHOP) -> Site:
 
 
 def statuses(site: Site) -> list[IncidentStatus]:
-    return [it.status for it in site.court.council.incidents.values()]
+    return [it.status for it in site.harness.council.incidents.values()]
 
 
 @pytest.mark.parametrize("is_marked", [True, False])
@@ -55,7 +55,7 @@ def test_replicas_that_fail_together_are_escalated_not_restarted(is_marked: bool
     site.run(45, 504)
 
     assert (statuses(site), site.plans) == ([IncidentStatus.HANDED_OVER], [])
-    diagnosis = site.court.council.open_incidents[0].last_diagnosis
+    diagnosis = site.harness.council.open_incidents[0].last_diagnosis
     assert diagnosis is not None
     assert "all other replicas" in diagnosis.hypotheses[0].evidence[0].template
 
@@ -93,7 +93,7 @@ def test_a_stale_unhealthy_mark_leads_to_no_restart() -> None:
     site = after_an_outage()
 
     assert (len(statuses(site)), site.plans) == (1, [])
-    assert not site.court.council.open_incidents
+    assert not site.harness.council.open_incidents
 
 
 def test_a_replica_that_stays_unhealthy_after_an_outage_is_restarted() -> None:

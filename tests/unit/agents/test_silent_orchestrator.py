@@ -3,7 +3,7 @@
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import Anomaly, IncidentOpened, SignalId, SignalKind
 from engine.telemetry.sliding_window import USERS
-from tests.court import AGENTS
+from tests.cluster_harness import AGENTS
 from tests.unit.agents.checked_site import PROXY, Site
 
 UNCONFIRMED = {IncidentStatus.CLAIMED, IncidentStatus.UNFOUNDED}
@@ -16,7 +16,7 @@ def test_an_early_claim_is_confirmed_only_if_the_failures_outlast_a_restart() ->
     site.run(3)
     failing = Anomaly(SignalId(PROXY, SignalKind.ERRORS, USERS), 1_000, 0, 2, 970)
     key = site.council.next_key(site.council.manifest.objective.subject)
-    site.court.say(AGENTS[0], IncidentOpened(key, (failing,)))
+    site.harness.say(AGENTS[0], IncidentOpened(key, (failing,)))
     site.run(20)
     assert {it.status for it in site.incidents} <= UNCONFIRMED
 

@@ -22,10 +22,10 @@ from engine.core.types import (
 )
 from engine.incidents.postmortem.wording import describe_reason
 from engine.incidents.views.operation_text import evidence_in_words
-from tests.court import ANOMALY, CATALOG, CHECKOUT, DETECTION, PAYMENTS, Court
+from tests.cluster_harness import ANOMALY, CATALOG, CHECKOUT, DETECTION, PAYMENTS, ClusterHarness
 from tests.shop_stream import ServiceImpairment
 from tests.unit.agents.test_several_incidents import ActingSwarm
-from tests.unit.incidents.postmortem.clerk import mended
+from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash
 
 SEEN = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.ERRORS, "orders"), 4_000)
 CRASH = Hypothesis(PAYMENTS, FaultKind.CRASH, 450, (SEEN,))
@@ -33,11 +33,11 @@ ERRORS = Hypothesis(PAYMENTS, FaultKind.ERRORS, 450, (SEEN,))
 ORDERS = ServiceName("orders")
 
 
-def opened(court: Court) -> IncidentLifecycleState:
+def opened(harness: ClusterHarness) -> IncidentLifecycleState:
     """Open another incident with the same symptoms."""
-    key = court.council.next_key("checkout")
-    court.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
-    return court.council.incidents[key]
+    key = harness.council.next_key("checkout")
+    harness.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
+    return harness.council.incidents[key]
 
 
 def past(
@@ -60,8 +60,8 @@ def past(
 
 
 def test_a_second_similar_incident_is_diagnosed_with_more_confidence_and_gives_the_reason() -> None:
-    court = mended(probe=False)
-    first, second = weigh_by_history((ERRORS, CRASH), opened(court), court.council)
+    harness = fixed_crash(probe=False)
+    first, second = weigh_by_history((ERRORS, CRASH), opened(harness), harness.council)
 
     assert (first.kind, second.kind) == (FaultKind.CRASH, FaultKind.ERRORS)
     assert first.probability_permille > 500 > 450 > second.probability_permille
@@ -73,13 +73,13 @@ def test_a_second_similar_incident_is_diagnosed_with_more_confidence_and_gives_t
 
 
 def test_agents_that_applied_the_same_log_have_the_same_history() -> None:
-    court = mended(probe=False)
-    incident = opened(court)
-    other = court.new_council()
-    for ordered in court.log:
+    harness = fixed_crash(probe=False)
+    incident = opened(harness)
+    other = harness.new_council()
+    for ordered in harness.log:
         other.apply(*ordered)
 
-    here = weigh_by_history((ERRORS, CRASH), incident, court.council)
+    here = weigh_by_history((ERRORS, CRASH), incident, harness.council)
 
     assert here == weigh_by_history((ERRORS, CRASH), other.incidents[incident.key], other)
     assert here != (ERRORS, CRASH)
@@ -96,19 +96,19 @@ def test_agents_that_applied_the_same_log_have_the_same_history() -> None:
     ],
 )
 def test_dissimilar_or_unconfirmed_past_incidents_have_no_effect(unlike: IncidentSignature) -> None:
-    court = Court()
-    court.council.memory.append(unlike)
+    harness = ClusterHarness()
+    harness.council.memory.append(unlike)
 
-    assert weigh_by_history((CRASH,), opened(court), court.council) == (CRASH,)
+    assert weigh_by_history((CRASH,), opened(harness), harness.council) == (CRASH,)
 
 
 def test_history_of_another_service_in_the_same_position_weighs_less() -> None:
     sure = []
     for service in (PAYMENTS, CATALOG):
-        court = Court()
-        court.council.memory.append(past(service=service))
+        harness = ClusterHarness()
+        harness.council.memory.append(past(service=service))
         sure.append(
-            weigh_by_history((CRASH,), opened(court), court.council)[0].probability_permille
+            weigh_by_history((CRASH,), opened(harness), harness.council)[0].probability_permille
         )
 
     assert sure[0] > sure[1] > CRASH.probability_permille
@@ -131,14 +131,14 @@ REMEMBERED = st.builds(
 def test_even_false_history_at_most_doubles_the_observed_odds(
     memory: list[IncidentSignature], one: int, other: int
 ) -> None:
-    court = Court()
-    court.council.memory += memory
+    harness = ClusterHarness()
+    harness.council.memory += memory
     given_ = (
         Hypothesis(PAYMENTS, FaultKind.CRASH, one, (SEEN,)),
         Hypothesis(ORDERS, FaultKind.ERRORS, other, (SEEN,)),
     )
 
-    found = {it.service: it for it in weigh_by_history(given_, opened(court), court.council)}
+    found = {it.service: it for it in weigh_by_history(given_, opened(harness), harness.council)}
 
     assert set(found) == {PAYMENTS, ORDERS}, "a memory made up a suspect"
     now = (found[PAYMENTS].probability_permille, found[ORDERS].probability_permille)
@@ -149,12 +149,12 @@ def test_even_false_history_at_most_doubles_the_observed_odds(
 
 
 def test_a_thousand_false_past_incidents_do_not_outweigh_current_evidence() -> None:
-    court = Court()
-    court.council.memory += [past(n, ORDERS, FaultKind.ERRORS) for n in range(1_000)]
+    harness = ClusterHarness()
+    harness.council.memory += [past(n, ORDERS, FaultKind.ERRORS) for n in range(1_000)]
     seen = Hypothesis(PAYMENTS, FaultKind.CRASH, 700, (SEEN,))
     remembered = Hypothesis(ORDERS, FaultKind.ERRORS, 300, (SEEN,))
 
-    first, second = weigh_by_history((seen, remembered), opened(court), court.council)
+    first, second = weigh_by_history((seen, remembered), opened(harness), harness.council)
 
     assert (first.service, second.service) == (PAYMENTS, ORDERS)
 
@@ -165,7 +165,7 @@ def test_a_swarm_with_history_is_more_confident_than_one_without() -> None:
         swarm.live(60)
         for again in (False, True):
             if again and not remembers:
-                swarm.court.council.memory.clear()
+                swarm.harness.council.memory.clear()
             swarm.stream.harm["catalog"] = ServiceImpairment(hung=True)
             swarm.until_acted(25)
             swarm.until_all_closed(60)

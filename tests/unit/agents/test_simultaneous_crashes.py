@@ -8,7 +8,7 @@ from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import InstanceId, OutcomeKind, ServiceName, StepExecuted
 from engine.notify.summary.builder import build_summary
 from engine.telemetry.samples import StatusObservation
-from tests.court import MANIFEST, PAYMENTS
+from tests.cluster_harness import MANIFEST, PAYMENTS
 from tests.unit.agents.test_sources import LONG_AGO_MS, Fleet
 
 CATALOG = ServiceName("catalog")
@@ -32,11 +32,11 @@ class CrashingFleet(Fleet):
             self.tell(StatusObservation(self.now_ms, FleetStatus(tuple(runs))))
             for agent, (mind, _) in self.minds.items():
                 for operation in mind.step(Now(self.now_ms, self.now_ms)):
-                    self.court.say(agent, operation)
+                    self.harness.say(agent, operation)
             self._restart_once()
 
     def _restart_once(self) -> None:
-        for incident in self.court.council.open_incidents:
+        for incident in self.harness.council.open_incidents:
             certificate = incident.attempt.certificate
             if certificate is not None and not self.has_restarted:
                 service = certificate.plan.actions[0].service
@@ -44,7 +44,7 @@ class CrashingFleet(Fleet):
                 self.down.discard(service)
                 run = self.runs[service] = InstanceId(8, self.now_ms, "1")
                 digest = certificate_digest(certificate.body)
-                self.court.say(ACTUATOR, StepExecuted(digest, 0, OutcomeKind.DONE, run))
+                self.harness.say(ACTUATOR, StepExecuted(digest, 0, OutcomeKind.DONE, run))
 
 
 def test_a_restart_that_worked_counts_although_an_unrelated_service_stays_down() -> None:
@@ -54,7 +54,7 @@ def test_a_restart_that_worked_counts_although_an_unrelated_service_stays_down()
     fleet.down = {CATALOG, PAYMENTS}
     fleet.run(180)
 
-    council = fleet.court.council
+    council = fleet.harness.council
     first, second = council.incidents.values()
     assert {it.signal.service for it in first.anomalies} == {CATALOG, PAYMENTS}
     assert first.status is IncidentStatus.RECOVERED

@@ -32,7 +32,7 @@ from engine.telemetry.samples import (
     StatusObservation,
 )
 from engine.telemetry.sliding_window import USERS, SlidingWindow
-from tests.court import AGENTS, MANIFEST, PAYMENTS, Court, signer_of
+from tests.cluster_harness import AGENTS, MANIFEST, PAYMENTS, ClusterHarness, signer_of
 from tests.unit.agents.test_planner import Memory
 
 BEGAN_MS = 1_800_000_000_000
@@ -43,14 +43,14 @@ class Fleet:
     """A user's own fleet, whose agents can be restarted."""
 
     def __init__(self) -> None:
-        self.court, self.now_ms = Court(), BEGAN_MS
+        self.harness, self.now_ms = ClusterHarness(), BEGAN_MS
         self.minds: dict = {}
         for agent in AGENTS:
             self.start(agent)
 
     def start(self, agent) -> None:
         window = SlidingWindow(MANIFEST, awaits_all=False)
-        mind = AgentPlanner(agent, signer_of(agent), self.court.council, window, Memory())
+        mind = AgentPlanner(agent, signer_of(agent), self.harness.council, window, Memory())
         self.minds[agent] = (mind, window)
 
     def tell(self, *seen) -> None:
@@ -74,7 +74,7 @@ class Fleet:
                 self.tell(HealthObservation(self.now_ms, PAYMENTS, answer))
             for agent, (mind, _) in self.minds.items():
                 for operation in mind.step(Now(self.now_ms, self.now_ms)):
-                    told = self.court.say(agent, operation)
+                    told = self.harness.say(agent, operation)
                     said += [operation] if told[0].kind != "ignored" else []
         return said
 
@@ -90,7 +90,7 @@ def test_a_repeated_alert_keeps_its_incident_open() -> None:
         fleet.now_ms += DEFAULT_REPEAT_INTERVAL_MS
 
     fleet.pass_s(5)
-    assert fleet.court.council.open_incidents
+    assert fleet.harness.council.open_incidents
 
 
 def alert(at_ms: int, *, firing: bool) -> AlertObservation:
@@ -110,11 +110,11 @@ def test_restarting_all_agents_does_not_resolve_an_incident_opened_by_an_alert()
     for agent in AGENTS:
         fleet.start(agent)
     assert not {IncidentRecovered, SymptomSourcesCleared} & kinds(fleet.pass_s(60))
-    assert fleet.court.council.open_incidents
+    assert fleet.harness.council.open_incidents
     fleet.tell(alert(fleet.now_ms, firing=False))
     fleet.pass_s(15)
 
-    assert not fleet.court.council.open_incidents
+    assert not fleet.harness.council.open_incidents
 
 
 def test_an_alert_that_is_not_repeated_resolves_after_its_timeout() -> None:
@@ -125,11 +125,11 @@ def test_an_alert_that_is_not_repeated_resolves_after_its_timeout() -> None:
 
     fleet.now_ms += DEFAULT_REPEAT_INTERVAL_MS - 20_000
     fleet.pass_s(10)
-    assert fleet.court.council.open_incidents
+    assert fleet.harness.council.open_incidents
     fleet.now_ms += 20_000 + LATE_MS
     fleet.pass_s(20)
 
-    assert not fleet.court.council.open_incidents
+    assert not fleet.harness.council.open_incidents
 
 
 def test_the_senders_repeat_interval_is_learned_from_its_alerts() -> None:
@@ -142,29 +142,29 @@ def test_the_senders_repeat_interval_is_learned_from_its_alerts() -> None:
         fleet.pass_s(5)
         fleet.now_ms += 3 * DEFAULT_REPEAT_INTERVAL_MS - 20_000
         fleet.pass_s(20)
-        open_after.append(bool(fleet.court.council.open_incidents))
+        open_after.append(bool(fleet.harness.council.open_incidents))
 
     assert open_after == [False, True, True]
     fleet.now_ms += 2 * LATE_MS
     fleet.pass_s(20)
-    assert not fleet.court.council.open_incidents
+    assert not fleet.harness.council.open_incidents
 
 
 def test_a_failed_health_check_must_pass_again_before_an_agent_reports_recovery() -> None:
     fleet = Fleet()
     fleet.pass_s(12, HealthCheckResult.WELL)
     fleet.pass_s(6, HealthCheckResult.UNWELL)
-    incident = fleet.court.council.open_incidents[0]
-    case = fleet.court.council.cases[incident.key]
+    incident = fleet.harness.council.open_incidents[0]
+    case = fleet.harness.council.cases[incident.key]
     assert {it.kind for it in case.sources} == {SourceKind.HEALTH}
 
     for agent in AGENTS:
         fleet.start(agent)
     fleet.pass_s(30)
-    assert fleet.court.council.open_incidents
+    assert fleet.harness.council.open_incidents
     fleet.pass_s(15, HealthCheckResult.WELL)
 
-    assert not fleet.court.council.open_incidents
+    assert not fleet.harness.council.open_incidents
 
 
 def test_an_agent_that_has_not_checked_since_the_failure_does_not_report_recovery() -> None:
@@ -180,7 +180,7 @@ def test_an_agent_that_has_not_checked_since_the_failure_does_not_report_recover
                 fleet.minds[agent][1].add(seen)
         assert IncidentRecovered not in kinds(fleet.pass_s(1))
 
-    assert fleet.court.council.open_incidents
+    assert fleet.harness.council.open_incidents
 
 
 def test_a_manual_change_to_a_service_is_recorded_in_the_log_once() -> None:
@@ -194,7 +194,7 @@ def test_a_manual_change_to_a_service_is_recorded_in_the_log_once() -> None:
 
     said = fleet.pass_s(10, life=done)
 
-    lives = fleet.court.council.lives
+    lives = fleet.harness.council.lives
     assert lives[PAYMENTS] == [
         ServiceChangeObserved(
             PAYMENTS, ServiceChangeKind.RESTARTED, ChangeInitiator.PERSON, BEGAN_MS + 2_000

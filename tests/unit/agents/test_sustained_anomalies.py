@@ -22,7 +22,7 @@ NOW_S = NOW_MS / 1_000
 SINCE_S = NOW_S - 120.0
 
 
-class Told(NamedTuple):
+class StubDetector(NamedTuple):
     """A stub detector that returns preset anomalies."""
 
     signs: Sequence[ActiveAnomaly]
@@ -38,7 +38,9 @@ class Told(NamedTuple):
 def window(kind: SignalKind, metric: str = "") -> SlidingWindow:
     """Return a window that has only metrics and spans, with one confirmed anomaly."""
     found = SlidingWindow(
-        FLEET, awaits_all=False, watch=Told([ActiveAnomaly(PAY, kind, metric, 0.98, SINCE_S)])
+        FLEET,
+        awaits_all=False,
+        watch=StubDetector([ActiveAnomaly(PAY, kind, metric, 0.98, SINCE_S)]),
     )
     found.remember(MetricPoint(NOW_S - 600.0, PAY, "cpu_pct", 20.0))
     return found
@@ -85,7 +87,7 @@ def test_an_incident_lasts_as_long_as_its_anomaly() -> None:
     opened_ms = NOW_MS - 60_000
 
     assert not has_recovered(seen, FLEET, opened_ms, NOW_MS, {PAY})
-    seen.watch = Told([])
+    seen.watch = StubDetector([])
     assert has_recovered(seen, FLEET, opened_ms, NOW_MS, {PAY})
 
 

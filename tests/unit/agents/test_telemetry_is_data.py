@@ -27,7 +27,7 @@ from engine.telemetry.samples import (
 )
 from engine.telemetry.scrapes import links_in, service_in
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import AGENTS
+from tests.cluster_harness import AGENTS
 from tests.shop_stream import SHOP, SimulatedShop
 from tests.unit.agents.test_warnings import Swarm
 

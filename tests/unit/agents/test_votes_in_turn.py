@@ -23,7 +23,7 @@ from engine.telemetry.samples import (
     StatusObservation,
 )
 from engine.telemetry.sliding_window import USERS, probe_source_name
-from tests.court import AGENTS, DIAGNOSIS, MANIFEST
+from tests.cluster_harness import AGENTS, DIAGNOSIS, MANIFEST
 from tests.shop_stream import GATEWAY, SimulatedShop
 from tests.unit.agents.test_several_incidents import ActingSwarm
 
@@ -70,7 +70,7 @@ class AskingSwarm(ActingSwarm):
     def ask(self, agent, service: ServiceName, visits: CheckScheduler) -> None:
         now_ms, window = self.stream.now_ms, self.windows[agent]
         named = incident_probe_targets(
-            self.court.council.open_incidents, MANIFEST
+            self.harness.council.open_incidents, MANIFEST
         ) | starting_services(window, now_ms)
         about = {service, probe_source_name(service)} if service == GATEWAY else {service}
         effects = visits.step(now_ms, now_ms, [str(service)] if about & named else [])
@@ -145,12 +145,12 @@ def test_a_plan_stays_pending_until_a_person_responds(at_once: bool) -> None:
     swarm = AskingSwarm(Rules(automation=Automation(high=Policy.ASK)))
     swarm.break_down(REFUSED)
     incident = swarm.until_planned()
-    swarm.court.key = incident.key
+    swarm.harness.key = incident.key
     if not at_once:
         swarm.live(180)
         assert incident.status is IncidentStatus.AWAITING_APPROVAL
 
-    swarm.court.approve()
+    swarm.harness.approve()
 
     assert swarm.until_acted(30) == [DATABASE]
     assert len(incident.attempts) == 1

@@ -23,7 +23,7 @@ from engine.core.types import (
     StepExecuted,
 )
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import AGENTS, MANIFEST, PREDICTION, Court, signer_of
+from tests.cluster_harness import AGENTS, MANIFEST, PREDICTION, ClusterHarness, signer_of
 from tests.shop_stream import MAX_FILES, ServiceImpairment, SimulatedShop
 from tests.unit.agents.test_planner import Memory
 
@@ -35,7 +35,7 @@ class Swarm:
     """Five planners, each with its own window, monitoring one shop that has a leak."""
 
     def __init__(self, rules: Rules = DRILL_RULES) -> None:
-        self.court = Court(rules)
+        self.harness = ClusterHarness(rules)
         self.stream = SimulatedShop(seed=3, manifest=MANIFEST)
         self.windows = {agent: SlidingWindow(MANIFEST) for agent in AGENTS}
         self.minds = {agent: self._mind(agent) for agent in AGENTS}
@@ -43,7 +43,7 @@ class Swarm:
 
     def _mind(self, agent: AgentId) -> AgentPlanner:
         return AgentPlanner(
-            agent, signer_of(agent), self.court.council, self.windows[agent], Memory()
+            agent, signer_of(agent), self.harness.council, self.windows[agent], Memory()
         )
 
     def live(self, seconds: int, thinking: tuple[AgentId, ...] = AGENTS) -> None:
@@ -57,7 +57,7 @@ class Swarm:
         for agent in thinking:
             for operation in self.minds[agent].step(now):
                 self.said.append((agent, operation))
-                self.court.say(agent, operation)
+                self.harness.say(agent, operation)
 
     def leak(self) -> None:
         self.live(55)
@@ -77,11 +77,11 @@ def test_a_leak_raises_a_warning_and_is_rolled_back_before_the_resource_is_exhau
     swarm.until_certified(40)
 
     warnings = [operation for _, operation in swarm.said if isinstance(operation, ForecastWarning)]
-    attempt = swarm.court.council.open_incidents[0].attempt
+    attempt = swarm.harness.council.open_incidents[0].attempt
     (diagnosed,) = attempt.diagnoses.values()
     assert {warning.signal for warning in warnings} == {FILES}
     assert len({agent for agent, said in swarm.said if isinstance(said, ForecastWarning)}) > 1
-    assert swarm.court.council.open_incidents[0].subject == CATALOG
+    assert swarm.harness.council.open_incidents[0].subject == CATALOG
     assert (diagnosed.hypotheses[0].service, diagnosed.hypotheses[0].kind) == (
         CATALOG,
         FaultKind.LEAK,
@@ -99,7 +99,7 @@ def test_a_forecast_incident_is_not_resolved_while_its_leak_continues() -> None:
     swarm.until_certified(40)
     swarm.live(2)
 
-    assert not swarm.court.council.open_incidents[0].attempt.recovered
+    assert not swarm.harness.council.open_incidents[0].attempt.recovered
 
 
 def test_one_agents_warning_alone_opens_nothing() -> None:
@@ -107,7 +107,7 @@ def test_one_agents_warning_alone_opens_nothing() -> None:
     swarm.leak()
     swarm.live(40, (PREDICTION,))
 
-    council = swarm.court.council
+    council = swarm.harness.council
     assert council.warnings[council.next_key(CATALOG)].keys() == {PREDICTION}
     assert council.opened == 0
 
@@ -115,15 +115,15 @@ def test_one_agents_warning_alone_opens_nothing() -> None:
 def test_agents_that_see_no_leak_do_not_confirm_the_warnings_of_others() -> None:
     swarm = Swarm()
     swarm.live(60)
-    key = swarm.court.council.next_key(CATALOG)
+    key = swarm.harness.council.next_key(CATALOG)
     now_ms = swarm.stream.now_ms
     for liar in AGENTS[:2]:
-        swarm.court.say(
+        swarm.harness.say(
             liar, ForecastWarning(key, FILES, now_ms + 9_000, now_ms + 8_000, now_ms + 10_000)
         )
     swarm.live(10, AGENTS[2:])
 
-    assert swarm.court.council.opened == 0
+    assert swarm.harness.council.opened == 0
 
 
 def test_a_distant_limit_raises_a_warning_but_opens_no_incident(
@@ -135,7 +135,7 @@ def test_a_distant_limit_raises_a_warning_but_opens_no_incident(
     swarm.live(33)
 
     assert any(isinstance(operation, ForecastWarning) for _, operation in swarm.said)
-    assert swarm.court.council.opened == 0
+    assert swarm.harness.council.opened == 0
 
 
 def test_policy_decides_whether_a_preventive_fix_needs_approval() -> None:
@@ -143,7 +143,7 @@ def test_policy_decides_whether_a_preventive_fix_needs_approval() -> None:
     swarm.leak()
     swarm.live(36)
 
-    (incident,) = swarm.court.council.open_incidents
+    (incident,) = swarm.harness.council.open_incidents
     assert incident.status is IncidentStatus.AWAITING_APPROVAL
 
 
@@ -151,13 +151,13 @@ def test_failures_that_began_before_the_repair_do_not_count_against_it() -> None
     swarm = Swarm()
     swarm.leak()
     swarm.until_certified(40)
-    court, stream = swarm.court, swarm.stream
+    harness, stream = swarm.harness, swarm.stream
     stream.harm[CATALOG] = ServiceImpairment(error_share=0.6, leaked_files=5)
     swarm.live(6)
-    (incident,) = court.council.open_incidents
+    (incident,) = harness.council.open_incidents
     body = incident.attempt.body
     assert body is not None
-    court.say(ACTUATOR, StepExecuted(certificate_digest(body), 0, OutcomeKind.DONE))
+    harness.say(ACTUATOR, StepExecuted(certificate_digest(body), 0, OutcomeKind.DONE))
     # In-flight requests keep failing for a few seconds, at a slightly lower rate than before.
     stream.harm[CATALOG] = ServiceImpairment(error_share=0.5)
     swarm.live(6)

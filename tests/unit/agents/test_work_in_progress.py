@@ -36,7 +36,7 @@ from engine.telemetry.samples import (
     StatusObservation,
 )
 from engine.telemetry.sliding_window import USERS, SlidingWindow
-from tests.court import AGENTS, MANIFEST, PAYMENTS, Court, signer_of
+from tests.cluster_harness import AGENTS, MANIFEST, PAYMENTS, ClusterHarness, signer_of
 from tests.unit.agents.test_planner import Memory
 from tests.unit.remediation.orchestrators.test_docker_replicas import created, iso, running
 
@@ -51,10 +51,10 @@ class Site:
     """The probe requests ``orders``, which calls ``payments``. Only ``payments`` changes."""
 
     def __init__(self) -> None:
-        self.court, self.now_ms = Court(), BEGAN_MS
+        self.harness, self.now_ms = ClusterHarness(), BEGAN_MS
         self.windows = [SlidingWindow(MANIFEST, awaits_all=False) for _ in AGENTS]
         self.minds = [
-            AgentPlanner(agent, signer_of(agent), self.court.council, window, Memory())
+            AgentPlanner(agent, signer_of(agent), self.harness.council, window, Memory())
             for agent, window in zip(AGENTS, self.windows, strict=True)
         ]
         self.courses: dict[str, LifecycleTracking] = {}
@@ -94,7 +94,7 @@ class Site:
                     window.add(it)
             for mind in self.minds:
                 for operation in mind.step(Now(self.now_ms, self.now_ms)):
-                    self.court.say(mind.agent, operation)
+                    self.harness.say(mind.agent, operation)
                     self.operations.append(operation)
 
     def _status(self, payments: ObservedState, hold: ActionHold) -> FleetStatus:
@@ -124,7 +124,7 @@ class Site:
 
     @property
     def statuses(self) -> list[IncidentStatus]:
-        return [it.status for it in self.court.council.incidents.values()]
+        return [it.status for it in self.harness.council.incidents.values()]
 
     @property
     def plans(self) -> list[PlanProposed]:
@@ -132,7 +132,7 @@ class Site:
 
     @property
     def suspect(self) -> Hypothesis:
-        (incident,) = self.court.council.open_incidents
+        (incident,) = self.harness.council.open_incidents
         assert incident.last_diagnosis is not None
         return incident.last_diagnosis.hypotheses[0]
 
@@ -163,7 +163,7 @@ def test_a_stuck_deployment_is_escalated_and_its_container_is_never_started() ->
     site = Site()
     held = of_docker([created("a", site.now_ms)])
     site.run(32, held, failing=True)
-    assert site.court.council.open_incidents
+    assert site.harness.council.open_incidents
 
     site.run(120, held, failing=True)
 
@@ -180,14 +180,14 @@ def test_the_steps_of_a_deployment_share_one_grace_period() -> None:
 
     site.run(12, of_docker([running("a", site.now_ms)]), failing=True)
 
-    assert site.court.council.open_incidents
+    assert site.harness.council.open_incidents
 
 
 def test_an_outage_after_a_restart_opens_an_incident_within_30_s_and_restarts_nothing() -> None:
     site = Site()
     look = site.restarted()
     site.run(30, look, failing=True)
-    assert site.court.council.open_incidents
+    assert site.harness.council.open_incidents
 
     site.run(15, look, failing=True)
 
@@ -211,7 +211,7 @@ def test_a_slow_release_that_comes_up_during_its_incident_is_left_alone(seconds:
     site.run(30, look)
 
     assert site.plans == []
-    assert not site.court.council.open_incidents
+    assert not site.harness.council.open_incidents
 
 
 def test_a_start_that_is_usually_slow_opens_nothing() -> None:
@@ -230,11 +230,11 @@ def test_one_long_outage_does_not_become_the_usual_start() -> None:
     look = site.restarted()
     site.run(100, look, failing=True)
     site.run(40, look)
-    assert not site.court.council.open_incidents
+    assert not site.harness.council.open_incidents
 
     site.run(52, site.restarted(), failing=True)
 
-    assert site.court.council.open_incidents
+    assert site.harness.council.open_incidents
 
 
 @pytest.mark.parametrize("probe_fails", [True, False])
@@ -243,7 +243,7 @@ def test_a_stopped_dependency_is_escalated_when_its_callers_fail(probe_fails: bo
     stopped = site.stopped()
     line = "" if probe_fails else "CannotConnectError: no route to <text>"
     site.run(28, stopped, failing=probe_fails, error_line=line)
-    assert site.court.council.open_incidents
+    assert site.harness.council.open_incidents
 
     site.run(30, stopped, failing=probe_fails, error_line=line)
 
@@ -335,7 +335,7 @@ def test_a_silent_orchestrator_delays_an_outage_only_briefly() -> None:
     site = Site()
     site.run(30, None, failing=True)
 
-    assert site.court.council.open_incidents
+    assert site.harness.council.open_incidents
 
 
 def test_a_service_that_is_idle_until_needed_is_not_blamed_for_an_outage() -> None:

@@ -34,7 +34,15 @@ from engine.core.types import (
     Signed,
     Submission,
 )
-from tests.court import AGENTS, CHECKOUT, COMMUNICATION, DETECTION, VERIFIER, Court, signer_of
+from tests.cluster_harness import (
+    AGENTS,
+    CHECKOUT,
+    COMMUNICATION,
+    DETECTION,
+    VERIFIER,
+    ClusterHarness,
+    signer_of,
+)
 from tests.unit.chaos.test_report import PASSED
 
 STAMP = bytes(8)
@@ -45,14 +53,14 @@ class Turned:
     """One Byzantine agent of a test cluster, and the messages that it sends."""
 
     def __init__(self, kind: str, place: int = 4) -> None:
-        self.court = Court()
+        self.harness = ClusterHarness()
         self.me = AGENTS[place]
         self.place = place
-        self.signer = signer_of(self.me, self.court.name)
-        self.committee = Committee(self.court.genesis, VERIFIER)
+        self.signer = signer_of(self.me, self.harness.name)
+        self.committee = Committee(self.harness.genesis, VERIFIER)
         self.head = (self.committee.cluster, self.committee.epoch)
         self.treason = ByzantineBehavior(
-            kind, self.me, self.signer, self.court.genesis, random.Random(1)
+            kind, self.me, self.signer, self.harness.genesis, random.Random(1)
         )
 
     def vote(self) -> bytes:
@@ -64,7 +72,7 @@ class Turned:
 
     def assessment(self) -> bytes:
         answer = PlanAssessed(CHECKOUT, Digest(A), AssessmentVerdict.ACCEPT, 900)
-        return self.court.sign(self.me, answer)[1]
+        return self.harness.sign(self.me, answer)[1]
 
 
 def submission_in(parcel: OutgoingBusMessage) -> Submission:
@@ -86,7 +94,7 @@ def test_conflicting_votes_send_half_of_the_peers_a_different_vote_that_is_proof
 
 def test_an_equivocating_primary_puts_two_batches_at_one_place() -> None:
     turned = Turned("equivocating_primary", place=0)
-    batch = (turned.court.sign(DETECTION)[1],)
+    batch = (turned.harness.sign(DETECTION)[1],)
     header = PrePrepare(*turned.head, 0, 0, 1, A)
     proposal = ProposalPacket(turned.committee.sign(turned.signer, header), batch)
 
@@ -110,7 +118,7 @@ def test_a_lying_assessor_signs_the_opposite_too() -> None:
     kind = contradiction(submission_in(honest), submission_in(lie))
     assert kind == DOUBLE_ASSESSMENT
     proof = EquivocationProven(turned.me, kind, *sorted((honest.payload, lie.payload)))
-    assert make_evidence_checker(VERIFIER)(proof, [turned.court.genesis])
+    assert make_evidence_checker(VERIFIER)(proof, [turned.harness.genesis])
 
 
 def test_framing_accuses_everyone_else_and_proves_nothing() -> None:
@@ -126,7 +134,7 @@ def test_framing_accuses_everyone_else_and_proves_nothing() -> None:
 
     assert {charge.culprit for charge in charges} == set(AGENTS) - {turned.me}
     assert not any(
-        make_evidence_checker(VERIFIER)(charge, [turned.court.genesis]) for charge in charges
+        make_evidence_checker(VERIFIER)(charge, [turned.harness.genesis]) for charge in charges
     )
 
 

@@ -14,7 +14,7 @@ from engine.core.types import Operation, SloProbeReported
 from tests.until import until
 
 
-class Council:
+class FakeSwarm:
     """A fake swarm that can be unavailable and records what it receives."""
 
     def __init__(self) -> None:
@@ -40,7 +40,7 @@ async def test_results_from_before_the_swarm_was_available_are_sent_in_order(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(announce, "RETRY_EVERY_S", 0.01)
-    council = Council()
+    council = FakeSwarm()
     announcer = ProbeAnnouncer(DataPaths(tmp_path), council.open)
     running = asyncio.ensure_future(announcer.run())
     for counter in range(3):
@@ -59,7 +59,7 @@ async def test_results_from_before_the_swarm_was_available_are_sent_in_order(
 
 
 async def test_only_the_newest_results_are_queued_and_drops_are_counted(tmp_path: Path) -> None:
-    announcer = ProbeAnnouncer(DataPaths(tmp_path), Council().open)
+    announcer = ProbeAnnouncer(DataPaths(tmp_path), FakeSwarm().open)
 
     for counter in range(MAX_WAITING + 5):
         announcer.announce(probed(counter))

@@ -20,7 +20,7 @@ from engine.core.types import (
     OutcomeKind,
     ServiceName,
 )
-from tests.court import CHECKOUT, DIAGNOSIS, Court, restart
+from tests.cluster_harness import CHECKOUT, DIAGNOSIS, ClusterHarness, restart
 
 PAYMENTS = ServiceName("payments")
 TRUTH = Expectation(PAYMENTS, FaultKind.CRASH, "restart-service")
@@ -28,7 +28,7 @@ RIGHT = (Hypothesis(PAYMENTS, FaultKind.CRASH, 900),)
 WRONG = (Hypothesis(ServiceName("catalog"), FaultKind.CRASH, 900),)
 
 
-class StampedCourt(Court):
+class StampedCluster(ClusterHarness):
     """A test cluster that timestamps each submission one second after the previous one."""
 
     def __post_init__(self) -> None:
@@ -46,25 +46,25 @@ class StampedCourt(Court):
         self.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, self.attempt.number, hypotheses))
 
 
-def at(court: StampedCourt, kind: str) -> int:
-    return next(one.received_ns for one in court.stamped if one.happening.kind == kind)
+def at(harness: StampedCluster, kind: str) -> int:
+    return next(one.received_ns for one in harness.stamped if one.happening.kind == kind)
 
 
 def test_each_timestamp_is_when_the_engine_received_the_entry() -> None:
-    court = StampedCourt()
-    court.open()
-    court.diagnose(RIGHT)
-    court.decide(restart())
-    court.certify()
-    court.act()
+    harness = StampedCluster()
+    harness.open()
+    harness.diagnose(RIGHT)
+    harness.decide(restart())
+    harness.certify()
+    harness.act()
 
-    story = swarm_timeline(court.stamped, court.council, TRUTH, 0)
+    story = swarm_timeline(harness.stamped, harness.council, TRUTH, 0)
 
-    assert story.detected_ns == at(court, "open") == 2 * 10**9
-    assert story.diagnosed_ns == at(court, "diagnosed")
-    assert story.decided_ns == at(court, "decided")
-    assert story.acted_ns == at(court, "acted on")
-    order = [at(court, kind) for kind in ("open", "diagnosed", "decided", "acted on")]
+    assert story.detected_ns == at(harness, "open") == 2 * 10**9
+    assert story.diagnosed_ns == at(harness, "diagnosed")
+    assert story.decided_ns == at(harness, "decided")
+    assert story.acted_ns == at(harness, "acted on")
+    order = [at(harness, kind) for kind in ("open", "diagnosed", "decided", "acted on")]
     assert order == sorted(set(order))
     assert story.diagnosis_right is True
     (action,) = story.actions
@@ -74,41 +74,41 @@ def test_each_timestamp_is_when_the_engine_received_the_entry() -> None:
 
 
 def test_a_wrong_diagnosis_has_no_time_and_is_not_right() -> None:
-    court = StampedCourt()
-    court.open()
-    court.diagnose(WRONG)
+    harness = StampedCluster()
+    harness.open()
+    harness.diagnose(WRONG)
 
-    story = swarm_timeline(court.stamped, court.council, TRUTH, 0)
+    story = swarm_timeline(harness.stamped, harness.council, TRUTH, 0)
 
     assert story.diagnosed_ns is None
     assert story.diagnosis_right is False
 
 
 def test_without_any_diagnosis_nobody_was_right_or_wrong() -> None:
-    court = StampedCourt()
-    court.open()
+    harness = StampedCluster()
+    harness.open()
 
-    assert swarm_timeline(court.stamped, court.council, TRUTH, 0).diagnosis_right is None
+    assert swarm_timeline(harness.stamped, harness.council, TRUTH, 0).diagnosis_right is None
 
 
 def test_events_before_the_injection_are_not_credited_to_the_responder() -> None:
-    court = StampedCourt()
-    court.open()
+    harness = StampedCluster()
+    harness.open()
 
-    story = swarm_timeline(court.stamped, court.council, TRUTH, 60 * 10**9)
+    story = swarm_timeline(harness.stamped, harness.council, TRUTH, 60 * 10**9)
 
     assert story.detected_ns is None
 
 
 def test_an_incident_without_a_fix_is_reported_as_escalated() -> None:
-    court = StampedCourt()
-    court.open()
+    harness = StampedCluster()
+    harness.open()
     for _ in range(12):
-        if court.council.incidents[CHECKOUT].status == "handed over":
+        if harness.council.incidents[CHECKOUT].status == "handed over":
             break
-        court.elapse(IncidentStep.PLAN)
+        harness.elapse(IncidentStep.PLAN)
 
-    assert swarm_timeline(court.stamped, court.council, TRUTH, 0).handed_over
+    assert swarm_timeline(harness.stamped, harness.council, TRUTH, 0).handed_over
 
 
 def action(service: str, name: str, outcome: OutcomeKind = OutcomeKind.DONE) -> ActionTaken:
@@ -142,16 +142,19 @@ def test_of_two_causes_each_has_its_own_repair_and_both_have_to_be_found() -> No
     assert count_needless_actions(both, TRUTH, (other,)) == 0
     assert count_needless_actions([*both, *both], TRUTH, (other,)) == 2
 
-    court = StampedCourt()
-    court.open()
-    court.diagnose(RIGHT)
-    assert swarm_timeline(court.stamped, court.council, TRUTH, 0, (other,)).diagnosis_right is False
+    harness = StampedCluster()
+    harness.open()
+    harness.diagnose(RIGHT)
+    assert (
+        swarm_timeline(harness.stamped, harness.council, TRUTH, 0, (other,)).diagnosis_right
+        is False
+    )
     # The second cause is found in a separate attempt.
-    first = next(it for it in court.stamped if it.happening.kind == "diagnosed")
+    first = next(it for it in harness.stamped if it.happening.kind == "diagnosed")
     told = IncidentDiagnosed(CHECKOUT, 2, (Hypothesis(other.service, other.kind, 900),))
     later = ReceivedStateEvent(9 * 10**9, replace(first.happening, operation=told))
-    log = [*court.stamped, later]
-    assert swarm_timeline(log, court.council, TRUTH, 0, (other,)).diagnosis_right is True
+    log = [*harness.stamped, later]
+    assert swarm_timeline(log, harness.council, TRUTH, 0, (other,)).diagnosis_right is True
 
 
 def test_a_remedy_may_be_another_services_and_there_may_be_several_or_none() -> None:

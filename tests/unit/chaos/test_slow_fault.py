@@ -14,7 +14,7 @@ from chaos.fleet.fault_requests import DrillReply, Intervention
 from chaos.fleet.slo_evaluation import SECOND_NS, SloProbeSecond
 from engine.core.paths import DataPaths
 
-pytestmark = pytest.mark.usefixtures("hurried")
+pytestmark = pytest.mark.usefixtures("fast_time")
 
 
 class Faults:

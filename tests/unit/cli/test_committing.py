@@ -14,7 +14,7 @@ from engine.consensus.cluster.operator_requests import ClusterConfigStatus
 from engine.core.types import CommandId, OperatorRole, Policy, PolicyChanged
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.stream.commands import Operator
-from tests.court import COMMUNICATION, OPERATOR
+from tests.cluster_harness import COMMUNICATION, OPERATOR
 from tests.unit.cli.test_policy_command import WANTED, Run
 
 
@@ -25,7 +25,7 @@ def _configured(command: CommandId) -> PolicyChanged:
 async def _order(run: Run, within_s: float) -> ClusterConfigStatus:
     async with serve_freeze_socket(run.paths.swarm_socket, run.replacements.answer):
         asking = OperatorClient(run.paths)
-        own, council = asking.operator, run.court.council
+        own, council = asking.operator, run.harness.council
         asking.operator = Operator(
             own.name, own.signer, own.cluster, lambda: council.constitutions[-1].epoch
         )
@@ -53,13 +53,13 @@ async def test_a_command_that_arrives_as_an_epoch_ends_is_resubmitted_in_the_nex
 ) -> None:
     monkeypatch.setattr(submit, "RESUBMIT_AFTER_S", 0.1)
     run = Run(tmp_path, Run.begin)
-    run.another_says(run.court.replaced(COMMUNICATION))
+    run.another_says(run.harness.replaced(COMMUNICATION))
     run.number = 40  # Too close to the end of the epoch.
 
     standing = await _order(run, within_s=0)
 
     assert standing.epoch == 2
-    assert run.court.council.rules == WANTED
+    assert run.harness.council.rules == WANTED
 
 
 async def test_a_command_that_needs_another_role_is_rejected_before_any_submission_or_output(
@@ -84,4 +84,4 @@ async def test_a_command_that_needs_another_role_is_rejected_before_any_submissi
             await policy._apply_policy(run.paths, WANTED, 5)
 
     assert capsys.readouterr().out == ""
-    assert run.court.council.changes.boundary is None
+    assert run.harness.council.changes.boundary is None

@@ -33,7 +33,7 @@ from engine.stream.remote import RemoteEngine
 from engine.stream.remote_listener import read_remote_listener_status, request_remote_listener
 from engine.stream.saved_engines import SavedEngine, SavedEngines
 from engine.stream.wire import CommandReply, SignedCommand
-from tests.court import OPERATOR, VERIFIER, Court
+from tests.cluster_harness import OPERATOR, VERIFIER, ClusterHarness
 from tests.until import until
 
 ANA = AuthorId("ana")
@@ -45,16 +45,16 @@ class Inviting:
     """A fake engine that commits each submission at once and starts an epoch for it."""
 
     def __init__(self, folder: Path) -> None:
-        self.court = Court()
-        once = self.court.key_of(ANA, "once")
-        self.court.say(
-            OPERATOR, OperatorInvited(self.court.command(), ANA, *once, OperatorRole.RESPOND, 9)
+        self.harness = ClusterHarness()
+        once = self.harness.key_of(ANA, "once")
+        self.harness.say(
+            OPERATOR, OperatorInvited(self.harness.command(), ANA, *once, OperatorRole.RESPOND, 9)
         )
-        self.court.begin_epoch()
+        self.harness.begin_epoch()
         self.paths = DataPaths(folder / "run").make()
         self.heard: list[str] = []
         self._number = 100
-        replay, clock, bus = Replay(self.court.council), SystemClock(), MemoryBus()
+        replay, clock, bus = Replay(self.harness.council), SystemClock(), MemoryBus()
         nobody = Supervisor(clock, lambda _: None)
         self._channel = OperatorCommandRouter(self.paths, replay, VERIFIER, bus, clock, None, None)
         self._channel.grant = AgentReplacementManager(
@@ -67,18 +67,18 @@ class Inviting:
         if reply.accepted and not command.about:
             submission = decode(decode(command.payload, Signed).payload, Submission)
             self._number += 1
-            self.court.council.apply(self._number, submission, command.payload)
-            self.court.begin_epoch()
+            self.harness.council.apply(self._number, submission, command.payload)
+            self.harness.begin_epoch()
         return reply
 
     @asynccontextmanager
     async def open(self) -> AsyncGenerator[OperatorInvitation]:
         """Accept remote connections, and yield the invitation."""
-        genesis = lambda: self.court.council.genesis  # noqa: E731 -- as the engine hands it in
+        genesis = lambda: self.harness.council.genesis  # noqa: E731 -- as the engine hands it in
         async with open_hub(self.paths, epoch=1, on_command=self.take, constitution=genesis):
             request_remote_listener(self.paths, "127.0.0.2:0")
             await until(lambda: read_remote_listener_status(self.paths).url)
-            outside, cluster = read_remote_listener_status(self.paths), self.court.genesis.cluster
+            outside, cluster = read_remote_listener_status(self.paths), self.harness.genesis.cluster
             until_ms = SystemClock().unix_ms() + 60_000
             at = outside.url.removeprefix("wss://")
             yield OperatorInvitation(ANA, at, cluster, "shop", SEED, until_ms, outside.fingerprint)
@@ -106,7 +106,7 @@ async def test_accepting_an_invitation_creates_a_valid_personal_key(
         await accept(invitation.word, None)
 
         known = engines.read("shop")
-        operators = inviting.court.council.genesis.operators
+        operators = inviting.harness.council.genesis.operators
         assert (known.person, known.url) == (ANA, invitation.url)
         assert operators[ANA] == engines.signer("shop").public_key
         assert "you are registered as the operator ana" in capsys.readouterr().out
@@ -117,8 +117,8 @@ async def test_accepting_an_invitation_creates_a_valid_personal_key(
             assert "you are already registered as the operator ana" in capsys.readouterr().out
         assert operators[ANA] == engines.signer("shop").public_key == own
 
-        inviting.court.say(OPERATOR, KeyRevoked(inviting.court.command(), ANA))
-        inviting.court.begin_epoch()
+        inviting.harness.say(OPERATOR, KeyRevoked(inviting.harness.command(), ANA))
+        inviting.harness.begin_epoch()
         with pytest.raises(
             CommandError, match="already used, or is revoked, damaged or expired; ask"
         ):
@@ -140,7 +140,7 @@ async def test_a_tunnel_to_ones_own_machine_needs_no_certificate(
         await accept(by_tunnel.word, "prod")
 
         assert engines.read("prod").url == f"ws://{inner}"
-        operators = inviting.court.council.genesis.operators
+        operators = inviting.harness.council.genesis.operators
         assert operators[ANA] == engines.signer("prod").public_key
 
 
@@ -183,7 +183,7 @@ async def test_an_accept_interrupted_after_the_key_was_committed_can_be_repeated
     inviting: Inviting, engines: SavedEngines, monkeypatch: pytest.MonkeyPatch, *, begun: bool
 ) -> None:
     """This works whether or not the key's epoch has started in the meantime."""
-    say, begin = RemoteEngine.say, inviting.court.begin_epoch
+    say, begin = RemoteEngine.say, inviting.harness.begin_epoch
 
     async def interrupted(afar: RemoteEngine, make: Callable[[], SignedCommand]) -> CommandReply:
         await say(afar, make)
@@ -193,7 +193,7 @@ async def test_an_accept_interrupted_after_the_key_was_committed_can_be_repeated
         with monkeypatch.context() as patch:
             patch.setattr(RemoteEngine, "say", interrupted)
             if not begun:
-                patch.setattr(inviting.court, "begin_epoch", lambda: None)
+                patch.setattr(inviting.harness, "begin_epoch", lambda: None)
             with pytest.raises(asyncio.CancelledError):
                 await accept(invitation.word, None)
         assert engines.names() == []
@@ -203,5 +203,5 @@ async def test_an_accept_interrupted_after_the_key_was_committed_can_be_repeated
         await accept(invitation.word, None)
 
         own = engines.signer("shop").public_key
-        assert inviting.court.council.genesis.operators[ANA] == own
+        assert inviting.harness.council.genesis.operators[ANA] == own
     assert sorted(it.name for it in engines.folder.iterdir()) == ["shop.json", "shop.key"]

@@ -14,7 +14,7 @@ from engine.core.types import (
     OperatorInvited,
     OperatorRole,
 )
-from tests.court import OPERATOR, OTHER_OPERATOR
+from tests.cluster_harness import OPERATOR, OTHER_OPERATOR
 from tests.unit.consensus.cluster.test_join_tokens import TOKEN, joined, token
 from tests.unit.server.nodes.instance import Instance
 
@@ -24,9 +24,10 @@ Output = pytest.CaptureFixture[str]
 
 
 def invite(instance: Instance, author: AuthorId, name: str) -> None:
-    court = instance.court
+    harness = instance.harness
     instance.say(
-        author, OperatorInvited(court.command(), name, *court.key_of(name), OperatorRole.GOVERN, 9)
+        author,
+        OperatorInvited(harness.command(), name, *harness.key_of(name), OperatorRole.GOVERN, 9),
     )
 
 
@@ -36,9 +37,9 @@ def with_guests(folder: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalo
     invite(instance, OTHER_OPERATOR, "ben")
     invite(instance, OTHER_OPERATOR, "cem")
     invite(instance, OPERATOR, "dora")
-    instance.court.begin_epoch()
-    instance.say("ben", InvitationAccepted("ben", *instance.court.key_of("ben", "own")))
-    instance.court.begin_epoch()
+    instance.harness.begin_epoch()
+    instance.say("ben", InvitationAccepted("ben", *instance.harness.key_of("ben", "own")))
+    instance.harness.begin_epoch()
     return instance
 
 
@@ -62,7 +63,7 @@ async def test_in_format_3_every_open_invitation_is_voided_also_a_late_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Output
 ) -> None:
     instance = with_guests(tmp_path, monkeypatch, THIRD)
-    begin_epoch = instance.court.begin_epoch
+    begin_epoch = instance.harness.begin_epoch
 
     def invite_at_the_last_moment() -> None:
         if OTHER_OPERATOR in instance.council.genesis.operators:
@@ -70,7 +71,7 @@ async def test_in_format_3_every_open_invitation_is_voided_also_a_late_one(
             assert "late" in instance.council.changes.due.invitations
         begin_epoch()
 
-    monkeypatch.setattr(instance.court, "begin_epoch", invite_at_the_last_moment)
+    monkeypatch.setattr(instance.harness, "begin_epoch", invite_at_the_last_moment)
     async with instance.running():
         await instance.command(f"operator dismiss {OTHER_OPERATOR}")
 
@@ -94,12 +95,12 @@ async def test_a_node_is_listed_also_if_its_token_has_ended(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: Output
 ) -> None:
     instance = Instance(tmp_path, monkeypatch)
-    court = instance.court
-    instance.say(OTHER_OPERATOR, token(court))
-    court.begin_epoch()
-    instance.say(TOKEN, joined(court, "web1"))
-    instance.say(OTHER_OPERATOR, KeyRevoked(court.command(), TOKEN))
-    court.begin_epoch()
+    harness = instance.harness
+    instance.say(OTHER_OPERATOR, token(harness))
+    harness.begin_epoch()
+    instance.say(TOKEN, joined(harness, "web1"))
+    instance.say(OTHER_OPERATOR, KeyRevoked(harness.command(), TOKEN))
+    harness.begin_epoch()
     async with instance.running():
         await instance.command(f"operator dismiss {OTHER_OPERATOR}")
 

@@ -32,7 +32,7 @@ from engine.core.signing import Ed25519Signer
 from engine.core.types import Operation, Submission
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.server.agent_replacement import AgentReplacementManager
-from tests.court import COMMUNICATION, OPERATOR, OTHER_OPERATOR, VERIFIER, Court
+from tests.cluster_harness import COMMUNICATION, OPERATOR, OTHER_OPERATOR, VERIFIER, ClusterHarness
 
 WANTED = Rules(automation=DRILL_RULES.automation, limits=Limits(attempts=2))
 CHANGES = "limits.attempts 2 (was 4)"
@@ -42,35 +42,35 @@ class Run:
     """A fake engine endpoint and its log. Commands are applied at entry ``number``."""
 
     def __init__(self, folder: Path, after: Callable[["Run"], None] = lambda _: None) -> None:
-        self.court = Court()
+        self.harness = ClusterHarness()
         self.paths = DataPaths(folder / "run").make()
         self.number = 1
         self.told: list[str] = []
         self._after = after
         key = Ed25519Signer.load_or_create(self.paths.operator_key)
-        genesis = self.court.genesis
+        genesis = self.harness.genesis
         genesis.operators[OPERATOR] = key.public_key
-        self.court.council = self.court.new_council()
+        self.harness.council = self.harness.new_council()
         genesis_file.write(genesis, self.paths.genesis)
         self.replacements = AgentReplacementManager(
-            self.paths, Replay(self.court.council), VERIFIER,
+            self.paths, Replay(self.harness.council), VERIFIER,
             Supervisor(SystemClock(), lambda _: None), SystemClock(), self._relay,
         )  # fmt: skip
 
     def _relay(self, submission: Submission, payload: bytes) -> str:
-        happenings = self.court.council.apply(self.number, submission, payload)
+        happenings = self.harness.council.apply(self.number, submission, payload)
         self.replacements.followed(happenings)
         self._after(self)
         return ""
 
     def another_says(self, operation: Operation) -> None:
         """Apply a command from the other operator."""
-        submission, signed = self.court.sign(OTHER_OPERATOR, operation)
-        self.replacements.followed(self.court.council.apply(self.number, submission, signed))
+        submission, signed = self.harness.sign(OTHER_OPERATOR, operation)
+        self.replacements.followed(self.harness.council.apply(self.number, submission, signed))
 
     def begin(self) -> None:
         """End the current epoch."""
-        self.court.council.begin(self.court.council.changes.charter(bytes(32)))
+        self.harness.council.begin(self.harness.council.changes.charter(bytes(32)))
 
     async def order(self, wanted: Rules = WANTED, within_s: float = 5) -> PolicyStatus:
         """Run the command against the endpoint."""
@@ -85,7 +85,7 @@ async def test_progress_is_printed_until_the_new_epoch_has_started(tmp_path: Pat
 
     standing = await run.order()
 
-    assert run.court.council.rules == standing.rules == WANTED
+    assert run.harness.council.rules == standing.rules == WANTED
     assert (standing.epoch, standing.since_epoch, standing.since_entry) == (1, 1, 49)
     assert [line.rpartition(" (")[0] for line in (run.told[0], run.told[-1])] == [
         "requesting: limits.attempts 2",
@@ -99,12 +99,12 @@ async def test_the_active_policy_is_not_submitted_again(tmp_path: Path) -> None:
     await run.order(DRILL_RULES)
 
     assert run.told == ["this policy has been active since epoch 0"]
-    assert run.court.council.changes.boundary is None
+    assert run.harness.council.changes.boundary is None
 
 
 async def test_a_change_that_the_state_machine_ignores_reports_the_reason(tmp_path: Path) -> None:
     run = Run(tmp_path)
-    run.another_says(run.court.replaced(COMMUNICATION))
+    run.another_says(run.harness.replaced(COMMUNICATION))
     run.number = 100
 
     with pytest.raises(CommandError, match="rejected the change: a new epoch is about to begin"):
@@ -118,7 +118,7 @@ async def test_a_change_superseded_by_another_is_reported(tmp_path: Path) -> Non
     def answer(raw: bytes) -> str:
         said = counted(raw)
         if "recorded by" in "".join(run.told):
-            run.another_says(run.court.configured(Rules(limits=Limits(attempts=9))))
+            run.another_says(run.harness.configured(Rules(limits=Limits(attempts=9))))
         return said
 
     run.replacements.answer = answer  # type: ignore[method-assign]

@@ -12,7 +12,7 @@ from engine.core.types import AuthorId, EnrolledRole, MemberEnrolled
 from engine.server.nodes.node_registry import NodeRegistry
 from engine.stream.state import ScreenState
 from main import make_parser
-from tests.court import MANIFEST, OPERATOR
+from tests.cluster_harness import MANIFEST, OPERATOR
 from tests.unit.server.nodes.instance import Instance
 
 pytestmark = pytest.mark.timeout(120)
@@ -23,13 +23,15 @@ DB1, WEB1 = AuthorId("db1"), AuthorId("web1")
 def with_nodes(folder: Path, monkeypatch: pytest.MonkeyPatch, *current: AuthorId) -> Instance:
     """Return an instance of format 3 with two nodes, of which only ``current`` report a version."""
     instance = Instance(folder, monkeypatch, THIRD)
-    court, registry = instance.court, NodeRegistry(MANIFEST, "1")
+    harness, registry = instance.harness, NodeRegistry(MANIFEST, "1")
     for name, place in ((DB1, DB1), (WEB1, WEB1), (AuthorId("engine"), "")):
         instance.say(
             OPERATOR,
-            MemberEnrolled(court.command(), name, EnrolledRole.HANDS, *court.key_of(name), place),
+            MemberEnrolled(
+                harness.command(), name, EnrolledRole.HANDS, *harness.key_of(name), place
+            ),
         )
-    court.begin_epoch()
+    harness.begin_epoch()
     registry.follow(instance.council.constitutions)
     for name in current:
         registry.take_info(NodeInfo(instance.council.cluster, name, "1"), 1)

@@ -29,12 +29,12 @@ from engine.stream.local_instances import register
 from engine.stream.saved_engines import SavedEngine, SavedEngines
 from engine.stream.state import Health, IncidentRow, ScreenState
 from engine.stream.wire import StateSnapshot
-from tests import story
+from tests import incident_states
 from tests.console.test_console import Stage, waiting_plan
 from tests.unit.controlroom.test_keymap_and_command import _args
 
 HERE = EngineReachability()
-GONE = EngineReachability(story.START_MS, "no update from the engine")
+GONE = EngineReachability(incident_states.START_MS, "no update from the engine")
 
 
 def incident(**changes: object) -> IncidentRow:
@@ -50,11 +50,11 @@ def fleet(name: str, state: ScreenState, reached: EngineReachability = HERE) -> 
 
 
 def with_incidents(shown: IncidentRow, *beside: IncidentRow) -> ScreenState:
-    return replace(story.calm(), incident=shown, beside={row.key: row for row in beside})
+    return replace(incident_states.calm(), incident=shown, beside={row.key: row for row in beside})
 
 
 def frozen() -> ScreenState:
-    state = story.calm()
+    state = incident_states.calm()
     assert state.swarm is not None
     return replace(state, swarm=replace(state.swarm, frozen=True))
 
@@ -64,11 +64,11 @@ def frozen() -> ScreenState:
 
 def test_the_worst_comes_first() -> None:
     rows = [
-        fleet("calm", story.calm()),
+        fleet("calm", incident_states.calm()),
         fleet("new", ScreenState()),
         fleet("frozen", frozen()),
         fleet("open", with_incidents(incident())),
-        fleet("gone", story.calm(), GONE),
+        fleet("gone", incident_states.calm(), GONE),
         fleet("asks", with_incidents(incident(needs_approval=True))),
         fleet("hurts", with_incidents(incident(hurts_users=True))),
     ]
@@ -99,7 +99,7 @@ def test_a_fleet_is_as_bad_as_its_worst_incident_whichever_its_engine_shows() ->
 
 
 def test_user_impact_counts_before_any_incident_is_claimed() -> None:
-    row = fleet("shop", story.failing(story.calm()))
+    row = fleet("shop", incident_states.failing(incident_states.calm()))
 
     assert row.standing is FleetUrgency.HURTS
     assert "no incident yet" in row.what
@@ -116,11 +116,11 @@ def test_an_escalated_incident_waits_for_a_person(status: str, label: str) -> No
 
 
 def test_an_incident_that_is_over_leaves_the_fleet_calm() -> None:
-    assert fleet("shop", story.story()[-1]).standing is FleetUrgency.CALM
+    assert fleet("shop", incident_states.story()[-1]).standing is FleetUrgency.CALM
 
 
 def test_a_fleet_without_telemetry_or_remediation_is_not_calm() -> None:
-    state = story.calm()
+    state = incident_states.calm()
     assert state.swarm is not None
     blind = {name: replace(row, health=Health.UNKNOWN) for name, row in state.services.items()}
     lame = replace(state, swarm=replace(state.swarm, ready=False), notices=("quorum lost: 3 of 5",))
@@ -146,7 +146,7 @@ def test_a_disconnected_engine_keeps_its_last_known_state_visible() -> None:
 # --- drawing --------------------------------------------------------------------------------------
 
 
-def drawn(row: FleetRow, width: int = 140, now_ms: int = story.START_MS) -> str:
+def drawn(row: FleetRow, width: int = 140, now_ms: int = incident_states.START_MS) -> str:
     _, (line,) = fleets_lines([row], width, now_ms, UTC)
     assert len(line.text) == width
     return line.text
@@ -160,10 +160,10 @@ def test_a_line_says_what_since_when_and_what_is_asked() -> None:
 
 
 def test_what_lasts_since_yesterday_has_its_date() -> None:
-    gone = fleet("shop", story.calm(), GONE)
+    gone = fleet("shop", incident_states.calm(), GONE)
 
     assert "14:13:20" in drawn(gone)
-    assert "09-21 14:13" in drawn(gone, now_ms=story.START_MS + 86_400_000)
+    assert "09-21 14:13" in drawn(gone, now_ms=incident_states.START_MS + 86_400_000)
 
 
 def test_a_narrow_terminal_keeps_the_status_and_the_name() -> None:
@@ -184,7 +184,11 @@ def test_external_names_cannot_send_terminal_escape_codes() -> None:
 
 
 def test_the_header_counts_the_fleets_by_status() -> None:
-    rows = [fleet("a", story.calm()), fleet("b", story.calm()), fleet("c", story.calm(), GONE)]
+    rows = [
+        fleet("a", incident_states.calm()),
+        fleet("b", incident_states.calm()),
+        fleet("c", incident_states.calm(), GONE),
+    ]
 
     text = fleets_top(rows, 7, 100).text
 
@@ -200,7 +204,7 @@ def test_the_header_counts_the_fleets_by_status() -> None:
 def test_an_open_fleet_says_what_is_wrong_elsewhere_in_one_line(width: int) -> None:
     worse = fleet("books", with_incidents(incident(hurts_users=True)))
 
-    line = other_fleets_line("shop", [worse, fleet("calm", story.calm())], width).text
+    line = other_fleets_line("shop", [worse, fleet("calm", incident_states.calm())], width).text
 
     assert "shop" in line
     assert "✖ 1 user impact" in line
@@ -211,9 +215,15 @@ def test_an_open_fleet_says_what_is_wrong_elsewhere_in_one_line(width: int) -> N
 
 def test_a_pipe_gets_each_change_once() -> None:
     told = FleetChangeFormatter(UTC)
-    calm, open_one = fleet("shop", story.calm()), fleet("shop", with_incidents(incident()))
+    calm, open_one = (
+        fleet("shop", incident_states.calm()),
+        fleet("shop", with_incidents(incident())),
+    )
 
-    said = [list(told.lines([row], story.START_MS)) for row in (calm, calm, open_one, open_one)]
+    said = [
+        list(told.lines([row], incident_states.START_MS))
+        for row in (calm, calm, open_one, open_one)
+    ]
 
     assert said == [["14:13:20  shop  ● healthy"], [], [said[2][0]], []]
     assert "▲ incident  payments crash" in said[2][0]
@@ -252,7 +262,7 @@ async def test_one_broken_link_hides_no_other_fleet() -> None:
     await asyncio.sleep(0)
     await asyncio.sleep(0)
     assert well.tell is not None
-    well.tell(StateReceived(StateSnapshot(1, 1, story.calm()), 0))
+    well.tell(StateReceived(StateSnapshot(1, 1, incident_states.calm()), 0))
 
     first, second = watch.rows()
 

@@ -9,7 +9,7 @@ from controlroom.console.plain_text import EventLineFormatter, describe_changes
 from engine.stream.connection import Connected, LinkEvent, ReconnectPending, StateReceived
 from engine.stream.state import Health, ScreenState, TimelineEntry
 from engine.stream.wire import StateSnapshot
-from tests.story import START_MS, calm, story
+from tests.incident_states import START_MS, calm, story
 
 GOLDEN = """\
 14:13:20  fleet         green: 8 services

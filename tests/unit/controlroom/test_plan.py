@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from controlroom.console.draw.incident import plan_lines
 from engine.stream.state import ScreenState
-from tests.story import calm, corroborated, diagnosed, failing, opened, proposed
+from tests.incident_states import calm, corroborated, diagnosed, failing, opened, proposed
 
 
 def said(state: ScreenState) -> str:

@@ -18,8 +18,8 @@ from engine.stream.commands import Operator
 from engine.stream.connection import LinkEvent
 from engine.stream.state import DeployRow, DrillRow, Health, ScreenState, TimelineEntry
 from engine.stream.wire import CommandReply
-from tests.court import OPERATOR, signer_of
-from tests.story import calm, story
+from tests.cluster_harness import OPERATOR, signer_of
+from tests.incident_states import calm, story
 
 LIAR = "detection-1"
 

@@ -21,7 +21,7 @@ from engine.stream.wire import StateSnapshot
 from engine.telemetry.samples import LinkObservation
 from engine.telemetry.sliding_window import USERS, SlidingWindow
 from engine.telemetry.source_register import SourceRegister
-from tests.court import AGENTS, MANIFEST, Court
+from tests.cluster_harness import AGENTS, MANIFEST, ClusterHarness
 
 NOW_MS = 1_800_000_000_000
 GATEWAY = ServiceName("gateway")
@@ -36,7 +36,7 @@ def after(*answers: tuple[int, int], tried: Iterable[AgentProbeReport] = ()) -> 
     register.add("promise to users")
     manifest = replace(MANIFEST, call=tuple(it for it in MANIFEST.call if MANIFEST.spec(it.caller)))
     window = SlidingWindow(manifest, awaits_all=False)
-    projection = Projection(Court().council, window, register=register)
+    projection = Projection(ClusterHarness().council, window, register=register)
     state = projection.state(NOW_MS)
     errors = busy_ms = 0
     for number, (failed, took_ms) in enumerate(answers, 1):
@@ -186,7 +186,7 @@ def test_a_success_from_minutes_ago_is_shown_as_no_data() -> None:
     window = SlidingWindow(replace(MANIFEST, call=()), awaits_all=False)
     window.add(LinkObservation(NOW_MS - 6_000, USERS, GATEWAY, 1, 0, 0, 80))
     window.add(LinkObservation(NOW_MS, USERS, GATEWAY, 2, 0, 0, 160))
-    projection = Projection(Court().council, window)
+    projection = Projection(ClusterHarness().council, window)
 
     fresh, stale = (user_facing_health(projection.state(NOW_MS + it)) for it in (1_000, 180_000))
 

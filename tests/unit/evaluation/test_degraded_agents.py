@@ -10,7 +10,7 @@ from engine.telemetry.records import LogRecord, MetricPoint
 from lab.evaluation.degraded_agents import worst_case_opinion
 from lab.evaluation.methods import METHODS
 from lab.evaluation.replay import play
-from tests.little_system import CALLS, END_S, ONSET_S, SERVICES, STEP_S, Trouble, records
+from tests.little_system import CALLS, END_S, ONSET_S, SERVICES, STEP_S, ServiceFailure, records
 from tests.recordings import log, span, write_recording
 
 CAUSES = [("store", "failing"), ("search", "hot")]
@@ -19,7 +19,7 @@ CAUSES = [("store", "failing"), ("search", "hot")]
 def recorded(folder: Path, service: str, kind: str) -> TelemetryRecording:
     """Write a recording of the small simulated system with one fault."""
     samples, logs, spans = [], [], []
-    for record in records(Trouble(service, kind), seed=5):
+    for record in records(ServiceFailure(service, kind), seed=5):
         if isinstance(record, MetricPoint):
             samples.append((record.t, record.service, record.metric, record.value))
         elif isinstance(record, LogRecord):

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from engine.checks.model import RequestTotals
 from engine.incidents.views.probe import ProbeHistory
 from engine.telemetry.request_counts import RequestCounts
-from tests.court import MANIFEST
+from tests.cluster_harness import MANIFEST
 
 
 @pytest.mark.parametrize(

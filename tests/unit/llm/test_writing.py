@@ -25,7 +25,7 @@ from engine.llm.routes import ModelTier
 from engine.llm.settings import LlmBudget, LlmConfig
 from tests.model_server import REFUSED_SCHEMAS, TOO_LONG, ModelServer, answer, open_model_server
 
-pytestmark = pytest.mark.usefixtures("hurried")
+pytestmark = pytest.mark.usefixtures("fast_time")
 ORDER = LlmRequest(
     task=LlmTask.EXPLAIN,
     pieces=(

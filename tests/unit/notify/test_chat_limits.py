@@ -10,7 +10,7 @@ from engine.notify.channel_check import check_channel_extras
 from engine.notify.channels import telegram_responses
 from engine.notify.settings import NotifyConfig
 from tests.receivers.office import Office
-from tests.unit.notify.rehearsal import rehearsal, trouble
+from tests.unit.notify.notifier_harness import notifier_harness, trouble
 from tests.unit.notify.test_channels import crew, letter, office, session
 from tests.unit.notify.test_chats import DISCORD, TELEGRAM, listening
 from tests.until import until
@@ -23,7 +23,7 @@ async def test_a_member_s_click_counts_when_the_lookup_fails(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, why: str
 ) -> None:
     monkeypatch.setattr(telegram_responses, "RETRY_PAUSE_S", 0.0)
-    async with rehearsal(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as heard:
+    async with notifier_harness(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as heard:
         chat = it.office.telegram
         await it.play(5, trouble())
         if "502" in why:
@@ -38,7 +38,7 @@ async def test_a_member_s_click_counts_when_the_lookup_fails(
 
 
 async def test_an_unknown_sender_in_a_public_group_is_refused_and_reported(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as heard:
+    async with notifier_harness(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as heard:
         chat = it.office.telegram
         chat.is_admin, chat.members[9] = False, "administrator"
         await it.play(5, trouble())
@@ -64,7 +64,7 @@ async def test_the_test_finds_a_bot_that_cannot_check_members(
 
 
 async def test_a_reply_in_a_telegram_channel_is_a_note(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as heard:
+    async with notifier_harness(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as heard:
         chat = it.office.telegram
         await it.play(5, trouble())
         chat.post_in_channel(chat.roots[0]["message_id"], "a new disk is coming", "Ana")
@@ -74,7 +74,7 @@ async def test_a_reply_in_a_telegram_channel_is_a_note(tmp_path: Path) -> None:
 
 
 async def test_an_id_without_its_prefix_finds_the_chat_also_after_a_restart(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, "telegram = -1234567890") as it:
+    async with notifier_harness(tmp_path, "telegram = -1234567890") as it:
         chat = it.office.telegram
         chat.chat = -1001234567890
         await it.play(5, trouble())
@@ -92,7 +92,7 @@ async def test_an_id_without_its_prefix_finds_the_chat_also_after_a_restart(tmp_
 async def test_only_a_discord_page_has_the_mention_and_an_ignored_one_is_reported(
     tmp_path: Path, setting: str, text: str, may_mention: bool
 ) -> None:
-    async with rehearsal(tmp_path, DISCORD, f"discord_mention = {setting}") as it:
+    async with notifier_harness(tmp_path, DISCORD, f"discord_mention = {setting}") as it:
         chat = it.office.discord
         chat.mention, chat.may_mention = text, may_mention
         await it.play(5, trouble())
@@ -130,7 +130,7 @@ async def test_a_failure_in_the_body_of_a_teams_answer_is_not_a_delivery(
 
 async def test_the_next_channel_is_paged_when_a_teams_card_never_appears(tmp_path: Path) -> None:
     page = 'page = [{ by = "teams", wait_s = 30 }, { by = "mail", to = "ana@example.com" }]'
-    async with rehearsal(tmp_path, "teams = true", page) as it:
+    async with notifier_harness(tmp_path, "teams = true", page) as it:
         it.office.teams.posts = False
         await it.play(40, trouble())
 

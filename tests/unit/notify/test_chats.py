@@ -19,7 +19,7 @@ from engine.notify.responses import NotificationResponse
 from tests.receivers import discord, telegram
 from tests.receivers.faults import LOST
 from tests.receivers.office import Office
-from tests.unit.notify.rehearsal import Rehearsal, rehearsal, trouble
+from tests.unit.notify.notifier_harness import NotifierHarness, notifier_harness, trouble
 from tests.unit.notify.test_channels import HOSTILE, MESSAGE, crew, letter, office, session
 from tests.unit.notify.test_delivery import MOMENTS
 from tests.until import until
@@ -42,7 +42,7 @@ def text_of(message: dict[str, object]) -> str:
 async def test_one_message_is_updated_and_two_replies_notify(
     tmp_path: Path, way: str, moment: str
 ) -> None:
-    async with rehearsal(tmp_path, CHATS[way]) as it:
+    async with notifier_harness(tmp_path, CHATS[way]) as it:
         chat = getattr(it.office, way)
         it.dies_at = moment
         await it.play(5, trouble())
@@ -60,7 +60,7 @@ async def test_one_message_is_updated_and_two_replies_notify(
 async def test_a_deleted_chat_does_not_block_delivery_to_the_newly_configured_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, way: str
 ) -> None:
-    async with rehearsal(tmp_path, CHATS.get(way, 'slack = "#incidents"')) as it:
+    async with notifier_harness(tmp_path, CHATS.get(way, 'slack = "#incidents"')) as it:
         await it.play(5, trouble())
         it.office.slack.channels = {"ops": "C0000002"}
         it.office.telegram.chat = -77
@@ -208,7 +208,7 @@ async def test_a_test_notification_reaches_all_chats(office: Office, session) ->
 
 
 async def test_teams_gets_every_page_and_its_end_and_nothing_else(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, "teams = true", 'page = "pagerduty"') as it:
+    async with notifier_harness(tmp_path, "teams = true", 'page = "pagerduty"') as it:
         await it.play(30, trouble())
         await it.play(60)
 
@@ -231,7 +231,7 @@ async def test_a_card_is_never_too_large(office: Office, session) -> None:
 
 
 @asynccontextmanager
-async def listening(it: Rehearsal, ear: str) -> AsyncGenerator[list[NotificationResponse]]:
+async def listening(it: NotifierHarness, ear: str) -> AsyncGenerator[list[NotificationResponse]]:
     """Collect the users' responses during the context."""
     heard, found = list[NotificationResponse](), vars(it.teller)["_ears"][ear]
     vars(found)["_take"] = lambda answer: (heard.append(answer), it.teller.take(answer))
@@ -243,9 +243,9 @@ async def listening(it: Rehearsal, ear: str) -> AsyncGenerator[list[Notification
         await asyncio.gather(task, return_exceptions=True)
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_a_telegram_group_member_may_acknowledge_and_add_notes(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as heard:
+    async with notifier_harness(tmp_path, TELEGRAM) as it, listening(it, "Telegram") as heard:
         chat = it.office.telegram
         await it.play(5, trouble())
         (root,), (reply,) = chat.roots, chat.replies
@@ -273,7 +273,7 @@ async def test_a_telegram_group_member_may_acknowledge_and_add_notes(tmp_path: P
 
 async def test_a_telegram_chat_is_ours_however_its_name_is_written(tmp_path: Path) -> None:
     async with (
-        rehearsal(tmp_path, 'telegram = "@Incidents"') as it,
+        notifier_harness(tmp_path, 'telegram = "@Incidents"') as it,
         listening(it, "Telegram") as heard,
     ):
         chat = it.office.telegram
@@ -287,7 +287,7 @@ async def test_a_telegram_chat_is_ours_however_its_name_is_written(tmp_path: Pat
 
 
 async def test_a_discord_channel_member_may_acknowledge_and_add_notes(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, DISCORD) as it, listening(it, "Discord") as heard:
+    async with notifier_harness(tmp_path, DISCORD) as it, listening(it, "Discord") as heard:
         chat = it.office.discord
         chat.beats_every_ms = 50
         await until(lambda: chat.sockets, 5)
@@ -311,9 +311,9 @@ async def test_a_discord_channel_member_may_acknowledge_and_add_notes(tmp_path: 
         await until(lambda: chat.beats > 1, 5)
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_reconnects_to_discord_back_off_when_it_closes_connections(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, DISCORD) as it:
+    async with notifier_harness(tmp_path, DISCORD) as it:
         it.office.discord.takes_connections = False
         async with listening(it, "Discord"):
             ear = vars(it.teller)["_ears"]["Discord"]
@@ -330,7 +330,7 @@ async def test_the_reason_why_responses_cannot_be_received_is_shown_in_the_ui(
     tmp_path: Path,
 ) -> None:
     async with (
-        rehearsal(tmp_path, TELEGRAM, DISCORD) as it,
+        notifier_harness(tmp_path, TELEGRAM, DISCORD) as it,
         listening(it, "Discord"),
         listening(it, "Telegram"),
     ):

@@ -7,14 +7,14 @@ from msgspec.structs import replace
 
 from tests.receivers.faults import LOST
 from tests.receivers.slack import CHANNEL
-from tests.unit.notify.rehearsal import rehearsal, trouble
+from tests.unit.notify.notifier_harness import notifier_harness, trouble
 
 MOMENTS = ["before its intent", "before it is sent", "before its receipt", "after its receipt"]
 
 
 @pytest.mark.parametrize("moment", MOMENTS)
 async def test_slack_has_exactly_one_message(tmp_path: Path, moment: str) -> None:
-    async with rehearsal(tmp_path, 'slack = "#incidents"') as it:
+    async with notifier_harness(tmp_path, 'slack = "#incidents"') as it:
         it.dies_at = moment
         await it.play(5, trouble())
         it.dies_at = moment
@@ -29,7 +29,7 @@ async def test_slack_has_exactly_one_message(tmp_path: Path, moment: str) -> Non
 
 @pytest.mark.parametrize("moment", MOMENTS)
 async def test_pagerduty_pages_exactly_once(tmp_path: Path, moment: str) -> None:
-    async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
+    async with notifier_harness(tmp_path, 'page = "pagerduty"') as it:
         it.dies_at = moment
         await it.play(5, trouble())
         assert [alert["status"] for alert in it.office.pagerduty.alerts] == ["triggered"]
@@ -40,7 +40,7 @@ async def test_pagerduty_pages_exactly_once(tmp_path: Path, moment: str) -> None
 
 
 async def test_an_alert_without_a_receipt_still_gets_the_acknowledgement(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
+    async with notifier_harness(tmp_path, 'page = "pagerduty"') as it:
         it.dies_at = "before its receipt"
         await it.play(1, trouble())
         await it.play(3, replace(trouble(), acknowledged="ana"))
@@ -52,7 +52,7 @@ async def test_an_alert_without_a_receipt_still_gets_the_acknowledgement(tmp_pat
 async def test_mail_and_webhooks_come_at_least_once_and_repeats_have_the_same_id(
     tmp_path: Path, moment: str
 ) -> None:
-    async with rehearsal(tmp_path, "webhook = true", 'mail = "ana@example.com"') as it:
+    async with notifier_harness(tmp_path, "webhook = true", 'mail = "ana@example.com"') as it:
         it.dies_at = moment
         await it.play(5, trouble())
         it.dies_at = moment
@@ -69,7 +69,7 @@ async def test_mail_and_webhooks_come_at_least_once_and_repeats_have_the_same_id
 
 
 async def test_a_receiver_that_is_away_gets_the_newest_state_and_no_backlog(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, 'slack = "#incidents"', "webhook = true") as it:
+    async with notifier_harness(tmp_path, 'slack = "#incidents"', "webhook = true") as it:
         for receiver in (it.office.slack, it.office.webhook):
             receiver.faults.is_down = True
         await it.play(40, trouble())
@@ -90,7 +90,7 @@ async def test_a_receiver_that_is_away_gets_the_newest_state_and_no_backlog(tmp_
 
 
 async def test_an_answer_that_gets_lost_leaves_one_message_and_one_alert(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, 'slack = "#incidents"', 'page = "pagerduty"') as it:
+    async with notifier_harness(tmp_path, 'slack = "#incidents"', 'page = "pagerduty"') as it:
         it.office.slack.faults.waiting.append(LOST)
         it.office.pagerduty.faults.waiting.append(LOST)
         await it.play(10, trouble())
@@ -100,7 +100,7 @@ async def test_an_answer_that_gets_lost_leaves_one_message_and_one_alert(tmp_pat
 
 
 async def test_no_late_trigger_overtakes_the_end(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
+    async with notifier_harness(tmp_path, 'page = "pagerduty"') as it:
         await it.play(5, trouble())
         it.office.pagerduty.faults.is_down = True
         await it.play(60)
@@ -114,7 +114,7 @@ async def test_no_late_trigger_overtakes_the_end(tmp_path: Path) -> None:
 
 
 async def test_a_newly_configured_channel_gets_the_notification(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, 'slack = "#former"') as it:
+    async with notifier_harness(tmp_path, 'slack = "#former"') as it:
         slack = it.office.slack
         slack.channels["former"] = "C0000001"
         await it.play(5, trouble())

@@ -45,8 +45,8 @@ from engine.server.paging import (
     HandOver,
     escalation_alarms,
 )
-from tests.court import CHECKOUT, DIAGNOSIS, PAYMENTS, Court, make_genesis
-from tests.unit.notify.rehearsal import BEGAN_MS, SIGNER, VirtualClock, situation
+from tests.cluster_harness import CHECKOUT, DIAGNOSIS, PAYMENTS, ClusterHarness, make_genesis
+from tests.unit.notify.notifier_harness import BEGAN_MS, SIGNER, VirtualClock, situation
 from tests.until import until
 
 ALARM = EscalationAlarm("shop/checkout#1", "handed-over", "nothing left", "shop/checkout#1", 4)
@@ -69,16 +69,16 @@ def received(path: Path) -> list[dict[str, object]]:
 # --- alarms ---------------------------------------------------------------------------------------
 
 
-def given_up() -> Court:
-    court = Court()
-    court.open()
+def given_up() -> ClusterHarness:
+    harness = ClusterHarness()
+    harness.open()
     hypothesis = Hypothesis(PAYMENTS, FaultKind.CRASH, 870)
-    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, court.attempt.number, (hypothesis,)))
+    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, harness.attempt.number, (hypothesis,)))
     for _ in range(12):
-        if court.status() is IncidentStatus.HANDED_OVER:
+        if harness.status() is IncidentStatus.HANDED_OVER:
             break
-        court.elapse(IncidentStep.PLAN)
-    return court
+        harness.elapse(IncidentStep.PLAN)
+    return harness
 
 
 def test_an_escalated_incident_is_an_alarm_with_its_suspected_cause() -> None:
@@ -90,10 +90,10 @@ def test_an_escalated_incident_is_an_alarm_with_its_suspected_cause() -> None:
 
 
 def test_an_incident_that_the_swarm_is_handling_is_no_alarm() -> None:
-    court = Court()
-    court.open()
+    harness = ClusterHarness()
+    harness.open()
 
-    assert escalation_alarms(court.council) == []
+    assert escalation_alarms(harness.council) == []
 
 
 def test_the_dead_mans_switch_fires_once_and_again_only_after_recovery() -> None:

@@ -21,9 +21,9 @@ from engine.telemetry.samples import (
     LogObservation,
 )
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import MANIFEST, OPERATOR
+from tests.cluster_harness import MANIFEST, OPERATOR
 from tests.unit.agents.test_exception_surges import CATALOG, THROWN, LoggedFleet
-from tests.unit.notify.rehearsal import rehearsal
+from tests.unit.notify.notifier_harness import notifier_harness
 from tests.unit.notify.test_never_silent import more, rung
 from tests.unit.notify.test_new_causes import CHANNELS, acknowledge
 
@@ -63,18 +63,18 @@ class Site(LoggedFleet):
                 self.opened_ms.setdefault(incident.key, self.stream.now_ms)
 
     def escalate(self) -> None:
-        while not self.court.council.open_incidents:
+        while not self.harness.council.open_incidents:
             self.log(REFUSED, 1)
         self.log(REFUSED, 6)
         assert self.incidents[-1].status is IncidentStatus.HANDED_OVER
 
     def resolve(self) -> None:
-        (incident,) = self.court.council.open_incidents
+        (incident,) = self.harness.council.open_incidents
         ended = IncidentClosedManually(
-            self.court.command(), incident.key, incident.version, ManualResolution.MENDED
+            self.harness.command(), incident.key, incident.version, ManualResolution.MENDED
         )
-        self.court.say(OPERATOR, ended)
-        assert not self.court.council.open_incidents
+        self.harness.say(OPERATOR, ended)
+        assert not self.harness.council.open_incidents
 
     def probe(self, reason: str, after_s: int = 12) -> None:
         self.live(after_s)
@@ -85,7 +85,7 @@ class Site(LoggedFleet):
         self.window.add(seen)
 
     def state(self) -> tuple[tuple[OpenProblem, ...], tuple[EscalationAlarm, ...]]:
-        council, now_ms = self.court.council, self.stream.now_ms
+        council, now_ms = self.harness.council, self.stream.now_ms
         return troubles(council, self.window, self.opened_ms, now_ms=now_ms, feelings=self.users)
 
     def news(self) -> str:
@@ -112,7 +112,7 @@ async def test_an_expired_certificate_behind_an_escalated_incident_is_sent_once(
     tmp_path: Path, first_probe: str, is_acknowledged: bool
 ) -> None:
     site = escalated(first_probe)
-    async with rehearsal(tmp_path, *CHANNELS) as it:
+    async with notifier_harness(tmp_path, *CHANNELS) as it:
         await it.play(5, *site.state()[0])
         if is_acknowledged:
             acknowledge(it)

@@ -14,7 +14,7 @@ from engine.notify.channels.response_listener import ChatResponseListener
 from engine.notify.engine_status import NotificationStage
 from engine.notify.escalation import MAX_FAST_ROUNDS
 from engine.notify.responses import NotificationResponse
-from tests.unit.notify.rehearsal import Rehearsal, rehearsal, situation, trouble
+from tests.unit.notify.notifier_harness import NotifierHarness, notifier_harness, situation, trouble
 from tests.until import until
 
 EVERYWHERE = (
@@ -29,7 +29,7 @@ EVERYWHERE = (
 )
 
 
-def rung(it: Rehearsal) -> dict[str, int]:
+def rung(it: NotifierHarness) -> dict[str, int]:
     """Return the number of audible notifications on each channel."""
     office, chats = it.office, ("slack", "telegram", "discord")
     return {
@@ -41,19 +41,19 @@ def rung(it: Rehearsal) -> dict[str, int]:
     }
 
 
-def answer(it: Rehearsal) -> None:
+def answer(it: NotifierHarness) -> None:
     """Acknowledge all open notifications."""
     for message in it.journal.standing():
         name = f"e{it.clock.now_ms} {message}"
         it.teller.take(NotificationResponse(name, message.partition("/")[0], "ana", "slack"))
 
 
-def more(it: Rehearsal, before: dict[str, int]) -> set[str]:
+def more(it: NotifierHarness, before: dict[str, int]) -> set[str]:
     return set(Counter(rung(it)) - Counter(before))
 
 
 async def test_an_expired_acknowledgement_pages_again_on_every_channel(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, *EVERYWHERE) as it:
+    async with notifier_harness(tmp_path, *EVERYWHERE) as it:
         for _ in range(MAX_FAST_ROUNDS + 2):
             await it.play(10, trouble())
             answer(it)
@@ -77,7 +77,7 @@ async def test_an_expired_acknowledgement_pages_again_on_every_channel(tmp_path:
 async def test_a_notifier_that_crashes_while_paging_again_pages_once(
     tmp_path: Path, moment: str
 ) -> None:
-    async with rehearsal(tmp_path, 'page = "pagerduty"', "acknowledged_s = 60") as it:
+    async with notifier_harness(tmp_path, 'page = "pagerduty"', "acknowledged_s = 60") as it:
         await it.play(5, trouble())
         answer(it)
         await it.play(50, trouble())
@@ -89,7 +89,7 @@ async def test_a_notifier_that_crashes_while_paging_again_pages_once(
 
 
 async def test_an_acknowledgement_of_the_repeated_alert_is_received(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, 'page = "pagerduty"', "acknowledged_s = 60") as it:
+    async with notifier_harness(tmp_path, 'page = "pagerduty"', "acknowledged_s = 60") as it:
         await it.play(5, trouble())
         answer(it)
         await it.play(70, trouble())
@@ -106,7 +106,7 @@ async def test_an_acknowledgement_of_the_repeated_alert_is_received(tmp_path: Pa
 
 async def test_a_new_incident_in_an_acknowledged_group_pages(tmp_path: Path) -> None:
     broken = [trouble(number, f"service-{number}") for number in range(1, 8)]
-    async with rehearsal(tmp_path, *EVERYWHERE) as it:
+    async with notifier_harness(tmp_path, *EVERYWHERE) as it:
         await it.play(10, *broken)
         answer(it)
         await it.play(10, *broken)
@@ -119,7 +119,7 @@ async def test_a_new_incident_in_an_acknowledged_group_pages(tmp_path: Path) -> 
 @pytest.mark.parametrize("acknowledged", ["by nobody", "here", "in the log"])
 async def test_a_plan_that_awaits_approval_is_notified(tmp_path: Path, acknowledged: str) -> None:
     late = trouble()
-    async with rehearsal(tmp_path, *EVERYWHERE[:-1]) as it:
+    async with notifier_harness(tmp_path, *EVERYWHERE[:-1]) as it:
         await it.play(10, late)
         if acknowledged == "here":
             answer(it)
@@ -144,7 +144,7 @@ async def test_approval_is_requested_after_a_short_freeze_that_advised_a_manual_
     tmp_path: Path,
 ) -> None:
     asks = replace(trouble(), stage=NotificationStage.ASKS, do="Approval required")
-    async with rehearsal(tmp_path, *EVERYWHERE[:-1]) as it:
+    async with notifier_harness(tmp_path, *EVERYWHERE[:-1]) as it:
         await it.play(10, asks)
         await it.play(20, replace(asks, stage=NotificationStage.PEOPLE, do="Fix it manually"))
         before = rung(it)
@@ -157,7 +157,7 @@ async def test_the_approver_of_an_unsuccessful_plan_is_paged_for_the_next_one(
     tmp_path: Path,
 ) -> None:
     asks = replace(trouble(), stage=NotificationStage.ASKS, do="Approval required")
-    async with rehearsal(tmp_path, *EVERYWHERE[:-1]) as it:
+    async with notifier_harness(tmp_path, *EVERYWHERE[:-1]) as it:
         await it.play(10, asks)
         before = rung(it)
         await it.play(10, replace(asks, stage=NotificationStage.MENDING, approved=1))
@@ -169,7 +169,7 @@ async def test_the_approver_of_an_unsuccessful_plan_is_paged_for_the_next_one(
 
 async def test_a_page_comes_within_ten_seconds_of_its_receiver_s_return(tmp_path: Path) -> None:
     ways = ("slack", "telegram", "discord", "teams", "webhook", "pagerduty")
-    async with rehearsal(tmp_path, *EVERYWHERE) as it:
+    async with notifier_harness(tmp_path, *EVERYWHERE) as it:
         for way in ways:
             getattr(it.office, way).faults.is_down = True
         await it.play(900, trouble())
@@ -185,7 +185,7 @@ async def test_the_next_person_is_paged_if_pagerduty_is_down_for_a_repeat(
     tmp_path: Path,
 ) -> None:
     ways = ('page = ["pagerduty", "mail"]', 'mail = "ana@example.com"', "acknowledged_s = 60")
-    async with rehearsal(tmp_path, *ways) as it:
+    async with notifier_harness(tmp_path, *ways) as it:
         await it.play(5, trouble())
         answer(it)
         await it.play(30, trouble())
@@ -197,7 +197,7 @@ async def test_the_next_person_is_paged_if_pagerduty_is_down_for_a_repeat(
 
 async def test_unanswered_pages_slow_down_to_once_an_hour(tmp_path: Path) -> None:
     page = 'page = [{ by = "mail", to = "ana@example.com", wait_s = 30 }]'
-    async with rehearsal(tmp_path, page) as it:
+    async with notifier_harness(tmp_path, page) as it:
         await it.play(600, trouble())
         assert len(it.office.mail.mails) == 1 + MAX_FAST_ROUNDS
         await it.play(3_600, trouble())
@@ -232,7 +232,7 @@ async def test_a_failure_in_a_side_task_does_not_stop_notifications(
     async def broken() -> None:
         raise LookupError("url")
 
-    async with rehearsal(tmp_path, *lines) as it:
+    async with notifier_harness(tmp_path, *lines) as it:
         assert it.teller.pages is not None
         monkeypatch.setattr(it.teller.pages.server, "run", broken)
         task = asyncio.create_task(it.teller.run())

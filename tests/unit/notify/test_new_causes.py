@@ -15,7 +15,13 @@ from engine.notify.engine_status import (
 from engine.notify.grouping import NotificationGrouper
 from engine.notify.novelty import AlarmCauses
 from engine.notify.responses import NotificationResponse
-from tests.unit.notify.rehearsal import Rehearsal, VirtualClock, rehearsal, situation, trouble
+from tests.unit.notify.notifier_harness import (
+    NotifierHarness,
+    VirtualClock,
+    notifier_harness,
+    situation,
+    trouble,
+)
 from tests.unit.notify.test_never_silent import EVERYWHERE, more, rung
 
 CHANNELS = tuple(it for it in EVERYWHERE if not it.startswith("acknowledged_s"))
@@ -31,7 +37,7 @@ def undiagnosed(number: int, stage: NotificationStage = NotificationStage.MENDIN
     return replace(trouble(number, "web", stage), fault="web", is_undiagnosed=True)
 
 
-def acknowledge(it: Rehearsal) -> None:
+def acknowledge(it: NotifierHarness) -> None:
     (message,) = {name.partition("/")[0] for name in it.journal.standing()}
     it.teller.take(NotificationResponse("click", message, "ana", "slack"))
 
@@ -41,7 +47,7 @@ def acknowledge(it: Rehearsal) -> None:
 async def test_a_second_incident_with_another_cause_pages_on_every_channel(
     tmp_path: Path, gap_s: int, is_acknowledged: bool
 ) -> None:
-    async with rehearsal(tmp_path, *CHANNELS) as it:
+    async with notifier_harness(tmp_path, *CHANNELS) as it:
         await it.play(10, incident(1, "no Redis"))
         if is_acknowledged:
             acknowledge(it)
@@ -61,7 +67,7 @@ async def test_a_second_incident_with_another_cause_pages_on_every_channel(
 
 
 async def test_a_new_cause_of_an_open_incident_is_sent_once(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, *CHANNELS) as it:
+    async with notifier_harness(tmp_path, *CHANNELS) as it:
         await it.play(5, undiagnosed(1, NotificationStage.PEOPLE))
         for fault in ("no Redis", "a full disk"):
             before = rung(it)
@@ -77,7 +83,7 @@ async def test_a_new_cause_of_an_open_incident_is_sent_once(tmp_path: Path) -> N
 async def test_a_new_cause_of_an_acknowledged_incident_is_sent_without_a_new_alert(
     tmp_path: Path,
 ) -> None:
-    async with rehearsal(tmp_path, *CHANNELS) as it:
+    async with notifier_harness(tmp_path, *CHANNELS) as it:
         await it.play(5, incident(1, "no Redis"))
         acknowledge(it)
         await it.play(5, incident(1, "no Redis"))
@@ -91,7 +97,7 @@ async def test_a_new_cause_of_an_acknowledged_incident_is_sent_without_a_new_ale
 async def test_the_same_kind_of_fault_with_another_exception_is_a_new_incident(
     tmp_path: Path,
 ) -> None:
-    async with rehearsal(tmp_path, *CHANNELS) as it:
+    async with notifier_harness(tmp_path, *CHANNELS) as it:
         await it.play(5, replace(incident(1, "errors"), template="KeyError: <text>"))
         before = rung(it)
         await it.play(5, replace(incident(2, "errors"), template="KeyError: <text>"))
@@ -103,7 +109,7 @@ async def test_the_same_kind_of_fault_with_another_exception_is_a_new_incident(
 async def test_a_new_incident_that_needs_nobody_reaches_the_chat_and_pages_nobody(
     tmp_path: Path,
 ) -> None:
-    async with rehearsal(tmp_path, *CHANNELS) as it:
+    async with notifier_harness(tmp_path, *CHANNELS) as it:
         await it.play(3, undiagnosed(1))
         await it.play(5, incident(1, "crashed", NotificationStage.MENDING))
         assert it.office.slack.replies == []
@@ -115,7 +121,7 @@ async def test_a_new_incident_that_needs_nobody_reaches_the_chat_and_pages_nobod
 
 
 async def test_two_faults_that_alternate_stop_paging(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
+    async with notifier_harness(tmp_path, 'page = "pagerduty"') as it:
         for number in range(1, 30):
             await it.play(2, undiagnosed(number))
             await it.play(5, incident(number, ("no Redis", "a full disk")[number % 2]))
@@ -126,7 +132,7 @@ async def test_two_faults_that_alternate_stop_paging(tmp_path: Path) -> None:
 
 async def test_an_incident_that_replaces_another_in_a_summary_is_sent(tmp_path: Path) -> None:
     broken = [trouble(number, f"service-{number}") for number in range(1, 8)]
-    async with rehearsal(tmp_path, 'mail = "ana@example.com"') as it:
+    async with notifier_harness(tmp_path, 'mail = "ana@example.com"') as it:
         await it.play(5, *broken)
         await it.play(65, *broken[:-1], trouble(8, "service-8"))
 
@@ -136,7 +142,7 @@ async def test_an_incident_that_replaces_another_in_a_summary_is_sent(tmp_path: 
 @pytest.mark.parametrize("apart_s", [0, 5])
 async def test_two_silent_nodes_are_both_named(tmp_path: Path, apart_s: int) -> None:
     m3, m5 = UnreachableNode("m3", 1, ("search",)), UnreachableNode("m5", 2, ("cart",))
-    async with rehearsal(tmp_path, *CHANNELS) as it:
+    async with notifier_harness(tmp_path, *CHANNELS) as it:
         await it.play(apart_s, away=(m3,))
         await it.play(3, away=(m3, m5))
 

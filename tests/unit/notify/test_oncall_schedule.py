@@ -10,7 +10,7 @@ from engine.cli.doctor_notify import examine_notify
 from engine.core.codec import Malformed
 from engine.notify.oncall_schedule import is_on_duty, schedule_gaps
 from engine.notify.settings import NotifyConfig, PagingStep, read_notify_config
-from tests.unit.notify.rehearsal import rehearsal, trouble
+from tests.unit.notify.notifier_harness import notifier_harness, trouble
 
 LONDON = ZoneInfo("Europe/London")
 ROTA = """page = [
@@ -93,7 +93,7 @@ def test_an_invalid_time_is_rejected(tmp_path: Path, when: str) -> None:
 
 
 async def test_the_person_on_call_is_paged_and_then_the_next_one(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, ROTA) as it:
+    async with notifier_harness(tmp_path, ROTA) as it:
         it.clock.now_ms = int(at("2026-09-22T19:59").timestamp()) * 1_000
         await it.play(70, trouble())
         # Ana's shift ended as she was paged, so Ben is next, then Cy.
@@ -109,7 +109,7 @@ async def test_the_person_on_call_is_paged_and_then_the_next_one(tmp_path: Path)
 
 async def test_everybody_is_paged_if_nobody_is_on_call(tmp_path: Path) -> None:
     page = 'page = [{ by = "mail", to = "ana@example.com", when = "mon 08:00-08:01" }]'
-    async with rehearsal(tmp_path, page, 'zone = "UTC"') as it:
+    async with notifier_harness(tmp_path, page, 'zone = "UTC"') as it:
         await it.play(5, trouble())
 
         assert len(it.office.mail.mails) == 1

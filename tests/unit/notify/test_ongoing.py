@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from engine.notify.engine_status import CurrentUserImpact, OpenProblem
-from tests.unit.notify.rehearsal import rehearsal, trouble
+from tests.unit.notify.notifier_harness import notifier_harness, trouble
 from tests.unit.notify.test_new_causes import CHANNELS
 
 
@@ -25,7 +25,7 @@ from tests.unit.notify.test_new_causes import CHANNELS
 async def test_the_end_of_an_incident_names_what_still_fails(
     tmp_path: Path, others: tuple[OpenProblem, ...], failing: int, expected: str
 ) -> None:
-    async with rehearsal(tmp_path, *CHANNELS) as it:
+    async with notifier_harness(tmp_path, *CHANNELS) as it:
         await it.play(5, trouble(1))
         await it.play(20)
         await it.play(20, *others, users=CurrentUserImpact("users", failing))

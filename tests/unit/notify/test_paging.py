@@ -19,26 +19,33 @@ from engine.core.types import (
 from engine.notify.engine_status import NotificationStage
 from engine.notify.responses import NotificationResponse, PendingNotifierOperation, operation_of
 from engine.notify.self_monitoring import NO_ENGINE
-from tests.court import CHECKOUT, OPERATOR, Court
-from tests.unit.notify.rehearsal import SIGNER, Killed, Rehearsal, rehearsal, situation, trouble
+from tests.cluster_harness import CHECKOUT, OPERATOR, ClusterHarness
+from tests.unit.notify.notifier_harness import (
+    SIGNER,
+    Killed,
+    NotifierHarness,
+    notifier_harness,
+    situation,
+    trouble,
+)
 
 PAGED = '[{{ by = "mail", to = "{}", wait_s = 60 }}, {{ by = "mail", to = "{}", wait_s = 60 }}]'
 LIST = "page = " + PAGED.format("ana@example.com", "ben@example.com")
 TWO = ('page = ["pagerduty", "mail"]', 'mail = "ana@example.com"')
 
 
-def mailed(it: Rehearsal) -> list[str]:
+def mailed(it: NotifierHarness) -> list[str]:
     return [str(mail["To"]) for mail in it.office.mail.mails]
 
 
-def answer(it: Rehearsal, text: str = "") -> None:
+def answer(it: NotifierHarness, text: str = "") -> None:
     """Respond to the current notification as a user."""
     (message,) = it.journal.standing()
     it.teller.take(NotificationResponse(f"e{it.clock.now_ms}", message, "ana", "slack", text))
 
 
 async def test_the_command_shows_who_was_notified_and_who_responded(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, LIST) as it:
+    async with notifier_harness(tmp_path, LIST) as it:
         await it.play(10, trouble())
         (line,) = open_notification_lines(it.paths)
         assert line.endswith(": mail 1")
@@ -51,7 +58,7 @@ async def test_the_command_shows_who_was_notified_and_who_responded(tmp_path: Pa
 
 
 async def test_the_next_person_is_paged_when_nobody_responds(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, LIST) as it:
+    async with notifier_harness(tmp_path, LIST) as it:
         await it.play(50, trouble())
         assert mailed(it) == ["ana@example.com"]
         await it.play(30, trouble())
@@ -63,14 +70,14 @@ async def test_the_next_person_is_paged_when_nobody_responds(tmp_path: Path) -> 
 
 
 async def test_setting_the_clock_back_delays_no_page(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, LIST) as it:
+    async with notifier_harness(tmp_path, LIST) as it:
         await it.play(10, trouble())
         it.clock.behind_ms = 3_600_000
         await it.play(70, trouble())
         assert mailed(it) == ["ana@example.com", "ben@example.com"]
 
     (tmp_path / "other").mkdir()
-    async with rehearsal(tmp_path / "other", LIST) as it:
+    async with notifier_harness(tmp_path / "other", LIST) as it:
         await it.play(10, trouble(stage=NotificationStage.MENDING))
         it.clock.behind_ms = 3_600_000
         # An incident that the swarm does not fix in time is escalated.
@@ -83,7 +90,7 @@ async def test_setting_the_clock_back_delays_no_page(tmp_path: Path) -> None:
 
 
 async def test_an_acknowledgement_stops_paging_until_it_expires(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, LIST, "acknowledged_s = 120") as it:
+    async with notifier_harness(tmp_path, LIST, "acknowledged_s = 120") as it:
         await it.play(10, trouble())
         answer(it)
         await it.play(100, trouble())
@@ -94,7 +101,7 @@ async def test_an_acknowledgement_stops_paging_until_it_expires(tmp_path: Path) 
 
 
 async def test_a_late_answer_reopens_nothing(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, LIST) as it:
+    async with notifier_harness(tmp_path, LIST) as it:
         await it.play(10, trouble())
         await it.play(10)
         answer(it)
@@ -108,7 +115,7 @@ async def test_a_late_answer_reopens_nothing(tmp_path: Path) -> None:
 async def test_a_channel_that_rejects_a_page_is_skipped_and_shown_in_the_ui(
     tmp_path: Path,
 ) -> None:
-    async with rehearsal(tmp_path, *TWO) as it:
+    async with notifier_harness(tmp_path, *TWO) as it:
         it.office.pagerduty.faults.is_down = True
         await it.play(25, trouble())
         assert mailed(it) == []
@@ -124,7 +131,7 @@ async def test_a_channel_that_rejects_a_page_is_skipped_and_shown_in_the_ui(
 
 async def test_paging_continues_after_the_list_is_shortened(tmp_path: Path) -> None:
     mail = 'mail = "ana@example.com"'
-    async with rehearsal(
+    async with notifier_harness(
         tmp_path, 'page = ["pagerduty", "webhook", "mail"]', "webhook = true", mail
     ) as it:
         it.office.pagerduty.faults.is_down = it.office.webhook.faults.is_down = True
@@ -139,7 +146,7 @@ async def test_paging_continues_after_the_list_is_shortened(tmp_path: Path) -> N
 
 
 async def test_where_pagerduty_escalates_we_do_not(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, *TWO) as it:
+    async with notifier_harness(tmp_path, *TWO) as it:
         await it.play(900, trouble())
 
         assert len(it.office.pagerduty.alerts) == 1
@@ -149,13 +156,13 @@ async def test_where_pagerduty_escalates_we_do_not(tmp_path: Path) -> None:
 # --- user responses -------------------------------------------------------------------------------
 
 
-def operations(it: Rehearsal) -> list[object]:
+def operations(it: NotifierHarness) -> list[object]:
     signed = [decode(one, Signed) for word in it.said for one in word.submissions]
     return [decode(one.payload, Submission).operations[0] for one in signed]
 
 
 async def test_an_answer_becomes_an_operation_in_the_person_s_name(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, LIST) as it:
+    async with notifier_harness(tmp_path, LIST) as it:
         speaker = SIGNER.public_key.hex()
         await it.play(5, trouble(), speaker=speaker)
         answer(it)
@@ -171,7 +178,7 @@ async def test_an_answer_becomes_an_operation_in_the_person_s_name(tmp_path: Pat
 
 
 async def test_pages_are_recorded_in_the_log_if_its_format_allows_it(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, LIST) as it:
+    async with notifier_harness(tmp_path, LIST) as it:
         given = {"speaker": SIGNER.public_key.hex()}
         await it.play(5, trouble(), **given)
         assert operations(it) == []
@@ -187,7 +194,7 @@ async def test_pages_are_recorded_in_the_log_if_its_format_allows_it(tmp_path: P
 async def test_a_page_is_recorded_even_if_the_notifier_dies_at_the_receipt(
     tmp_path: Path,
 ) -> None:
-    async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
+    async with notifier_harness(tmp_path, 'page = "pagerduty"') as it:
         receive = it.journal.receive
 
         def receive_and_die(*given):
@@ -204,7 +211,7 @@ async def test_a_page_is_recorded_even_if_the_notifier_dies_at_the_receipt(
 async def test_a_response_during_notifier_startup_counts(
     tmp_path: Path, has_heard_the_engine: bool
 ) -> None:
-    async with rehearsal(tmp_path, 'slack = "#incidents"') as it:
+    async with notifier_harness(tmp_path, 'slack = "#incidents"') as it:
         await it.play(3, trouble())
         name = it.office.slack.roots[0]["metadata"]["event_payload"]["name"]
         it.restart('slack = "#incidents"')
@@ -218,20 +225,20 @@ async def test_a_response_during_notifier_startup_counts(
 
 
 def test_the_log_accepts_entries_only_from_an_authorised_notifier() -> None:
-    court, teller = Court(), AuthorId("teller")
-    court.open()
+    harness, teller = ClusterHarness(), AuthorId("teller")
+    harness.open()
     call = operation_of(PendingNotifierOperation("1", CHECKOUT, "", "pagerduty", called_ms=1))
-    assert court.say(teller, call)[0].kind == "ignored"
-    court.say(OPERATOR, court.appointed(teller, None))
-    court.begin_epoch()
+    assert harness.say(teller, call)[0].kind == "ignored"
+    harness.say(OPERATOR, harness.appointed(teller, None))
+    harness.begin_epoch()
 
-    (happening,) = court.say(teller, call)
+    (happening,) = harness.say(teller, call)
 
     assert (happening.kind, happening.incident, happening.operation) == ("told", CHECKOUT, call)
 
 
 async def test_an_uncommitted_entry_is_resent_and_counts_once(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, LIST) as it:
+    async with notifier_harness(tmp_path, LIST) as it:
         given = {"speaker": SIGNER.public_key.hex()}
         await it.play(5, trouble(), **given)
         answer(it)
@@ -258,7 +265,7 @@ async def test_an_uncommitted_entry_is_resent_and_counts_once(tmp_path: Path) ->
 
 
 async def test_an_unauthorised_notifier_writes_nothing_to_the_log(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, LIST) as it:
+    async with notifier_harness(tmp_path, LIST) as it:
         await it.play(5, trouble())
         answer(it)
         await it.play(90, trouble())
@@ -272,7 +279,7 @@ async def test_an_unauthorised_notifier_writes_nothing_to_the_log(tmp_path: Path
 
 
 async def test_a_swarm_that_cannot_act_says_so_itself(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
+    async with notifier_harness(tmp_path, 'page = "pagerduty"') as it:
         await it.play(5)
         await it.play(10, ready=False)
         assert it.office.pagerduty.alerts == []
@@ -287,7 +294,7 @@ async def test_a_swarm_that_cannot_act_says_so_itself(tmp_path: Path) -> None:
 
 
 async def test_an_engine_that_says_nothing_is_an_alarm(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, 'page = "pagerduty"') as it:
+    async with notifier_harness(tmp_path, 'page = "pagerduty"') as it:
         await it.play(5, trouble())
         for _ in range(20):
             it.teller.think()
@@ -301,7 +308,7 @@ async def test_an_engine_that_says_nothing_is_an_alarm(tmp_path: Path) -> None:
 
 
 async def test_quiet_hours_hold_back_only_automatically_fixed_incidents(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, 'mail = "ana@example.com"', 'zone = "UTC"') as it:
+    async with notifier_harness(tmp_path, 'mail = "ana@example.com"', 'zone = "UTC"') as it:
         tell = vars(it.teller)["_dispatcher"]
         vars(tell)["_tell"] = replace(vars(tell)["_tell"], quiet="00:00-23:59")
         await it.play(5, trouble())

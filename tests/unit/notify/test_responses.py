@@ -16,7 +16,7 @@ from engine.notify.responses import NotificationResponse
 from engine.notify.secrets import Secrets
 from engine.notify.settings import NotifyConfig, read_notify_config
 from tests.receivers.office import Office, open_office
-from tests.unit.notify.rehearsal import rehearsal, trouble
+from tests.unit.notify.notifier_harness import notifier_harness, trouble
 from tests.until import until
 
 
@@ -43,7 +43,7 @@ async def clicks(office: Office, heard: list[NotificationResponse]) -> AsyncGene
                 await task
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_clicks_and_notes_are_received_after_the_socket_is_renewed(tmp_path: Path) -> None:
     heard: list[NotificationResponse] = []
     async with open_office(tmp_path) as office, clicks(office, heard):
@@ -66,7 +66,7 @@ async def test_clicks_and_notes_are_received_after_the_socket_is_renewed(tmp_pat
     ]
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_an_invalid_click_does_not_stop_the_listener(tmp_path: Path) -> None:
     heard: list[NotificationResponse] = []
     async with open_office(tmp_path) as office, clicks(office, heard):
@@ -80,7 +80,7 @@ async def test_an_invalid_click_does_not_stop_the_listener(tmp_path: Path) -> No
     assert len(heard) == 1
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_a_missing_scope_for_clicks_is_reported(tmp_path: Path) -> None:
     async with open_office(tmp_path) as office:
         office.slack.scopes.remove("connections:write")
@@ -90,7 +90,7 @@ async def test_a_missing_scope_for_clicks_is_reported(tmp_path: Path) -> None:
     assert "connections:write" in listening.why
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_reconnects_to_slack_back_off_when_it_closes_sockets(tmp_path: Path) -> None:
     async with open_office(tmp_path) as office:
         office.slack.ends_sockets = "too_many_websockets"
@@ -104,7 +104,7 @@ async def test_reconnects_to_slack_back_off_when_it_closes_sockets(tmp_path: Pat
             await until(lambda: not listening.why)
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_a_retry_delay_from_slack_also_applies_to_sockets(tmp_path: Path) -> None:
     async with open_office(tmp_path) as office:
         office.slack.pauses_s = [4]
@@ -116,7 +116,7 @@ async def test_a_retry_delay_from_slack_also_applies_to_sockets(tmp_path: Path) 
 
 
 async def test_an_acknowledgement_in_pagerduty_stops_paging(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, 'page = "pagerduty"', 'slack = "#incidents"') as it:
+    async with notifier_harness(tmp_path, 'page = "pagerduty"', 'slack = "#incidents"') as it:
         await it.play(5, trouble())
         (name,) = it.journal.standing_at("pagerduty")
         it.office.pagerduty.answer(name, "Ana Ito")
@@ -137,7 +137,7 @@ async def test_an_acknowledgement_in_pagerduty_stops_paging(tmp_path: Path) -> N
 
 
 async def test_our_own_event_in_pagerduty_is_nobodys_answer(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, 'page = "pagerduty"', 'slack = "#incidents"') as it:
+    async with notifier_harness(tmp_path, 'page = "pagerduty"', 'slack = "#incidents"') as it:
         await it.play(5, trouble())
         (name,) = it.journal.standing_at("pagerduty")
         it.teller.take(NotificationResponse("e1", name, "ana", "slack"))

@@ -17,7 +17,7 @@ from engine.notify.secrets import Secrets
 from engine.notify.settings import read_notify_config
 from tests.receivers.office import Office, open_office
 from tests.receivers.slack import words_of
-from tests.unit.notify.rehearsal import VirtualClock, rehearsal, trouble
+from tests.unit.notify.notifier_harness import VirtualClock, notifier_harness, trouble
 from tests.until import until
 
 OURS = AskOutput(
@@ -149,7 +149,7 @@ async def test_a_missing_scope_is_reported(room: Room) -> None:
 
 
 async def test_a_thread_is_known_when_its_incident_is_long_over(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, 'slack = "#incidents"') as it:
+    async with notifier_harness(tmp_path, 'slack = "#incidents"') as it:
         await it.play(3, trouble(7))
         await it.play(700)
         it.journal.close()

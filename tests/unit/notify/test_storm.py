@@ -6,7 +6,7 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from engine.notify.engine_status import IncidentResolution, NotificationStage, OpenProblem
-from tests.unit.notify.rehearsal import rehearsal, trouble
+from tests.unit.notify.notifier_harness import notifier_harness, trouble
 
 MOST_OPEN = 16
 """The maximum number of incidents that the state machine keeps open."""
@@ -18,7 +18,7 @@ async def test_five_hundred_alerts_and_forty_flapping_services_are_under_ten_mes
 ) -> None:
     rng, number, open_ones = random.Random(7), 0, dict[str, OpenProblem]()
     services = [f"service-{it}" for it in range(40)]
-    async with rehearsal(tmp_path, *WAYS) as it:
+    async with notifier_harness(tmp_path, *WAYS) as it:
         while number < 500 or it.clock.now_ms % 120_000:
             for _ in range(5):
                 name = rng.choice(services)
@@ -49,7 +49,7 @@ async def test_a_summary_gives_the_next_step_and_the_outcome_of_each_incident(
 ) -> None:
     broken = [replace(trouble(it, f"service-{it}"), do=f"Restart {it}") for it in range(1, 9)]
     ends = tuple(IncidentResolution(it.key, f"ben restarted {it.subject}") for it in broken)
-    async with rehearsal(tmp_path, 'mail = "ana@example.com"') as it:
+    async with notifier_harness(tmp_path, 'mail = "ana@example.com"') as it:
         await it.play(5, *broken)
         await it.play(60, ended=ends)
 
@@ -59,7 +59,7 @@ async def test_a_summary_gives_the_next_step_and_the_outcome_of_each_incident(
 
 
 async def test_a_flapping_service_is_one_message_that_changes(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, *WAYS) as it:
+    async with notifier_harness(tmp_path, *WAYS) as it:
         for number in range(1, 20):
             await it.play(10, trouble(number))
             await it.play(10)
@@ -77,7 +77,7 @@ async def test_a_flapping_service_is_one_message_that_changes(tmp_path: Path) ->
 async def test_a_fault_that_keeps_coming_back_needs_people_however_many_it_hurts(
     tmp_path: Path,
 ) -> None:
-    async with rehearsal(tmp_path, *WAYS) as it:
+    async with notifier_harness(tmp_path, *WAYS) as it:
         for number in range(1, 7):
             one = replace(
                 trouble(number, stage=NotificationStage.MENDING),
@@ -93,7 +93,7 @@ async def test_a_fault_that_keeps_coming_back_needs_people_however_many_it_hurts
 async def test_a_fourth_fault_of_one_service_pages_like_the_first(
     tmp_path: Path,
 ) -> None:
-    async with rehearsal(tmp_path, *WAYS) as it:
+    async with notifier_harness(tmp_path, *WAYS) as it:
         for number, fault in enumerate(("crash", "hang", "errors", "bad-deploy"), 1):
             await it.play(60, replace(trouble(number), title=f"payments {fault}"))
             assert len(it.office.pagerduty.alerts) == number
@@ -102,7 +102,7 @@ async def test_a_fourth_fault_of_one_service_pages_like_the_first(
 
 
 async def test_an_automatically_fixed_incident_pages_nobody(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, *WAYS) as it:
+    async with notifier_harness(tmp_path, *WAYS) as it:
         await it.play(20, trouble(stage=NotificationStage.MENDING))
         await it.play(60)
 
@@ -114,7 +114,7 @@ async def test_an_automatically_fixed_incident_pages_nobody(tmp_path: Path) -> N
 
 
 async def test_an_incident_that_is_not_fixed_in_time_pages_someone(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, *WAYS) as it:
+    async with notifier_harness(tmp_path, *WAYS) as it:
         await it.play(290, trouble(stage=NotificationStage.MENDING))
         assert it.office.pagerduty.alerts == []
         await it.play(30, trouble(stage=NotificationStage.MENDING))
@@ -123,7 +123,7 @@ async def test_an_incident_that_is_not_fixed_in_time_pages_someone(tmp_path: Pat
 
 
 async def test_a_maintenance_window_pages_nobody(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, *WAYS) as it:
+    async with notifier_harness(tmp_path, *WAYS) as it:
         await it.play(400, replace(trouble(), is_planned=True))
 
         assert it.office.pagerduty.alerts == []

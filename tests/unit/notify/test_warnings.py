@@ -5,7 +5,7 @@ from pathlib import Path
 from engine.notify.engine_status import ActiveWarning, EngineStatusReport, NotificationStage
 from engine.notify.warnings import GROUP_INTERVAL_MS, WarningGrouper
 from engine.stream.findings import FindingObject, ShownFinding
-from tests.unit.notify.rehearsal import rehearsal
+from tests.unit.notify.notifier_harness import notifier_harness
 
 CHANNELS = (
     'slack = "#incidents"',
@@ -36,7 +36,7 @@ def play(
 
 
 async def test_a_warning_is_sent_once_across_a_restart_and_never_pages(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, *CHANNELS) as it:
+    async with notifier_harness(tmp_path, *CHANNELS) as it:
         await it.play(35, warnings=(warning(), warning("/srv/<!channel>")))
         it.restart(*CHANNELS)
         await it.play(320, warnings=(warning(percent=95),))
@@ -56,7 +56,7 @@ async def test_a_warning_is_sent_once_across_a_restart_and_never_pages(tmp_path:
 
 
 async def test_mail_that_is_named_as_a_paging_step_gets_no_warning(tmp_path: Path) -> None:
-    async with rehearsal(tmp_path, 'mail = "ana@example.com"', 'page = "mail"') as it:
+    async with notifier_harness(tmp_path, 'mail = "ana@example.com"', 'page = "mail"') as it:
         await it.play(40, warnings=(warning(),))
         assert not it.office.mail.mails
 

@@ -40,7 +40,7 @@ from engine.notify.web.rendering import (
     render_incident_page,
 )
 from engine.notify.web.site import IncidentPageRequest, Site
-from tests.unit.notify.rehearsal import BEGAN_MS, Rehearsal, rehearsal, trouble
+from tests.unit.notify.notifier_harness import BEGAN_MS, NotifierHarness, notifier_harness, trouble
 from tests.until import until
 
 PUBLIC = "https://incidents.example.com/ic"
@@ -315,9 +315,9 @@ def test_an_address_is_ours_however_a_browser_writes_it(public: str, origin: str
 
 
 @asynccontextmanager
-async def opened(folder: Path, *lines: str) -> AsyncGenerator[tuple[Rehearsal, str]]:
+async def opened(folder: Path, *lines: str) -> AsyncGenerator[tuple[NotifierHarness, str]]:
     """Yield a notifier that serves incident pages, and its address."""
-    async with rehearsal(folder, *LINES, *lines) as it:
+    async with notifier_harness(folder, *LINES, *lines) as it:
         pages = it.teller.pages
         assert pages is not None
         task = asyncio.create_task(pages.server.run())
@@ -413,7 +413,7 @@ async def test_a_personal_link_lets_only_its_owner_respond(
 async def test_a_note_sent_before_the_first_engine_report_appears_on_the_page(
     tmp_path: Path,
 ) -> None:
-    async with rehearsal(tmp_path, *LINES, "webhook = true") as it:
+    async with notifier_harness(tmp_path, *LINES, "webhook = true") as it:
         await it.play(3, trouble())
         (name,) = it.journal.standing()
         it.journal.close()
@@ -442,7 +442,7 @@ async def test_unauthorised_clients_learn_nothing_and_do_not_lock_others_out(
             assert answer.status == 200
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_an_idle_connection_holds_its_slot_only_briefly(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -468,7 +468,7 @@ async def test_a_port_in_use_is_reported_and_stops_no_message(tmp_path: Path) ->
         port = here.rpartition(":")[2]
         (tmp_path / "other").mkdir()
         lines = ("webhook = true", LINES[0], f'listen = "127.0.0.1:{port}"')
-        async with rehearsal(tmp_path / "other", *lines) as it:
+        async with notifier_harness(tmp_path / "other", *lines) as it:
             assert it.teller.pages is not None
             pages = it.teller.pages
             task = asyncio.create_task(pages.server.run())
@@ -483,7 +483,7 @@ async def test_a_port_in_use_is_reported_and_stops_no_message(tmp_path: Path) ->
 async def test_an_invalid_address_is_reported_and_does_not_stop_the_notifier(
     tmp_path: Path,
 ) -> None:
-    async with rehearsal(tmp_path, LINES[0], 'listen = ".0.0.1:4330"') as it:
+    async with notifier_harness(tmp_path, LINES[0], 'listen = ".0.0.1:4330"') as it:
         assert it.teller.pages is not None
         pages = it.teller.pages
         task = asyncio.create_task(pages.server.run())

@@ -44,7 +44,15 @@ from engine.server import start
 from engine.server.agent_replacement import AgentReplacementManager, agent_children
 from engine.server.agent_successor import new_key
 from engine.server.nodes.enrolment import set_hosted_agents
-from tests.court import AGENTS, COMMUNICATION, DETECTION, OPERATOR, VERIFIER, Court, signer_of
+from tests.cluster_harness import (
+    AGENTS,
+    COMMUNICATION,
+    DETECTION,
+    OPERATOR,
+    VERIFIER,
+    ClusterHarness,
+    signer_of,
+)
 from tests.unit.consensus.ledger.chronicle import Chronicle
 from tests.until import until
 
@@ -71,15 +79,15 @@ class Startless(Supervisor):
         return [ProcessState(child.name, 1, 0) for child in self._children.values()]
 
 
-class Door:
+class FakeOperatorEndpoint:
     """The engine's side of the operator endpoint, without an engine."""
 
-    def __init__(self, folder: Path, court: Court) -> None:
-        self.court = court
+    def __init__(self, folder: Path, harness: ClusterHarness) -> None:
+        self.harness = harness
         self.paths = DataPaths(folder).make()
         self.supervisor = Startless()
         self.relayed: list[Submission] = []
-        self.replay = Replay(court.council)
+        self.replay = Replay(harness.council)
         self.replacements = AgentReplacementManager(
             self.paths, self.replay, VERIFIER, self.supervisor, SystemClock(), self._relay
         )
@@ -93,18 +101,20 @@ class Door:
 
     def who(self, at_ms: int | None = None) -> tuple[bytes, AuthorId, int]:
         return (
-            self.court.genesis.cluster,
+            self.harness.genesis.cluster,
             OPERATOR,
             SystemClock().unix_ms() if at_ms is None else at_ms,
         )
 
 
 @pytest.fixture
-def door(tmp_path: Path) -> Door:
-    return Door(tmp_path, Court(convict=lambda *_: True))
+def door(tmp_path: Path) -> FakeOperatorEndpoint:
+    return FakeOperatorEndpoint(tmp_path, ClusterHarness(convict=lambda *_: True))
 
 
-def test_a_successor_is_started_once_however_often_it_is_requested(door: Door) -> None:
+def test_a_successor_is_started_once_however_often_it_is_requested(
+    door: FakeOperatorEndpoint,
+) -> None:
     wish = StartSuccessorRequest(*door.who(), COMMUNICATION)  # type: ignore[arg-type]
 
     answers = {door.wish(wish) for _ in range(3)}
@@ -133,7 +143,7 @@ def test_a_successor_is_started_once_however_often_it_is_requested(door: Door) -
     ],
 )
 def test_a_rejected_request_gives_the_reason(
-    door: Door, change: dict[str, object], by: AuthorId, why: str
+    door: FakeOperatorEndpoint, change: dict[str, object], by: AuthorId, why: str
 ) -> None:
     wish = StartSuccessorRequest(*door.who(), COMMUNICATION)  # type: ignore[arg-type]
 
@@ -144,10 +154,10 @@ def test_a_rejected_request_gives_the_reason(
     assert not door.supervisor.added
 
 
-def test_an_operator_without_the_admin_role_starts_no_process(door: Door) -> None:
+def test_an_operator_without_the_admin_role_starts_no_process(door: FakeOperatorEndpoint) -> None:
     ana = AuthorId("ana")
-    door.court.say(OPERATOR, door.court.appointed(ana, OperatorRole.RESPOND))
-    door.court.begin_epoch()
+    door.harness.say(OPERATOR, door.harness.appointed(ana, OperatorRole.RESPOND))
+    door.harness.begin_epoch()
     cluster, _, now_ms = door.who()
 
     answer = door.wish(StartSuccessorRequest(cluster, ana, now_ms, COMMUNICATION), ana)  # type: ignore[arg-type]
@@ -165,38 +175,42 @@ def test_an_operator_without_the_admin_role_starts_no_process(door: Door) -> Non
 
 
 @pytest.mark.parametrize("raw", [b"", b"x" * 10, b"\x92\xc4\x00\xc4\x00", bytes(200)])
-def test_bytes_that_are_not_a_request_are_rejected(door: Door, raw: bytes) -> None:
+def test_bytes_that_are_not_a_request_are_rejected(door: FakeOperatorEndpoint, raw: bytes) -> None:
     assert door.replacements.answer(raw).startswith("refused: ")
 
 
-def test_no_agent_is_replaced_if_more_than_f_are_proven_byzantine(door: Door) -> None:
+def test_no_agent_is_replaced_if_more_than_f_are_proven_byzantine(
+    door: FakeOperatorEndpoint,
+) -> None:
     for culprit in AGENTS[1:3]:
-        door.court.say(DETECTION, EquivocationProven(culprit, "double-commit", b"1", b"2"))
+        door.harness.say(DETECTION, EquivocationProven(culprit, "double-commit", b"1", b"2"))
 
     answer = door.wish(StartSuccessorRequest(*door.who(), COMMUNICATION))  # type: ignore[arg-type]
 
     assert "more than 1 agents are proven Byzantine" in answer
 
 
-def test_a_change_is_forwarded_only_if_the_requesting_operator_signed_it(door: Door) -> None:
-    _, own = door.court.sign(OPERATOR, door.court.replaced(COMMUNICATION))
-    _, other = door.court.sign(DETECTION, AutomationFrozen(door.court.command()))
+def test_a_change_is_forwarded_only_if_the_requesting_operator_signed_it(
+    door: FakeOperatorEndpoint,
+) -> None:
+    _, own = door.harness.sign(OPERATOR, door.harness.replaced(COMMUNICATION))
+    _, other = door.harness.sign(DETECTION, AutomationFrozen(door.harness.command()))
 
     assert door.wish(SubmitChangeRequest(*door.who(), own)) == "{}"  # type: ignore[arg-type]
     assert "signed by another operator" in door.wish(SubmitChangeRequest(*door.who(), other))  # type: ignore[arg-type]
     assert [it.author for it in door.relayed] == [OPERATOR]
 
 
-def test_the_status_shows_pending_and_ignored_replacements(door: Door) -> None:
+def test_the_status_shows_pending_and_ignored_replacements(door: FakeOperatorEndpoint) -> None:
     def standing() -> ReplacementStatus:
         answer = door.wish(ReplacementStatusRequest(*door.who(), COMMUNICATION))  # type: ignore[arg-type]
         return msgspec.json.decode(answer, type=ReplacementStatus)
 
-    bad = msgspec.structs.replace(door.court.replaced(COMMUNICATION), claim=bytes(64))
-    door.replacements.followed(door.court.say(OPERATOR, bad))
+    bad = msgspec.structs.replace(door.harness.replaced(COMMUNICATION), claim=bytes(64))
+    door.replacements.followed(door.harness.say(OPERATOR, bad))
     assert standing().objection == "the sender did not prove to hold this key"
-    change = door.court.replaced(COMMUNICATION)
-    door.replacements.followed(door.court.say(OPERATOR, change))
+    change = door.harness.replaced(COMMUNICATION)
+    door.replacements.followed(door.harness.say(OPERATOR, change))
 
     found = standing()
 
@@ -204,31 +218,31 @@ def test_the_status_shows_pending_and_ignored_replacements(door: Door) -> None:
 
 
 def test_the_policy_status_shows_active_pending_and_ignored_changes(
-    door: Door,
+    door: FakeOperatorEndpoint,
 ) -> None:
-    court, wanted = door.court, Rules(limits=Limits(attempts=2))
+    harness, wanted = door.harness, Rules(limits=Limits(attempts=2))
 
     def standing() -> PolicyStatus:
         answer = door.wish(PolicyStatusRequest(*door.who()))  # type: ignore[arg-type]
         return msgspec.json.decode(answer, type=PolicyStatus)
 
-    assert standing().rules == court.rules
+    assert standing().rules == harness.rules
     assert (standing().since_epoch, standing().since_entry, standing().pending) == (0, 1, None)
-    again = court.configured(court.rules)
-    door.replacements.followed(court.say(OPERATOR, again))
+    again = harness.configured(harness.rules)
+    door.replacements.followed(harness.say(OPERATOR, again))
     found = standing()
     assert (found.answered, found.pending) == (again.command, None)
     assert found.objection == "this policy is already in effect or pending"
-    counts = court.configured(wanted)
-    door.replacements.followed(court.say(OPERATOR, counts))
+    counts = harness.configured(wanted)
+    door.replacements.followed(harness.say(OPERATOR, counts))
     found = standing()
     assert (found.answered, found.objection, found.pending) == (counts.command, "", wanted)
 
     for _ in range(2):
-        charter = court.council.changes.charter(bytes(32))
-        court.council.begin(charter)
-        court.genesis = charter
-        court.say(OPERATOR, court.replaced(COMMUNICATION, f"in epoch {charter.epoch}"))
+        charter = harness.council.changes.charter(bytes(32))
+        harness.council.begin(charter)
+        harness.genesis = charter
+        harness.say(OPERATOR, harness.replaced(COMMUNICATION, f"in epoch {charter.epoch}"))
 
     found = standing()
     assert (found.epoch, found.policy, found.rules) == (2, wanted.digest, wanted)
@@ -237,7 +251,7 @@ def test_the_policy_status_shows_active_pending_and_ignored_changes(
 
 def test_escalation_settings_do_not_leave_the_engine(tmp_path: Path) -> None:
     secret = EscalationConfig(webhook="https://hooks.example/secret")
-    door = Door(tmp_path, Court(Rules(handover=secret)))
+    door = FakeOperatorEndpoint(tmp_path, ClusterHarness(Rules(handover=secret)))
 
     answer = door.wish(PolicyStatusRequest(*door.who()))  # type: ignore[arg-type]
 
@@ -250,11 +264,11 @@ def test_escalation_settings_do_not_leave_the_engine(tmp_path: Path) -> None:
 async def test_a_replaced_agent_is_stopped_only_once_the_old_epoch_no_longer_needs_it(
     tmp_path: Path,
 ) -> None:
-    chronicle, door = Chronicle(tmp_path), Door(tmp_path / "run", Court())
+    chronicle, door = Chronicle(tmp_path), FakeOperatorEndpoint(tmp_path / "run", ClusterHarness())
     for entry in chronicle.entries[: chronicle.last_of_first]:
         door.replacements.followed(door.replay.apply(entry))
     await asyncio.sleep(0)
-    assert door.court.council.genesis.epoch == 1
+    assert door.harness.council.genesis.epoch == 1
     assert door.supervisor.retired == []
 
     door.replacements.heard("ordered.detection-1", encode(chronicle.began(voters=3)))
@@ -269,7 +283,7 @@ async def test_a_replaced_agent_is_stopped_only_once_the_old_epoch_no_longer_nee
 async def test_entries_of_the_next_epoch_prove_too_that_the_old_one_has_ended(
     tmp_path: Path,
 ) -> None:
-    chronicle, door = Chronicle(tmp_path), Door(tmp_path / "run", Court())
+    chronicle, door = Chronicle(tmp_path), FakeOperatorEndpoint(tmp_path / "run", ClusterHarness())
 
     for entry in chronicle.entries:
         door.replacements.followed(door.replay.apply(entry))
@@ -279,27 +293,27 @@ async def test_entries_of_the_next_epoch_prove_too_that_the_old_one_has_ended(
 
 
 def test_requests_have_their_own_signature_domain() -> None:
-    court = Court()
+    harness = ClusterHarness()
     wish = sign_operator_request(
-        StartSuccessorRequest(court.genesis.cluster, OPERATOR, NOW_MS, COMMUNICATION),
+        StartSuccessorRequest(harness.genesis.cluster, OPERATOR, NOW_MS, COMMUNICATION),
         signer_of(OPERATOR),
     )
-    _, submission = court.sign(OPERATOR, AutomationFrozen(court.command()))
+    _, submission = harness.sign(OPERATOR, AutomationFrozen(harness.command()))
 
-    assert read_operator_request(wish, court.genesis, VERIFIER, NOW_MS).at_ms == NOW_MS
+    assert read_operator_request(wish, harness.genesis, VERIFIER, NOW_MS).at_ms == NOW_MS
     with pytest.raises(Malformed):
-        read_operator_request(submission, court.genesis, VERIFIER, NOW_MS)
+        read_operator_request(submission, harness.genesis, VERIFIER, NOW_MS)
     assert len({Domain.WISH, Domain.SUBMISSION, Domain.CLAIM, Domain.CONSENSUS}) == 4
 
 
 # --- what is on disk --------------------------------------------------------------------------------
 
 
-def charter_with(court: Court, key: bytes) -> Genesis:
+def charter_with(harness: ClusterHarness, key: bytes) -> Genesis:
     """Return the next epoch, in which the fifth agent has ``key``."""
-    change = msgspec.structs.replace(court.replaced(COMMUNICATION))
-    court.say(OPERATOR, change)
-    charter = court.council.changes.charter(bytes(32))
+    change = msgspec.structs.replace(harness.replaced(COMMUNICATION))
+    harness.say(OPERATOR, change)
+    charter = harness.council.changes.charter(bytes(32))
     assert isinstance(charter, EpochConfig)
     agents = tuple(
         msgspec.structs.replace(it, public_key=key) if it.id == COMMUNICATION else it
@@ -311,26 +325,26 @@ def charter_with(court: Court, key: bytes) -> Genesis:
 def test_the_active_agent_and_a_waiting_successor_are_both_started(
     tmp_path: Path,
 ) -> None:
-    court, paths = Court(), DataPaths(tmp_path).make()
+    harness, paths = ClusterHarness(), DataPaths(tmp_path).make()
     for generation in (1, 2):
         signer = new_key(paths, COMMUNICATION, generation)
-        publish_claim(paths, COMMUNICATION, generation, court.genesis, signer)
+        publish_claim(paths, COMMUNICATION, generation, harness.genesis, signer)
     claimed = read_claim(paths.claim(COMMUNICATION, 1))
     assert claimed is not None
-    assert claimed.holds(court.genesis, VERIFIER)
-    after = charter_with(court, claimed.public_key)
+    assert claimed.holds(harness.genesis, VERIFIER)
+    after = charter_with(harness, claimed.public_key)
 
     def names(constitution: Genesis | None, elsewhere: Sequence[AgentId] = ()) -> list[str]:
         children = agent_children(paths, [COMMUNICATION], constitution, elsewhere)
         return [f"{it.name}:{it.argv[-1]}" for it in children]
 
-    assert active_generation(paths, COMMUNICATION, court.genesis) == 0
+    assert active_generation(paths, COMMUNICATION, harness.genesis) == 0
     assert active_generation(paths, COMMUNICATION, after) == 1
     first = "communication-1:communication-1"
-    assert names(court.genesis) == [first, "communication-1.next:2"]
+    assert names(harness.genesis) == [first, "communication-1.next:2"]
     assert names(after) == ["communication-1:1", "communication-1.next:2"]
     assert names(after, [COMMUNICATION]) == ["communication-1:1", "communication-1.next:2"]
-    assert names(court.genesis, [COMMUNICATION]) == ["communication-1.next:2"]
+    assert names(harness.genesis, [COMMUNICATION]) == ["communication-1.next:2"]
     assert names(None) == [first, "communication-1.next:2"]
 
 
@@ -341,8 +355,10 @@ def claim_from_afar(paths: DataPaths, generation: int, constitution: Genesis) ->
     return signer.public_key
 
 
-def test_a_successor_here_is_another_one_than_that_on_another_machine(door: Door) -> None:
-    claim_from_afar(door.paths, 1, door.court.genesis)
+def test_a_successor_here_is_another_one_than_that_on_another_machine(
+    door: FakeOperatorEndpoint,
+) -> None:
+    claim_from_afar(door.paths, 1, door.harness.genesis)
 
     answer = door.wish(StartSuccessorRequest(*door.who(), COMMUNICATION))  # type: ignore[arg-type]
 
@@ -352,15 +368,15 @@ def test_a_successor_here_is_another_one_than_that_on_another_machine(door: Door
 def test_an_agent_runs_here_until_its_key_on_another_node_takes_effect(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    court, paths = Court(), DataPaths(tmp_path).make()
-    after = charter_with(court, claim_from_afar(paths, 1, court.genesis))
+    harness, paths = ClusterHarness(), DataPaths(tmp_path).make()
+    after = charter_with(harness, claim_from_afar(paths, 1, harness.genesis))
     set_hosted_agents(paths, "db1", {COMMUNICATION: 1})
 
     def has_process(constitution: Genesis) -> bool:
         monkeypatch.setattr(start, "_last_epoch_config", lambda _: constitution)
         return COMMUNICATION in {it.name for it in start.swarm_children(paths, 5)}
 
-    assert has_process(court.genesis)
+    assert has_process(harness.genesis)
     assert not has_process(after)
 
 

@@ -9,7 +9,7 @@ from engine.server.engine import Engine
 from engine.stream.state import Health
 from engine.telemetry.samples import LinkObservation
 from engine.telemetry.sliding_window import USERS, SlidingWindow
-from tests.court import AGENTS, MANIFEST, Court
+from tests.cluster_harness import AGENTS, MANIFEST, ClusterHarness
 
 NOW_MS = 1_800_000_000_000
 
@@ -23,7 +23,7 @@ def test_probe_results_are_accepted_only_from_the_agent_itself(
     window = SlidingWindow(MANIFEST, awaits_all=False)
     window.add(LinkObservation(NOW_MS, USERS, "gateway", requests=1, errors=0))
     engine = object.__new__(Engine)
-    engine._projection = Projection(Court().council, window)
+    engine._projection = Projection(ClusterHarness().council, window)
 
     for speaker, agent in zip(speakers, AGENTS, strict=False):
         said = AgentProbeReport(agent, ServiceName("gateway"), NOW_MS + 9_000, NOW_MS + 8_000, 20)

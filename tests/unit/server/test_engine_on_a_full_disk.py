@@ -17,9 +17,9 @@ from engine.core.paths import DataPaths
 from engine.core.process.supervisor import Supervisor
 from engine.notify.engine_status import EngineStatusReport
 from engine.server.engine import Engine
-from tests.court import AGENTS, CHECKOUT, MANIFEST, Court
+from tests.cluster_harness import AGENTS, CHECKOUT, MANIFEST, ClusterHarness
 from tests.disk_faults import faulty_disk
-from tests.unit.consensus.ledger.notary import Notary
+from tests.unit.consensus.ledger.ledger_writer import Notary
 from tests.until import until
 
 
@@ -33,11 +33,11 @@ async def test_the_notifier_learns_of_an_incident_that_the_engine_cannot_store(
         sent.append(situation)
 
     monkeypatch.setattr("engine.server.notifier_client.NotifierClient.tell", send)
-    court, paths = Court(), DataPaths(tmp_path / "run").make()
-    court.open()
-    entries = Notary(court, paths.root).entries
+    harness, paths = ClusterHarness(), DataPaths(tmp_path / "run").make()
+    harness.open()
+    entries = Notary(harness, paths.root).entries
     bus, clock = MemoryBus(), SystemClock()
-    constitution = (court.genesis, court.rules, MANIFEST)
+    constitution = (harness.genesis, harness.rules, MANIFEST)
     supervisor = Supervisor(clock, lambda _states: None)
     engine = Engine(paths, constitution, cast(NatsBus, bus), supervisor, clock, ListenConfig())
     running = asyncio.create_task(engine.run())

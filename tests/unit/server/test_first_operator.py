@@ -15,7 +15,7 @@ from engine.core.types import AuthorId, KeyRevoked, OperatorRole
 from engine.stream.remote import RemoteEngine
 from engine.stream.remote_listener import read_remote_listener_status
 from engine.stream.saved_engines import SavedEngine
-from tests.court import OPERATOR, OTHER_OPERATOR, signer_of
+from tests.cluster_harness import OPERATOR, OTHER_OPERATOR, signer_of
 from tests.unit.server.nodes.instance import Instance
 
 pytestmark = pytest.mark.timeout(120)
@@ -27,8 +27,8 @@ def deployment(
 ) -> Instance:
     """Return an instance whose only operator is the engine's key, with Ana and Ben as arguments."""
     instance = Instance(folder, monkeypatch, catalogue)
-    instance.say(OPERATOR, KeyRevoked(instance.court.command(), OTHER_OPERATOR))
-    instance.court.begin_epoch()
+    instance.say(OPERATOR, KeyRevoked(instance.harness.command(), OTHER_OPERATOR))
+    instance.harness.begin_epoch()
     instance.named_operators.update({it: signer_of(it).public_key for it in (ANA, BEN)})
     monkeypatch.setattr(first_operator, "RETRY_S", 0.05)
     return instance
@@ -54,7 +54,7 @@ async def test_the_first_named_operator_becomes_an_admin_and_ends_enrolment(
         with pytest.raises(CommandError, match="ask an admin for an invitation"):
             await enrol(instance, BEN)
 
-    claim = FirstOperatorClaim(BEN, instance.court.key_of(BEN)[1])
+    claim = FirstOperatorClaim(BEN, instance.harness.key_of(BEN)[1])
     assert instance.channel.enrol_first(encode(claim)).refused
     assert instance.council.genesis.operators.keys() == {OPERATOR, ANA}
     assert instance.council.law.lets(ANA, OperatorRole.GOVERN)
@@ -69,6 +69,6 @@ async def test_only_the_holder_of_a_named_key_enrols(
             with pytest.raises(CommandError, match="does not accept your key"):
                 await enrol(instance, name, key)
 
-    forged = FirstOperatorClaim(ANA, instance.court.key_of(ANA, "another key")[1])
+    forged = FirstOperatorClaim(ANA, instance.harness.key_of(ANA, "another key")[1])
     assert instance.channel.enrol_first(encode(forged)).refused
     assert not instance.council.changes.orders

@@ -35,9 +35,9 @@ from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.log_example_store import FILE_NAME, LogExampleStore, read_examples
 from engine.telemetry.log_examples import LogExample
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import CHECKOUT, DIAGNOSIS, MANIFEST, PAYMENTS, Court
-from tests.unit.incidents.postmortem.clerk import write_down
-from tests.unit.notify.rehearsal import VirtualClock
+from tests.cluster_harness import CHECKOUT, DIAGNOSIS, MANIFEST, PAYMENTS, ClusterHarness
+from tests.unit.incidents.postmortem.incident_ledgers import write_ledger
+from tests.unit.notify.notifier_harness import VirtualClock
 from tests.unit.notify.summary.test_incident_summary import diagnosed
 
 NGINX = (
@@ -69,14 +69,14 @@ Caused by: java.io.IOException: gone
 JSON = json.dumps({"level": "error", "msg": "payment failed", "exc_info": TRACEBACK})
 
 
-class Scene:
+class LogPipeline:
     """An engine's path from log lines to notifications, with one incident."""
 
     def __init__(self, directory: Path) -> None:
-        self.court, self.clock = Court(), VirtualClock()
+        self.harness, self.clock = ClusterHarness(), VirtualClock()
         self.window = SlidingWindow(MANIFEST, awaits_all=False)
         self.ledger = directory / "ledger.sqlite"
-        self.logs = IncidentLogs(self.ledger, self.court.council, self.clock)
+        self.logs = IncidentLogs(self.ledger, self.harness.council, self.clock)
 
     def log(self, text: str) -> None:
         reader, now_ms = LogReader(LogFormat.PLAIN, PAYMENTS), self.clock.now_ms
@@ -87,14 +87,14 @@ class Scene:
     def diagnose(self, word: str) -> str:
         seen = self.window.logs(PAYMENTS, 0, 1 << 62)
         (template,) = {it.template for it in seen if word in it.template and it.level != "info"}
-        self.court.open()
-        self.court.say(DIAGNOSIS, diagnosed(FaultKind.ERRORS, 950, template))
-        for _ in range(self.court.rules.limits.attempts):
-            self.court.elapse(IncidentStep.PLAN)
+        self.harness.open()
+        self.harness.say(DIAGNOSIS, diagnosed(FaultKind.ERRORS, 950, template))
+        for _ in range(self.harness.rules.limits.attempts):
+            self.harness.elapse(IncidentStep.PLAN)
         return template
 
     def facts(self) -> dict[str, str]:
-        found, alarms = troubles(self.court.council, self.window, {}, now_ms=self.clock.now_ms)
+        found, alarms = troubles(self.harness.council, self.window, {}, now_ms=self.clock.now_ms)
         situation = EngineStatusReport(
             self.clock.now_ms, "shop", "ab", 0, troubles=found, alarms=alarms
         )
@@ -103,8 +103,8 @@ class Scene:
 
 
 @contextmanager
-def scene(directory: Path, text: str, word: str) -> Iterator[Scene]:
-    found = Scene(directory)
+def scene(directory: Path, text: str, word: str) -> Iterator[LogPipeline]:
+    found = LogPipeline(directory)
     with closing(found.logs):
         found.log(text)
         found.diagnose(word)
@@ -148,7 +148,7 @@ def test_the_empty_fatal_line_of_rails_is_joined_with_its_exception(tag: str) ->
 
 def test_the_template_is_quoted_where_the_engine_has_no_example(tmp_path: Path) -> None:
     with scene(tmp_path, NGINX, "directive") as it:
-        it.logs = IncidentLogs(it.ledger, it.court.council, it.clock)
+        it.logs = IncidentLogs(it.ledger, it.harness.council, it.clock)
 
         assert "no <text> is defined" in it.facts()[LOG_LINE]
 
@@ -157,7 +157,7 @@ def test_an_incident_keeps_its_example_through_later_lines_and_a_restart(tmp_pat
     with scene(tmp_path, NGINX, "directive") as it:
         before = it.facts()
         it.logs.close()
-        it.logs = IncidentLogs(it.ledger, it.court.council, it.clock)
+        it.logs = IncidentLogs(it.ledger, it.harness.council, it.clock)
         it.log(NGINX.replace("website:12", "blog:3"))
 
         assert it.facts() == before
@@ -180,7 +180,7 @@ def test_an_unwritable_store_loses_no_notification(tmp_path: Path) -> None:
 def test_the_console_shows_the_line_and_notices_do_not(tmp_path: Path) -> None:
     with scene(tmp_path, PYTHON, "KeyError") as it:
         it.facts()
-        state = it.logs.in_state(Projection(it.court.council, it.window).state(it.clock.now_ms))
+        state = it.logs.in_state(Projection(it.harness.council, it.window).state(it.clock.now_ms))
 
     for text in (str(plan_lines(state, 120)), str(describe_changes(ScreenState(), state))):
         assert "<b>price</b>" in text
@@ -191,7 +191,7 @@ def test_the_console_shows_the_line_and_notices_do_not(tmp_path: Path) -> None:
 def test_a_postmortem_has_examples_for_people_and_templates_for_models(tmp_path: Path) -> None:
     with scene(tmp_path, PYTHON, "KeyError") as it:
         it.facts()
-    ledger = write_down(it.court, tmp_path)
+    ledger = write_ledger(it.harness, tmp_path)
     with closing(IncidentHistory(ledger, tmp_path / "cache")) as past:
         for_models, story = past.postmortem(CHECKOUT), past.story(CHECKOUT)
     postmortem = with_log_examples(for_models, ledger)
@@ -243,12 +243,12 @@ REFUSED = "2026-12-26T12:08:50.007Z ERROR redis failed: connect ECONNREFUSED 127
 
 
 def diagnose_without_template(
-    it: Scene, service: ServiceName, *evidence: HypothesisEvidence
+    it: LogPipeline, service: ServiceName, *evidence: HypothesisEvidence
 ) -> None:
-    it.court.open()
+    it.harness.open()
     operation = diagnosed(FaultKind.ERRORS, 950, "")
     hypothesis = Hypothesis(service, FaultKind.ERRORS, 950, evidence)
-    it.court.say(DIAGNOSIS, replace(operation, hypotheses=(hypothesis,)))
+    it.harness.say(DIAGNOSIS, replace(operation, hypotheses=(hypothesis,)))
 
 
 @pytest.mark.parametrize(
@@ -263,13 +263,13 @@ def diagnose_without_template(
 def test_the_error_of_the_suspect_is_quoted_although_the_diagnosis_cites_no_template(
     tmp_path: Path, text: str, line: str, frame: str
 ) -> None:
-    it = Scene(tmp_path)
+    it = LogPipeline(tmp_path)
     with closing(it.logs):
         it.log(text)
         diagnose_without_template(it, PAYMENTS)
         facts = it.facts()
-        state = it.logs.in_state(Projection(it.court.council, it.window).state(it.clock.now_ms))
-    with closing(IncidentHistory(write_down(it.court, tmp_path), tmp_path / "cache")) as past:
+        state = it.logs.in_state(Projection(it.harness.council, it.window).state(it.clock.now_ms))
+    with closing(IncidentHistory(write_ledger(it.harness, tmp_path), tmp_path / "cache")) as past:
         story = past.story(CHECKOUT)
 
     assert line in facts[LOG_LINE]
@@ -283,7 +283,7 @@ def test_the_error_of_the_suspect_is_quoted_although_the_diagnosis_cites_no_temp
 def test_the_log_of_another_service_is_quoted_and_named_if_it_is_evidence(
     tmp_path: Path, is_evidence: bool
 ) -> None:
-    it = Scene(tmp_path)
+    it = LogPipeline(tmp_path)
     with closing(it.logs):
         it.log(REFUSED)
         evidence = (
@@ -296,7 +296,7 @@ def test_the_log_of_another_service_is_quoted_and_named_if_it_is_evidence(
 
 
 def test_a_routine_error_of_the_suspect_is_not_quoted(tmp_path: Path) -> None:
-    it = Scene(tmp_path)
+    it = LogPipeline(tmp_path)
     with closing(it.logs):
         for _ in range(5):
             it.clock.now_ms += 60_000

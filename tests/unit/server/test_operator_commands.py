@@ -17,31 +17,33 @@ from engine.server.operator_commands import OperatorCommandRouter
 from engine.stream.commands import DisplayedPlan, Operator
 from engine.stream.drill_commands import DrillCommand
 from engine.stream.wire import ABOUT_REQUEST, CommandReply, SignedCommand
-from tests.court import CHECKOUT, OPERATOR, STRANGER, VERIFIER, Court, signer_of
+from tests.cluster_harness import CHECKOUT, OPERATOR, STRANGER, VERIFIER, ClusterHarness, signer_of
 
 SHOWN = DisplayedPlan(CHECKOUT, 3, "ab" * 32, 1_000_000)
 
 
-def _operator(court: Court, name: AuthorId = OPERATOR, key: AuthorId = OPERATOR) -> Operator:
-    return Operator(name, signer_of(key), court.genesis.cluster, court.genesis.epoch)
+def _operator(
+    harness: ClusterHarness, name: AuthorId = OPERATOR, key: AuthorId = OPERATOR
+) -> Operator:
+    return Operator(name, signer_of(key), harness.genesis.cluster, harness.genesis.epoch)
 
 
-def _channel(court: Court, bus: MemoryBus, folder: Path) -> OperatorCommandRouter:
+def _channel(harness: ClusterHarness, bus: MemoryBus, folder: Path) -> OperatorCommandRouter:
     return OperatorCommandRouter(
-        DataPaths(folder), Replay(court.council), VERIFIER, bus, SystemClock(), None, None
+        DataPaths(folder), Replay(harness.council), VERIFIER, bus, SystemClock(), None, None
     )
 
 
 async def test_what_an_operator_signed_goes_to_the_agents_as_it_is(tmp_path: Path) -> None:
-    court, bus = Court(), MemoryBus()
-    command = _operator(court).approve(SHOWN, 1)
+    harness, bus = ClusterHarness(), MemoryBus()
+    command = _operator(harness).approve(SHOWN, 1)
     heard: asyncio.Queue[tuple[str, bytes]] = asyncio.Queue()
 
     def hear(subject: str, payload: bytes) -> None:
         heard.put_nowait((subject, payload))
 
     await bus.subscribe("submit.*", hear)
-    channel = _channel(court, bus, tmp_path)
+    channel = _channel(harness, bus, tmp_path)
     reply = await channel.take(command)
     async with asyncio.timeout(5):
         passed_on = await heard.get()
@@ -52,27 +54,27 @@ async def test_what_an_operator_signed_goes_to_the_agents_as_it_is(tmp_path: Pat
     assert passed_on == (f"submit.{OPERATOR}", command.payload)
 
 
-def _forged(court: Court) -> SignedCommand:
-    return _operator(court, key=STRANGER).note(CHECKOUT, "in alice's name", 1)
+def _forged(harness: ClusterHarness) -> SignedCommand:
+    return _operator(harness, key=STRANGER).note(CHECKOUT, "in alice's name", 1)
 
 
-def _altered(court: Court) -> SignedCommand:
-    command = _operator(court).note(CHECKOUT, "as it was signed", 1)
+def _altered(harness: ClusterHarness) -> SignedCommand:
+    command = _operator(harness).note(CHECKOUT, "as it was signed", 1)
     signed = decode(command.payload, Signed)
     payload = signed.payload.replace(b"as it was", b"as it is.")
     return replace(command, payload=encode(Signed(payload, signed.signature)))
 
 
-def _of_a_stranger(court: Court) -> SignedCommand:
-    return _operator(court, STRANGER, STRANGER).note(CHECKOUT, "hello", 1)
+def _of_a_stranger(harness: ClusterHarness) -> SignedCommand:
+    return _operator(harness, STRANGER, STRANGER).note(CHECKOUT, "hello", 1)
 
 
-def _about_another_plan(court: Court) -> SignedCommand:
-    return replace(_operator(court).approve(SHOWN, 1), seen="cd" * 32)
+def _about_another_plan(harness: ClusterHarness) -> SignedCommand:
+    return replace(_operator(harness).approve(SHOWN, 1), seen="cd" * 32)
 
 
-def _without_what_was_seen(court: Court) -> SignedCommand:
-    return replace(_operator(court).undo(SHOWN, 1), seen="")
+def _without_what_was_seen(harness: ClusterHarness) -> SignedCommand:
+    return replace(_operator(harness).undo(SHOWN, 1), seen="")
 
 
 @pytest.mark.parametrize(
@@ -87,11 +89,11 @@ def _without_what_was_seen(court: Court) -> SignedCommand:
     ],
 )
 async def test_nothing_else_is_passed_on(
-    wrong: Callable[[Court], SignedCommand], why: str, tmp_path: Path
+    wrong: Callable[[ClusterHarness], SignedCommand], why: str, tmp_path: Path
 ) -> None:
-    court, bus = Court(), MemoryBus()
-    channel = _channel(court, bus, tmp_path)
-    command = wrong(court)
+    harness, bus = ClusterHarness(), MemoryBus()
+    channel = _channel(harness, bus, tmp_path)
+    command = wrong(harness)
 
     reply = await channel.take(command)
 
@@ -116,15 +118,22 @@ async def test_nothing_else_is_passed_on(
 async def test_the_reply_to_a_freeze_follows_the_actuator_response(
     tmp_path: Path, line: str, accepted: bool, reason: str
 ) -> None:
-    court, bus = Court(), MemoryBus()
+    harness, bus = ClusterHarness(), MemoryBus()
 
     async def knock(_: bytes) -> str:
         return line
 
     channel = OperatorCommandRouter(
-        DataPaths(tmp_path), Replay(court.council), VERIFIER, bus, SystemClock(), None, None, knock
+        DataPaths(tmp_path),
+        Replay(harness.council),
+        VERIFIER,
+        bus,
+        SystemClock(),
+        None,
+        None,
+        knock,
     )
-    reply = await channel.take(_operator(court).freeze(1))
+    reply = await channel.take(_operator(harness).freeze(1))
 
     assert (reply.accepted, reply.reason) == (accepted, reason)
     channel.close()
@@ -135,9 +144,9 @@ async def test_the_reply_to_a_freeze_follows_the_actuator_response(
 async def test_a_freeze_that_cannot_reach_the_actuator_still_stops_the_agents(
     tmp_path: Path, *, stops: bool
 ) -> None:
-    court, bus = Court(), MemoryBus()
-    channel = _channel(court, bus, tmp_path)
-    operator = _operator(court)
+    harness, bus = ClusterHarness(), MemoryBus()
+    channel = _channel(harness, bus, tmp_path)
+    operator = _operator(harness)
     command = operator.freeze(1) if stops else operator.thaw(1)
 
     reply = await channel.take(command)
@@ -154,27 +163,28 @@ async def test_a_freeze_that_cannot_reach_the_actuator_still_stops_the_agents(
 ANA = AuthorId("ana")
 
 
-def _invited() -> Court:
-    court = Court()
-    court.say(
-        OPERATOR, OperatorInvited(court.command(), ANA, *court.key_of(ANA), OperatorRole.RESPOND, 9)
+def _invited() -> ClusterHarness:
+    harness = ClusterHarness()
+    harness.say(
+        OPERATOR,
+        OperatorInvited(harness.command(), ANA, *harness.key_of(ANA), OperatorRole.RESPOND, 9),
     )
-    court.begin_epoch()
-    return court
+    harness.begin_epoch()
+    return harness
 
 
-def _accepted(court: Court, claimed_by: str = "ana herself") -> SignedCommand:
-    guest = _operator(court, ANA, ANA)
-    return guest.order(lambda _: InvitationAccepted(ANA, *court.key_of(ANA, claimed_by)), 1)
+def _accepted(harness: ClusterHarness, claimed_by: str = "ana herself") -> SignedCommand:
+    guest = _operator(harness, ANA, ANA)
+    return guest.order(lambda _: InvitationAccepted(ANA, *harness.key_of(ANA, claimed_by)), 1)
 
 
 async def test_an_invitee_may_register_a_key_and_submit_nothing_else(tmp_path: Path) -> None:
-    court, bus = _invited(), MemoryBus()
-    channel = _channel(court, bus, tmp_path)
+    harness, bus = _invited(), MemoryBus()
+    channel = _channel(harness, bus, tmp_path)
 
-    freeze = await channel.take(_operator(court, ANA, ANA).freeze(1))
-    again = await channel.take(_accepted(court, "ana"))
-    mine = await channel.take(_accepted(court))
+    freeze = await channel.take(_operator(harness, ANA, ANA).freeze(1))
+    again = await channel.take(_accepted(harness, "ana"))
+    mine = await channel.take(_accepted(harness))
 
     assert freeze.reason == "not signed by an operator"
     assert again.reason == "the key is not an Ed25519 key, or was used before"
@@ -184,17 +194,17 @@ async def test_an_invitee_may_register_a_key_and_submit_nothing_else(tmp_path: P
 
 
 async def test_an_enrolled_operator_may_send_the_commands_of_their_role(tmp_path: Path) -> None:
-    court, bus = _invited(), MemoryBus()
-    court.say(ANA, InvitationAccepted(ANA, *court.key_of(ANA, "ana herself")))
-    court.begin_epoch()
-    channel = _channel(court, bus, tmp_path)
+    harness, bus = _invited(), MemoryBus()
+    harness.say(ANA, InvitationAccepted(ANA, *harness.key_of(ANA, "ana herself")))
+    harness.begin_epoch()
+    channel = _channel(harness, bus, tmp_path)
     drills = channel._drills = Drilling()
-    ana = _operator(court, ANA, AuthorId("ana herself"))
+    ana = _operator(harness, ANA, AuthorId("ana herself"))
     now_ms = SystemClock().unix_ms()
 
     assert (await channel.take(ana.note(CHECKOUT, "looking", now_ms))).accepted
     assert "role does not allow" in (await channel.take(ana.drill("quiet", 1, now_ms))).reason
-    assert (await channel.take(_operator(court).drill("quiet", 1, now_ms))).accepted
+    assert (await channel.take(_operator(harness).drill("quiet", 1, now_ms))).accepted
     assert drills.ordered == [OPERATOR]
     channel.close()
     await bus.close()
@@ -217,8 +227,8 @@ class Drilling:
 
 
 async def test_a_remote_request_is_answered_as_at_the_local_endpoint(tmp_path: Path) -> None:
-    court, bus = Court(), MemoryBus()
-    channel = _channel(court, bus, tmp_path)
+    harness, bus = ClusterHarness(), MemoryBus()
+    channel = _channel(harness, bus, tmp_path)
     command = SignedCommand("w-1", b"signed", about=ABOUT_REQUEST)
 
     assert not (await channel.take(command)).accepted

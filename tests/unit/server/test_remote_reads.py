@@ -18,7 +18,7 @@ from engine.core.paths import DataPaths
 from engine.core.types import CommandId
 from engine.server import remote_reads
 from engine.server.remote_reads import RemoteReadRunner
-from tests.court import OPERATOR, STRANGER, VERIFIER, Court, signer_of
+from tests.cluster_harness import OPERATOR, STRANGER, VERIFIER, ClusterHarness, signer_of
 
 PROGRAM = """
 import os, sys, time
@@ -35,12 +35,14 @@ def readings(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> RemoteReadRunne
     program.write_text(PROGRAM)
     monkeypatch.setattr(remote_reads, "MAIN", program)
     clock, paths = SystemClock(), DataPaths(Path("run"))
-    return RemoteReadRunner(paths, Replay(Court().council), VERIFIER, clock)
+    return RemoteReadRunner(paths, Replay(ClusterHarness().council), VERIFIER, clock)
 
 
 def _wish(*words: str) -> ReadOnlyCommandRequest:
     now_ms = SystemClock().unix_ms()
-    return ReadOnlyCommandRequest(Court().genesis.cluster, OPERATOR, now_ms, words, 120, 88)
+    return ReadOnlyCommandRequest(
+        ClusterHarness().genesis.cluster, OPERATOR, now_ms, words, 120, 88
+    )
 
 
 async def _told(readings: RemoteReadRunner, wish: OperatorRequest) -> tuple[str, bool]:

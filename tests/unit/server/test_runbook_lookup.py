@@ -11,8 +11,8 @@ from engine.incidents.views.incident import incident_row
 from engine.incidents.views.timelines import IncidentTimelines
 from engine.server.runbook_lookup import RunbookLookup
 from engine.stream.state import ScreenState
-from tests.court import DIAGNOSIS, Court
-from tests.unit.incidents.postmortem.clerk import CRASH
+from tests.cluster_harness import DIAGNOSIS, ClusterHarness
+from tests.unit.incidents.postmortem.incident_ledgers import CRASH
 
 
 @pytest.fixture
@@ -27,8 +27,8 @@ def paths(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> DataPaths:
     return paths
 
 
-def shown(court: Court) -> ScreenState:
-    row = incident_row(court.incident, None, court.council, IncidentTimelines(court.council))
+def shown(harness: ClusterHarness) -> ScreenState:
+    row = incident_row(harness.incident, None, harness.council, IncidentTimelines(harness.council))
     return ScreenState(incident=row)
 
 
@@ -43,13 +43,13 @@ async def named(naming: RunbookLookup, state: ScreenState) -> ScreenState:
 
 
 async def test_the_incident_in_the_ui_names_its_runbook(paths: DataPaths) -> None:
-    court = Court()
-    court.open()
-    naming = RunbookLookup(paths, court.council)
-    assert naming.shown(shown(court)).incident.runbook == "", "nobody is suspected yet"
-    court.say(DIAGNOSIS, CRASH)
+    harness = ClusterHarness()
+    harness.open()
+    naming = RunbookLookup(paths, harness.council)
+    assert naming.shown(shown(harness)).incident.runbook == "", "nobody is suspected yet"
+    harness.say(DIAGNOSIS, CRASH)
 
-    found = await named(naming, shown(court))
+    found = await named(naming, shown(harness))
 
     folder = paths.runbooks.read_text().strip()
     assert found.incident.runbook == f"Payments is down ({folder}/down.md)"
@@ -59,20 +59,20 @@ async def test_the_incident_in_the_ui_names_its_runbook(paths: DataPaths) -> Non
 
 async def test_a_missing_directory_is_reported_and_harms_nothing(paths: DataPaths) -> None:
     paths.runbooks.write_text("/nowhere\n")
-    court = Court()
-    court.open()
-    naming = RunbookLookup(paths, court.council)
+    harness = ClusterHarness()
+    harness.open()
+    naming = RunbookLookup(paths, harness.council)
 
-    await named(naming, shown(court))
+    await named(naming, shown(harness))
 
     assert naming.notices[0].startswith("/nowhere: no such runbook directory")
 
 
 async def test_no_lookup_runs_without_a_directory(tmp_path: Path) -> None:
-    court = Court()
-    court.open()
-    naming = RunbookLookup(DataPaths(tmp_path), court.council)
+    harness = ClusterHarness()
+    harness.open()
+    naming = RunbookLookup(DataPaths(tmp_path), harness.council)
 
     await naming.run()
 
-    assert naming.shown(shown(court)).incident.runbook is None
+    assert naming.shown(shown(harness)).incident.runbook is None

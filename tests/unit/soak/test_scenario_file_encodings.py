@@ -6,7 +6,7 @@ import pytest
 
 from engine.config.loader import EngineSettings
 from lab.cli.day import _load_scenarios, add_arguments
-from tests.court import MANIFEST
+from tests.cluster_harness import MANIFEST
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])

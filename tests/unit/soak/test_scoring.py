@@ -16,7 +16,7 @@ from engine.core.types import (
 from lab.soak.incident_history import IncidentTracker, TrackedIncident
 from lab.soak.scenarios import CustomSoakScenario
 from lab.soak.scoring import ScenarioTiming, SoakOutcome, SoakVerdict, score_scenario
-from tests.court import CHECKOUT, DIAGNOSIS, Court, restart
+from tests.cluster_harness import CHECKOUT, DIAGNOSIS, ClusterHarness, restart
 
 S = 1_000
 QUIET = CustomSoakScenario(name="dump", begin="-", quiet=True)
@@ -27,8 +27,8 @@ DISK = CustomSoakScenario(name="disk", begin="-", blame="payments", mends="peopl
 
 
 @dataclass
-class Day(Court):
-    """A ``Court`` with a clock that advances one second per operation, or more if the test asks."""
+class Day(ClusterHarness):
+    """A ``ClusterHarness`` with a clock that advances one second per operation, or more if the test asks."""
 
     now_ms: int = 0
     alarms: IncidentTracker = field(init=False)

@@ -27,11 +27,11 @@ from engine.stream.wire import (
     decode_from_server,
     encode_message,
 )
-from tests.story import calm
-from tests.unit.stream.watcher import TOKEN, Watcher
+from tests.incident_states import calm
+from tests.unit.stream.recording_client import TOKEN, RecordingClient
 from tests.until import until
 
-pytestmark = pytest.mark.usefixtures("hurried")
+pytestmark = pytest.mark.usefixtures("fast_time")
 
 
 async def _takes_all(command: SignedCommand) -> CommandReply:
@@ -172,12 +172,12 @@ async def test_the_stream_is_the_same_over_tls(tmp_path: Path) -> None:
     certificate, key = make_certificate(tmp_path)
     async with _hub(ListenConfig(certificate=certificate, key=key)).serving() as hub:
         trusted = ConnectionTarget(hub.tls_address, TOKEN, certificate)
-        async with Watcher(lambda: trusted) as watcher:
+        async with RecordingClient(lambda: trusted) as watcher:
             for at_ms in range(1, 4):
                 state = calm(at_ms * 5_000)
                 hub.publish(state)
                 await until(lambda state=state: watcher.state == state)  # type: ignore[misc]
-        async with Watcher(lambda: ConnectionTarget(hub.tls_address, TOKEN)) as stranger:
+        async with RecordingClient(lambda: ConnectionTarget(hub.tls_address, TOKEN)) as stranger:
             await until(lambda: stranger.reasons)
 
     assert "not trusted" in stranger.reasons[0]

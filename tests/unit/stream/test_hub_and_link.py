@@ -57,10 +57,10 @@ from engine.stream.wire import (
     decode_from_server,
     encode_message,
 )
-from tests.story import calm, story
+from tests.incident_states import calm, story
 from tests.until import until
 
-pytestmark = pytest.mark.usefixtures("hurried")
+pytestmark = pytest.mark.usefixtures("fast_time")
 TOKEN = "t" * 43
 L = TypeVar("L", bound=LinkEvent)
 
@@ -105,7 +105,7 @@ async def _started(
         yield connection, snapshot
 
 
-class Watcher:
+class RecordingClient:
     """A test client that runs a link and records what the link reports."""
 
     def __init__(
@@ -114,7 +114,7 @@ class Watcher:
         self.events: list[LinkEvent] = []
         self.link = StreamLink(find, self.events.append, SystemClock(), random.Random(1), wish)
 
-    async def __aenter__(self) -> "Watcher":
+    async def __aenter__(self) -> "RecordingClient":
         self._task = asyncio.create_task(self.link.run())
         return self
 
@@ -227,7 +227,9 @@ async def test_every_client_ends_at_the_published_state() -> None:
     frames = story()
     async with _hub().serving() as hub, AsyncExitStack() as stack:
         watchers = [
-            await stack.enter_async_context(Watcher(lambda: ConnectionTarget(hub.address, TOKEN)))
+            await stack.enter_async_context(
+                RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN))
+            )
             for _ in range(3)
         ]
         for frame in frames:
@@ -273,7 +275,7 @@ async def test_clients_with_different_subscriptions_each_get_what_they_requested
     async with _hub().serving() as hub, AsyncExitStack() as stack:
         watchers = [
             await stack.enter_async_context(
-                Watcher(lambda: ConnectionTarget(hub.address, TOKEN), wish)
+                RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN), wish)
             )
             for wish in wishes * 3
         ]
@@ -293,7 +295,7 @@ async def test_an_internal_error_stops_the_hub_instead_of_leaving_clients_frozen
     async def serve_nonsense() -> None:
         async with (
             _hub().serving() as hub,
-            Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher,
+            RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher,
         ):
             await until(lambda: watcher.state is not None)
             hub.publish("no state")  # type: ignore[arg-type]
@@ -319,7 +321,7 @@ async def test_a_slow_client_is_skipped_and_resynced_without_affecting_others() 
     big = replace(big, notices=("x" * 200_000,))
     async with (
         _hub().serving() as hub,
-        Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as healthy,
+        RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as healthy,
     ):
         narrow = socket.create_connection(("127.0.0.1", int(hub.address.rpartition(":")[2])))
         narrow.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 65536)
@@ -398,7 +400,7 @@ async def test_a_silent_client_is_demoted_and_notified() -> None:
 async def test_garbage_disconnects_only_its_sender() -> None:
     async with (
         _hub().serving() as hub,
-        Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher,
+        RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher,
     ):
         for garbage in (b"\xff\xfe", "[]", '{"op":"command"}', "{" * 5000, '{"op":"start"}'):
             async with _started(hub) as (connection, _):
@@ -424,7 +426,10 @@ async def test_a_command_reaches_the_engine_byte_for_byte_and_its_reply_comes_ba
         return CommandReply(command.id, True)
 
     hub = Hub(token=TOKEN, epoch=1, on_command=take)
-    async with hub.serving(), Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher:
+    async with (
+        hub.serving(),
+        RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher,
+    ):
         await until(lambda: watcher.all(StateReceived))
         command = SignedCommand("anna-1", bytes(range(256)))
         await watcher.link.send(command)
@@ -448,7 +453,7 @@ async def test_a_command_without_a_connection_fails_with_an_error() -> None:
 
 async def test_a_link_comes_back_when_the_engine_restarts(tmp_path: Path) -> None:
     paths = DataPaths(tmp_path / "run").make()
-    async with Watcher(lambda: target_of(paths)) as watcher:
+    async with RecordingClient(lambda: target_of(paths)) as watcher:
         await until(lambda: watcher.all(ReconnectPending))
         for epoch in (1, 2):
             async with open_hub(paths, epoch=epoch, on_command=_refuses_all) as hub:
@@ -466,7 +471,7 @@ async def test_a_link_comes_back_when_the_engine_restarts(tmp_path: Path) -> Non
 async def test_a_link_that_missed_an_update_asks_for_a_snapshot() -> None:
     async with (
         _hub().serving() as hub,
-        Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher,
+        RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as watcher,
     ):
         await until(lambda: watcher.all(StateReceived))
         known = watcher.link._known
@@ -481,7 +486,7 @@ async def test_a_link_that_missed_an_update_asks_for_a_snapshot() -> None:
 async def test_a_rejected_token_is_reported_and_retried(tmp_path: Path) -> None:
     async with (
         _hub().serving() as hub,
-        Watcher(lambda: ConnectionTarget(hub.address, "x" * 43)) as watcher,
+        RecordingClient(lambda: ConnectionTarget(hub.address, "x" * 43)) as watcher,
     ):
         await until(lambda: len(watcher.all(ReconnectPending)) >= 2)
 

@@ -19,8 +19,8 @@ from engine.stream.hub import Hub
 from engine.stream.publication import Cursor
 from engine.stream.state import ScreenState
 from engine.stream.wire import CommandReply, Lane, LaneEvent, SignedCommand
-from tests.story import story
-from tests.unit.stream.watcher import TOKEN
+from tests.incident_states import story
+from tests.unit.stream.recording_client import TOKEN
 from tests.until import until
 
 HERE = Path(__file__).parent

@@ -24,57 +24,67 @@ from engine.stream.link import EngineUnavailable
 from engine.stream.remote import NotAdmitted, RemoteEngine
 from engine.stream.saved_engines import SavedEngine
 from engine.stream.wire import ABOUT_QUERY, ABOUT_REQUEST, CommandReply, SignedCommand
-from tests.court import OPERATOR, OTHER_OPERATOR, STRANGER, VERIFIER, Court, signer_of
-from tests.story import calm
-from tests.unit.stream.watcher import Watcher
+from tests.cluster_harness import (
+    OPERATOR,
+    OTHER_OPERATOR,
+    STRANGER,
+    VERIFIER,
+    ClusterHarness,
+    signer_of,
+)
+from tests.incident_states import calm
+from tests.unit.stream.recording_client import RecordingClient
 from tests.until import until
 
-pytestmark = pytest.mark.usefixtures("hurried")
+pytestmark = pytest.mark.usefixtures("fast_time")
 ANA = AuthorId("ana")
 NOW_MS = 1_000_000
 
 
-def _invited() -> Court:
+def _invited() -> ClusterHarness:
     """Return a cluster in which Ana has a one-time key."""
-    court = Court()
-    court.say(
-        OPERATOR, OperatorInvited(court.command(), ANA, *court.key_of(ANA), OperatorRole.RESPOND, 9)
+    harness = ClusterHarness()
+    harness.say(
+        OPERATOR,
+        OperatorInvited(harness.command(), ANA, *harness.key_of(ANA), OperatorRole.RESPOND, 9),
     )
-    court.begin_epoch()
-    return court
+    harness.begin_epoch()
+    return harness
 
 
-def _shown(court: Court, name: AuthorId, at_ms: int = NOW_MS) -> str:
-    return signed_token(name, court.genesis.cluster, signer_of(name), at_ms)
+def _shown(harness: ClusterHarness, name: AuthorId, at_ms: int = NOW_MS) -> str:
+    return signed_token(name, harness.genesis.cluster, signer_of(name), at_ms)
 
 
 def test_operator_and_guest_keys_grant_their_own_scopes() -> None:
-    court = _invited()
+    harness = _invited()
 
     for name, scope in ((OPERATOR, AccessScope.OPERATOR), (ANA, AccessScope.GUEST)):
-        grant = verify_signed_token(_shown(court, name), court.genesis, VERIFIER, NOW_MS + 59_000)
+        grant = verify_signed_token(
+            _shown(harness, name), harness.genesis, VERIFIER, NOW_MS + 59_000
+        )
         assert (grant.name, grant.scope) == (name, scope)
         assert grant.public_key == signer_of(name).public_key
 
 
 def test_a_wrong_key_time_or_cluster_grants_nothing() -> None:
-    court, elsewhere = _invited(), Court(name="elsewhere")
+    harness, elsewhere = _invited(), ClusterHarness(name="elsewhere")
 
     for shown, why in (
-        (_shown(court, STRANGER), "does not count"),
-        (signed_token(OPERATOR, court.genesis.cluster, signer_of(ANA), NOW_MS), "does not count"),
-        (_shown(court, OPERATOR, NOW_MS - 61_000), "differ by 61 s"),
-        (_shown(court, OPERATOR, NOW_MS + 61_000), "differ by 61 s"),
+        (_shown(harness, STRANGER), "does not count"),
+        (signed_token(OPERATOR, harness.genesis.cluster, signer_of(ANA), NOW_MS), "does not count"),
+        (_shown(harness, OPERATOR, NOW_MS - 61_000), "differ by 61 s"),
+        (_shown(harness, OPERATOR, NOW_MS + 61_000), "differ by 61 s"),
         (_shown(elsewhere, OPERATOR), "another cluster"),
     ):
         with pytest.raises(Malformed, match=why):
-            verify_signed_token(shown, court.genesis, VERIFIER, NOW_MS)
+            verify_signed_token(shown, harness.genesis, VERIFIER, NOW_MS)
 
 
 @given(st.text(max_size=600))
 def test_arbitrary_text_grants_nothing(text: str) -> None:
     with pytest.raises(Malformed):
-        verify_signed_token(SIGNED_TOKEN_PREFIX + text, Court().genesis, VERIFIER, NOW_MS)
+        verify_signed_token(SIGNED_TOKEN_PREFIX + text, ClusterHarness().genesis, VERIFIER, NOW_MS)
 
 
 # --- connections ----------------------------------------------------------------------------------
@@ -86,29 +96,29 @@ async def _takes_all(command: SignedCommand) -> CommandReply:
 
 @asynccontextmanager
 async def _engine(
-    court: Court, folder: Path, on_command: CommandHandler = _takes_all
+    harness: ClusterHarness, folder: Path, on_command: CommandHandler = _takes_all
 ) -> AsyncGenerator[Hub]:
     paths = DataPaths(folder / "run").make()
-    constitution = lambda: court.council.genesis  # noqa: E731 -- as the engine hands it in
+    constitution = lambda: harness.council.genesis  # noqa: E731 -- as the engine hands it in
     async with open_hub(paths, epoch=1, on_command=on_command, constitution=constitution) as hub:
         hub.publish(calm())
         yield hub
 
 
-def _afar(court: Court, hub: Hub, name: AuthorId) -> RemoteEngine:
-    return RemoteEngine(SavedEngine(hub.address, name, court.genesis.cluster), signer_of(name))
+def _afar(harness: ClusterHarness, hub: Hub, name: AuthorId) -> RemoteEngine:
+    return RemoteEngine(SavedEngine(hub.address, name, harness.genesis.cluster), signer_of(name))
 
 
 async def test_a_revoked_operator_is_disconnected_and_cannot_reconnect(tmp_path: Path) -> None:
-    court = Court()
-    async with _engine(court, tmp_path) as hub:
-        bob = _afar(court, hub, OTHER_OPERATOR)
-        async with Watcher(bob.target) as watcher:
+    harness = ClusterHarness()
+    async with _engine(harness, tmp_path) as hub:
+        bob = _afar(harness, hub, OTHER_OPERATOR)
+        async with RecordingClient(bob.target) as watcher:
             await until(lambda: watcher.state)
-            court.say(OPERATOR, KeyRevoked(court.command(), OTHER_OPERATOR))
+            harness.say(OPERATOR, KeyRevoked(harness.command(), OTHER_OPERATOR))
             assert (await bob.say(lambda: SignedCommand("still", b"x"))).accepted
 
-            court.begin_epoch()
+            harness.begin_epoch()
             await until(lambda: len(watcher.reasons) > 1)
             assert watcher.reasons[0] == "your key is no longer valid"
             assert "your key is no longer valid" in watcher.reasons[1]
@@ -117,21 +127,21 @@ async def test_a_revoked_operator_is_disconnected_and_cannot_reconnect(tmp_path:
 
 
 async def test_a_one_time_key_sees_no_state_and_may_send_only_one_command(tmp_path: Path) -> None:
-    court = _invited()
-    async with _engine(court, tmp_path) as hub:
-        ana = _afar(court, hub, ANA)
-        async with Watcher(ana.target) as watcher:
+    harness = _invited()
+    async with _engine(harness, tmp_path) as hub:
+        ana = _afar(harness, hub, ANA)
+        async with RecordingClient(ana.target) as watcher:
             await until(lambda: watcher.reasons)
         assert watcher.state is None
         assert "can only be used to register your own key" in watcher.reasons[0]
         assert (await ana.say(lambda: SignedCommand("c-1", b"x"))).accepted
-        assert ana.epoch == court.genesis.epoch
+        assert ana.epoch == harness.genesis.epoch
 
 
 async def test_a_remote_client_signs_for_the_epoch_that_it_is_shown(tmp_path: Path) -> None:
-    court = Court()
-    async with _engine(court, tmp_path) as hub:
-        afar = _afar(court, hub, OPERATOR)
+    harness = ClusterHarness()
+    async with _engine(harness, tmp_path) as hub:
+        afar = _afar(harness, hub, OPERATOR)
         operator = afar.operator()
         with pytest.raises(ValueError, match="not sent its current epoch yet"):
             operator.freeze(1)
@@ -159,9 +169,9 @@ async def test_an_abandoned_query_is_cancelled_but_a_command_is_not(
         obeyed.append(command.id)
         return CommandReply(command.id, True)
 
-    court = Court()
-    async with _engine(court, tmp_path, slowly) as hub:
-        bob = _afar(court, hub, OTHER_OPERATOR)
+    harness = ClusterHarness()
+    async with _engine(harness, tmp_path, slowly) as hub:
+        bob = _afar(harness, hub, OTHER_OPERATOR)
         for name, about in (("question", ABOUT_QUERY), ("order", "")):
             with pytest.raises(EngineUnavailable, match="not responding"):
                 await bob.say(
@@ -181,9 +191,9 @@ async def test_terminal_escapes_from_a_remote_engine_are_removed(tmp_path: Path)
             command.id, True, json.dumps(names) if command.about == ABOUT_REQUEST else said
         )
 
-    court = Court()
-    async with _engine(court, tmp_path, answer) as hub:
-        bob = _afar(court, hub, OTHER_OPERATOR)
+    harness = ClusterHarness()
+    async with _engine(harness, tmp_path, answer) as hub:
+        bob = _afar(harness, hub, OTHER_OPERATOR)
         reply = await bob.say(lambda: SignedCommand("c-1", b"x", about=ABOUT_QUERY))
         asking = OperatorClient(bob)
         told = await asking.ask(PolicyStatusRequest(*asking.wished()))
@@ -193,8 +203,8 @@ async def test_terminal_escapes_from_a_remote_engine_are_removed(tmp_path: Path)
 
 
 def test_the_login_proof_is_signed_afresh_for_each_connection() -> None:
-    court = Court()
-    known = SavedEngine("ws://127.0.0.1:1", OPERATOR, court.genesis.cluster)
+    harness = ClusterHarness()
+    known = SavedEngine("ws://127.0.0.1:1", OPERATOR, harness.genesis.cluster)
     afar = RemoteEngine(known, signer_of(OPERATOR), SystemClock())
     first = afar.target().token
     time.sleep(0.002)

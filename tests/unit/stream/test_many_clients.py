@@ -26,9 +26,9 @@ from engine.stream.wire import (
     decode_from_server,
     encode_message,
 )
-from tests.story import calm, story
+from tests.incident_states import calm, story
 from tests.unit.stream.frames import messages_in
-from tests.unit.stream.watcher import TOKEN, Watcher
+from tests.unit.stream.recording_client import TOKEN, RecordingClient
 from tests.until import until
 
 Attack = Callable[[Hub], Coroutine[None, None, None]]
@@ -71,7 +71,7 @@ async def test_a_thousand_clients_each_end_at_the_state_of_the_engine() -> None:
     frames = story()[1::3]
     async with _hub().serving() as hub, AsyncExitStack() as stack:
         watchers = [
-            Watcher(
+            RecordingClient(
                 lambda: ConnectionTarget(hub.address, TOKEN),
                 StreamSubscription(
                     hz=(60, 20, 5, 1)[n % 4], lanes=(Lane.TIMELINE,), form=(BINARY, JSON)[n % 2]
@@ -96,12 +96,16 @@ async def test_a_thousand_clients_each_end_at_the_state_of_the_engine() -> None:
             assert (watcher.link.resyncs, watcher.lost) == (0, 0)
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_a_faster_rate_class_gets_more_updates_of_the_same_state() -> None:
     async with (
         _hub().serving() as hub,
-        Watcher(lambda: ConnectionTarget(hub.address, TOKEN), StreamSubscription(hz=60)) as quick,
-        Watcher(lambda: ConnectionTarget(hub.address, TOKEN), StreamSubscription(hz=1)) as lazy,
+        RecordingClient(
+            lambda: ConnectionTarget(hub.address, TOKEN), StreamSubscription(hz=60)
+        ) as quick,
+        RecordingClient(
+            lambda: ConnectionTarget(hub.address, TOKEN), StreamSubscription(hz=1)
+        ) as lazy,
     ):
         await until(lambda: quick.received and lazy.received)
         for number in range(1, 30):
@@ -117,11 +121,11 @@ async def test_a_faster_rate_class_gets_more_updates_of_the_same_state() -> None
 # --- reconnecting ---------------------------------------------------------------------------------
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_a_reconnected_link_resumes_where_it_stopped() -> None:
     async with (
         _hub().serving() as hub,
-        Watcher(
+        RecordingClient(
             lambda: ConnectionTarget(hub.address, TOKEN), StreamSubscription(lanes=(Lane.TIMELINE,))
         ) as watcher,
     ):
@@ -148,7 +152,7 @@ async def test_a_reconnected_link_resumes_where_it_stopped() -> None:
 async def test_a_stalled_client_is_in_sync_with_the_first_message_after_its_backlog() -> None:
     async with (
         _hub().serving() as hub,
-        Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as healthy,
+        RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as healthy,
     ):
         narrow = socket.create_connection(("127.0.0.1", _port(hub)))
         # With a buffer smaller than a packet, the kernel would take seconds to deliver the queued
@@ -272,7 +276,7 @@ def _garbage(data: bytes) -> Attack:
     return attack
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_hostile_clients_cost_the_others_nothing() -> None:
     attacks = (
         *[_slow_loris] * 20,
@@ -289,7 +293,7 @@ async def test_hostile_clients_cost_the_others_nothing() -> None:
     )
     async with (
         _hub().serving() as hub,
-        Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as healthy,
+        RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as healthy,
     ):
         await until(lambda: healthy.received)
         attackers = [asyncio.create_task(attack(hub)) for attack in attacks]

@@ -14,7 +14,7 @@ from engine.stream.wire import (
     ResumePosition,
     decode_from_server,
 )
-from tests.story import story
+from tests.incident_states import story
 from tests.unit.stream.frames import messages_in
 
 NOTE = LaneEvent(Lane.TIMELINE, "shop/checkout#1", timeline=story()[-1].timeline[0])

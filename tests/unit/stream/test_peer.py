@@ -20,11 +20,11 @@ from engine.stream.link import ConnectionTarget
 from engine.stream.tls import Tls, server_context
 from engine.stream.wire import JSON, CommandReply, SignedCommand, StartStream, encode_message
 from lab.bench.stream_hostile import ATTACKS, masked
-from tests.story import story
-from tests.unit.stream.watcher import TOKEN, Watcher
+from tests.incident_states import story
+from tests.unit.stream.recording_client import TOKEN, RecordingClient
 from tests.until import until
 
-pytestmark = pytest.mark.usefixtures("hurried")
+pytestmark = pytest.mark.usefixtures("fast_time")
 
 
 class _Taker:
@@ -128,7 +128,7 @@ async def test_an_attack_ends_and_leaves_nothing(
     data = ATTACKS[name].replace(b"bench-" * 8, TOKEN.encode())
     async with (
         _hub().serving() as hub,
-        Watcher(lambda: ConnectionTarget(hub.address, TOKEN)) as healthy,
+        RecordingClient(lambda: ConnectionTarget(hub.address, TOKEN)) as healthy,
     ):
         await until(lambda: healthy.received)
         await _said(hub, data)

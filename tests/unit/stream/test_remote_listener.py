@@ -19,11 +19,11 @@ from engine.stream.hub import open_hub
 from engine.stream.link import ConnectionTarget
 from engine.stream.remote_listener import read_remote_listener_status, request_remote_listener
 from engine.stream.wire import CommandReply, SignedCommand
-from tests.story import calm
-from tests.unit.stream.watcher import Watcher
+from tests.incident_states import calm
+from tests.unit.stream.recording_client import RecordingClient
 from tests.until import until
 
-pytestmark = pytest.mark.usefixtures("hurried")
+pytestmark = pytest.mark.usefixtures("fast_time")
 
 
 async def _takes_all(command: SignedCommand) -> CommandReply:
@@ -44,7 +44,9 @@ async def test_the_listener_opens_moves_and_closes_while_the_engine_runs(tmp_pat
         assert outside.url.startswith("wss://127.0.0.2:")
         assert outside.fingerprint == fingerprint_of(pem)
         token = read_token(paths.stream_token)
-        async with Watcher(lambda: ConnectionTarget(outside.url, token, pinned=pem)) as watcher:
+        async with RecordingClient(
+            lambda: ConnectionTarget(outside.url, token, pinned=pem)
+        ) as watcher:
             await until(lambda: watcher.state)
 
         request_remote_listener(paths, hub.address.removeprefix("ws://"))
@@ -65,13 +67,13 @@ async def test_nothing_is_sent_to_a_server_with_a_different_certificate(tmp_path
         request_remote_listener(paths, "127.0.0.2:0")
         await until(lambda: read_remote_listener_status(paths).url)
         url, token = read_remote_listener_status(paths).url, read_token(paths.stream_token)
-        async with Watcher(lambda: ConnectionTarget(url, token, pinned=other)) as watcher:
+        async with RecordingClient(lambda: ConnectionTarget(url, token, pinned=other)) as watcher:
             await until(lambda: watcher.reasons)
         assert (
             "certificate is not trusted: it differs from the one that you acc" in watcher.reasons[0]
         )
         assert "invite you again" in watcher.reasons[0]
-        async with Watcher(lambda: ConnectionTarget(url, token)) as watcher:
+        async with RecordingClient(lambda: ConnectionTarget(url, token)) as watcher:
             await until(lambda: watcher.reasons)
         assert (
             "self-signed certificate; to trust it, get an invitation from the engine"
@@ -97,7 +99,7 @@ async def test_unauthenticated_remote_connections_leave_room_for_local_clients(
         await until(lambda: hub.counters.refused == 2)
 
         token = read_token(paths.stream_token)
-        async with Watcher(lambda: ConnectionTarget(hub.address, token)) as watcher:
+        async with RecordingClient(lambda: ConnectionTarget(hub.address, token)) as watcher:
             await until(lambda: watcher.state)
 
 

@@ -17,7 +17,7 @@ from engine.stream.remote_listener import (
 from tests.until import until
 
 
-class Door:
+class DelayedListener:
     """A listener whose address becomes available only after several attempts."""
 
     tls_address = ""
@@ -43,7 +43,7 @@ async def test_an_address_that_becomes_available_after_startup_is_bound(
     paths = DataPaths(tmp_path).make()
     request_remote_listener(paths, "10.0.0.1:8700")
 
-    letting = asyncio.create_task(manage_remote_listener(paths, ListenConfig(), Door(3)))
+    letting = asyncio.create_task(manage_remote_listener(paths, ListenConfig(), DelayedListener(3)))
     await until(lambda: read_remote_listener_status(paths).url == "wss://10.0.0.1:8700", 10)
 
     letting.cancel()

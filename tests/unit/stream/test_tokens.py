@@ -30,7 +30,7 @@ from engine.stream.wire import (
 )
 from tests.in_process import run_main
 
-pytestmark = pytest.mark.usefixtures("hurried")
+pytestmark = pytest.mark.usefixtures("fast_time")
 
 
 @pytest.fixture

@@ -19,7 +19,7 @@ from engine.telemetry.samples import HealthCheckResult, LogObservation, Observat
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.shop_stream import SHOP, SimulatedShop
 
-pytestmark = pytest.mark.usefixtures("hurried")
+pytestmark = pytest.mark.usefixtures("fast_time")
 LINKS = b"""link_requests_total{caller="orders",callee="payments"} 10
 link_requests_total{caller="orders",callee="unheard-of"} 10
 link_errors_total{caller="orders",callee="payments"} broken

@@ -16,7 +16,7 @@ from engine.telemetry.records import LogRecord
 from engine.telemetry.samples import LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.source_register import SourceRegister
-from tests.court import MANIFEST
+from tests.cluster_harness import MANIFEST
 
 AT = b"2026-05-27T01:50:36.912345678Z"
 FRAME = b"\tat shop.orders.pricing.DiscountRule.applyTo(DiscountRule.java:41)\n"

@@ -51,7 +51,7 @@ CALL = TraceSpan(
 )
 
 
-class Heard:
+class RecordedSources:
     """A process's telemetry sources, and everything that they emit."""
 
     def __init__(self, folder: Path, manifest: Manifest | None = FLEET) -> None:
@@ -82,7 +82,7 @@ class Heard:
 
 
 def test_services_are_known_by_any_spelling_of_their_names(tmp_path: Path) -> None:
-    heard = Heard(tmp_path)
+    heard = RecordedSources(tmp_path)
 
     heard.hear(
         MetricPoint(AT, "OrderService", "queue", 50.0),
@@ -102,7 +102,7 @@ def test_services_are_known_by_any_spelling_of_their_names(tmp_path: Path) -> No
 
 
 def test_errors_forwarded_by_a_proxy_are_attributed_to_its_upstream(tmp_path: Path) -> None:
-    heard = Heard(tmp_path)
+    heard = RecordedSources(tmp_path)
     handed_on = 'FastCGI sent in stderr: "PHP message: PHP Fatal error: no disk" while reading'
 
     heard.hear(LogRecord(AT, "web", "error", handed_on), LogRecord(AT, "web", "error", "my own"))
@@ -114,7 +114,7 @@ def test_errors_forwarded_by_a_proxy_are_attributed_to_its_upstream(tmp_path: Pa
 def test_a_stack_trace_forwarded_by_a_proxy_is_attributed_entirely_to_its_upstream(
     tmp_path: Path,
 ) -> None:
-    heard = Heard(tmp_path)
+    heard = RecordedSources(tmp_path)
     lines = (
         'FastCGI sent in stderr: "PHP message: PHP Fatal error: no options',
         "Stack trace:",
@@ -134,7 +134,7 @@ def test_a_stack_trace_forwarded_by_a_proxy_is_attributed_entirely_to_its_upstre
 def test_a_truncated_forwarded_message_does_not_swallow_the_proxys_own_lines(
     tmp_path: Path,
 ) -> None:
-    heard = Heard(tmp_path)
+    heard = RecordedSources(tmp_path)
     cut_off = 'FastCGI sent in stderr: "PHP message: ' + "no options " * 180
     own = "connect() failed (111: Connection refused) while connecting to upstream"
 
@@ -144,7 +144,7 @@ def test_a_truncated_forwarded_message_does_not_swallow_the_proxys_own_lines(
 
 
 def test_an_alert_that_has_ended_does_not_begin_again(tmp_path: Path) -> None:
-    heard = Heard(tmp_path)
+    heard = RecordedSources(tmp_path)
     heard.hear(AlertRecord(AT, "web", "Slow", False, "1"))
     heard.hear(AlertRecord(AT - 60, "web", "Slow", True, "1"))
 
@@ -156,7 +156,7 @@ def test_an_alert_that_has_ended_does_not_begin_again(tmp_path: Path) -> None:
 def test_telemetry_of_an_unknown_service_is_reported_once(
     tmp_path: Path,
 ) -> None:
-    heard = Heard(tmp_path)
+    heard = RecordedSources(tmp_path)
     with capture_logs() as told:
         heard.hear(MetricPoint(AT, "basket", "cpu", 1.0), MetricPoint(AT, "WEB", "cpu", 1.0))
         heard.hear(MetricPoint(AT, "basket", "cpu", 1.0))
@@ -166,7 +166,7 @@ def test_telemetry_of_an_unknown_service_is_reported_once(
 
 
 def test_diagnosis_remembers_metrics_and_spans_of_the_fleet_alone(tmp_path: Path) -> None:
-    heard = Heard(tmp_path)
+    heard = RecordedSources(tmp_path)
     heard.hear(
         MetricPoint(AT, "web", "cpu", 1.0),
         MetricPoint(AT, "web", "served", 1.0, MetricKind.COUNTER, "replica"),
@@ -185,7 +185,7 @@ def test_diagnosis_remembers_metrics_and_spans_of_the_fleet_alone(tmp_path: Path
 
 
 def test_without_a_manifest_service_names_are_left_unchanged(tmp_path: Path) -> None:
-    heard = Heard(tmp_path, manifest=None)
+    heard = RecordedSources(tmp_path, manifest=None)
     heard.hear(MetricPoint(AT, "OrderService", "queue", 50.0), CALL)
 
     assert heard.seen == [UsageObservation(AT_MS, "OrderService", SignalKind.QUEUE, 0.5)]

@@ -11,13 +11,15 @@ from engine.telemetry.history import History
 from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
 from engine.telemetry.samples import LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.little_system import CALLS, END_S, SERVICES, STEP_S, Trouble, records
+from tests.little_system import CALLS, END_S, SERVICES, STEP_S, ServiceFailure, records
 from tests.lived_run import FLEET
 
 
-@pytest.mark.parametrize("trouble", [Trouble("pay", "failing"), Trouble("shop", "way")])
+@pytest.mark.parametrize(
+    "trouble", [ServiceFailure("pay", "failing"), ServiceFailure("shop", "way")]
+)
 def test_a_detector_that_shares_the_history_finds_the_same_as_a_standalone_one(
-    trouble: Trouble,
+    trouble: ServiceFailure,
 ) -> None:
     history = History(SERVICES, CALLS)
     along, alone = (

@@ -14,7 +14,7 @@ from controlroom.window.captions import (
 )
 from controlroom.window.timeline import Timeline, TimelineMark
 from engine.stream.state import ScreenState, TimelineEntry
-from tests.story import START_MS, calm, story
+from tests.incident_states import START_MS, calm, story
 
 
 def told() -> tuple[Timeline, list[Cue]]:

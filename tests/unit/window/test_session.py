@@ -13,7 +13,7 @@ from engine.stream.connection import Connected, EventsReceived, ReconnectPending
 from engine.stream.recording import StreamRecording
 from engine.stream.state import ScreenState
 from engine.stream.wire import Lane, LaneEvent, StateSnapshot
-from tests import story
+from tests import incident_states
 from tests.window.rounds import FIVE, Writer
 
 START_S = 500.0
@@ -26,11 +26,13 @@ def recording(*, lying: bool = False) -> StreamRecording:
         writer.lie(ROUND_S, 113, FIVE[3])
     else:
         writer.round(ROUND_S, 113, FIVE[3], view=3)
-    frames = story.story()
+    frames = incident_states.story()
     return StreamRecording(
         "ledger.sqlite",
         tuple(
-            recorded.RecordedState(int((START_S + (it.at_ms - story.START_MS) / 1000) * 1e9), it)
+            recorded.RecordedState(
+                int((START_S + (it.at_ms - incident_states.START_MS) / 1000) * 1e9), it
+            )
             for it in frames
         ),
         tuple(sent.event for sent in writer.records),
@@ -73,7 +75,9 @@ def test_messages_of_a_recording_are_in_the_frame() -> None:
 def test_a_live_window_shows_what_came_a_little_later() -> None:
     session = Session()
     session.take(
-        [StateReceived(StateSnapshot(1, 1, story.calm()), int(100e9))], [Connected("ws://")], 100.0
+        [StateReceived(StateSnapshot(1, 1, incident_states.calm()), int(100e9))],
+        [Connected("ws://")],
+        100.0,
     )
     writer = Writer()
     writer.round(40.0, 112, FIVE[0])
@@ -82,7 +86,7 @@ def test_a_live_window_shows_what_came_a_little_later() -> None:
 
     frame, _ = session.frame(100.2 + BEHIND_S, 800, 600)
 
-    assert frame.state == story.calm()
+    assert frame.state == incident_states.calm()
     assert session.timeline.messages_lost == 7
     assert session.timeline.counted == len(writer.records)
     later, _ = session.frame(100.2 + BEHIND_S + LATE_S + 0.1, 800, 600)
@@ -92,7 +96,9 @@ def test_a_live_window_shows_what_came_a_little_later() -> None:
 def test_another_engine_does_not_confuse_the_clock() -> None:
     session = Session()
     for epoch in (1, 2):
-        received = StateReceived(StateSnapshot(epoch, 1, story.calm()), int(epoch * 100e9))
+        received = StateReceived(
+            StateSnapshot(epoch, 1, incident_states.calm()), int(epoch * 100e9)
+        )
         session.take(
             [received], [ReconnectPending("gone", 0, 1), Connected("ws://")], epoch * 100.0
         )

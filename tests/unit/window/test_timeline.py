@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from controlroom.window.timeline import MAX_FLIGHT_S, Timeline
 from engine.core.types import AgentId, AuthorId, TraceEvent
 from engine.stream.state import ScreenState
-from tests.story import story
+from tests.incident_states import story
 
 A, B = AgentId(AuthorId("detection-1")), AgentId(AuthorId("diagnosis-1"))
 

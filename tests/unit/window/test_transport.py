@@ -4,7 +4,7 @@ import pytest
 
 from controlroom.window.timeline import Timeline
 from controlroom.window.transport import BEHIND_S, LEAD_S, SPEEDS, Mode, Transport
-from tests.story import START_MS, story
+from tests.incident_states import START_MS, story
 
 
 def recorded() -> Timeline:

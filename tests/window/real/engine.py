@@ -28,7 +28,7 @@ from engine.stream.remote import RemoteEngine
 from engine.stream.saved_engines import SavedEngine
 from engine.stream.state import ScreenState
 from engine.stream.wire import CommandReply, Lane, LaneEvent, SignedCommand
-from tests import story
+from tests import incident_states
 
 if TYPE_CHECKING:
     from engine.stream.deploy_commands import DeployCommand
@@ -45,7 +45,7 @@ class LiveEngine:
         self.key = Ed25519Signer.load_or_create(self.paths.operator_key)
         members = tuple(
             AgentMember(AgentId(AuthorId(name)), AgentRole(role), bytes([place]) * 32)
-            for place, (name, role) in enumerate(story.AGENTS.items())
+            for place, (name, role) in enumerate(incident_states.AGENTS.items())
         )
         operators = {AuthorId("anna"): self.key.public_key}
         digests = (NO_DIGEST, NO_DIGEST, NO_DIGEST)

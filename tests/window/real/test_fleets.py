@@ -9,7 +9,7 @@ from pytestqt.qtbot import QtBot
 
 from controlroom.shared.fleet_poller import FleetEndpoint, FleetPoller
 from controlroom.window.qt.fleets import FleetsWindow
-from tests import story
+from tests import incident_states
 from tests.console.test_console import waiting_plan
 from tests.window.real.engine import LiveEngine
 
@@ -22,13 +22,14 @@ def test_the_worst_fleet_is_listed_first_and_opens(qtbot: QtBot, tmp_path: Path)
     known = [FleetEndpoint(name, name, engine.place) for name, engine in engines.items()]
     opened: list[str] = []
     window = FleetsWindow(
-        FleetPoller(lambda: known, lambda: story.START_MS), lambda it: opened.append(it.name)
+        FleetPoller(lambda: known, lambda: incident_states.START_MS),
+        lambda it: opened.append(it.name),
     )
     qtbot.addWidget(window)
     for engine in engines.values():
         engine.start()
     try:
-        engines["books"].publish(story.calm())
+        engines["books"].publish(incident_states.calm())
         engines["shop"].publish(waiting_plan())
         window.begin()
 

@@ -23,7 +23,7 @@ from engine.stream.deploy_commands import DeployCommand, DeployVerb
 from engine.stream.drill_commands import DrillCommand
 from engine.stream.recording import RecordedState, StreamRecording
 from engine.stream.state import DrillRow, ScreenState
-from tests import story
+from tests import incident_states
 from tests.console.test_deploy_mode import PLAN, row
 from tests.window.real.engine import LiveEngine
 from tests.window.rounds import FIVE, Writer
@@ -38,7 +38,7 @@ def recording() -> StreamRecording:
     """Return the whole incident, with a round of messages before and after it."""
     writer = Writer()
     writer.round(START_S + 0.5, 112, FIVE[3], view=3)
-    frames = story.story()
+    frames = incident_states.story()
     first = frames[0].at_ms
     return StreamRecording(
         "ledger.sqlite",
@@ -356,10 +356,15 @@ def engine(tmp_path: Path) -> Generator[LiveEngine]:
 
 
 def waiting_plan() -> ScreenState:
-    state = story.calm()
-    for step in (story.failing, story.opened, story.corroborated, story.diagnosed):
+    state = incident_states.calm()
+    for step in (
+        incident_states.failing,
+        incident_states.opened,
+        incident_states.corroborated,
+        incident_states.diagnosed,
+    ):
         state = step(state)
-    return story.proposed(state, ask=True)
+    return incident_states.proposed(state, ask=True)
 
 
 def test_without_an_engine_it_waits_visibly_and_then_connects(
@@ -372,14 +377,14 @@ def test_without_an_engine_it_waits_visibly_and_then_connects(
     assert "Waiting for an engine" in str(card.rows)
 
     engine.start()
-    engine.publish(story.calm())
-    qtbot.waitUntil(lambda: window.session.store.live == story.calm(), timeout=WITHIN_MS)
+    engine.publish(incident_states.calm())
+    qtbot.waitUntil(lambda: window.session.store.live == incident_states.calm(), timeout=WITHIN_MS)
     qtbot.waitUntil(lambda: window.panels.notices.card is None, timeout=WITHIN_MS)
 
 
 def test_messages_of_the_trace_are_drawn(qtbot: QtBot, engine: LiveEngine, opened: Opens) -> None:
     engine.start()
-    engine.publish(story.calm())
+    engine.publish(incident_states.calm())
     window = opened(WindowOptions(place=engine.place))
     qtbot.waitUntil(lambda: not window.session.store.is_empty, timeout=WITHIN_MS)
 
@@ -411,13 +416,13 @@ def test_a_plan_is_approved_by_key_after_one_question(
     qtbot.waitUntil(lambda: len(engine.commands) == 1, timeout=WITHIN_MS)
     (approved,) = engine.commands
     assert isinstance(approved, PlanApproved)
-    assert approved.plan.hex() == story.PLAN
+    assert approved.plan.hex() == incident_states.PLAN
     qtbot.waitUntil(lambda: "sent to the ledger" in window.toast.text(), timeout=WITHIN_MS)
 
 
 def test_enter_is_the_safe_answer(qtbot: QtBot, engine: LiveEngine, opened: Opens) -> None:
     engine.start()
-    engine.publish(story.calm())
+    engine.publish(incident_states.calm())
     window = opened(WindowOptions(place=engine.place))
     qtbot.waitUntil(lambda: window.session.store.live.swarm is not None, timeout=WITHIN_MS)
 
@@ -482,7 +487,7 @@ def test_a_drill_is_chosen_confirmed_and_started(
 ) -> None:
     engine.start()
     offered = DrillRow(running=False, offers=("kill-payments it dies", "quiet nothing is broken"))
-    engine.publish(replace(story.calm(), drill=offered))
+    engine.publish(replace(incident_states.calm(), drill=offered))
     window = opened(WindowOptions(place=engine.place))
     qtbot.waitUntil(lambda: window.session.store.live.drill is not None, timeout=WITHIN_MS)
 
@@ -500,7 +505,9 @@ def test_a_drill_is_chosen_confirmed_and_started(
     qtbot.waitUntil(lambda: "drill sent" in window.toast.text(), timeout=WITHIN_MS)
 
     over = replace(offered, last="✓ passed  quiet")
-    engine.publish(replace(story.calm(), at_ms=story.START_MS + 100, drill=over))
+    engine.publish(
+        replace(incident_states.calm(), at_ms=incident_states.START_MS + 100, drill=over)
+    )
     qtbot.waitUntil(lambda: "✓ passed" in window.toast.text(), timeout=WITHIN_MS)
 
 
@@ -509,7 +516,7 @@ def test_the_deploy_drawer_sends_the_same_commands_as_the_console(
 ) -> None:
     engine.start()
     rows = {it.environment: it for it in (row("local", plan=PLAN), row("prod", good=3))}
-    engine.publish(replace(story.calm(), deploys=rows))
+    engine.publish(replace(incident_states.calm(), deploys=rows))
     window = opened(WindowOptions(place=engine.place))
     qtbot.waitUntil(lambda: bool(window.session.store.live.deploys), timeout=WITHIN_MS)
     drawer = window.panels.deploys

@@ -11,7 +11,7 @@ from controlroom.window.scene.messages import MessageTable
 from controlroom.window.scene.model import SceneModel
 from controlroom.window.scene.traffic import beads, beads_of
 from engine.stream.state import AgentRow, Health, LinkRow
-from tests import story
+from tests import incident_states
 from tests.window.rounds import Writer
 
 EYE = overview(1280, 720)
@@ -26,7 +26,7 @@ def test_the_drawn_messages_represent_every_record_in_flight() -> None:
         name: AgentRow(name, "detection", Health.OK, name == MANY[0], 0, 1, "idle", "", 0, 0.0)
         for name in MANY
     }
-    scene.show(19.0, replace(story.calm(), agents=agents))
+    scene.show(19.0, replace(incident_states.calm(), agents=agents))
     scene.hear(writer.records)
     whole = MessageTable({name: i for i, name in enumerate(MANY)}, range(len(MANY)))
     whole.take(writer.records)

@@ -18,7 +18,7 @@ from controlroom.window.scene.model import SceneFrame, SceneModel
 from controlroom.window.scene.offscreen import ImageArray, OffscreenRenderer
 from controlroom.window.scene.palette import BAD, CONFLICT_COLOUR, GOLD, OK
 from engine.stream.state import Health, ScreenState
-from tests.story import calm, failing
+from tests.incident_states import calm, failing
 from tests.window.rounds import FIVE, Writer
 from tests.window.scene.test_recorded import Played
 

@@ -13,7 +13,16 @@ from engine.telemetry.recording import TelemetryRecording, known_at_s
 from engine.telemetry.records import LogRecord, MetricPoint, TraceSpan
 from lab.evaluation.method_types import ReplayAlarm
 from lab.evaluation.own_detector import MultiServiceDetector
-from tests.little_system import CALLS, END_S, ONSET_S, SERVICES, STEP_S, Record, Trouble, records
+from tests.little_system import (
+    CALLS,
+    END_S,
+    ONSET_S,
+    SERVICES,
+    STEP_S,
+    Record,
+    ServiceFailure,
+    records,
+)
 
 Told = Iterable[Record]
 
@@ -116,11 +125,14 @@ def test_exceptions_that_appear_only_in_logs_are_detected(
 
 
 KINDS: dict[str, tuple[str, Callable[[], Told]]] = {
-    "network delay": ("store", lambda: records(Trouble("store", "way"))),
-    "cpu": ("pay", lambda: records(Trouble("pay", "hot"))),
-    "cpu, metrics only": ("pay", lambda: records(Trouble("pay", "hot"), spans=False, logs=False)),
-    "wrong configuration": ("pay", lambda: records(Trouble("pay", "failing"))),
-    "calls that went missing": ("shop", lambda: records(Trouble("shop", "mute"))),
+    "network delay": ("store", lambda: records(ServiceFailure("store", "way"))),
+    "cpu": ("pay", lambda: records(ServiceFailure("pay", "hot"))),
+    "cpu, metrics only": (
+        "pay",
+        lambda: records(ServiceFailure("pay", "hot"), spans=False, logs=False),
+    ),
+    "wrong configuration": ("pay", lambda: records(ServiceFailure("pay", "failing"))),
+    "calls that went missing": ("shop", lambda: records(ServiceFailure("shop", "mute"))),
     "killed": ("pay", lambda: killed("pay")),
     "memory": ("search", lambda: using_up("search", "memory_mib")),
     "disk": ("store", lambda: using_up("store", "disk_used_bytes")),

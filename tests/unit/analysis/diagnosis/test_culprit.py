@@ -8,7 +8,7 @@ from engine.analysis.diagnosis.finding import find_root_cause
 from engine.analysis.diagnosis.onset import onset_s
 from engine.telemetry.context import ChangeEvent, ExternalPage
 from engine.telemetry.history import History
-from tests.little_system import END_S, ONSET_S, Trouble, history
+from tests.little_system import END_S, ONSET_S, ServiceFailure, history
 
 POOL = "@@ pool.py @@\n-    max_connections = 50\n+    max_connections = 2\n-    timeout = 5\n+    timeout = 1"
 TIDY = "@@ view.py @@\n-    total = cart.total()\n-    return render(total)\n+    shown = cart.total()\n+    return render(shown)"
@@ -26,8 +26,8 @@ def deploy(
     ]
 
 
-def blamed(*changes: list[ChangeEvent], trouble: Trouble | None = None) -> str | None:
-    seen = history(trouble or Trouble("pay", "slow"))
+def blamed(*changes: list[ChangeEvent], trouble: ServiceFailure | None = None) -> str | None:
+    seen = history(trouble or ServiceFailure("pay", "slow"))
     seen.changes = tuple(change for pair in changes for change in pair)
     found = find_root_cause(seen, PAGE.at_s, END_S, PAGE, told=False)
     began_s = onset_s(seen, found.ranking.suspects, PAGE, found.stretch)
@@ -107,7 +107,7 @@ def test_a_library_upgrade_is_blamed_if_the_alert_names_the_library() -> None:
     bump = "-  example.org/wire/protobuf v1.31\n+  example.org/wire/protobuf v1.34"
 
     def with_page(summary: str) -> str | None:
-        seen = history(Trouble("pay", "slow"))
+        seen = history(ServiceFailure("pay", "slow"))
         seen.changes = tuple(deploy(ONSET_S - 40, "pay", "bump", bump, "go.mod"))
         page = ExternalPage(PAGE.at_s, PAGE.service, PAGE.metric, summary)
         found = find_root_cause(seen, page.at_s, END_S, page, told=False)

@@ -8,13 +8,13 @@ from engine.analysis.diagnosis.finding import RootCauseResult, find_root_cause
 from engine.analysis.diagnosis.skipped_work import LINES
 from engine.telemetry.context import ExternalPage
 from engine.telemetry.records import LogRecord, MetricPoint
-from tests.little_system import END_S, ONSET_S, SERVICES, STEP_S, Record, Trouble, history
+from tests.little_system import END_S, ONSET_S, SERVICES, STEP_S, Record, ServiceFailure, history
 
 BELOW = [name for name in SERVICES if name != "front"]
 CALLING = ["front", "shop"]
 
 
-def found(trouble: Trouble, seed: int = 1) -> RootCauseResult:
+def found(trouble: ServiceFailure, seed: int = 1) -> RootCauseResult:
     return find_root_cause(history(trouble, seed), ONSET_S, END_S, None, told=True)
 
 
@@ -25,7 +25,7 @@ def grounds(finding: RootCauseResult) -> set[EvidenceKind]:
 @pytest.mark.parametrize("seed", [1, 2])
 @pytest.mark.parametrize("service", SERVICES)
 def test_a_slow_service_is_the_cause_and_not_its_waiting_callers(service: str, seed: int) -> None:
-    finding = found(Trouble(service, "slow"), seed)
+    finding = found(ServiceFailure(service, "slow"), seed)
 
     assert finding.ranking.suspects[0].service == service
     assert EvidenceKind.TIME in grounds(finding)
@@ -34,7 +34,7 @@ def test_a_slow_service_is_the_cause_and_not_its_waiting_callers(service: str, s
 
 @pytest.mark.parametrize("service", BELOW)
 def test_metrics_alone_identify_the_slow_service(service: str) -> None:
-    seen = history(Trouble(service, "hot"), spans=False, logs=False)
+    seen = history(ServiceFailure(service, "hot"), spans=False, logs=False)
 
     assert (
         find_root_cause(seen, ONSET_S, END_S, None, told=True).ranking.suspects[0].service
@@ -44,12 +44,12 @@ def test_metrics_alone_identify_the_slow_service(service: str) -> None:
 
 @pytest.mark.parametrize("service", BELOW)
 def test_latency_on_all_links_of_a_service_is_attributed_to_that_service(service: str) -> None:
-    assert found(Trouble(service, "way")).ranking.suspects[0].service == service
+    assert found(ServiceFailure(service, "way")).ranking.suspects[0].service == service
 
 
 @pytest.mark.parametrize("service", SERVICES)
 def test_a_failing_service_is_identified_by_its_errors_and_its_log(service: str) -> None:
-    finding = found(Trouble(service, "failing"))
+    finding = found(ServiceFailure(service, "failing"))
 
     assert finding.ranking.suspects[0].service == service
     assert {EvidenceKind.FAILURES, EvidenceKind.LINES} <= grounds(finding)
@@ -61,7 +61,7 @@ def test_a_failing_service_is_identified_by_its_errors_and_its_log(service: str)
 
 @pytest.mark.parametrize("service", CALLING)
 def test_a_service_that_stops_calling_is_identified_by_the_missing_calls(service: str) -> None:
-    finding = found(Trouble(service, "mute"))
+    finding = found(ServiceFailure(service, "mute"))
 
     assert finding.ranking.suspects[0].service == service
     assert EvidenceKind.MISSING in grounds(finding)
@@ -80,7 +80,9 @@ def test_a_false_alert_yields_no_suspects(seed: int) -> None:
 def test_an_alert_is_traced_to_a_dependency_of_the_alerting_service() -> None:
     page = ExternalPage(ONSET_S + 60, "front", "request_latency_ms")
 
-    finding = find_root_cause(history(Trouble("store", "slow")), page.at_s, END_S, page, told=False)
+    finding = find_root_cause(
+        history(ServiceFailure("store", "slow")), page.at_s, END_S, page, told=False
+    )
 
     assert finding.ranking.suspects[0].service == "store"
     assert finding.ranking.suspects[0].reasons[0].signal
@@ -94,7 +96,7 @@ def test_a_drop_in_availability_is_detected_like_a_rise_in_other_metrics() -> No
             )
         return record
 
-    seen = history(Trouble("pay", "failing"), 1, as_availability, spans=False, logs=False)
+    seen = history(ServiceFailure("pay", "failing"), 1, as_availability, spans=False, logs=False)
 
     assert (
         find_root_cause(seen, ONSET_S, END_S, None, told=True).ranking.suspects[0].service == "pay"
@@ -102,7 +104,7 @@ def test_a_drop_in_availability_is_detected_like_a_rise_in_other_metrics() -> No
 
 
 def test_services_that_are_only_affected_are_ruled_out() -> None:
-    finding = found(Trouble("pay", "slow"))
+    finding = found(ServiceFailure("pay", "slow"))
 
     assert "search" in {suspect.service for suspect in finding.ruled_out} or not finding.ruled_out
     assert "pay" not in {suspect.service for suspect in finding.ruled_out}
@@ -119,7 +121,7 @@ def test_undeclared_counters_are_evaluated_by_their_rate() -> None:
             return MetricPoint(record.t, record.service, "io_errors_total", value)
         return record
 
-    seen = history(Trouble(), 1, counting, spans=False, logs=False)
+    seen = history(ServiceFailure(), 1, counting, spans=False, logs=False)
     ranking = find_root_cause(seen, ONSET_S, END_S, None, told=True).ranking
 
     errors = [s.service for s in ranking.suspects if any("errors" in r.signal for r in s.reasons)]
@@ -141,7 +143,7 @@ def test_a_service_uncorrelated_with_the_alert_is_not_blamed() -> None:
                 return MetricPoint(record.t, record.service, record.metric, 100.0 + 40.0 * steps)
         return record
 
-    seen = history(Trouble(), 1, restless, spans=False, logs=False)
+    seen = history(ServiceFailure(), 1, restless, spans=False, logs=False)
     page = ExternalPage(ONSET_S + 60, "front", "request_latency_ms")
 
     suspects = find_root_cause(seen, page.at_s, END_S, page, told=False).ranking.suspects
@@ -162,7 +164,7 @@ def test_silently_skipped_work_shows_as_fewer_log_lines_per_request(
         return record
 
     suspect = find_root_cause(
-        history(Trouble(), seed, terse), ONSET_S, END_S, None, told=True
+        history(ServiceFailure(), seed, terse), ONSET_S, END_S, None, told=True
     ).ranking
 
     assert suspect.suspects[0].service == "pay"

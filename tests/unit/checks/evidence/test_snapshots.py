@@ -41,7 +41,7 @@ from engine.core.types import EvidenceSaved, Operation
 from engine.server import evidence_recorder
 from engine.server.evidence_intake import EvidenceIntake
 from engine.server.evidence_recorder import EvidenceRecorder, MachineView
-from tests.court import ACTUATOR, CHECKOUT, Court, restart
+from tests.cluster_harness import ACTUATOR, CHECKOUT, ClusterHarness, restart
 
 SECRET = "correct-horse-battery"
 FINDING = CheckFinding(
@@ -74,8 +74,8 @@ needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="reading other process
 class Ledger:
     """A reporter that applies operations to a real state machine."""
 
-    def __init__(self, court: Court) -> None:
-        self._court = court
+    def __init__(self, harness: ClusterHarness) -> None:
+        self._court = harness
         self.applied: list[Operation] = []
 
     async def submit(self, operations: Sequence[Operation]) -> int:
@@ -190,9 +190,9 @@ async def test_a_read_that_hangs_delays_the_action_only_until_the_limit(
 async def test_an_opened_incident_gets_one_snapshot_in_the_store_and_the_ledger(
     tmp_path: Path,
 ) -> None:
-    court, bus = Court(), MemoryBus()
-    ledger, intake = Ledger(court), EvidenceIntake(tmp_path / "ledger.sqlite", court.council)
-    court.open()
+    harness, bus = ClusterHarness(), MemoryBus()
+    ledger, intake = Ledger(harness), EvidenceIntake(tmp_path / "ledger.sqlite", harness.council)
+    harness.open()
     # The directory does not exist, so the actuator can write nothing, as on a full disk.
     recorder = recorder_of(tmp_path / "missing")
     async with asyncio.TaskGroup() as tasks:
@@ -212,14 +212,14 @@ async def test_an_opened_incident_gets_one_snapshot_in_the_store_and_the_ledger(
 async def test_an_undelivered_snapshot_survives_a_restart_and_a_foreign_one_is_refused(
     tmp_path: Path,
 ) -> None:
-    court, bus, own = Court(), MemoryBus(), tmp_path / "actuator"
+    harness, bus, own = ClusterHarness(), MemoryBus(), tmp_path / "actuator"
     own.mkdir()
     SnapshotStore(own).save(encode_snapshot(replace(EMPTY, node="north")))
     SnapshotStore(own).save(encode_snapshot(EMPTY))
     async with asyncio.TaskGroup() as tasks:
         running = [
-            tasks.create_task(EvidenceIntake(tmp_path / "ledger.sqlite", court.council).run(bus)),
-            tasks.create_task(recorder_of(own).run(bus, ACTUATOR, Ledger(court), lambda: True)),
+            tasks.create_task(EvidenceIntake(tmp_path / "ledger.sqlite", harness.council).run(bus)),
+            tasks.create_task(recorder_of(own).run(bus, ACTUATOR, Ledger(harness), lambda: True)),
         ]
         await until(lambda: len(list(SnapshotStore(own).read())) < 2)
         for task in running:

@@ -32,7 +32,7 @@ from engine.remediation.orchestrators.discovered import DiscoveredService
 from engine.remediation.resources.bindings import Kubernetes
 from engine.stream.hub import Hub
 from engine.stream.wire import CommandReply, SignedCommand
-from tests.story import calm
+from tests.incident_states import calm
 
 ROOT = Path(__file__).resolve().parents[4]
 

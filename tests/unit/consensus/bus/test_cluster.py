@@ -11,7 +11,7 @@ from engine.consensus.bus.nkey import BusKey, publish_bus_key
 from engine.consensus.cluster import genesis as genesis_file
 from engine.core.codec import Malformed
 from engine.core.paths import DataPaths
-from tests.court import Court
+from tests.cluster_harness import ClusterHarness
 
 PEERS = (("b.example", 6222), ("c.example", 6222))
 
@@ -19,8 +19,8 @@ PEERS = (("b.example", 6222), ("c.example", 6222))
 @pytest.fixture
 def paths(tmp_path: Path) -> DataPaths:
     paths = DataPaths(tmp_path / "run", tmp_path / "own").make()
-    genesis_file.write(Court().genesis, paths.genesis)
-    for member in bus_members(Court().genesis):
+    genesis_file.write(ClusterHarness().genesis, paths.genesis)
+    for member in bus_members(ClusterHarness().genesis):
         publish_bus_key(paths.bus_member(member), BusKey(tmp_path / f"{member}.key"))
     return paths
 
@@ -38,7 +38,7 @@ async def test_every_member_connects_with_its_own_key_and_permissions(paths: Dat
     settings = configured(await prepare_server(paths, place("bus-1"), 0.0))
 
     users = settings["authorization"]["users"]
-    assert len(users) == len(bus_members(Court().genesis))
+    assert len(users) == len(bus_members(ClusterHarness().genesis))
     for user in users:
         assert set(user) == {"nkey", "permissions"}
         assert user["permissions"]["publish"]["allow"]

@@ -26,7 +26,7 @@ from engine.core.paths import DataPaths
 from engine.core.signing import Ed25519Signer
 from engine.core.types import AuthorId
 from engine.incidents.replay import read_bootstrap_files
-from tests.court import SHOP, signer_of
+from tests.cluster_harness import SHOP, signer_of
 
 OPERATOR = AuthorId("operator")
 AGENTS = [AuthorId(agent) for agent, _ in agent_roster(5)]

@@ -8,7 +8,7 @@ from engine.consensus.cluster.epoch_changes import EpochChanges
 from engine.consensus.cluster.epoch_config import cluster_checkpoint_period
 from engine.core.codec import encode
 from engine.core.types import CatalogueUpgraded, CommandId
-from tests.court import MANIFEST, OPERATOR, VERIFIER, Court
+from tests.cluster_harness import MANIFEST, OPERATOR, VERIFIER, ClusterHarness
 
 PINNED = [
     (1, "ac7664ea97a0b1b8547b036d"),
@@ -28,7 +28,7 @@ def test_no_catalogue_changes_its_digest() -> None:
 @pytest.mark.parametrize("older", RELEASED[:-1], ids=lambda it: f"format-{it.fold}")
 def test_every_older_catalogue_upgrades_to_the_newest(older: Catalogue) -> None:
     genesis = msgspec.structs.replace(
-        Court().genesis, catalogue=older.digest, manifest=MANIFEST.digest_in(older.fold)
+        ClusterHarness().genesis, catalogue=older.digest, manifest=MANIFEST.digest_in(older.fold)
     )
     changes = EpochChanges(genesis, VERIFIER, cluster_checkpoint_period(genesis))
 

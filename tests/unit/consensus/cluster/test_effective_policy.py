@@ -39,7 +39,7 @@ from engine.core.types import (
     ServiceName,
     TruncatedBlastRadius,
 )
-from tests.court import (
+from tests.cluster_harness import (
     AGENTS,
     MANIFEST,
     OPERATOR,
@@ -47,7 +47,7 @@ from tests.court import (
     PAYMENTS,
     SHOP,
     VERIFIER,
-    Court,
+    ClusterHarness,
     restart,
 )
 
@@ -61,21 +61,21 @@ def command(name: str = "c") -> CommandId:
     return CommandId(name)
 
 
-def changes(court: Court | None = None) -> EpochChanges:
-    genesis = (court or Court()).genesis
+def changes(harness: ClusterHarness | None = None) -> EpochChanges:
+    genesis = (harness or ClusterHarness()).genesis
     return EpochChanges(genesis, VERIFIER, cluster_checkpoint_period(genesis))
 
 
 def first_changes() -> EpochChanges:
     genesis = msgspec.structs.replace(
-        Court().genesis, catalogue=FIRST.digest, manifest=MANIFEST.digest_in(1)
+        ClusterHarness().genesis, catalogue=FIRST.digest, manifest=MANIFEST.digest_in(1)
     )
     return EpochChanges(genesis, VERIFIER, cluster_checkpoint_period(genesis))
 
 
 def law(counted: EpochChanges, constitution):
     return effective_policy_of(
-        constitution, initial_effective_policy(Court().genesis, DRILL_RULES, MANIFEST)
+        constitution, initial_effective_policy(ClusterHarness().genesis, DRILL_RULES, MANIFEST)
     )
 
 
@@ -117,8 +117,8 @@ def test_a_cluster_from_a_later_release_is_rejected_with_the_fix() -> None:
 
 
 def test_a_replica_that_does_not_support_the_next_epoch_does_not_start_it() -> None:
-    court = Court()
-    counted = changes(court)
+    harness = ClusterHarness()
+    counted = changes(harness)
     counted.order(1, OPERATOR, 0, CatalogueUpgraded(command(), encode(NEWEST)))
     counted.order(1, OPERATOR, 0, FleetReplaced(command(), encode(SMALLER)))
     charter = counted.charter(bytes(32))
@@ -271,23 +271,25 @@ def test_a_single_agent_or_an_invalid_name_adds_no_service() -> None:
 
 
 def test_an_operator_is_added_with_a_role_and_revoked_again() -> None:
-    court = Court()
-    assert court.say(OPERATOR, court.appointed(GRACE, OperatorRole.ANSWER))[0].kind == "appointed"
-    charter = court.begin_epoch()
+    harness = ClusterHarness()
+    assert (
+        harness.say(OPERATOR, harness.appointed(GRACE, OperatorRole.ANSWER))[0].kind == "appointed"
+    )
+    charter = harness.begin_epoch()
 
     assert GRACE in charter.operators
-    assert not court.council.law.lets(GRACE, OperatorRole.RESPOND)
-    assert court.council.law.lets(OPERATOR, OperatorRole.GOVERN)
+    assert not harness.council.law.lets(GRACE, OperatorRole.RESPOND)
+    assert harness.council.law.lets(OPERATOR, OperatorRole.GOVERN)
 
-    court.say(OPERATOR, KeyRevoked(court.command(), GRACE))
-    court.say(OPERATOR, KeyRevoked(court.command(), OTHER_OPERATOR))
-    assert set(court.begin_epoch().operators) == {OPERATOR}
+    harness.say(OPERATOR, KeyRevoked(harness.command(), GRACE))
+    harness.say(OPERATOR, KeyRevoked(harness.command(), OTHER_OPERATOR))
+    assert set(harness.begin_epoch().operators) == {OPERATOR}
 
 
 def test_a_process_that_acts_for_users_has_a_key_but_no_vote() -> None:
-    court = Court()
-    court.say(OPERATOR, court.appointed(GRACE, None))
-    charter = court.begin_epoch()
+    harness = ClusterHarness()
+    harness.say(OPERATOR, harness.appointed(GRACE, None))
+    charter = harness.begin_epoch()
 
     assert GRACE in charter.author_keys()
     assert GRACE not in charter.operators

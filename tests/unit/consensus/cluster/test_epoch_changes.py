@@ -21,24 +21,32 @@ from engine.consensus.cluster.policy import (
 )
 from engine.core.codec import Malformed, decode, digest_of, encode
 from engine.core.types import AgentId, AgentKeyReplaced, AuthorId, CommandId, Policy, PolicyChanged
-from tests.court import AGENTS, COMMUNICATION, DETECTION, OPERATOR, VERIFIER, Court, signer_of
+from tests.cluster_harness import (
+    AGENTS,
+    COMMUNICATION,
+    DETECTION,
+    OPERATOR,
+    VERIFIER,
+    ClusterHarness,
+    signer_of,
+)
 
 PERIOD = 64
 
 
 def changes() -> EpochChanges:
-    return EpochChanges(Court().genesis, VERIFIER, PERIOD)
+    return EpochChanges(ClusterHarness().genesis, VERIFIER, PERIOD)
 
 
 def order(
     agent: AgentId = COMMUNICATION, key: str = "successor", epoch: int = 0
 ) -> AgentKeyReplaced:
-    constitution = msgspec.structs.replace(Court().genesis, epoch=epoch)
+    constitution = msgspec.structs.replace(ClusterHarness().genesis, epoch=epoch)
     signer = signer_of(AuthorId(f"{agent} {key}"))
     # The proof of key possession names the cluster, whichever epoch it is for.
     changed = EpochConfig(
         **{name: getattr(constitution, name) for name in constitution.__struct_fields__},
-        founded=Court().genesis.cluster, after=0, begins=Court().genesis.cluster,
+        founded=ClusterHarness().genesis.cluster, after=0, begins=ClusterHarness().genesis.cluster,
     )  # fmt: skip
     return AgentKeyReplaced(
         CommandId(f"{agent} {key}"), agent, signer.public_key, claim(agent, changed, signer)
@@ -140,7 +148,7 @@ def test_the_number_of_changes_per_epoch_is_limited() -> None:
 
 
 def test_the_next_epoch_config_changes_only_the_key() -> None:
-    counted, genesis = changes(), Court().genesis
+    counted, genesis = changes(), ClusterHarness().genesis
     counted.order(1, OPERATOR, 0, order())
     chain = bytes(range(32))
 
@@ -175,7 +183,7 @@ def test_a_key_of_an_older_epoch_cannot_be_reused() -> None:
     counted = changes()
     counted.order(1, OPERATOR, 0, order())
     following = counted.following(counted.charter(bytes(32)))
-    old = Court().genesis.agent_keys()[COMMUNICATION]
+    old = ClusterHarness().genesis.agent_keys()[COMMUNICATION]
 
     assert old in following.used
     back = msgspec.structs.replace(order(epoch=1), public_key=old)
@@ -195,7 +203,7 @@ def configured(rules: Rules = CAREFUL, command: str = "careful") -> PolicyChange
 
 
 def test_a_policy_change_updates_the_epoch_config_and_keeps_the_keys() -> None:
-    counted, genesis = changes(), Court().genesis
+    counted, genesis = changes(), ClusterHarness().genesis
     assert counted.order(1, OPERATOR, 0, configured()) == ""
 
     charter = counted.charter(bytes(32))
@@ -219,7 +227,7 @@ def test_a_policy_and_a_key_change_in_one_epoch() -> None:
 
     assert charter.rules == CAREFUL
     assert charter.agent_keys()[COMMUNICATION] == order().public_key
-    assert describe_epoch_changes(charter, Court().genesis, DRILL_RULES) == (
+    assert describe_epoch_changes(charter, ClusterHarness().genesis, DRILL_RULES) == (
         "new key for communication-1; policy limits.attempts 2 (was 4), limits.repeats 2 (was 1)"
     )
 
@@ -247,8 +255,8 @@ def test_the_last_policy_change_wins_and_a_change_can_be_withdrawn() -> None:
     assert counted.order(3, OPERATOR, 0, configured(DRILL_RULES)) == ""
 
     charter = counted.charter(bytes(32))
-    assert charter.policy == Court().genesis.policy
-    assert describe_epoch_changes(charter, Court().genesis, DRILL_RULES) == (
+    assert charter.policy == ClusterHarness().genesis.policy
+    assert describe_epoch_changes(charter, ClusterHarness().genesis, DRILL_RULES) == (
         "the pending changes were reverted"
     )
 

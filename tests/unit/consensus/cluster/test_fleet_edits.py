@@ -16,7 +16,7 @@ from engine.consensus.cluster.fleet_edits import (
 from engine.consensus.cluster.fleet_manifest import CallSpec, Objective, Permit, ServiceSpec
 from engine.core.codec import Malformed, encode
 from engine.core.types import FleetEdited, Policy
-from tests.court import MANIFEST, OPERATOR, PAYMENTS, Court
+from tests.cluster_harness import MANIFEST, OPERATOR, PAYMENTS, ClusterHarness
 
 replace = msgspec.structs.replace
 PLACE = ("service", "payments", "may", "*")
@@ -123,31 +123,31 @@ def test_a_fleet_reports_the_format_that_it_requires() -> None:
 
 
 def test_concurrent_edit_commands_all_take_effect() -> None:
-    court = Court()
-    seen = court.council.manifest
+    harness = ClusterHarness()
+    seen = harness.council.manifest
     names = [spec.name for spec in seen.service][:5]
 
     for name in names:
         wanted = with_spec(seen, name, may={"*": Policy.AUTO})
-        assert court.say(OPERATOR, court.edited(wanted))[0].kind == "edited"
-    late = court.edited(with_spec(seen, names[0], may={"*": Policy.ASK}))
+        assert harness.say(OPERATOR, harness.edited(wanted))[0].kind == "edited"
+    late = harness.edited(with_spec(seen, names[0], may={"*": Policy.ASK}))
     assert (
-        'was changed by another command and is "auto" by now' in court.say(OPERATOR, late)[0].note
+        'was changed by another command and is "auto" by now' in harness.say(OPERATOR, late)[0].note
     )
-    court.begin_epoch()
+    harness.begin_epoch()
 
     for name in names:
-        assert court.council.manifest.spec(name).may == {"*": Policy.AUTO}
+        assert harness.council.manifest.spec(name).may == {"*": Policy.AUTO}
 
 
 def test_an_edit_with_a_different_bootstrap_fleet_is_rejected() -> None:
-    court = Court()
+    harness = ClusterHarness()
     wanted = replace(MANIFEST, earns_trust=True)
     edits = Edits(
         edits_between(MANIFEST, wanted), encode(with_spec(MANIFEST, "payments", job=True))
     )
 
-    why = court.say(OPERATOR, FleetEdited(court.command(), encode(edits)))[0].note
+    why = harness.say(OPERATOR, FleetEdited(harness.command(), encode(edits)))[0].note
 
     assert (
         why == "the list of services differs from the one that this cluster was bootstrapped with"

@@ -14,8 +14,15 @@ from engine.consensus.messages import Checkpoint, Commit, ConsensusMessage, Repl
 from engine.core.codec import encode
 from engine.core.signing import Domain
 from engine.core.types import AuthorId, LedgerEntry, Signed
-from tests.court import AGENTS, COMMUNICATION, OPERATOR, VERIFIER, Court, signer_of
-from tests.unit.consensus.ledger.notary import Notary
+from tests.cluster_harness import (
+    AGENTS,
+    COMMUNICATION,
+    OPERATOR,
+    VERIFIER,
+    ClusterHarness,
+    signer_of,
+)
+from tests.unit.consensus.ledger.ledger_writer import Notary
 
 SUCCESSOR = AuthorId(f"{COMMUNICATION} successor")
 
@@ -25,14 +32,14 @@ class Chronicle:
 
     def __init__(self, folder: Path, rules: Rules | None = None) -> None:
         """Build the log. If ``rules`` is given, that policy takes effect in epoch 1."""
-        self.court = Court()
+        self.harness = ClusterHarness()
         signer = signer_of(SUCCESSOR)
-        change = self.court.replaced(COMMUNICATION)
-        assert claim(COMMUNICATION, self.court.genesis, signer) == change.claim
-        policy = () if rules is None else (self.court.configured(rules),)
-        _, signed = self.court.sign(OPERATOR, change, *policy)
-        self.notary = Notary(self.court, folder)
-        self.epochs = Epochs(Committee(self.court.genesis, VERIFIER))
+        change = self.harness.replaced(COMMUNICATION)
+        assert claim(COMMUNICATION, self.harness.genesis, signer) == change.claim
+        policy = () if rules is None else (self.harness.configured(rules),)
+        _, signed = self.harness.sign(OPERATOR, change, *policy)
+        self.notary = Notary(self.harness, folder)
+        self.epochs = Epochs(Committee(self.harness.genesis, VERIFIER))
         self.entries: list[LedgerEntry] = []
         self.add(signed)
         while self.epochs.constitution.epoch == 0:

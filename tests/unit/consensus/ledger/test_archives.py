@@ -10,8 +10,8 @@ from engine.consensus.ledger import archives
 from engine.consensus.ledger.reading import read_database
 from engine.consensus.ledger.sqlite import LedgerDamaged, SqliteLedger, open_ledger, read_received
 from engine.core.codec import Malformed
-from tests.court import Court, restart
-from tests.unit.consensus.ledger.notary import Notary
+from tests.cluster_harness import ClusterHarness, restart
+from tests.unit.consensus.ledger.ledger_writer import Notary
 
 AT_ONCE = 8
 
@@ -20,15 +20,15 @@ class Kept:
     """A ledger of 30 entries, of which 16 are in archives."""
 
     def __init__(self, folder: Path) -> None:
-        court = Court()
-        court.run_to_acted(restart())
-        self.notary = Notary(court, folder)
+        harness = ClusterHarness()
+        harness.run_to_acted(restart())
+        self.notary = Notary(harness, folder)
         self.entries = list(self.notary.entries)
         while len(self.entries) < 30:
             self.entries.append(self.notary.entry(len(self.entries) + 1))
         self.path = folder / "ledger.sqlite"
         self.seal = self.notary.seal(self.entries)
-        self.ledger = SqliteLedger(self.path, court.genesis)
+        self.ledger = SqliteLedger(self.path, harness.genesis)
         self.ledger.append(self.entries, 7)
         self.ledger.keep_seal(self.seal)
         self.moved = 0

@@ -9,8 +9,8 @@ import pytest
 from engine.consensus.ledger.dynamodb import DynamoDbMirror
 from engine.consensus.ledger.sqlite import open_ledger
 from engine.core.clock import SystemClock
-from tests.court import Court
-from tests.unit.consensus.ledger.notary import Notary
+from tests.cluster_harness import ClusterHarness
+from tests.unit.consensus.ledger.ledger_writer import Notary
 from tests.unit.core.aws.service import Refused, client_of
 
 
@@ -39,7 +39,7 @@ class Table:
 async def test_only_a_writer_that_lost_a_race_retries_immediately(
     tmp_path: Path, reasons: tuple[str, ...], asks_again_at_once: bool
 ) -> None:
-    ledger = open_ledger(Notary(Court(), tmp_path / "run").database())
+    ledger = open_ledger(Notary(ClusterHarness(), tmp_path / "run").database())
     client = client_of("dynamodb", Table(*reasons))
     mirror = DynamoDbMirror(client, "ledger", ledger, SystemClock(), random.Random(1))
 

@@ -25,7 +25,15 @@ from engine.consensus.state_machine import IncidentStatus
 from engine.core.codec import Malformed, decode, encode
 from engine.core.types import Certificate, LedgerEntry, Policy, Signed, Submission
 from engine.incidents.replay import read_recording
-from tests.court import AGENTS, COMMUNICATION, OPERATOR, VERIFIER, Court, restart, signer_of
+from tests.cluster_harness import (
+    AGENTS,
+    COMMUNICATION,
+    OPERATOR,
+    VERIFIER,
+    ClusterHarness,
+    restart,
+    signer_of,
+)
 from tests.unit.consensus.ledger.chronicle import SUCCESSOR, Chronicle
 
 
@@ -151,16 +159,16 @@ def test_epoch_configs_are_accepted_only_with_their_proofs(
 def test_a_certificate_of_a_later_epoch_needs_that_epochs_config(
     chronicle: Chronicle, tmp_path: Path
 ) -> None:
-    court = Court()
-    court.open()
-    court.decide(restart())
-    assert court.attempt.body is not None
-    body = msgspec.structs.replace(court.attempt.body, epoch=1)
+    harness = ClusterHarness()
+    harness.open()
+    harness.decide(restart())
+    assert harness.attempt.body is not None
+    body = msgspec.structs.replace(harness.attempt.body, epoch=1)
     signers = [*(signer_of(it) for it in AGENTS[:3]), signer_of(SUCCESSOR)]
     names = [*AGENTS[:3], COMMUNICATION]
     signatures = {name: sign_body(body, it) for name, it in zip(names, signers, strict=True)}
     path = tmp_path / "certificate.json"
-    write_proof(Certificate(body, court.proposal.plan, signatures), path)
+    write_proof(Certificate(body, harness.proposal.plan, signatures), path)
 
     with pytest.raises(VerificationFailed, match="only epochs up to 0 can be verified"):
         list(verify(path, chronicle.notary.keys))
@@ -195,24 +203,24 @@ class Rehearing:
 
     def __init__(self, folder: Path) -> None:
         self.chronicle = Chronicle(folder, ASKS)
-        entries, court = self.chronicle.entries, self.chronicle.court
+        entries, harness = self.chronicle.entries, self.chronicle.harness
         for entry in entries[:48]:
             for frame in entry.batch:
-                court.council.apply(1, decode(decode(frame, Signed).payload, Submission), frame)
+                harness.council.apply(1, decode(decode(frame, Signed).payload, Submission), frame)
         charter = self.chronicle.epochs.constitutions[1]
         assert isinstance(charter, EpochConfig)
-        court.council.begin(charter)
-        court.genesis = charter
-        # Make ``Court`` continue at the ledger's current sequence number.
-        court.log = [(0, Submission(charter.cluster, 0, OPERATOR, 0, ()), b"")] * len(entries)
-        court.open()
-        court.propose(restart())
-        court.accept(*AGENTS[:4])
-        assert court.status() is IncidentStatus.AWAITING_APPROVAL
-        court.approve()
-        court.certify()
-        court.act()
-        for _, _, frame in court.log[len(entries) :]:
+        harness.council.begin(charter)
+        harness.genesis = charter
+        # Make ``ClusterHarness`` continue at the ledger's current sequence number.
+        harness.log = [(0, Submission(charter.cluster, 0, OPERATOR, 0, ()), b"")] * len(entries)
+        harness.open()
+        harness.propose(restart())
+        harness.accept(*AGENTS[:4])
+        assert harness.status() is IncidentStatus.AWAITING_APPROVAL
+        harness.approve()
+        harness.certify()
+        harness.act()
+        for _, _, frame in harness.log[len(entries) :]:
             self.chronicle.add(frame, voters=(0, 1, 2, 4))
 
 

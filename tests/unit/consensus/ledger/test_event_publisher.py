@@ -9,8 +9,8 @@ import msgspec
 from engine.consensus.ledger.event_publisher import LedgerEventPublisher, PublishedOperation
 from engine.consensus.ledger.sqlite import open_ledger
 from engine.core.clock import SystemClock
-from tests.court import Court, restart
-from tests.unit.consensus.ledger.notary import Notary
+from tests.cluster_harness import ClusterHarness, restart
+from tests.unit.consensus.ledger.ledger_writer import Notary
 from tests.unit.core.aws.service import clients_of
 
 
@@ -38,9 +38,9 @@ class Kinesis:
 
 
 async def test_rejected_events_are_sent_next_and_none_is_sent_twice(tmp_path: Path) -> None:
-    court = Court()
-    court.run_to_acted(restart())
-    ledger = open_ledger(Notary(court, tmp_path / "run").database())
+    harness = ClusterHarness()
+    harness.run_to_acted(restart())
+    ledger = open_ledger(Notary(harness, tmp_path / "run").database())
     kinesis, cursor = Kinesis(), tmp_path / "cursor"
     telling = LedgerEventPublisher(
         "events", "", clients_of(kinesis=kinesis), ledger, cursor, SystemClock(), random.Random(1)
@@ -60,9 +60,9 @@ async def test_rejected_events_are_sent_next_and_none_is_sent_twice(tmp_path: Pa
 
 
 async def test_a_cursor_that_cannot_be_written_does_not_stop_the_events(tmp_path: Path) -> None:
-    court = Court()
-    court.run_to_acted(restart())
-    ledger = open_ledger(Notary(court, tmp_path / "run").database())
+    harness = ClusterHarness()
+    harness.run_to_acted(restart())
+    ledger = open_ledger(Notary(harness, tmp_path / "run").database())
     clients, cursor = clients_of(kinesis=Kinesis()), tmp_path / "missing" / "cursor"
     telling = LedgerEventPublisher(
         "events", "", clients, ledger, cursor, SystemClock(), random.Random(1)

@@ -19,7 +19,7 @@ from engine.consensus.serving import EntryServer
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed, encode
 from engine.core.types import LedgerEntry
-from tests.court import AGENTS, VERIFIER
+from tests.cluster_harness import AGENTS, VERIFIER
 from tests.disk_faults import FAULTS, Fault, FaultyDisk, faulty_disk
 from tests.unit.consensus.ledger.chronicle import Chronicle
 from tests.until import until

@@ -33,10 +33,10 @@ from engine.consensus.ledger.reading import (
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.core.codec import MAX_FRAME_BYTES, Malformed, encode
 from engine.core.types import AuthorId, LedgerEntry
-from tests.court import Court
+from tests.cluster_harness import ClusterHarness
 from tests.parser_limits import assert_held_at_its_limit
 
-GENESIS = Court().genesis
+GENESIS = ClusterHarness().genesis
 
 
 def refused(read: Callable[[Path], object], why: str) -> Callable[[Path], None]:

@@ -19,19 +19,19 @@ from engine.incidents.message_trace import MessageTrace
 from engine.incidents.replay import read_recording
 from engine.incidents.state_history import MAX_RECENT_RECORDS, StateHistory, read_state_history
 from engine.stream.state import Health, ScreenState
-from tests import story
-from tests.court import DETECTION, DIAGNOSIS, PREDICTION, Court, restart
-from tests.unit.consensus.ledger.notary import Notary
+from tests import incident_states
+from tests.cluster_harness import DETECTION, DIAGNOSIS, PREDICTION, ClusterHarness, restart
+from tests.unit.consensus.ledger.ledger_writer import Notary
 
 SECOND = 1_000_000_000
 
 
 def a_run(folder: Path) -> Path:
     """Write the ledger of one resolved incident, with no other file in its directory."""
-    court = Court()
-    court.run_to_acted(restart())
-    court.recover()
-    return Notary(court, folder).database()
+    harness = ClusterHarness()
+    harness.run_to_acted(restart())
+    harness.recover()
+    return Notary(harness, folder).database()
 
 
 def seen(*states: ScreenState) -> list[tuple[int, ScreenState]]:
@@ -93,7 +93,7 @@ def test_the_fleet_comes_from_the_state_history_and_the_incident_from_the_ledger
     tmp_path: Path,
 ) -> None:
     ledger = a_run(tmp_path)
-    frames = story.story()
+    frames = incident_states.story()
     keep(tmp_path / STATE_HISTORY_FILE_NAME, seen(frames[0], frames[1]))
 
     recording = read_recording(ledger)
@@ -121,7 +121,7 @@ def test_the_state_history_has_one_record_per_second_and_is_bounded(tmp_path: Pa
 
 
 def test_the_state_history_holds_data_that_is_not_in_the_ledger(tmp_path: Path) -> None:
-    whole = story.story()[-1]
+    whole = incident_states.story()[-1]
     keep(tmp_path / STATE_HISTORY_FILE_NAME, seen(whole))
 
     ((at_ns, found),) = read_state_history(tmp_path / STATE_HISTORY_FILE_NAME)

@@ -13,8 +13,8 @@ from engine.consensus.ledger.sqlite import LedgerDamaged, SqliteLedger, open_led
 from engine.core.codec import NO_DIGEST
 from engine.core.types import AgentId, LedgerEntry, Operation, StateDigestReported
 from engine.incidents.views.timelines import IncidentTimelines
-from tests.court import AGENTS, Court, restart
-from tests.unit.consensus.ledger.notary import Notary
+from tests.cluster_harness import AGENTS, ClusterHarness, restart
+from tests.unit.consensus.ledger.ledger_writer import Notary
 
 PERIOD = 16
 
@@ -22,10 +22,10 @@ PERIOD = 16
 class Follower:
     """One process that applies its own ledger to the state machine."""
 
-    def __init__(self, court: Court, folder: Path) -> None:
+    def __init__(self, harness: ClusterHarness, folder: Path) -> None:
         folder.mkdir(exist_ok=True)
-        self.store = SqliteLedger(folder / "ledger.sqlite", court.council.constitutions[0])
-        self.replay = Replay(court.new_council())
+        self.store = SqliteLedger(folder / "ledger.sqlite", harness.council.constitutions[0])
+        self.replay = Replay(harness.new_council())
         self.story = IncidentTimelines(self.replay.council)
         self.keeper = SnapshotKeeper(self.replay, self.store, self.story, period=PERIOD)
         self.folded = 0
@@ -50,13 +50,13 @@ class Swarm:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        self.court = Court()
-        self.notary = Notary(self.court, folder / "notary")
+        self.harness = ClusterHarness()
+        self.notary = Notary(self.harness, folder / "notary")
         self.entries: list[LedgerEntry] = []
         self.one = self.follower()
 
     def follower(self, name: str = "one") -> Follower:
-        return Follower(self.court, self.folder / name)
+        return Follower(self.harness, self.folder / name)
 
     def order(self, *batch: bytes) -> None:
         entry = self.notary.entry(len(self.entries) + 1, *batch)
@@ -64,7 +64,7 @@ class Swarm:
         self.one.take(entry)
 
     def say(self, agent: AgentId, operation: Operation) -> None:
-        self.order(self.court.sign(agent, operation)[1])
+        self.order(self.harness.sign(agent, operation)[1])
 
     def go_on_to(self, number: int) -> None:
         while len(self.entries) < number:
@@ -81,8 +81,8 @@ class Swarm:
 @pytest.fixture
 def swarm(tmp_path: Path) -> Swarm:
     swarm = Swarm(tmp_path)
-    swarm.court.run_to_acted(restart())
-    for _, _, signed in swarm.court.log:
+    swarm.harness.run_to_acted(restart())
+    for _, _, signed in swarm.harness.log:
         swarm.order(signed)
     swarm.go_on_to(2 * PERIOD)
     return swarm
@@ -198,7 +198,7 @@ def test_a_snapshot_that_is_ahead_of_its_ledger_is_not_used(swarm: Swarm) -> Non
 def test_a_ledger_can_start_from_a_snapshot_that_a_quorum_signed(swarm: Swarm) -> None:
     swarm.sum_up(*AGENTS[:4])
     swarm.go_on_to(2 * PERIOD + 10)
-    source, founding = swarm.one.store.path, swarm.court.genesis
+    source, founding = swarm.one.store.path, swarm.harness.genesis
     (swarm.folder / "new").mkdir()
     store = SqliteLedger(swarm.folder / "new" / "ledger.sqlite", founding)
 
@@ -206,7 +206,7 @@ def test_a_ledger_can_start_from_a_snapshot_that_a_quorum_signed(swarm: Swarm) -
     store.append(swarm.entries[2 * PERIOD :], 0)
     store.close()
     again = open_ledger(swarm.folder / "new" / "ledger.sqlite")
-    replay = Replay(swarm.court.new_council())
+    replay = Replay(swarm.harness.new_council())
     following = list(again.read_all(SnapshotKeeper(replay, again, period=PERIOD).start()))
     for entry in following:
         replay.apply(entry)
@@ -221,9 +221,9 @@ def test_a_snapshot_not_signed_by_a_quorum_of_the_same_cluster_is_not_used(
     swarm: Swarm, how: str
 ) -> None:
     swarm.sum_up(*AGENTS[:4])
-    source, founding = swarm.one.store.path, swarm.court.genesis
+    source, founding = swarm.one.store.path, swarm.harness.genesis
     if how == "another cluster's":
-        founding = Court(name="other").genesis
+        founding = ClusterHarness(name="other").genesis
     else:
         _harm(snapshot_path(source), how)
     store = SqliteLedger(swarm.folder / "new.sqlite", founding)
@@ -237,12 +237,12 @@ def test_a_snapshot_not_signed_by_a_quorum_of_the_same_cluster_is_not_used(
 
 def test_a_truncated_ledger_cannot_be_used_without_its_snapshot(swarm: Swarm) -> None:
     swarm.sum_up(*AGENTS[:4])
-    store = SqliteLedger(swarm.folder / "ledger.sqlite", swarm.court.genesis)
-    start_ledger_from_snapshot(swarm.one.store.path, store, [swarm.court.genesis])
+    store = SqliteLedger(swarm.folder / "ledger.sqlite", swarm.harness.genesis)
+    start_ledger_from_snapshot(swarm.one.store.path, store, [swarm.harness.genesis])
     snapshot_path(store.path).unlink()
 
     with pytest.raises(LedgerDamaged, match=r"Move both .* and the ledger away"):
-        SnapshotKeeper(Replay(swarm.court.new_council()), store, period=PERIOD).start()
+        SnapshotKeeper(Replay(swarm.harness.new_council()), store, period=PERIOD).start()
 
 
 def test_entries_before_a_snapshot_move_to_archives(

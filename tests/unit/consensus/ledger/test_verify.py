@@ -30,19 +30,19 @@ from engine.core.types import (
     Submission,
     UndoStepExecuted,
 )
-from tests.court import AGENTS, DETECTION, Court, restart, roll_back, signer_of
-from tests.unit.consensus.ledger.notary import Notary
+from tests.cluster_harness import AGENTS, DETECTION, ClusterHarness, restart, roll_back, signer_of
+from tests.unit.consensus.ledger.ledger_writer import Notary
 
 
-def resolved_incident() -> Court:
-    court = Court(probe=True)
-    court.run_to_acted(roll_back())
-    court.worsen()
-    court.say(ACTUATOR, UndoStepExecuted(court.certificate_name, 0, OutcomeKind.DONE))
-    court.run_to_acted(restart())
-    court.recover()
-    court.probe_says(green=True, held_ms=6_000)
-    return court
+def resolved_incident() -> ClusterHarness:
+    harness = ClusterHarness(probe=True)
+    harness.run_to_acted(roll_back())
+    harness.worsen()
+    harness.say(ACTUATOR, UndoStepExecuted(harness.certificate_name, 0, OutcomeKind.DONE))
+    harness.run_to_acted(restart())
+    harness.recover()
+    harness.probe_says(green=True, held_ms=6_000)
+    return harness
 
 
 @pytest.fixture
@@ -131,7 +131,7 @@ def test_without_any_keys_the_error_gives_the_fix(
 
 
 def test_list_of_keys_may_hold_other_clusters(notary: Notary, ask: Ask) -> None:
-    keys = notary.keys_beside(Court(name="other").genesis)
+    keys = notary.keys_beside(ClusterHarness(name="other").genesis)
 
     assert ask(notary.export(), trust=keys).code == 0
 
@@ -163,7 +163,7 @@ def test_evidence_verifies_alone(notary: Notary, ask: Ask, tmp_path: Path) -> No
 
 
 def first_certificate(notary: Notary) -> Certificate:
-    certificate = notary.court.incident.attempts[0].certificate
+    certificate = notary.harness.incident.attempts[0].certificate
     assert certificate is not None
     return certificate
 
@@ -299,7 +299,7 @@ def test_replaced_key_is_found(notary: Notary, ask: Ask) -> None:
 
 
 def test_another_clusters_ledger_is_rejected(notary: Notary, ask: Ask, tmp_path: Path) -> None:
-    other = Notary(Court(name="other"), tmp_path / "other")
+    other = Notary(ClusterHarness(name="other"), tmp_path / "other")
 
     assert "is not among the 1 trusted clusters" in ask(other.export()).finding
 
@@ -311,7 +311,7 @@ def resigned(notary: Notary, *said: Submission) -> Path:
     """Return the ledger with extra submissions at its end, all correctly committed and sealed."""
     for submission in said:
         payload = encode(submission)
-        signer = signer_of(submission.author, notary.court.name)
+        signer = signer_of(submission.author, notary.harness.name)
         frame = encode(Signed(payload, signer.sign(Domain.SUBMISSION, payload)))
         notary.entries.append(notary.entry(len(notary.entries) + 1, frame))
     return notary.export()
@@ -328,22 +328,22 @@ def test_action_without_a_certificate_is_found(notary: Notary, ask: Ask) -> None
 
 
 def test_action_before_its_certificate_was_complete_is_found(tmp_path: Path, ask: Ask) -> None:
-    court = Court()
-    court.open()
-    court.decide(restart())
-    court.certify(*AGENTS[:3])
-    court.act()
-    court.certify(AGENTS[3])
-    other = Notary(court, tmp_path / "early")
+    harness = ClusterHarness()
+    harness.open()
+    harness.decide(restart())
+    harness.certify(*AGENTS[:3])
+    harness.act()
+    harness.certify(AGENTS[3])
+    other = Notary(harness, tmp_path / "early")
 
     assert "no complete certificate has that hash" in ask(other.export(), trust=other.keys).finding
 
 
 def test_an_undo_that_was_not_requested_is_found(tmp_path: Path, ask: Ask) -> None:
-    court = Court()
-    court.run_to_acted(roll_back())
-    court.say(ACTUATOR, UndoStepExecuted(court.certificate_name, 0, OutcomeKind.DONE))
-    other = Notary(court, tmp_path / "undone")
+    harness = ClusterHarness()
+    harness.run_to_acted(roll_back())
+    harness.say(ACTUATOR, UndoStepExecuted(harness.certificate_name, 0, OutcomeKind.DONE))
+    other = Notary(harness, tmp_path / "undone")
 
     assert "no undo was requested" in ask(other.export(), trust=other.keys).finding
 
@@ -394,7 +394,7 @@ def test_a_failure_message_contains_no_terminal_escapes(ask: Ask, tmp_path: Path
 
 
 def test_another_clusters_certificate_is_found(notary: Notary, ask: Ask, tmp_path: Path) -> None:
-    other = Court(name="other")
+    other = ClusterHarness(name="other")
     other.run_to_acted(roll_back())
     certificate = other.incident.attempts[0].certificate
     assert certificate is not None

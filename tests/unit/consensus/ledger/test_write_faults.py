@@ -31,13 +31,13 @@ from engine.notify.journal import DeliveryIntent
 from engine.notify.journal import DeliveryJournal as NotifierJournal
 from engine.remediation.actuator.authorization import ActionRequest
 from engine.remediation.actuator.journal import ActionJournal as ActuatorJournal
-from tests.court import AGENTS, Court, restart
+from tests.cluster_harness import AGENTS, ClusterHarness, restart
 from tests.disk_faults import DISK_FULL, FAULTS, Fault, FaultyDisk, faulty_disk
 from tests.unit.consensus.ledger.chronicle import Chronicle
 from tests.unit.consensus.ledger.test_follower_faults import with_gaps
 from tests.unit.consensus.ledger.test_snapshot_keeper import PERIOD, Swarm
 from tests.unit.consensus.test_runtime import Four
-from tests.unit.remediation.actuator.hands import Machine, certify
+from tests.unit.remediation.actuator.fake_orchestrator import Machine, certify
 from tests.until import until
 
 WRITE_ERRORS = (OSError, sqlite3.OperationalError)
@@ -142,10 +142,10 @@ def test_snapshots_and_archives_lose_no_entry(
     archives: int | None,
 ) -> None:
     monkeypatch.setattr("engine.consensus.ledger.archives.ENTRIES_PER_ARCHIVE", PERIOD)
-    genesis = swarm.court.genesis
+    genesis = swarm.harness.genesis
 
     def start(store: SqliteLedger) -> tuple[Replay, SnapshotKeeper]:
-        replay = Replay(swarm.court.new_council())
+        replay = Replay(swarm.harness.new_council())
         keeper = SnapshotKeeper(replay, store, period=PERIOD, archives=archives)
         for entry in store.read_all(keeper.start()):
             replay.apply(entry)
@@ -177,7 +177,7 @@ def test_snapshots_and_archives_lose_no_entry(
 def test_a_successor_takes_over_a_snapshot_after_a_failed_attempt(
     swarm: Swarm, tmp_path: Path, disk: FaultyDisk, fault: Fault
 ) -> None:
-    genesis = swarm.court.genesis
+    genesis = swarm.harness.genesis
     for after in disk.each_write():
         with closing(SqliteLedger(new_file(tmp_path, after), genesis)) as store:
             take_over = partial(start_ledger_from_snapshot, swarm.one.store.path, store, [genesis])
@@ -186,13 +186,13 @@ def test_a_successor_takes_over_a_snapshot_after_a_failed_attempt(
             disk.repair()
             take_over()
 
-            keeper = SnapshotKeeper(Replay(swarm.court.new_council()), store, period=PERIOD)
+            keeper = SnapshotKeeper(Replay(swarm.harness.new_council()), store, period=PERIOD)
             assert keeper.start() - 1 == store.head[0] == 3 * PERIOD
 
 
 @pytest.mark.parametrize(
     "open_file",
-    [lambda path: SqliteLedger(path, Court().genesis), ActuatorJournal, NotifierJournal],
+    [lambda path: SqliteLedger(path, ClusterHarness().genesis), ActuatorJournal, NotifierJournal],
     ids=["ledger", "actuator", "notifier"],
 )
 def test_a_full_disk_is_not_reported_as_a_damaged_file(
@@ -309,10 +309,10 @@ async def test_the_actuator_acts_once_and_reports_it(
     tmp_path: Path, disk: FaultyDisk, fault: Fault
 ) -> None:
     """The actuator exits when its journal fails. Agents resend the request after its restart."""
-    court = Court()
-    order = ActionRequest(certify(court, restart()))
+    harness = ClusterHarness()
+    order = ActionRequest(certify(harness, restart()))
     for after in disk.each_write():
-        machine = Machine(new_file(tmp_path, after), court)
+        machine = Machine(new_file(tmp_path, after), harness)
         disk.fail(fault, after)
         with suppress(sqlite3.OperationalError):
             await machine.obey(order)

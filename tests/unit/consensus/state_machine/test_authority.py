@@ -97,7 +97,7 @@ from engine.core.types import (
     UndoRequested,
     UndoStepExecuted,
 )
-from tests.court import (
+from tests.cluster_harness import (
     AGENTS,
     ANOMALY,
     CHECKOUT,
@@ -110,48 +110,48 @@ from tests.court import (
     PREDICTION,
     RESOLUTION,
     STRANGER,
-    Court,
+    ClusterHarness,
     restart,
     roll_back,
 )
 
 
-def nothing(_: Court) -> None:
+def nothing(_: ClusterHarness) -> None:
     """Leave the cluster in its initial state."""
 
 
-def is_open(court: Court) -> None:
-    court.open()
+def is_open(harness: ClusterHarness) -> None:
+    harness.open()
 
 
-def is_closed(court: Court) -> None:
-    court.open()
-    court.probe_says(green=True, held_ms=60_000)
-    court.recover()
+def is_closed(harness: ClusterHarness) -> None:
+    harness.open()
+    harness.probe_says(green=True, held_ms=60_000)
+    harness.recover()
 
 
-def is_proposed(court: Court) -> None:
-    court.open()
-    court.propose(restart())
+def is_proposed(harness: ClusterHarness) -> None:
+    harness.open()
+    harness.propose(restart())
 
 
-def is_decided(court: Court) -> None:
-    court.open()
-    court.decide(restart())
+def is_decided(harness: ClusterHarness) -> None:
+    harness.open()
+    harness.decide(restart())
 
 
-def is_certified(court: Court) -> None:
-    is_decided(court)
-    court.certify()
+def is_certified(harness: ClusterHarness) -> None:
+    is_decided(harness)
+    harness.certify()
 
 
-def is_acted(court: Court) -> None:
-    court.run_to_acted(roll_back())
+def is_acted(harness: ClusterHarness) -> None:
+    harness.run_to_acted(roll_back())
 
 
-def is_being_undone(court: Court) -> None:
-    is_acted(court)
-    court.worsen()
+def is_being_undone(harness: ClusterHarness) -> None:
+    is_acted(harness)
+    harness.worsen()
 
 
 PAYMENTS = ServiceName("payments")
@@ -159,8 +159,8 @@ SMALLER = msgspec.structs.replace(MANIFEST, call=MANIFEST.call[:-1])
 CAREFUL = msgspec.structs.replace(NEWEST, most_actions=1)
 
 
-def is_paused(court: Court) -> None:
-    court.say(OPERATOR, MaintenanceStarted(CommandId("pause"), (PAYMENTS,), 9))
+def is_paused(harness: ClusterHarness) -> None:
+    harness.say(OPERATOR, MaintenanceStarted(CommandId("pause"), (PAYMENTS,), 9))
 
 
 NORTH, ANA = AuthorId("north"), AuthorId("ana")
@@ -176,64 +176,67 @@ AT_NORTH = msgspec.structs.replace(
 )
 
 
-def is_cited(court: Court) -> None:
-    court.open()
-    court.all_say(AGENTS, SymptomSourcesCited(CHECKOUT, SOURCES))
+def is_cited(harness: ClusterHarness) -> None:
+    harness.open()
+    harness.all_say(AGENTS, SymptomSourcesCited(CHECKOUT, SOURCES))
 
 
-def is_apart(court: Court) -> None:
+def is_apart(harness: ClusterHarness) -> None:
     """Move payments to another node with its own executor, and invite Ana."""
-    court.say(
+    harness.say(
         OPERATOR,
-        MemberEnrolled(court.command(), NORTH, EnrolledRole.HANDS, *court.key_of(NORTH), "north"),
+        MemberEnrolled(
+            harness.command(), NORTH, EnrolledRole.HANDS, *harness.key_of(NORTH), "north"
+        ),
     )
-    court.say(OPERATOR, court.edited(AT_NORTH))
-    court.say(
-        OPERATOR, OperatorInvited(court.command(), ANA, *court.key_of(ANA), OperatorRole.RESPOND, 9)
+    harness.say(OPERATOR, harness.edited(AT_NORTH))
+    harness.say(
+        OPERATOR,
+        OperatorInvited(harness.command(), ANA, *harness.key_of(ANA), OperatorRole.RESPOND, 9),
     )
-    court.begin_epoch()
+    harness.begin_epoch()
 
 
 FINDING = Finding("disk.space", PAYMENTS, ObjectRef("mount", "/data"), 2)
 
 
-def has_finding(court: Court) -> None:
-    court.all_say(AGENTS, FindingsRaised((FINDING,)))
+def has_finding(harness: ClusterHarness) -> None:
+    harness.all_say(AGENTS, FindingsRaised((FINDING,)))
 
 
-def is_open_and_apart(court: Court) -> None:
-    is_apart(court)
-    court.open()
+def is_open_and_apart(harness: ClusterHarness) -> None:
+    is_apart(harness)
+    harness.open()
 
 
-def evidence_saved(_: Court, author: AuthorId) -> Operation:
+def evidence_saved(_: ClusterHarness, author: AuthorId) -> Operation:
     return EvidenceSaved(CHECKOUT, "north" if author == NORTH else "", Digest(bytes(32)), 9)
 
 
 TOKEN = AuthorId("token")
 
 
-def token_created(court: Court) -> JoinTokenCreated:
-    held = court.key_of(TOKEN)
-    return JoinTokenCreated(court.command(), TOKEN, *held, Policy.ASK, 9, encode(MANIFEST))
+def token_created(harness: ClusterHarness) -> JoinTokenCreated:
+    held = harness.key_of(TOKEN)
+    return JoinTokenCreated(harness.command(), TOKEN, *held, Policy.ASK, 9, encode(MANIFEST))
 
 
-def has_token(court: Court) -> None:
-    court.say(OPERATOR, token_created(court))
-    court.begin_epoch()
+def has_token(harness: ClusterHarness) -> None:
+    harness.say(OPERATOR, token_created(harness))
+    harness.begin_epoch()
 
 
 @dataclass(frozen=True)
 class Row:
     """A row of the table: in a given state, an operation is accepted only from these authors."""
 
-    state: Callable[[Court], None]
-    operation: Callable[[Court, AuthorId], Operation]
+    state: Callable[[ClusterHarness], None]
+    operation: Callable[[ClusterHarness, AuthorId], Operation]
     counts_from: tuple[AuthorId, ...]
 
 
-def certification(court: Court, author: AuthorId) -> Operation:
-    return court.certification(AgentId(author))
+def certification(harness: ClusterHarness, author: AuthorId) -> Operation:
+    return harness.certification(AgentId(author))
 
 
 TABLE: dict[type[Operation], Row] = {
@@ -416,8 +419,8 @@ TABLE: dict[type[Operation], Row] = {
 EVERYONE = (*AGENTS, OPERATOR, ACTUATOR, PROBE, NORTH, ANA, TOKEN, STRANGER)
 
 
-def court_with_everything() -> Court:
-    return Court(probe=True, convict=lambda *_: True)
+def court_with_everything() -> ClusterHarness:
+    return ClusterHarness(probe=True, convict=lambda *_: True)
 
 
 @pytest.mark.parametrize("author", EVERYONE)
@@ -425,11 +428,11 @@ def court_with_everything() -> Court:
 def test_an_operation_is_accepted_only_from_its_allowed_authors(
     kind: type[Operation], author: AuthorId
 ) -> None:
-    court, row = court_with_everything(), TABLE[kind]
-    row.state(court)
-    operation = row.operation(court, author)
+    harness, row = court_with_everything(), TABLE[kind]
+    row.state(harness)
+    operation = row.operation(harness, author)
 
-    happenings = court.say(author, operation)
+    happenings = harness.say(author, operation)
 
     tag = str(operation.__struct_config__.tag)
     assert happenings[0].kind == (tag if author in row.counts_from else "ignored")
@@ -438,10 +441,10 @@ def test_an_operation_is_accepted_only_from_its_allowed_authors(
 
 @pytest.mark.parametrize("kind", TABLE, ids=lambda kind: kind.__name__)
 def test_operation_without_authority_leaves_no_trace(kind: type[Operation]) -> None:
-    court, row = court_with_everything(), TABLE[kind]
-    row.state(court)
+    harness, row = court_with_everything(), TABLE[kind]
+    row.state(harness)
 
-    reason = court.ignored(STRANGER, row.operation(court, STRANGER))
+    reason = harness.ignored(STRANGER, row.operation(harness, STRANGER))
 
     assert reason == "the signer is not authorized for this operation"
 
@@ -451,12 +454,12 @@ AGENT_OPERATIONS = [kind for kind, office in AUTHOR_KIND_OF.items() if office is
 
 @pytest.mark.parametrize("kind", AGENT_OPERATIONS, ids=lambda kind: kind.__name__)
 def test_a_quarantined_agent_is_ignored(kind: type[Operation]) -> None:
-    court, row = court_with_everything(), TABLE[kind]
-    row.state(court)
+    harness, row = court_with_everything(), TABLE[kind]
+    row.state(harness)
     culprit = AgentId([it for it in row.counts_from if it in AGENTS][-1])
-    court.say(DETECTION, EquivocationProven(culprit, "double commit", b"1", b"2"))
+    harness.say(DETECTION, EquivocationProven(culprit, "double commit", b"1", b"2"))
 
-    reason = court.ignored(culprit, row.operation(court, culprit))
+    reason = harness.ignored(culprit, row.operation(harness, culprit))
 
     assert reason == "the signer is quarantined"
 
@@ -471,13 +474,13 @@ def test_a_quarantined_agent_is_ignored(kind: type[Operation]) -> None:
     ids=lambda kind: kind.__name__,
 )
 def test_second_identical_operation_is_ignored(kind: type[Operation]) -> None:
-    court, row = court_with_everything(), TABLE[kind]
-    row.state(court)
+    harness, row = court_with_everything(), TABLE[kind]
+    row.state(harness)
     author = row.counts_from[0]
-    operation = row.operation(court, author)
-    court.say(author, operation)
+    operation = row.operation(harness, author)
+    harness.say(author, operation)
 
-    assert court.ignored(author, operation)
+    assert harness.ignored(author, operation)
 
 
 def test_table_has_every_operation() -> None:
@@ -485,21 +488,21 @@ def test_table_has_every_operation() -> None:
 
 
 def test_submission_of_another_cluster_is_ignored() -> None:
-    court, other = Court(), Court(name="other")
+    harness, other = ClusterHarness(), ClusterHarness(name="other")
     submission, signed = other.sign(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
-    (happening,) = court.council.apply(1, submission, signed)
+    (happening,) = harness.council.apply(1, submission, signed)
 
     assert (
         happening.note
         == "the operation was signed for the configuration of another cluster or epoch"
     )
-    assert not court.council.incidents
+    assert not harness.council.incidents
 
 
 def test_prediction_may_open_an_incident_as_a_backup_for_detection() -> None:
-    court = Court()
+    harness = ClusterHarness()
 
-    court.say(PREDICTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
+    harness.say(PREDICTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
-    assert court.incident.witnesses.keys() == {PREDICTION}
+    assert harness.incident.witnesses.keys() == {PREDICTION}

@@ -42,7 +42,16 @@ from engine.core.types import (
     SymptomSource,
     SymptomSourcesCited,
 )
-from tests.court import AGENTS, ANOMALY, CATALOG, CHECKOUT, DIAGNOSIS, OPERATOR, PAYMENTS, Court
+from tests.cluster_harness import (
+    AGENTS,
+    ANOMALY,
+    CATALOG,
+    CHECKOUT,
+    DIAGNOSIS,
+    OPERATOR,
+    PAYMENTS,
+    ClusterHarness,
+)
 
 FIRST, SECOND, THIRD = AGENTS[:3]
 PAIR = (FIRST, SECOND)
@@ -54,49 +63,49 @@ MACHINE_SOURCE = SymptomSource(SourceKind.CHECK, ServiceName(""), DIGEST)
 FIRST_OF_FORMAT_4 = next(it for it in RELEASED if it.version == (4, 0))
 
 
-def with_confirmed_cause() -> Court:
-    court = Court()
-    court.open()
-    court.all_say(PAIR, RAISED)
-    court.all_say(PAIR, CAUSE)
-    return court
+def with_confirmed_cause() -> ClusterHarness:
+    harness = ClusterHarness()
+    harness.open()
+    harness.all_say(PAIR, RAISED)
+    harness.all_say(PAIR, CAUSE)
+    return harness
 
 
-def of_first_catalogue() -> Court:
-    court = Court()
-    court.genesis = replace(court.genesis, catalogue=FIRST_OF_FORMAT_4.digest)
-    court.council = court.new_council()
-    return court
+def of_first_catalogue() -> ClusterHarness:
+    harness = ClusterHarness()
+    harness.genesis = replace(harness.genesis, catalogue=FIRST_OF_FORMAT_4.digest)
+    harness.council = harness.new_council()
+    return harness
 
 
 def test_a_finding_is_active_while_two_agents_report_it() -> None:
-    court = Court()
-    court.say(FIRST, RAISED)
-    assert not active_findings(court.council)
+    harness = ClusterHarness()
+    harness.say(FIRST, RAISED)
+    assert not active_findings(harness.council)
 
-    assert court.say(SECOND, RAISED)[-1].kind == "finding-active"
-    assert active_findings(court.council) == {DIGEST: FULL}
+    assert harness.say(SECOND, RAISED)[-1].kind == "finding-active"
+    assert active_findings(harness.council) == {DIGEST: FULL}
 
-    assert court.say(FIRST, FindingsCleared((DIGEST, DIGEST)))[-1].kind == "finding-inactive"
-    court.say(SECOND, FindingsCleared((DIGEST,)))
-    assert not court.council.findings
+    assert harness.say(FIRST, FindingsCleared((DIGEST, DIGEST)))[-1].kind == "finding-inactive"
+    harness.say(SECOND, FindingsCleared((DIGEST,)))
+    assert not harness.council.findings
 
 
 def test_one_agent_can_raise_neither_the_severity_nor_the_value() -> None:
-    court, warning = Court(), replace(FULL, severity=1)
-    court.all_say(AGENTS[1:], FindingsRaised((warning,)))
-    court.say(FIRST, FindingsRaised((replace(FULL, value=10**9),)))
-    assert active_findings(court.council) == {DIGEST: warning}
+    harness, warning = ClusterHarness(), replace(FULL, severity=1)
+    harness.all_say(AGENTS[1:], FindingsRaised((warning,)))
+    harness.say(FIRST, FindingsRaised((replace(FULL, value=10**9),)))
+    assert active_findings(harness.council) == {DIGEST: warning}
 
-    court.all_say((SECOND, THIRD), RAISED)
-    assert active_findings(court.council) == {DIGEST: FULL}
+    harness.all_say((SECOND, THIRD), RAISED)
+    assert active_findings(harness.council) == {DIGEST: FULL}
 
 
 def test_a_changed_value_is_not_recorded() -> None:
-    court = Court()
-    court.say(FIRST, RAISED)
+    harness = ClusterHarness()
+    harness.say(FIRST, RAISED)
 
-    assert court.ignored(FIRST, FindingsRaised((replace(FULL, value=100),)))
+    assert harness.ignored(FIRST, FindingsRaised((replace(FULL, value=100),)))
 
 
 @pytest.mark.parametrize(
@@ -108,50 +117,50 @@ def test_a_changed_value_is_not_recorded() -> None:
     ],
 )
 def test_an_invalid_finding_is_ignored(finding: Finding) -> None:
-    assert "invalid" in Court().ignored(FIRST, FindingsRaised((finding,)))
+    assert "invalid" in ClusterHarness().ignored(FIRST, FindingsRaised((finding,)))
 
 
 def test_one_agent_cannot_use_up_the_share_of_another() -> None:
-    court = Court()
+    harness = ClusterHarness()
     many = [replace(FULL, check=f"check.{n}") for n in range(MAX_FINDINGS_PER_AGENT)]
     for start in range(0, len(many), MAX_ITEMS):
-        court.say(FIRST, FindingsRaised(tuple(many[start : start + MAX_ITEMS])))
+        harness.say(FIRST, FindingsRaised(tuple(many[start : start + MAX_ITEMS])))
 
-    assert "at most" in court.ignored(FIRST, RAISED)
-    assert court.say(SECOND, RAISED)[0].kind == "findings-raised"
+    assert "at most" in harness.ignored(FIRST, RAISED)
+    assert harness.say(SECOND, RAISED)[0].kind == "findings-raised"
 
 
 def test_a_cause_needs_two_agents_and_outlasts_its_finding() -> None:
-    court = Court()
-    court.open()
-    court.all_say(AGENTS, RAISED)
-    court.say(FIRST, CAUSE)
-    assert incident_cause(court.council, court.incident).status is CauseStatus.UNKNOWN
+    harness = ClusterHarness()
+    harness.open()
+    harness.all_say(AGENTS, RAISED)
+    harness.say(FIRST, CAUSE)
+    assert incident_cause(harness.council, harness.incident).status is CauseStatus.UNKNOWN
 
-    assert court.say(SECOND, CAUSE)[-1].kind == "cause-confirmed"
-    assert court.say(THIRD, CAUSE)[-1].kind == "cause-identified"
-    court.all_say(AGENTS, FindingsCleared((DIGEST,)))
+    assert harness.say(SECOND, CAUSE)[-1].kind == "cause-confirmed"
+    assert harness.say(THIRD, CAUSE)[-1].kind == "cause-identified"
+    harness.all_say(AGENTS, FindingsCleared((DIGEST,)))
 
-    cause = incident_cause(court.council, court.incident)
+    cause = incident_cause(harness.council, harness.incident)
     assert cause[:4] == (CauseStatus.CONFIRMED, PAYMENTS, FaultKind.USED_UP, FULL)
 
 
 def test_a_finding_that_is_no_longer_active_confirms_nothing() -> None:
-    court = Court()
-    court.open()
-    court.say(FIRST, RAISED, CAUSE, FindingsCleared((DIGEST,)))
-    court.say(SECOND, RAISED, CAUSE)
+    harness = ClusterHarness()
+    harness.open()
+    harness.say(FIRST, RAISED, CAUSE, FindingsCleared((DIGEST,)))
+    harness.say(SECOND, RAISED, CAUSE)
 
-    assert incident_cause(court.council, court.incident).status is CauseStatus.UNKNOWN
+    assert incident_cause(harness.council, harness.incident).status is CauseStatus.UNKNOWN
 
 
 def test_two_agents_replace_a_confirmed_cause_and_one_does_not() -> None:
-    court, crash = with_confirmed_cause(), CauseIdentified(CHECKOUT, CATALOG, FaultKind.CRASH)
-    court.say(FIRST, crash)
-    assert incident_cause(court.council, court.incident).finding == FULL
+    harness, crash = with_confirmed_cause(), CauseIdentified(CHECKOUT, CATALOG, FaultKind.CRASH)
+    harness.say(FIRST, crash)
+    assert incident_cause(harness.council, harness.incident).finding == FULL
 
-    court.say(SECOND, crash)
-    cause = incident_cause(court.council, court.incident)
+    harness.say(SECOND, crash)
+    cause = incident_cause(harness.council, harness.incident)
     assert cause[:4] == (CauseStatus.CONFIRMED, CATALOG, FaultKind.CRASH, None)
 
 
@@ -168,49 +177,49 @@ def test_a_cause_without_evidence_is_ignored(cause: CauseIdentified) -> None:
 
 
 def test_an_inconclusive_round_keeps_the_earlier_suspect() -> None:
-    court, suspect = Court(), Hypothesis(PAYMENTS, FaultKind.SLOW, 900)
-    court.open()
-    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (suspect,)))
-    court.elapse(IncidentStep.PLAN)
-    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 2, ()))
-    assert court.incident.last_diagnosis == IncidentDiagnosed(CHECKOUT, 2, ())
+    harness, suspect = ClusterHarness(), Hypothesis(PAYMENTS, FaultKind.SLOW, 900)
+    harness.open()
+    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (suspect,)))
+    harness.elapse(IncidentStep.PLAN)
+    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 2, ()))
+    assert harness.incident.last_diagnosis == IncidentDiagnosed(CHECKOUT, 2, ())
 
-    cause = incident_cause(court.council, court.incident)
+    cause = incident_cause(harness.council, harness.incident)
     assert (cause.status, cause.hypothesis) == (CauseStatus.SUSPECTED, suspect)
 
 
 def test_a_replaced_agent_leaves_no_reports() -> None:
-    court = with_confirmed_cause()
-    court.say(OPERATOR, court.replaced(FIRST))
-    court.begin_epoch()
+    harness = with_confirmed_cause()
+    harness.say(OPERATOR, harness.replaced(FIRST))
+    harness.begin_epoch()
 
-    assert not active_findings(court.council)
-    assert list(court.council.causes[CHECKOUT].reports) == [SECOND]
+    assert not active_findings(harness.council)
+    assert list(harness.council.causes[CHECKOUT].reports) == [SECOND]
 
 
 def test_a_snapshot_keeps_findings_and_causes() -> None:
-    court, packer = with_confirmed_cause(), Packer()
-    packed = msgpack.decode(encode(packer.pack(export_state(court.council))))
-    restored = court.new_council()
+    harness, packer = with_confirmed_cause(), Packer()
+    packed = msgpack.decode(encode(packer.pack(export_state(harness.council))))
+    restored = harness.new_council()
     exported = make_unpacker(packer.kinds)(packed)
     assert isinstance(exported, dict)
 
     restore_state(restored, exported, ())
 
-    assert restored.causes == court.council.causes
-    assert restored.digest() == court.council.digest()
+    assert restored.causes == harness.council.causes
+    assert restored.digest() == harness.council.digest()
 
 
 def test_a_machine_can_be_the_subject_of_an_incident() -> None:
-    court, opened = (
-        Court(key=IncidentKey("shop/host#1")),
+    harness, opened = (
+        ClusterHarness(key=IncidentKey("shop/host#1")),
         IncidentOpened(IncidentKey("shop/host#1"), (ANOMALY,)),
     )
-    court.all_say(PAIR, opened)
-    court.all_say(PAIR, SymptomSourcesCited(court.key, (MACHINE_SOURCE,)))
+    harness.all_say(PAIR, opened)
+    harness.all_say(PAIR, SymptomSourcesCited(harness.key, (MACHINE_SOURCE,)))
 
-    assert court.status() is IncidentStatus.OPEN
-    assert MACHINE_SOURCE in court.council.cases[court.key].sources
+    assert harness.status() is IncidentStatus.OPEN
+    assert MACHINE_SOURCE in harness.council.cases[harness.key].sources
     assert of_first_catalogue().ignored(FIRST, opened)
 
 
@@ -218,22 +227,22 @@ def test_a_machine_can_be_the_subject_of_an_incident() -> None:
     "operation", [RAISED, CAUSE, SymptomSourcesCited(CHECKOUT, (MACHINE_SOURCE,))]
 )
 def test_the_first_catalogue_of_format_4_ignores_findings(operation: Operation) -> None:
-    court = of_first_catalogue()
-    court.open()
+    harness = of_first_catalogue()
+    harness.open()
 
-    assert "format" in court.ignored(FIRST, operation)
-    assert not {"findings", "causes"} & export_state(court.council).keys()
+    assert "format" in harness.ignored(FIRST, operation)
+    assert not {"findings", "causes"} & export_state(harness.council).keys()
 
 
 def test_findings_count_after_an_upgrade_that_cannot_be_reverted() -> None:
-    court = of_first_catalogue()
-    court.say(OPERATOR, CatalogueUpgraded(court.command(), encode(NEWEST)))
-    court.begin_epoch()
-    court.all_say(PAIR, RAISED)
+    harness = of_first_catalogue()
+    harness.say(OPERATOR, CatalogueUpgraded(harness.command(), encode(NEWEST)))
+    harness.begin_epoch()
+    harness.all_say(PAIR, RAISED)
 
-    assert active_findings(court.council)
-    back = CatalogueUpgraded(court.command(), encode(FIRST_OF_FORMAT_4))
-    assert "downgraded" in court.ignored(OPERATOR, back)
+    assert active_findings(harness.council)
+    back = CatalogueUpgraded(harness.command(), encode(FIRST_OF_FORMAT_4))
+    assert "downgraded" in harness.ignored(OPERATOR, back)
 
 
 def test_a_later_revision_is_rejected() -> None:
@@ -242,23 +251,23 @@ def test_a_later_revision_is_rejected() -> None:
 
 
 def test_impact_must_be_plausible_and_follow_the_close() -> None:
-    court, impact = Court(), ImpactMeasured(CHECKOUT, PAYMENTS, 10, 5, 900, 100)
-    court.open()
-    assert court.ignored(FIRST, impact)
-    court.recover()
+    harness, impact = ClusterHarness(), ImpactMeasured(CHECKOUT, PAYMENTS, 10, 5, 900, 100)
+    harness.open()
+    assert harness.ignored(FIRST, impact)
+    harness.recover()
 
-    assert court.ignored(FIRST, replace(impact, failed=11))
-    assert court.ignored(FIRST, replace(impact, last_age_ms=901))
-    assert court.say(FIRST, impact)[0].kind == "impact-measured"
+    assert harness.ignored(FIRST, replace(impact, failed=11))
+    assert harness.ignored(FIRST, replace(impact, last_age_ms=901))
+    assert harness.say(FIRST, impact)[0].kind == "impact-measured"
 
 
 def test_saved_evidence_names_an_incident_and_its_authors_node() -> None:
-    court, saved = Court(), EvidenceSaved(CHECKOUT, "", Digest(bytes(32)), 9)
-    assert court.ignored(ACTUATOR, saved)
-    court.open()
+    harness, saved = ClusterHarness(), EvidenceSaved(CHECKOUT, "", Digest(bytes(32)), 9)
+    assert harness.ignored(ACTUATOR, saved)
+    harness.open()
 
-    assert court.ignored(ACTUATOR, replace(saved, node="north"))
-    assert court.ignored(ACTUATOR, replace(saved, digest=Digest(b"x")))
+    assert harness.ignored(ACTUATOR, replace(saved, node="north"))
+    assert harness.ignored(ACTUATOR, replace(saved, digest=Digest(b"x")))
 
 
 @pytest.mark.parametrize(

@@ -31,7 +31,14 @@ from engine.core.types import (
     PlanAssessed,
     Submission,
 )
-from tests.court import CHECKOUT, COMMUNICATION, DETECTION, OPERATOR, VERIFIER, Court
+from tests.cluster_harness import (
+    CHECKOUT,
+    COMMUNICATION,
+    DETECTION,
+    OPERATOR,
+    VERIFIER,
+    ClusterHarness,
+)
 
 PROPOSAL, ANOTHER = Digest(bytes([1] * 32)), Digest(bytes([2] * 32))
 YES = PlanAssessed(CHECKOUT, PROPOSAL, AssessmentVerdict.ACCEPT, 900)
@@ -40,53 +47,55 @@ WARMER = PlanAssessed(CHECKOUT, PROPOSAL, AssessmentVerdict.ACCEPT, 901)
 OTHERWISE = PlanAssessed(CHECKOUT, ANOTHER, AssessmentVerdict.REJECT, 900)
 
 
-def two(court: Court, one: PlanAssessed, other: PlanAssessed) -> tuple[Submission, Submission]:
-    return court.sign(COMMUNICATION, one)[0], court.sign(COMMUNICATION, other)[0]
+def two(
+    harness: ClusterHarness, one: PlanAssessed, other: PlanAssessed
+) -> tuple[Submission, Submission]:
+    return harness.sign(COMMUNICATION, one)[0], harness.sign(COMMUNICATION, other)[0]
 
 
 @pytest.mark.parametrize("other", [NO, WARMER])
 def test_a_second_different_answer_to_one_proposal_is_a_contradiction(other: PlanAssessed) -> None:
-    assert contradiction(*two(Court(), YES, other)) == DOUBLE_ASSESSMENT
+    assert contradiction(*two(ClusterHarness(), YES, other)) == DOUBLE_ASSESSMENT
 
 
 @pytest.mark.parametrize("other", [YES, OTHERWISE])
 def test_a_repeated_answer_or_an_answer_to_another_proposal_is_no_contradiction(
     other: PlanAssessed,
 ) -> None:
-    assert contradiction(*two(Court(), YES, other)) == ""
+    assert contradiction(*two(ClusterHarness(), YES, other)) == ""
 
 
 def test_different_agents_may_differ() -> None:
-    court = Court()
+    harness = ClusterHarness()
 
-    assert contradiction(court.sign(COMMUNICATION, YES)[0], court.sign(DETECTION, NO)[0]) == ""
+    assert contradiction(harness.sign(COMMUNICATION, YES)[0], harness.sign(DETECTION, NO)[0]) == ""
 
 
 def test_both_answers_in_one_submission_are_a_contradiction() -> None:
-    court = Court()
-    submission, signed = court.sign(COMMUNICATION, YES, NO)
+    harness = ClusterHarness()
+    submission, signed = harness.sign(COMMUNICATION, YES, NO)
 
     proof = AssessmentHistory().hear(submission, signed)
 
     assert proof == EquivocationProven(COMMUNICATION, DOUBLE_ASSESSMENT, signed, signed)
     assert proof is not None
-    assert make_evidence_checker(VERIFIER)(proof, [court.genesis])
+    assert make_evidence_checker(VERIFIER)(proof, [harness.genesis])
 
 
-def proof_in(court: Court) -> EquivocationProven:
+def proof_in(harness: ClusterHarness) -> EquivocationProven:
     memory = AssessmentHistory()
-    assert memory.hear(*court.sign(COMMUNICATION, YES)) is None
-    assert memory.hear(*court.sign(DETECTION, NO)) is None
-    assert memory.hear(*court.sign(COMMUNICATION, OTHERWISE)) is None
-    proof = memory.hear(*court.sign(COMMUNICATION, NO))
+    assert memory.hear(*harness.sign(COMMUNICATION, YES)) is None
+    assert memory.hear(*harness.sign(DETECTION, NO)) is None
+    assert memory.hear(*harness.sign(COMMUNICATION, OTHERWISE)) is None
+    proof = memory.hear(*harness.sign(COMMUNICATION, NO))
     assert proof is not None
     return proof
 
 
 def test_the_proof_quarantines_the_agent_in_any_replicas_state_machine() -> None:
-    court = Court()
-    proof = proof_in(court)
-    elsewhere = Court(convict=make_evidence_checker(VERIFIER))
+    harness = ClusterHarness()
+    proof = proof_in(harness)
+    elsewhere = ClusterHarness(convict=make_evidence_checker(VERIFIER))
 
     elsewhere.say(DETECTION, proof)
 
@@ -94,10 +103,10 @@ def test_the_proof_quarantines_the_agent_in_any_replicas_state_machine() -> None
 
 
 def test_the_proof_is_a_file_that_the_verifier_accepts(tmp_path: Path) -> None:
-    court = Court()
-    evidence = evidence_of(proof_in(court))
+    harness = ClusterHarness()
+    evidence = evidence_of(proof_in(harness))
     path, keys = tmp_path / "evidence.json", tmp_path / "genesis.json"
-    genesis_file.write(court.genesis, keys)
+    genesis_file.write(harness.genesis, keys)
 
     write_proof(evidence, path)
 
@@ -108,12 +117,12 @@ def test_the_proof_is_a_file_that_the_verifier_accepts(tmp_path: Path) -> None:
 
 
 def test_a_tampered_proof_quarantines_no_agent(tmp_path: Path) -> None:
-    court = Court()
-    evidence = evidence_of(proof_in(court))
-    same_twice = court.sign(COMMUNICATION, YES)[1]
+    harness = ClusterHarness()
+    evidence = evidence_of(proof_in(harness))
+    same_twice = harness.sign(COMMUNICATION, YES)[1]
     forged = evidence.second[:-1] + bytes([evidence.second[-1] ^ 1])
     keys = tmp_path / "genesis.json"
-    genesis_file.write(court.genesis, keys)
+    genesis_file.write(harness.genesis, keys)
     changes: tuple[dict[str, object], ...] = (
         {"culprit": DETECTION},
         {"kind": "double-commit"},
@@ -121,7 +130,7 @@ def test_a_tampered_proof_quarantines_no_agent(tmp_path: Path) -> None:
         {"second": forged},
         {"first": same_twice, "second": same_twice},
         {"first": evidence.second, "second": evidence.first},
-        {"second": court.sign(DETECTION, NO)[1]},
+        {"second": harness.sign(DETECTION, NO)[1]},
         {"second": b"?"},
     )
     for number, change in enumerate(changes):
@@ -130,49 +139,49 @@ def test_a_tampered_proof_quarantines_no_agent(tmp_path: Path) -> None:
         write_proof(changed, path)
         with pytest.raises(VerificationFailed, match="prove no fault of any agent"):
             list(verify(path, keys))
-        assert not is_valid_evidence(changed, [court.genesis], VERIFIER)
+        assert not is_valid_evidence(changed, [harness.genesis], VERIFIER)
 
 
 def test_an_operator_cannot_be_quarantined() -> None:
-    court = Court()
-    first, second = (court.sign(OPERATOR, answer)[1] for answer in (YES, NO))
-    committee = Committee(court.genesis, VERIFIER)
+    harness = ClusterHarness()
+    first, second = (harness.sign(OPERATOR, answer)[1] for answer in (YES, NO))
+    committee = Committee(harness.genesis, VERIFIER)
 
     assert submission_conflict(first, second, [committee], contradiction) is None
 
 
 def test_a_log_with_two_answers_holds_its_own_proof() -> None:
-    court = Court(convict=lambda *_: True)
-    replay = Replay(court.council)
-    batch = tuple(court.sign(COMMUNICATION, answer)[1] for answer in (YES, OTHERWISE, NO))
+    harness = ClusterHarness(convict=lambda *_: True)
+    replay = Replay(harness.council)
+    batch = tuple(harness.sign(COMMUNICATION, answer)[1] for answer in (YES, OTHERWISE, NO))
 
     replay.apply(LedgerEntry(1, 0, batch, ()))
 
     proof = replay.proofs[COMMUNICATION]
     assert proof.kind == DOUBLE_ASSESSMENT
     assert proof is not None
-    assert make_evidence_checker(VERIFIER)(proof, [court.genesis])
+    assert make_evidence_checker(VERIFIER)(proof, [harness.genesis])
 
 
 def test_a_quarantine_in_the_log_is_kept_as_proof() -> None:
-    court = Court(convict=lambda *_: True)
-    replay = Replay(court.council)
+    harness = ClusterHarness(convict=lambda *_: True)
+    replay = Replay(harness.council)
     charge = EquivocationProven(COMMUNICATION, "double-commit", b"1", b"2")
 
-    replay.apply(LedgerEntry(1, 0, (court.sign(DETECTION, charge)[1],), ()))
+    replay.apply(LedgerEntry(1, 0, (harness.sign(DETECTION, charge)[1],), ()))
 
     assert replay.proofs == {COMMUNICATION: charge}
 
 
 def test_the_memory_of_past_assessments_is_bounded() -> None:
-    court = Court()
+    harness = ClusterHarness()
     memory = AssessmentHistory()
-    first = court.sign(COMMUNICATION, YES)
+    first = harness.sign(COMMUNICATION, YES)
     memory.hear(*first)
     for number in range(300):
         digest = Digest(number.to_bytes(32, "big"))
         answer = PlanAssessed(CHECKOUT, digest, AssessmentVerdict.ACCEPT, 900)
-        memory.hear(*court.sign(AuthorId(COMMUNICATION), answer))
+        memory.hear(*harness.sign(AuthorId(COMMUNICATION), answer))
 
-    assert memory.hear(*court.sign(COMMUNICATION, NO)) is None
+    assert memory.hear(*harness.sign(COMMUNICATION, NO)) is None
     assert encode(NO) != encode(YES)

@@ -13,63 +13,63 @@ from engine.consensus.cluster.policy import (
 )
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import AssessmentVerdict, EquivocationProven, PlanAssessed, Policy
-from tests.court import (
+from tests.cluster_harness import (
     AGENTS,
     CHECKOUT,
     COMMUNICATION,
     DETECTION,
     OPERATOR,
-    Court,
+    ClusterHarness,
     restart,
 )
 
 
-def begin(court: Court) -> EpochConfig:
+def begin(harness: ClusterHarness) -> EpochConfig:
     """Start the next epoch so that pending changes take effect."""
-    charter = court.council.changes.charter(bytes(32))
-    court.council.begin(charter)
+    charter = harness.council.changes.charter(bytes(32))
+    harness.council.begin(charter)
     return charter
 
 
 def test_a_key_replacement_is_accepted_and_reported_with_the_epochs_end() -> None:
-    court = Court()
+    harness = ClusterHarness()
 
-    happenings = court.say(OPERATOR, court.replaced(COMMUNICATION))
+    happenings = harness.say(OPERATOR, harness.replaced(COMMUNICATION))
 
     assert [it.kind for it in happenings] == ["replaced", "changing"]
     assert happenings[1].note == "communication-1: takes effect after entry 48"
 
 
 def test_a_quarantine_ends_when_the_offending_key_is_replaced() -> None:
-    court = Court(convict=lambda *_: True)
+    harness = ClusterHarness(convict=lambda *_: True)
     for culprit in (COMMUNICATION,):
-        court.say(DETECTION, EquivocationProven(culprit, "double-commit", b"1", b"2"))
-    court.say(OPERATOR, court.replaced(COMMUNICATION))
-    assert court.council.convicted == {COMMUNICATION}
+        harness.say(DETECTION, EquivocationProven(culprit, "double-commit", b"1", b"2"))
+    harness.say(OPERATOR, harness.replaced(COMMUNICATION))
+    assert harness.council.convicted == {COMMUNICATION}
 
-    happenings = court.council.begin(court.council.changes.charter(bytes(32)))
+    happenings = harness.council.begin(harness.council.changes.charter(bytes(32)))
 
-    assert court.council.convicted == set()
-    assert court.council.genesis.epoch == 1
+    assert harness.council.convicted == set()
+    assert harness.council.genesis.epoch == 1
     assert happenings[0].note == "epoch 1: new key for communication-1"
 
 
 def test_another_agents_quarantine_outlives_the_epoch() -> None:
-    court = Court(convict=lambda *_: True)
-    court.say(DETECTION, EquivocationProven(AGENTS[1], "double-commit", b"1", b"2"))
-    court.say(OPERATOR, court.replaced(COMMUNICATION))
+    harness = ClusterHarness(convict=lambda *_: True)
+    harness.say(DETECTION, EquivocationProven(AGENTS[1], "double-commit", b"1", b"2"))
+    harness.say(OPERATOR, harness.replaced(COMMUNICATION))
 
-    begin(court)
+    begin(harness)
 
-    assert court.council.convicted == {AGENTS[1]}
+    assert harness.council.convicted == {AGENTS[1]}
 
 
 def test_what_is_signed_for_the_old_epoch_is_ignored_in_the_new_one() -> None:
-    court = Court()
-    court.say(OPERATOR, court.replaced(COMMUNICATION))
-    begin(court)
+    harness = ClusterHarness()
+    harness.say(OPERATOR, harness.replaced(COMMUNICATION))
+    begin(harness)
 
-    assert court.ignored(
+    assert harness.ignored(
         DETECTION, PlanAssessed(CHECKOUT, b"p" * 32, AssessmentVerdict.ACCEPT, 1)
     ) == (  # type: ignore[arg-type]
         "the operation was signed for the configuration of another cluster or epoch"
@@ -77,45 +77,45 @@ def test_what_is_signed_for_the_old_epoch_is_ignored_in_the_new_one() -> None:
 
 
 def test_a_successor_may_assess_differently_from_its_predecessor() -> None:
-    court = Court()
-    court.open()
-    proposal = court.propose(restart())
-    court.assess(COMMUNICATION, AssessmentVerdict.REJECT)
-    court.assess(DETECTION)
-    court.say(OPERATOR, court.replaced(COMMUNICATION))
-    court.genesis = begin(court)
+    harness = ClusterHarness()
+    harness.open()
+    proposal = harness.propose(restart())
+    harness.assess(COMMUNICATION, AssessmentVerdict.REJECT)
+    harness.assess(DETECTION)
+    harness.say(OPERATOR, harness.replaced(COMMUNICATION))
+    harness.genesis = begin(harness)
 
-    court.assess(COMMUNICATION, AssessmentVerdict.ACCEPT)
+    harness.assess(COMMUNICATION, AssessmentVerdict.ACCEPT)
 
     assert set(proposal.assessments) == {COMMUNICATION, DETECTION}
     assert proposal.assessments[COMMUNICATION].verdict is AssessmentVerdict.ACCEPT
-    assert not court.council.proven
+    assert not harness.council.proven
 
 
 def test_what_was_decided_and_not_certified_is_tried_again_in_the_new_epoch() -> None:
-    court = Court()
-    court.open()
-    court.decide(restart())
-    assert court.status() is IncidentStatus.DECIDED
-    court.say(OPERATOR, court.replaced(COMMUNICATION))
+    harness = ClusterHarness()
+    harness.open()
+    harness.decide(restart())
+    assert harness.status() is IncidentStatus.DECIDED
+    harness.say(OPERATOR, harness.replaced(COMMUNICATION))
 
-    begin(court)
+    begin(harness)
 
-    assert court.status() is IncidentStatus.OPEN
-    assert court.attempt.number == 2
+    assert harness.status() is IncidentStatus.OPEN
+    assert harness.attempt.number == 2
 
 
 def test_a_certified_plan_remains_valid() -> None:
-    court = Court()
-    court.open()
-    court.decide(restart())
-    court.certify()
-    court.say(OPERATOR, court.replaced(COMMUNICATION))
+    harness = ClusterHarness()
+    harness.open()
+    harness.decide(restart())
+    harness.certify()
+    harness.say(OPERATOR, harness.replaced(COMMUNICATION))
 
-    court.genesis = begin(court)
-    court.act()
+    harness.genesis = begin(harness)
+    harness.act()
 
-    assert court.status() is IncidentStatus.ACTED
+    assert harness.status() is IncidentStatus.ACTED
 
 
 # --- policy changes -------------------------------------------------------------------------------
@@ -124,10 +124,10 @@ ASKS = msgspec.structs.replace(DRILL_RULES, automation=Automation(low=Policy.ASK
 
 
 def test_a_policy_change_reports_the_epochs_end_and_the_new_epoch_reports_the_changes() -> None:
-    court = Court()
+    harness = ClusterHarness()
 
-    ordered = court.say(OPERATOR, court.configured(ASKS))
-    begun = court.council.begin(court.council.changes.charter(bytes(32)))
+    ordered = harness.say(OPERATOR, harness.configured(ASKS))
+    begun = harness.council.begin(harness.council.changes.charter(bytes(32)))
 
     assert [(it.kind, it.note) for it in ordered] == [
         ("configured", ""),
@@ -138,26 +138,26 @@ def test_a_policy_change_reports_the_epochs_end_and_the_new_epoch_reports_the_ch
         "epoch 1: policy automation.low ask (was auto), automation.medium ask (was auto), "
         "automation.high ask (was auto)"
     )
-    assert court.council.rules == ASKS
+    assert harness.council.rules == ASKS
 
 
 def test_a_policy_takes_effect_in_its_epoch_and_no_earlier() -> None:
-    court = Court()
-    court.open()
-    court.say(OPERATOR, court.configured(ASKS))
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
-    assert court.status() is IncidentStatus.DECIDED
+    harness = ClusterHarness()
+    harness.open()
+    harness.say(OPERATOR, harness.configured(ASKS))
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
+    assert harness.status() is IncidentStatus.DECIDED
 
-    court.genesis = begin(court)
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
+    harness.genesis = begin(harness)
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
 
-    assert court.attempt.number == 2
-    assert court.status() is IncidentStatus.AWAITING_APPROVAL
-    court.approve()
-    assert court.attempt.body is not None
-    assert court.attempt.body.policy == ASKS.digest == court.council.genesis.policy
+    assert harness.attempt.number == 2
+    assert harness.status() is IncidentStatus.AWAITING_APPROVAL
+    harness.approve()
+    assert harness.attempt.body is not None
+    assert harness.attempt.body.policy == ASKS.digest == harness.council.genesis.policy
 
 
 @pytest.mark.parametrize(
@@ -175,49 +175,51 @@ def test_a_plan_awaiting_approval_is_replanned_under_a_different_policy(
     rules: Rules, end: IncidentStatus
 ) -> None:
     """The plan's expiry follows the old policy, so no agent would sign it under a shorter plan lifetime."""
-    court = Court(ASKS)
-    court.open()
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
-    assert court.status() is IncidentStatus.AWAITING_APPROVAL
-    court.say(OPERATOR, court.configured(rules))
+    harness = ClusterHarness(ASKS)
+    harness.open()
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
+    assert harness.status() is IncidentStatus.AWAITING_APPROVAL
+    harness.say(OPERATOR, harness.configured(rules))
 
-    court.genesis = begin(court)
-    assert (court.status(), court.attempt.number) == (IncidentStatus.OPEN, 2)
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
+    harness.genesis = begin(harness)
+    assert (harness.status(), harness.attempt.number) == (IncidentStatus.OPEN, 2)
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
 
-    assert court.status() is end
+    assert harness.status() is end
 
 
 def test_a_plan_keeps_awaiting_approval_if_the_new_policy_treats_it_the_same() -> None:
-    court = Court(ASKS)
-    court.open()
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
-    court.say(OPERATOR, court.configured(msgspec.structs.replace(ASKS, limits=Limits(attempts=2))))
+    harness = ClusterHarness(ASKS)
+    harness.open()
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
+    harness.say(
+        OPERATOR, harness.configured(msgspec.structs.replace(ASKS, limits=Limits(attempts=2)))
+    )
 
-    court.genesis = begin(court)
+    harness.genesis = begin(harness)
 
-    assert (court.status(), court.attempt.number) == (IncidentStatus.AWAITING_APPROVAL, 1)
-    court.approve()
-    assert court.status() is IncidentStatus.DECIDED
+    assert (harness.status(), harness.attempt.number) == (IncidentStatus.AWAITING_APPROVAL, 1)
+    harness.approve()
+    assert harness.status() is IncidentStatus.DECIDED
 
 
 def test_the_attempt_limit_follows_the_effective_policy() -> None:
-    court = Court()
-    court.open()
-    court.decide(restart())
+    harness = ClusterHarness()
+    harness.open()
+    harness.decide(restart())
     once = msgspec.structs.replace(DRILL_RULES, limits=Limits(attempts=1))
-    court.say(OPERATOR, court.configured(once))
+    harness.say(OPERATOR, harness.configured(once))
 
-    begin(court)
+    begin(harness)
 
-    assert court.status() is IncidentStatus.HANDED_OVER
+    assert harness.status() is IncidentStatus.HANDED_OVER
 
 
 def test_another_policy_is_part_of_the_state_that_agents_compare() -> None:
-    one, other = Court(), Court()
+    one, other = ClusterHarness(), ClusterHarness()
     one.say(OPERATOR, one.configured(ASKS))
     other.say(OPERATOR, other.configured(Rules(limits=Limits(attempts=1))))
     assert one.council.digest() != other.council.digest()

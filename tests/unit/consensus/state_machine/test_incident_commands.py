@@ -28,7 +28,7 @@ from engine.core.types import (
     ServiceName,
     StepTimedOut,
 )
-from tests.court import (
+from tests.cluster_harness import (
     AGENTS,
     ANOMALY,
     CHECKOUT,
@@ -39,7 +39,7 @@ from tests.court import (
     PAYMENTS,
     PREDICTION,
     RESOLUTION,
-    Court,
+    ClusterHarness,
     restart,
 )
 
@@ -48,41 +48,41 @@ TELLER = AuthorId("teller")
 
 
 def test_an_acknowledgement_expires_once_enough_agents_report_it() -> None:
-    court = Court()
-    court.open()
-    court.say(OPERATOR, IncidentAcknowledged(CommandId("mine"), CHECKOUT, 9_000))
+    harness = ClusterHarness()
+    harness.open()
+    harness.say(OPERATOR, IncidentAcknowledged(CommandId("mine"), CHECKOUT, 9_000))
 
-    court.say(AGENTS[0], CommandExpired(OPERATOR, CommandId("mine")))
-    assert court.incident.acknowledged is not None
-    happenings = court.say(AGENTS[1], CommandExpired(OPERATOR, CommandId("mine")))
+    harness.say(AGENTS[0], CommandExpired(OPERATOR, CommandId("mine")))
+    assert harness.incident.acknowledged is not None
+    happenings = harness.say(AGENTS[1], CommandExpired(OPERATOR, CommandId("mine")))
 
-    assert court.incident.acknowledged is None
+    assert harness.incident.acknowledged is None
     assert happenings[-1].note == "the acknowledgement expired before the incident was resolved"
 
 
 def test_a_manually_closed_incident_is_marked_ended_and_not_recovered() -> None:
-    court = Court()
-    court.open()
-    version = court.incident.version
+    harness = ClusterHarness()
+    harness.open()
+    version = harness.incident.version
 
-    court.say(
+    harness.say(
         OPERATOR,
         IncidentClosedManually(CommandId("end"), CHECKOUT, version, ManualResolution.FALSE_ALARM),
     )
 
-    assert court.status() is IncidentStatus.ENDED
-    assert court.council.memory[-1].status is IncidentStatus.ENDED
+    assert harness.status() is IncidentStatus.ENDED
+    assert harness.council.memory[-1].status is IncidentStatus.ENDED
 
 
 def test_an_incident_cannot_be_closed_while_an_action_is_in_progress() -> None:
-    court = Court()
-    court.open()
-    court.decide(restart())
+    harness = ClusterHarness()
+    harness.open()
+    harness.decide(restart())
 
-    why = court.ignored(
+    why = harness.ignored(
         OPERATOR,
         IncidentClosedManually(
-            CommandId("end"), CHECKOUT, court.incident.version, ManualResolution.MENDED
+            CommandId("end"), CHECKOUT, harness.incident.version, ManualResolution.MENDED
         ),
     )
 
@@ -90,27 +90,27 @@ def test_an_incident_cannot_be_closed_while_an_action_is_in_progress() -> None:
 
 
 def test_the_notifier_may_only_acknowledge_and_add_notes() -> None:
-    court = Court()
-    court.say(OPERATOR, court.appointed(TELLER, None))
-    court.begin_epoch()
-    court.open()
+    harness = ClusterHarness()
+    harness.say(OPERATOR, harness.appointed(TELLER, None))
+    harness.begin_epoch()
+    harness.open()
 
     said = IncidentAcknowledged(CommandId("a"), CHECKOUT, 9_000, "ada", "slack")
-    assert court.say(TELLER, said)[0].kind == "acknowledged"
+    assert harness.say(TELLER, said)[0].kind == "acknowledged"
     noted = ExternalNoteAdded(CommandId("b"), CHECKOUT, "disk is full", "ada", "slack")
-    assert court.say(TELLER, noted)[0].kind == "remarked"
+    assert harness.say(TELLER, noted)[0].kind == "remarked"
     ended = IncidentClosedManually(
-        CommandId("c"), CHECKOUT, court.incident.version, ManualResolution.MENDED
+        CommandId("c"), CHECKOUT, harness.incident.version, ManualResolution.MENDED
     )
-    assert court.ignored(TELLER, ended) == "the signer is not authorized for this operation"
+    assert harness.ignored(TELLER, ended) == "the signer is not authorized for this operation"
 
 
 def test_an_operator_may_issue_only_the_commands_of_their_role() -> None:
-    court = Court()
-    court.say(OPERATOR, court.appointed(TELLER, OperatorRole.ANSWER))
-    court.begin_epoch()
+    harness = ClusterHarness()
+    harness.say(OPERATOR, harness.appointed(TELLER, OperatorRole.ANSWER))
+    harness.begin_epoch()
 
-    assert court.ignored(TELLER, MaintenanceStarted(PAUSE, (PAYMENTS,), 9)) == (
+    assert harness.ignored(TELLER, MaintenanceStarted(PAUSE, (PAYMENTS,), 9)) == (
         "this operator's role does not allow the operation"
     )
 
@@ -119,70 +119,70 @@ def test_an_operator_may_issue_only_the_commands_of_their_role() -> None:
 
 
 def test_no_incident_is_opened_for_a_service_under_maintenance() -> None:
-    court = Court()
-    court.say(OPERATOR, MaintenanceStarted(PAUSE, (PAYMENTS,), 9_000, "new disks"))
+    harness = ClusterHarness()
+    harness.say(OPERATOR, MaintenanceStarted(PAUSE, (PAYMENTS,), 9_000, "new disks"))
 
     opened = IncidentOpened(IncidentKey("shop/payments#1"), (ANOMALY,))
 
-    assert court.ignored(DETECTION, opened) == "the service is in a maintenance window"
-    court.say(OPERATOR, MaintenanceEnded(CommandId("done"), (PAYMENTS,)))
-    assert court.say(DETECTION, opened)[0].kind == "opened"
+    assert harness.ignored(DETECTION, opened) == "the service is in a maintenance window"
+    harness.say(OPERATOR, MaintenanceEnded(CommandId("done"), (PAYMENTS,)))
+    assert harness.say(DETECTION, opened)[0].kind == "opened"
 
 
 def test_an_incident_attributed_to_maintenance_is_paused() -> None:
-    court = Court()
-    court.open()
+    harness = ClusterHarness()
+    harness.open()
     suspect = Hypothesis(PAYMENTS, FaultKind.CRASH, 900)
-    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (suspect,)))
-    court.say(OPERATOR, MaintenanceStarted(PAUSE, (PAYMENTS,), 9_000))
+    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (suspect,)))
+    harness.say(OPERATOR, MaintenanceStarted(PAUSE, (PAYMENTS,), 9_000))
 
-    assert court.ignored(RESOLUTION, PlanProposed(CHECKOUT, 1, restart())) == (
+    assert harness.ignored(RESOLUTION, PlanProposed(CHECKOUT, 1, restart())) == (
         "the plan acts on a service that is in a maintenance window"
     )
-    assert court.ignored(PREDICTION, StepTimedOut(CHECKOUT, 1, IncidentStep.PLAN)) == (
+    assert harness.ignored(PREDICTION, StepTimedOut(CHECKOUT, 1, IncidentStep.PLAN)) == (
         "steps do not time out during a maintenance window"
     )
 
 
 def test_a_plan_accepted_before_a_maintenance_window_is_decided_after_it() -> None:
-    court = Court()
-    court.open()
-    court.say(
+    harness = ClusterHarness()
+    harness.open()
+    harness.say(
         DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 900),))
     )
-    court.propose(restart())
-    court.say(OPERATOR, MaintenanceStarted(PAUSE, (PAYMENTS,), 9_000))
-    court.accept(*AGENTS[:4])
-    assert court.status() is IncidentStatus.PROPOSED
+    harness.propose(restart())
+    harness.say(OPERATOR, MaintenanceStarted(PAUSE, (PAYMENTS,), 9_000))
+    harness.accept(*AGENTS[:4])
+    assert harness.status() is IncidentStatus.PROPOSED
 
-    court.say(OPERATOR, MaintenanceEnded(CommandId("done"), (PAYMENTS,)))
+    harness.say(OPERATOR, MaintenanceEnded(CommandId("done"), (PAYMENTS,)))
 
-    assert court.status() is IncidentStatus.DECIDED
+    assert harness.status() is IncidentStatus.DECIDED
 
 
 def test_a_maintenance_window_expires_once_enough_agents_report_it() -> None:
-    court = Court()
-    court.say(OPERATOR, MaintenanceStarted(PAUSE, (PAYMENTS, ServiceName("cart")), 9_000))
+    harness = ClusterHarness()
+    harness.say(OPERATOR, MaintenanceStarted(PAUSE, (PAYMENTS, ServiceName("cart")), 9_000))
 
-    court.say(AGENTS[0], CommandExpired(OPERATOR, PAUSE))
-    assert set(court.council.planned) == {"payments", "cart"}
-    happenings = court.say(AGENTS[1], CommandExpired(OPERATOR, PAUSE))
+    harness.say(AGENTS[0], CommandExpired(OPERATOR, PAUSE))
+    assert set(harness.council.planned) == {"payments", "cart"}
+    happenings = harness.say(AGENTS[1], CommandExpired(OPERATOR, PAUSE))
 
-    assert not court.council.planned
+    assert not harness.council.planned
     assert happenings[-1].note == "payments, cart: the maintenance window has expired"
 
 
 def test_only_services_of_the_fleet_can_be_put_under_maintenance() -> None:
-    assert Court().ignored(OPERATOR, MaintenanceStarted(PAUSE, (ServiceName("nobody"),), 9)) == (
-        "not a monitored service: nobody"
-    )
+    assert ClusterHarness().ignored(
+        OPERATOR, MaintenanceStarted(PAUSE, (ServiceName("nobody"),), 9)
+    ) == ("not a monitored service: nobody")
 
 
 # --- trust ----------------------------------------------------------------------------------------
 
 
 def test_a_service_can_require_approval_where_the_policy_alone_would_act() -> None:
-    court = Court()
+    harness = ClusterHarness()
     services = tuple(
         msgspec.structs.replace(spec, may={"restart-service": Policy.ASK})
         if spec.name == PAYMENTS
@@ -190,36 +190,36 @@ def test_a_service_can_require_approval_where_the_policy_alone_would_act() -> No
         for spec in MANIFEST.service
     )
     fleet = msgspec.structs.replace(MANIFEST, service=services)
-    court.say(OPERATOR, FleetReplaced(CommandId("trust"), encode(fleet)))
-    court.begin_epoch()
-    court.open()
+    harness.say(OPERATOR, FleetReplaced(CommandId("trust"), encode(fleet)))
+    harness.begin_epoch()
+    harness.open()
 
-    court.decide(restart())
+    harness.decide(restart())
 
-    assert court.status() is IncidentStatus.AWAITING_APPROVAL
+    assert harness.status() is IncidentStatus.AWAITING_APPROVAL
 
 
 def test_a_closed_incident_records_which_repairs_helped() -> None:
-    court = Court()
-    court.run_to_acted(restart())
-    court.recover()
+    harness = ClusterHarness()
+    harness.run_to_acted(restart())
+    harness.recover()
 
-    (remembered,) = court.council.memory
+    (remembered,) = harness.council.memory
     assert remembered.status is IncidentStatus.RECOVERED
     assert remembered.repairs == ((PAYMENTS, "restart-service", True),)
-    assert court.council.records["payments restart-service"].helped == 1
+    assert harness.council.records["payments restart-service"].helped == 1
 
 
 def test_an_incident_about_a_service_that_leaves_the_fleet_is_escalated() -> None:
-    court = Court()
+    harness = ClusterHarness()
     mailer = ServiceSpec(ServiceName("mailer"), "http", "1")
     wider = msgspec.structs.replace(MANIFEST, service=(*MANIFEST.service, mailer))
-    court.say(OPERATOR, FleetReplaced(CommandId("wider"), encode(wider)))
-    court.begin_epoch()
+    harness.say(OPERATOR, FleetReplaced(CommandId("wider"), encode(wider)))
+    harness.begin_epoch()
     key = IncidentKey("shop/mailer#1")
-    court.all_say((DETECTION, DIAGNOSIS), IncidentOpened(key, (ANOMALY,)))
-    court.say(OPERATOR, FleetReplaced(CommandId("back"), encode(MANIFEST)))
+    harness.all_say((DETECTION, DIAGNOSIS), IncidentOpened(key, (ANOMALY,)))
+    harness.say(OPERATOR, FleetReplaced(CommandId("back"), encode(MANIFEST)))
 
-    court.begin_epoch()
+    harness.begin_epoch()
 
-    assert court.council.incidents[key].status is IncidentStatus.HANDED_OVER
+    assert harness.council.incidents[key].status is IncidentStatus.HANDED_OVER

@@ -16,7 +16,7 @@ from engine.core.types import (
     NoteAdded,
     StepTimedOut,
 )
-from tests.court import (
+from tests.cluster_harness import (
     AGENTS,
     ANOMALY,
     CHECKOUT,
@@ -25,55 +25,55 @@ from tests.court import (
     MANIFEST,
     OPERATOR,
     PREDICTION,
-    Court,
+    ClusterHarness,
 )
 
 SUBJECTS = ("checkout", *(service.name for service in MANIFEST.service))
 
 
-def claim(court: Court, subject: str) -> IncidentOpened:
-    return IncidentOpened(court.council.next_key(subject), (ANOMALY,))
+def claim(harness: ClusterHarness, subject: str) -> IncidentOpened:
+    return IncidentOpened(harness.council.next_key(subject), (ANOMALY,))
 
 
 def test_lone_claim_is_no_incident() -> None:
-    court = Court()
+    harness = ClusterHarness()
 
-    court.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
+    harness.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
-    assert court.status() is IncidentStatus.CLAIMED
+    assert harness.status() is IncidentStatus.CLAIMED
 
 
 @pytest.mark.parametrize("kind", [IncidentOpened, IncidentCorroborated])
 def test_second_witness_makes_a_claim_an_incident(
     kind: type[IncidentOpened | IncidentCorroborated],
 ) -> None:
-    court = Court()
-    court.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
+    harness = ClusterHarness()
+    harness.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
-    happenings = court.say(DIAGNOSIS, kind(CHECKOUT, (ANOMALY,)))
+    happenings = harness.say(DIAGNOSIS, kind(CHECKOUT, (ANOMALY,)))
 
     assert [happening.kind for happening in happenings][1:] == ["open"]
-    assert court.status() is IncidentStatus.OPEN
-    assert court.attempt.number == 1
+    assert harness.status() is IncidentStatus.OPEN
+    assert harness.attempt.number == 1
 
 
 def test_one_agent_cannot_corroborate_itself() -> None:
-    court = Court()
-    court.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
+    harness = ClusterHarness()
+    harness.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
-    court.ignored(DETECTION, IncidentCorroborated(CHECKOUT, (ANOMALY,)))
+    harness.ignored(DETECTION, IncidentCorroborated(CHECKOUT, (ANOMALY,)))
 
-    assert court.status() is IncidentStatus.CLAIMED
+    assert harness.status() is IncidentStatus.CLAIMED
 
 
 def test_a_claim_that_no_other_agent_confirms_is_unfounded() -> None:
-    court = Court()
-    court.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
+    harness = ClusterHarness()
+    harness.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
-    court.all_say((DIAGNOSIS, PREDICTION), elapsed_corroboration())
+    harness.all_say((DIAGNOSIS, PREDICTION), elapsed_corroboration())
 
-    assert court.status() is IncidentStatus.UNFOUNDED
-    assert (court.council.opened, court.council.closed) == (1, 1)
+    assert harness.status() is IncidentStatus.UNFOUNDED
+    assert (harness.council.opened, harness.council.closed) == (1, 1)
 
 
 def elapsed_corroboration() -> StepTimedOut:
@@ -92,91 +92,96 @@ def elapsed_corroboration() -> StepTimedOut:
     ],
 )
 def test_claim_needs_the_next_number_and_a_known_subject(key: str, reason: str) -> None:
-    assert Court().ignored(DETECTION, IncidentOpened(IncidentKey(key), (ANOMALY,))) == reason
+    assert (
+        ClusterHarness().ignored(DETECTION, IncidentOpened(IncidentKey(key), (ANOMALY,))) == reason
+    )
 
 
 def test_claim_without_an_anomaly_is_ignored() -> None:
-    assert Court().ignored(DETECTION, IncidentOpened(CHECKOUT, ())) == "the report lists no anomaly"
+    assert (
+        ClusterHarness().ignored(DETECTION, IncidentOpened(CHECKOUT, ()))
+        == "the report lists no anomaly"
+    )
 
 
 def test_subject_has_one_open_incident() -> None:
-    court = Court()
-    court.open()
+    harness = ClusterHarness()
+    harness.open()
 
-    reason = court.ignored(DIAGNOSIS, claim(court, "checkout"))
+    reason = harness.ignored(DIAGNOSIS, claim(harness, "checkout"))
 
     assert reason == "an incident is already open for this service or SLO"
 
 
 def test_number_is_not_given_twice() -> None:
-    court = Court()
-    court.open()
-    court.all_say(AGENTS[:3], IncidentRecovered(CHECKOUT, 1))
+    harness = ClusterHarness()
+    harness.open()
+    harness.all_say(AGENTS[:3], IncidentRecovered(CHECKOUT, 1))
 
-    court.ignored(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
-    court.say(DETECTION, claim(court, "checkout"))
+    harness.ignored(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
+    harness.say(DETECTION, claim(harness, "checkout"))
 
-    assert list(court.council.incidents) == [CHECKOUT, "shop/checkout#2"]
+    assert list(harness.council.incidents) == [CHECKOUT, "shop/checkout#2"]
 
 
 def test_a_byzantine_agent_cannot_use_up_all_incident_slots() -> None:
-    court = Court()
+    harness = ClusterHarness()
     for subject in SUBJECTS[:MAX_CLAIMS_PER_AGENT]:
-        court.say(DETECTION, claim(court, subject))
+        harness.say(DETECTION, claim(harness, subject))
 
-    reason = court.ignored(DETECTION, claim(court, SUBJECTS[MAX_CLAIMS_PER_AGENT]))
+    reason = harness.ignored(DETECTION, claim(harness, SUBJECTS[MAX_CLAIMS_PER_AGENT]))
 
     assert reason == "this agent's earlier reports are still unconfirmed"
-    court.say(DIAGNOSIS, claim(court, SUBJECTS[MAX_CLAIMS_PER_AGENT]))
-    assert len(court.council.open_incidents) == MAX_CLAIMS_PER_AGENT + 1
+    harness.say(DIAGNOSIS, claim(harness, SUBJECTS[MAX_CLAIMS_PER_AGENT]))
+    assert len(harness.council.open_incidents) == MAX_CLAIMS_PER_AGENT + 1
 
 
 def test_incidents_beyond_the_bound_join_the_newest(monkeypatch: pytest.MonkeyPatch) -> None:
     # The test shop has fewer subjects than the real limit, which is meant for larger fleets.
     monkeypatch.setattr("engine.consensus.state_machine.incident_opening.MAX_OPEN_INCIDENTS", 3)
-    court = Court()
+    harness = ClusterHarness()
     for subject in SUBJECTS[:3]:
-        key = court.council.next_key(subject)
-        court.all_say((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
+        key = harness.council.next_key(subject)
+        harness.all_say((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
 
-    told = court.all_say((DETECTION, PREDICTION), claim(court, SUBJECTS[3]))
+    told = harness.all_say((DETECTION, PREDICTION), claim(harness, SUBJECTS[3]))
 
     assert told[-1].kind == "joined"
-    assert len(court.council.open_incidents) == 3
+    assert len(harness.council.open_incidents) == 3
     assert MAX_OPEN_INCIDENTS == 16
 
 
 def test_closed_incidents_are_forgotten_and_counted(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("engine.consensus.state_machine.closing.MAX_CLOSED_INCIDENTS", 2)
-    court = Court()
+    harness = ClusterHarness()
 
     for number in range(1, 5):
-        key = court.council.next_key("checkout")
-        court.all_say((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
-        court.all_say(AGENTS[:3], IncidentRecovered(key, 1))
-        assert court.council.closed == number
+        key = harness.council.next_key("checkout")
+        harness.all_say((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
+        harness.all_say(AGENTS[:3], IncidentRecovered(key, 1))
+        assert harness.council.closed == number
 
-    assert list(court.council.incidents) == ["shop/checkout#3", "shop/checkout#4"]
+    assert list(harness.council.incidents) == ["shop/checkout#3", "shop/checkout#4"]
 
 
 def test_an_operation_over_the_size_limits_is_ignored() -> None:
-    court = Court()
-    court.open()
-    long = NoteAdded(court.command(), CHECKOUT, "x" * (MAX_TEXT + 1))
-    wide = IncidentOpened(court.council.next_key("redis"), (ANOMALY,) * (MAX_ITEMS + 1))
+    harness = ClusterHarness()
+    harness.open()
+    long = NoteAdded(harness.command(), CHECKOUT, "x" * (MAX_TEXT + 1))
+    wide = IncidentOpened(harness.council.next_key("redis"), (ANOMALY,) * (MAX_ITEMS + 1))
 
-    assert court.ignored(OPERATOR, long) == "a text field has 241 characters; the limit is 240"
-    assert court.ignored(DETECTION, wide) == "a list has 33 elements; the limit is 32"
+    assert harness.ignored(OPERATOR, long) == "a text field has 241 characters; the limit is 240"
+    assert harness.ignored(DETECTION, wide) == "a list has 33 elements; the limit is 32"
 
 
 def test_a_warning_is_kept_until_its_incident_number_is_used() -> None:
-    court = Court()
-    key = court.council.next_key("payments")
-    court.say(PREDICTION, ForecastWarning(key, ANOMALY.signal, 3, 2, 4))
-    assert court.council.warnings.keys() == {key}
+    harness = ClusterHarness()
+    key = harness.council.next_key("payments")
+    harness.say(PREDICTION, ForecastWarning(key, ANOMALY.signal, 3, 2, 4))
+    assert harness.council.warnings.keys() == {key}
 
-    court.open()
+    harness.open()
 
-    assert not court.council.warnings
-    court.say(PREDICTION, ForecastWarning(CHECKOUT, ANOMALY.signal, 3, 2, 4))
-    assert court.council.warnings.keys() == {CHECKOUT}
+    assert not harness.council.warnings
+    harness.say(PREDICTION, ForecastWarning(CHECKOUT, ANOMALY.signal, 3, 2, 4))
+    assert harness.council.warnings.keys() == {CHECKOUT}

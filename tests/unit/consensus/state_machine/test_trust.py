@@ -9,7 +9,7 @@ from engine.consensus.state_machine import IncidentStatus
 from engine.consensus.state_machine.incident_history import newest_results
 from engine.core.codec import encode
 from engine.core.types import FleetReplaced, IncidentKey, IncidentOpened, Policy
-from tests.court import (
+from tests.cluster_harness import (
     AGENTS,
     ANOMALY,
     CHECKOUT,
@@ -18,7 +18,7 @@ from tests.court import (
     OPERATOR,
     PAYMENTS,
     PREDICTION,
-    Court,
+    ClusterHarness,
     restart,
 )
 
@@ -35,64 +35,64 @@ def trusting(mode: Policy) -> bytes:
     return encode(msgspec.structs.replace(EARNING, service=services))
 
 
-def earning(rules: Rules, mode: Policy | None = None) -> Court:
-    """Return a ``Court`` whose fleet needs a track record before automatic actions."""
-    court = Court(rules)
+def earning(rules: Rules, mode: Policy | None = None) -> ClusterHarness:
+    """Return a ``ClusterHarness`` whose fleet needs a track record before automatic actions."""
+    harness = ClusterHarness(rules)
     fleet = encode(EARNING) if mode is None else trusting(mode)
-    court.say(OPERATOR, FleetReplaced(court.command(), fleet))
-    court.begin_epoch()
-    return court
+    harness.say(OPERATOR, FleetReplaced(harness.command(), fleet))
+    harness.begin_epoch()
+    return harness
 
 
-def observed() -> Court:
-    court = earning(OBSERVE)
-    court.open()
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
-    return court
+def observed() -> ClusterHarness:
+    harness = earning(OBSERVE)
+    harness.open()
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
+    return harness
 
 
 def test_a_recovery_in_observe_mode_is_not_credited_to_the_swarm() -> None:
-    court = observed()
-    assert court.status() is IncidentStatus.OBSERVED
-    assert not court.status().is_automatic
+    harness = observed()
+    assert harness.status() is IncidentStatus.OBSERVED
+    assert not harness.status().is_automatic
 
-    court.recover()
+    harness.recover()
 
-    assert court.status() is IncidentStatus.UNAIDED
-    assert not court.council.records
+    assert harness.status() is IncidentStatus.UNAIDED
+    assert not harness.council.records
 
 
 def test_format_1_still_escalates_in_observe_mode() -> None:
-    court = Court(OBSERVE)
-    court.genesis = msgspec.structs.replace(
-        court.genesis, catalogue=FIRST.digest, manifest=MANIFEST.digest_in(1)
+    harness = ClusterHarness(OBSERVE)
+    harness.genesis = msgspec.structs.replace(
+        harness.genesis, catalogue=FIRST.digest, manifest=MANIFEST.digest_in(1)
     )
-    court.council = court.new_council()
-    court.open()
-    court.propose(restart())
+    harness.council = harness.new_council()
+    harness.open()
+    harness.propose(restart())
 
-    court.accept(*AGENTS[:2])
-    happenings = court.assess(AGENTS[2])
+    harness.accept(*AGENTS[:2])
+    happenings = harness.assess(AGENTS[2])
 
-    assert court.status() is IncidentStatus.HANDED_OVER
+    assert harness.status() is IncidentStatus.HANDED_OVER
     assert happenings[-1].note == "the policy is set to observe"
 
 
 def test_an_observed_incident_asks_for_approval_once_the_mode_allows_it() -> None:
-    court = observed()
-    court.say(OPERATOR, FleetReplaced(court.command(), trusting(Policy.ASK)))
+    harness = observed()
+    harness.say(OPERATOR, FleetReplaced(harness.command(), trusting(Policy.ASK)))
 
-    court.begin_epoch()
-    assert (court.status(), court.attempt.number) == (IncidentStatus.OPEN, 2)
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
+    harness.begin_epoch()
+    assert (harness.status(), harness.attempt.number) == (IncidentStatus.OPEN, 2)
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
 
-    assert court.status() is IncidentStatus.AWAITING_APPROVAL
+    assert harness.status() is IncidentStatus.AWAITING_APPROVAL
 
 
 def test_trusting_another_service_changes_nothing_for_this_one() -> None:
-    court = observed()
+    harness = observed()
     other = encode(
         msgspec.structs.replace(
             EARNING,
@@ -102,33 +102,33 @@ def test_trusting_another_service_changes_nothing_for_this_one() -> None:
             ),
         )
     )
-    court.say(OPERATOR, FleetReplaced(court.command(), other))
+    harness.say(OPERATOR, FleetReplaced(harness.command(), other))
 
-    court.begin_epoch()
+    harness.begin_epoch()
 
-    assert court.status() is IncidentStatus.OBSERVED
+    assert harness.status() is IncidentStatus.OBSERVED
 
 
 def test_a_new_action_needs_approval_and_a_proven_one_runs_automatically() -> None:
-    court = earning(DRILL_RULES)
-    court.open()
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
-    assert court.status() is IncidentStatus.AWAITING_APPROVAL
-    court.approve()
-    court.certify()
-    court.act()
-    court.recover()
-    assert court.status() is IncidentStatus.RECOVERED
+    harness = earning(DRILL_RULES)
+    harness.open()
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
+    assert harness.status() is IncidentStatus.AWAITING_APPROVAL
+    harness.approve()
+    harness.certify()
+    harness.act()
+    harness.recover()
+    assert harness.status() is IncidentStatus.RECOVERED
 
-    assert court.council.mode(restart()) is Policy.AUTO
-    assert court.council.mode(restart("catalog")) is Policy.ASK
+    assert harness.council.mode(restart()) is Policy.AUTO
+    assert harness.council.mode(restart("catalog")) is Policy.ASK
 
 
 def test_without_earned_trust_the_configured_mode_applies_directly() -> None:
-    court = Court()
+    harness = ClusterHarness()
 
-    assert court.council.mode(restart()) is Policy.AUTO
+    assert harness.council.mode(restart()) is Policy.AUTO
 
 
 def test_trust_needs_the_configured_number_of_successful_repairs_in_a_row() -> None:
@@ -146,11 +146,11 @@ def test_trust_needs_the_configured_number_of_successful_repairs_in_a_row() -> N
 
 
 def test_the_newest_results_come_from_the_state_machines_history() -> None:
-    court = Court()
-    court.run_to_acted(restart())
-    court.recover()
+    harness = ClusterHarness()
+    harness.run_to_acted(restart())
+    harness.recover()
     key = IncidentKey("shop/checkout#2")
-    court.all_say((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
+    harness.all_say((DETECTION, PREDICTION), IncidentOpened(key, (ANOMALY,)))
 
-    assert CHECKOUT in court.council.incidents
-    assert newest_results(court.council.memory, 3) == {"payments restart-service": (True,)}
+    assert CHECKOUT in harness.council.incidents
+    assert newest_results(harness.council.memory, 3) == {"payments restart-service": (True,)}

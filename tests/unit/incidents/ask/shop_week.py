@@ -32,10 +32,19 @@ from engine.core.types import (
 from engine.incidents.state_history import StateHistory
 from engine.notify.summary.model import CommitRange, OffLedgerDetails
 from engine.stream.state import LinkRow, ScreenState
-from tests.court import AGENTS, DETECTION, DIAGNOSIS, OPERATOR, PAYMENTS, PREDICTION, Court, restart
-from tests.story import calm
-from tests.unit.consensus.ledger.notary import Notary
-from tests.unit.incidents.postmortem.clerk import SteppedClock
+from tests.cluster_harness import (
+    AGENTS,
+    DETECTION,
+    DIAGNOSIS,
+    OPERATOR,
+    PAYMENTS,
+    PREDICTION,
+    ClusterHarness,
+    restart,
+)
+from tests.incident_states import calm
+from tests.unit.consensus.ledger.ledger_writer import Notary
+from tests.unit.incidents.postmortem.incident_ledgers import SteppedClock
 
 NOW = datetime(2026, 3, 11, 15, 0, tzinfo=UTC)
 """A Wednesday."""
@@ -45,23 +54,23 @@ class Week:
     """A builder that submits operations to the test cluster and records their times."""
 
     def __init__(self) -> None:
-        self.court = Court()
+        self.harness = ClusterHarness()
         self.times: list[int] = []
 
     def at(self, day: int, hour: int, minute: int, second: int = 0) -> int:
         """Assign this time to all entries since the last call."""
         at = datetime(2026, 3, day, hour, minute, second, tzinfo=UTC)
         at_ms = round(1_000 * at.timestamp())
-        self.times += [at_ms] * (len(self.court.log) - len(self.times))
+        self.times += [at_ms] * (len(self.harness.log) - len(self.times))
         return at_ms
 
     def breaks(self, name: str, kind: FaultKind, caller: str, line: str = "") -> None:
         """Make a service fail its caller, and have the agents diagnose it."""
-        court, service = self.court, ServiceName(name)
-        court.key = court.council.next_key(name)
+        harness, service = self.harness, ServiceName(name)
+        harness.key = harness.council.next_key(name)
         seen = Anomaly(SignalId(service, SignalKind.ERRORS, caller), 900, 10, 200, 990)
-        court.say(DETECTION, IncidentOpened(court.key, (seen,)))
-        court.say(PREDICTION, IncidentCorroborated(court.key, (seen,)))
+        harness.say(DETECTION, IncidentOpened(harness.key, (seen,)))
+        harness.say(PREDICTION, IncidentCorroborated(harness.key, (seen,)))
         quoted = (
             (HypothesisEvidence(SignalId(service, SignalKind.LOGS), 8_000, line),) if line else ()
         )
@@ -71,20 +80,20 @@ class Week:
             950,
             (*quoted, HypothesisEvidence(SignalId(service, SignalKind.ERRORS, caller), 6_000)),
         )
-        court.say(DIAGNOSIS, IncidentDiagnosed(court.key, 1, (suspect,)))
+        harness.say(DIAGNOSIS, IncidentDiagnosed(harness.key, 1, (suspect,)))
 
     def answers(self, person: str, until_ms: int) -> None:
         """Have ``person`` acknowledge the incident."""
-        id_ = self.court.command()
-        self.court.say(
-            OPERATOR, IncidentAcknowledged(id_, self.court.key, until_ms, person, "pagerduty")
+        id_ = self.harness.command()
+        self.harness.say(
+            OPERATOR, IncidentAcknowledged(id_, self.harness.key, until_ms, person, "pagerduty")
         )
 
 
 def write_week(folder: Path) -> Path:
     """Write the log as a ledger in ``folder``, with Monday's state history."""
     week = Week()
-    court = week.court
+    harness = week.harness
     released_ms = round(1_000 * datetime(2026, 3, 9, 13, 50, tzinfo=UTC).timestamp())
     release = ServiceChangeObserved(
         PAYMENTS,
@@ -94,34 +103,36 @@ def write_week(folder: Path) -> Path:
         "2.4.0",
         "2.4.1",
     )
-    court.all_say(AGENTS[:2], release)
+    harness.all_say(AGENTS[:2], release)
     week.at(9, 13, 50)
     refused = 'FATAL: password authentication failed for user "<*>"'
     week.breaks("payments", FaultKind.REFUSED, "orders", refused)
     began_ms = week.at(9, 14, 5)
     week.answers("anna", began_ms + 3_600_000)
     week.at(9, 14, 7)
-    for _ in range(court.rules.limits.attempts):
-        court.elapse(IncidentStep.PLAN)
+    for _ in range(harness.rules.limits.attempts):
+        harness.elapse(IncidentStep.PLAN)
     week.at(9, 14, 10)
-    court.say(OPERATOR, NoteAdded(court.command(), court.key, "anna renewed the password by hand"))
-    court.recover()
+    harness.say(
+        OPERATOR, NoteAdded(harness.command(), harness.key, "anna renewed the password by hand")
+    )
+    harness.recover()
     ended_ms = week.at(9, 14, 29)
 
     week.breaks("catalog", FaultKind.CRASH, "gateway")
     crashed_ms = week.at(10, 3, 12)
-    court.run_to_acted(restart("catalog"))
+    harness.run_to_acted(restart("catalog"))
     week.at(10, 3, 12, 8)
-    court.recover()
+    harness.recover()
     mended_ms = week.at(10, 3, 12, 18)
 
     week.breaks("cart", FaultKind.HANG, "gateway")
     week.at(10, 17, 40)
-    court.run_to_acted(restart("cart"))
+    harness.run_to_acted(restart("cart"))
     week.at(10, 17, 41)
-    court.elapse(IncidentStep.RECOVER)
+    harness.elapse(IncidentStep.RECOVER)
     week.at(10, 17, 45)
-    court.recover()
+    harness.recover()
     week.at(10, 17, 52)
 
     week.breaks("inventory", FaultKind.USED_UP, "orders", "write failed: no space left on device")
@@ -130,8 +141,8 @@ def write_week(folder: Path) -> Path:
 
     _see(folder, (began_ms, ended_ms), (crashed_ms, mended_ms))
     clock, path = SteppedClock(), folder / "ledger.sqlite"
-    ledger = SqliteLedger(path, court.genesis, clock=clock)
-    for entry, at_ms in zip(Notary(court, folder).entries, week.times, strict=True):
+    ledger = SqliteLedger(path, harness.genesis, clock=clock)
+    for entry, at_ms in zip(Notary(harness, folder).entries, week.times, strict=True):
         clock.ms = at_ms
         ledger.append([entry], clock.monotonic_ns())
     ledger.close()

@@ -28,9 +28,14 @@ from engine.incidents.ask.releases import releases_in
 from engine.incidents.state_history import StateHistory
 from engine.incidents.views.report import ProcessChange
 from engine.stream.past_incidents import PastIncident
-from tests.court import AGENTS, CHECKOUT, MANIFEST, OPERATOR, Court
-from tests.story import calm, failing, healed
-from tests.unit.incidents.postmortem.clerk import BEGAN_MS, mended, passing, write_down
+from tests.cluster_harness import AGENTS, CHECKOUT, MANIFEST, OPERATOR, ClusterHarness
+from tests.incident_states import calm, failing, healed
+from tests.unit.incidents.postmortem.incident_ledgers import (
+    BEGAN_MS,
+    fixed_crash,
+    passing,
+    write_ledger,
+)
 
 NOW = datetime(2026, 12, 20, 3, 10, tzinfo=UTC)
 
@@ -40,10 +45,10 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return a stopped instance's data directory, in which payments crashed and restarted twice."""
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
         monkeypatch.setenv(name, str(tmp_path / name))
-    court = mended()
-    passing(court)
+    harness = fixed_crash()
+    passing(harness)
     (tmp_path / "run" / "engine").mkdir(parents=True)
-    write_down(court, tmp_path / "run" / "engine")
+    write_ledger(harness, tmp_path / "run" / "engine")
     return tmp_path / "run"
 
 
@@ -266,7 +271,7 @@ def test_changes_and_pages_are_answered_from_the_incident_summary(
 ) -> None:
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
         monkeypatch.setenv(name, str(tmp_path / name))
-    court = Court()
+    harness = ClusterHarness()
     before = ServiceChangeObserved(
         "postgres",
         ServiceChangeKind.RELEASED,
@@ -275,9 +280,9 @@ def test_changes_and_pages_are_answered_from_the_incident_summary(
         "1",
         "2",
     )
-    court.all_say(AGENTS[:2], before)
-    court.open()
-    write_down(court, tmp_path)
+    harness.all_say(AGENTS[:2], before)
+    harness.open()
+    write_ledger(harness, tmp_path)
 
     def answer(text: str) -> str:
         assert main.main(["ask", "--ledger", str(tmp_path / "ledger.sqlite"), text]) == 0
@@ -286,9 +291,9 @@ def test_changes_and_pages_are_answered_from_the_incident_summary(
     assert "who was paged. To record pages, run main.py notify authorize" in answer(
         "who was called?"
     )
-    court.say(OPERATOR, IncidentAcknowledged(court.command(), CHECKOUT, 1, "ana", "slack"))
-    court.recover()
-    write_down(court, tmp_path)
+    harness.say(OPERATOR, IncidentAcknowledged(harness.command(), CHECKOUT, 1, "ana", "slack"))
+    harness.recover()
+    write_ledger(harness, tmp_path)
     changed = answer("What changed before checkout failed?")
     assert "CHANGES BEFORE THE INCIDENT" in changed
     assert "a deployment rolled out a new release of postgres (1 → 2)" in changed
@@ -353,11 +358,15 @@ def test_a_question_about_a_moment_gets_the_incidents_open_then() -> None:
         return replace(own, repair=repair)
 
     minute = 60_000
-    mended = row(1, 10 * minute, 11 * minute, "restarted x")
+    fixed_crash = row(1, 10 * minute, 11 * minute, "restarted x")
     then, later = row(2, 15 * minute, 19 * minute), row(3, 25 * minute)
     asked = ParsedQuestion(aim=QuestionIntent.HELPED, since_ms=1, at_ms=17 * minute)
 
-    assert matching_incidents(asked, [later, mended, then], 30 * minute) == [then, mended, later]
+    assert matching_incidents(asked, [later, fixed_crash, then], 30 * minute) == [
+        then,
+        fixed_crash,
+        later,
+    ]
 
 
 @pytest.mark.parametrize(

@@ -10,9 +10,9 @@ import pytest
 from engine.core.types import FaultKind
 from engine.incidents.ask.builtin_answer import build_answer
 from engine.incidents.ask.lookup import EvidenceLookup
-from tests.court import Court
+from tests.cluster_harness import ClusterHarness
 from tests.unit.incidents.ask.shop_week import NOW, Week, write_week
-from tests.unit.incidents.postmortem.clerk import BEGAN_MS, mended, write_down
+from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS, fixed_crash, write_ledger
 
 TODAY = datetime.fromtimestamp(BEGAN_MS / 1_000, UTC)
 Ask = Callable[..., str]
@@ -24,9 +24,11 @@ def ask(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ask:
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
         monkeypatch.setenv(name, str(tmp_path / name))
 
-    def first(court: Court, text: str, days_later: int = 0, place: str = "engine") -> str:
+    def first(
+        harness: ClusterHarness, text: str, days_later: int = 0, place: str = "engine"
+    ) -> str:
         (tmp_path / place).mkdir(exist_ok=True)
-        with closing(EvidenceLookup(write_down(court, tmp_path / place))) as library:
+        with closing(EvidenceLookup(write_ledger(harness, tmp_path / place))) as library:
             now = TODAY + timedelta(days=days_later, hours=1)
             return build_answer(library.look_up(text, now, lambda _: None), UTC).lead[0].text
 
@@ -37,7 +39,7 @@ def ask(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ask:
     "text", ["is everything ok?", "is payments down?", "läuft payments wieder?", "anything open?"]
 )
 def test_the_first_line_states_that_nothing_is_open(ask: Ask, text: str) -> None:
-    said = ask(mended(), text)
+    said = ask(fixed_crash(), text)
 
     assert said.startswith("No incident ")
     assert "is open; the last one ended at" in said
@@ -48,7 +50,7 @@ def test_a_status_question_lists_all_open_incidents(ask: Ask) -> None:
     for name in ("payments", "catalog"):
         week.breaks(name, FaultKind.CRASH, "gateway")
 
-    said = ask(week.court, "what is broken right now?")
+    said = ask(week.harness, "what is broken right now?")
 
     assert said == "2 incidents are open: payments crashed; catalog crashed."
 
@@ -58,9 +60,9 @@ def test_what_was_open_as_a_copied_log_ended_is_not_called_open_now(ask: Ask) ->
     for name in ("payments", "catalog"):
         week.breaks(name, FaultKind.CRASH, "gateway")
 
-    open_then = ask(week.court, "is everything ok?", days_later=1, place="drill")
-    counted = ask(week.court, "how many incidents are open?", days_later=1, place="drill")
-    longest = ask(week.court, "what was the longest incident?", days_later=1, place="drill")
+    open_then = ask(week.harness, "is everything ok?", days_later=1, place="drill")
+    counted = ask(week.harness, "how many incidents are open?", days_later=1, place="drill")
+    longest = ask(week.harness, "what was the longest incident?", days_later=1, place="drill")
 
     assert open_then.startswith("2 incidents were open when the ledger ended, on 2026-")
     assert counted.startswith("2 incidents, 2 of them still open when the ledger ended: ")
@@ -70,12 +72,12 @@ def test_what_was_open_as_a_copied_log_ended_is_not_called_open_now(ask: Ask) ->
 def test_how_many_are_open_does_not_count_what_is_over(ask: Ask) -> None:
     week = Week()
     week.breaks("payments", FaultKind.CRASH, "gateway")
-    week.court.recover()
+    week.harness.recover()
 
-    assert ask(week.court, "how many incidents are still open?") == "No incident is open."
+    assert ask(week.harness, "how many incidents are still open?") == "No incident is open."
     week.breaks("catalog", FaultKind.CRASH, "gateway")
     for text in ("how many incidents are open", "wie viele Vorfälle gibt es noch?"):
-        assert ask(week.court, text) == "1 incident, still open: catalog crashed."
+        assert ask(week.harness, text) == "1 incident, still open: catalog crashed."
 
 
 @pytest.fixture(scope="module")

@@ -12,8 +12,8 @@ from engine.incidents.ask.answer import format_answer
 from engine.incidents.ask.builtin_answer import AnswerFacts, build_answer
 from engine.incidents.ask.lookup import EvidenceLookup
 from engine.incidents.ask.question import parse_question
-from tests.court import AGENTS, CHECKOUT, MANIFEST, OPERATOR, restart
-from tests.unit.incidents.postmortem.clerk import BEGAN_MS, write_down
+from tests.cluster_harness import AGENTS, CHECKOUT, MANIFEST, OPERATOR, restart
+from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS, write_ledger
 from tests.unit.incidents.postmortem.test_under_a_freeze import held
 
 NOW = datetime(2026, 1, 31, 12, tzinfo=UTC)
@@ -41,15 +41,15 @@ def test_each_plan_is_cited_by_its_own_entry_and_nothing_is_repeated(
 ) -> None:
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
         monkeypatch.setenv(name, str(tmp_path / name))
-    court = held()
-    lapsed = court.proposal.digest
-    court.say(OPERATOR, AutomationUnfrozen(court.command()))
+    harness = held()
+    lapsed = harness.proposal.digest
+    harness.say(OPERATOR, AutomationUnfrozen(harness.command()))
     for agent in AGENTS[:2]:
-        court.say(agent, PlanOutdated(CHECKOUT, lapsed))
-    court.propose(restart())
+        harness.say(agent, PlanOutdated(CHECKOUT, lapsed))
+    harness.propose(restart())
     now = datetime.fromtimestamp(BEGAN_MS / 1_000 + 60, UTC)
 
-    with closing(EvidenceLookup(write_down(court, tmp_path))) as library:
+    with closing(EvidenceLookup(write_ledger(harness, tmp_path))) as library:
         known = library.look_up("what happened?", now, lambda _: None)
     said = format_answer(
         build_answer(replace(known, is_frozen=True, seen_ms=known.now_ms), UTC), 400

@@ -11,7 +11,7 @@ from engine.incidents.ask import flow
 from engine.llm.budget import LlmCall, LlmCallOutcome, LlmCostStore, cost_store_path
 from engine.llm.request import CitedSentence, LlmAnswer
 from engine.llm.settings import LlmBudget
-from tests.unit.incidents.postmortem.clerk import mended, write_down
+from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 
 
 def test_the_reader_can_rate_the_last_answer(
@@ -20,7 +20,7 @@ def test_the_reader_can_rate_the_last_answer(
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
         monkeypatch.setenv(name, str(tmp_path))
     paths = DataPaths(tmp_path / "run").make()
-    write_down(mended(), paths.engine)
+    write_ledger(fixed_crash(), paths.engine)
     written = LlmAnswer((CitedSentence("Its pool was too small.", ("1",)),), "little-1", 0.0)
     monkeypatch.setattr(flow, "llm_worker_socket", lambda _: tmp_path)
     monkeypatch.setattr(flow, "request_llm_answer", lambda *_: written)

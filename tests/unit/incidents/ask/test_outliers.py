@@ -4,7 +4,7 @@ from msgspec.structs import replace
 
 from engine.incidents.ask.outliers import describe_services, find_outliers
 from engine.stream.state import Health
-from tests.story import calm
+from tests.incident_states import calm
 
 
 def test_a_broken_service_is_an_outlier_whatever_its_instance_id() -> None:

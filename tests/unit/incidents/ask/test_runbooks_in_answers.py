@@ -24,9 +24,9 @@ from engine.llm.search_request import (
     SemanticSearchResponse,
 )
 from engine.llm.validation import parse_and_validate
-from tests.court import MANIFEST
+from tests.cluster_harness import MANIFEST
 from tests.model_server import answer
-from tests.unit.incidents.postmortem.clerk import mended, passing, write_down
+from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, passing, write_ledger
 
 SERVICES = tuple(it.name for it in MANIFEST.service)
 RUNBOOK = """# Payments crashed
@@ -55,10 +55,10 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
         (books / path).parent.mkdir(parents=True, exist_ok=True)
         (books / path).write_text(text)
     (tmp_path / "secret.md").write_text("nobody asks for this")
-    court = mended()
-    passing(court)
+    harness = fixed_crash()
+    passing(harness)
     (folder / "engine").mkdir(parents=True)
-    write_down(court, folder / "engine")
+    write_ledger(harness, folder / "engine")
     (folder / "runbooks.path").write_text(f"{books}\n")
     return folder
 

@@ -6,7 +6,7 @@ import pytest
 
 from engine.incidents.ask.question import parse_question
 from engine.incidents.ask.time_ranges import parse_time_range
-from tests.court import MANIFEST
+from tests.cluster_harness import MANIFEST
 
 NOW = datetime(2026, 12, 22, 16, 4, tzinfo=UTC)
 """A Tuesday."""

@@ -19,8 +19,8 @@ from engine.incidents.ask.user_availability import (
 )
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import LinkRow, ScreenState
-from tests.court import MANIFEST
-from tests.story import calm
+from tests.cluster_harness import MANIFEST
+from tests.incident_states import calm
 from tests.unit.incidents.ask.shop_week import NOW, write_week
 
 T0 = round(1_000 * NOW.timestamp()) - 3_600_000

@@ -4,12 +4,12 @@ from pathlib import Path
 
 from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.timeline import format_authors
-from tests.court import CHECKOUT
-from tests.unit.incidents.postmortem.clerk import mended, write_down
+from tests.cluster_harness import CHECKOUT
+from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 
 
 def test_the_agents_as_a_whole_keep_their_stored_name(tmp_path: Path) -> None:
-    history = IncidentHistory(write_down(mended(), tmp_path), tmp_path / "cache")
+    history = IncidentHistory(write_ledger(fixed_crash(), tmp_path), tmp_path / "cache")
     history.all()
 
     closed = history.postmortem(CHECKOUT).timeline[-1]

@@ -22,8 +22,8 @@ from engine.incidents.views.situation import troubles
 from engine.notify.summary.impact import ImpactTracker
 from engine.notify.summary.model import CommitRange
 from engine.server.commit_lookup import CommitLookup
-from tests.court import AGENTS, CHECKOUT, PAYMENTS, Court
-from tests.unit.incidents.postmortem.clerk import BEGAN_MS, write_down
+from tests.cluster_harness import AGENTS, CHECKOUT, PAYMENTS, ClusterHarness
+from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS, write_ledger
 from tests.until import until
 
 
@@ -136,15 +136,15 @@ async def test_the_incident_summary_lists_the_commits_of_a_release_everywhere(
 ) -> None:
     checkout.commit("Begin", "1.0")
     checkout.commit("Ask the bank twice", "1.1")
-    court, feelings, naming = Court(), ImpactTracker(), CommitLookup(checkout.folder)
+    harness, feelings, naming = ClusterHarness(), ImpactTracker(), CommitLookup(checkout.folder)
     released = ServiceChangeObserved(
         PAYMENTS, ServiceChangeKind.RELEASED, ChangeInitiator.DEPLOYMENT, BEGAN_MS - 1, "1.0", "1.1"
     )
-    court.all_say(AGENTS[:2], released)
-    court.open()
+    harness.all_say(AGENTS[:2], released)
+    harness.open()
 
     def message() -> str:
-        ((trouble,), _) = troubles(court.council, None, {CHECKOUT: BEGAN_MS}, feelings=feelings)
+        ((trouble,), _) = troubles(harness.council, None, {CHECKOUT: BEGAN_MS}, feelings=feelings)
         feelings.commits = naming.of(feelings.told.values())
         return next(it.words for it in trouble.facts if it.label == "Recent changes")
 
@@ -154,7 +154,7 @@ async def test_the_incident_summary_lists_the_commits_of_a_release_everywhere(
     looking.cancel()
     assert "Ask the bank twice”" in message()
 
-    ledger = write_down(court, tmp_path)
+    ledger = write_ledger(harness, tmp_path)
     sightings = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
     sightings.keep_beside(feelings.beside)
     sightings.close()

@@ -11,15 +11,15 @@ from engine.core.types import (
     SignalKind,
 )
 from engine.stream.state import Health
-from tests.court import CHECKOUT, DIAGNOSIS, PAYMENTS
-from tests.unit.incidents.postmortem.clerk import BEGAN_MS
+from tests.cluster_harness import CHECKOUT, DIAGNOSIS, PAYMENTS
+from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS
 from tests.unit.incidents.postmortem.test_no_data import (
     after_fetching_again,
     played,
     probe_shows,
     record,
 )
-from tests.unit.incidents.postmortem.timed_court import TimedCourt
+from tests.unit.incidents.postmortem.timed_cluster import TimedCluster
 
 EXPIRED = "probe: TLS certificate expired"
 
@@ -37,18 +37,18 @@ def test_a_closed_incident_has_an_end_time_although_requests_still_failed(tmp_pa
 
 def test_the_cause_is_not_among_its_own_alternatives(tmp_path: Path) -> None:
     expired = (HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LIVENESS), 6_000, EXPIRED),)
-    court = TimedCourt(probe=False)
-    court.open()
+    harness = TimedCluster(probe=False)
+    harness.open()
     hypotheses = (
         Hypothesis(PAYMENTS, FaultKind.ERRORS, 900, expired),
         Hypothesis(PAYMENTS, FaultKind.HANG, 20, expired),
         Hypothesis("orders", FaultKind.CRASH, 20),
     )
     ruled_out = (Hypothesis(PAYMENTS, FaultKind.SLOW, 0, expired),)
-    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, hypotheses, ruled_out))
-    court.wait(1)
+    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, hypotheses, ruled_out))
+    harness.wait(1)
 
-    told, _ = after_fetching_again(court, tmp_path)
+    told, _ = after_fetching_again(harness, tmp_path)
 
     assert told.cause.suspect is not None
     assert "certificate" in told.cause.suspect.text

@@ -11,9 +11,9 @@ from engine.incidents.postmortem.impact import success_graph
 from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
 from engine.notify.summary.model import UserImpact
 from engine.stream.state import Health, LinkRow, ScreenState
-from tests.court import DIAGNOSIS, Court, restart
+from tests.cluster_harness import DIAGNOSIS, ClusterHarness, restart
 from tests.unit.incidents.ask.shop_week import write_week
-from tests.unit.incidents.postmortem.clerk import CRASH, passing, write_down
+from tests.unit.incidents.postmortem.incident_ledgers import CRASH, passing, write_ledger
 
 RESTS = {
     DocumentFormat.TEXT: "-" * 40,
@@ -90,13 +90,13 @@ def test_a_failed_probe_is_reported_as_user_impact(
 
 
 def test_without_a_known_cause_concurrent_failures_are_named(tmp_path: Path) -> None:
-    court = Court(probe=False)
-    court.open()
-    court.say(DIAGNOSIS, CRASH)
-    gathered = passing(court)
-    court.run_to_acted(restart())
-    court.recover()
-    past = IncidentHistory(write_down(court, tmp_path), tmp_path / "cache")
+    harness = ClusterHarness(probe=False)
+    harness.open()
+    harness.say(DIAGNOSIS, CRASH)
+    gathered = passing(harness)
+    harness.run_to_acted(restart())
+    harness.recover()
+    past = IncidentHistory(write_ledger(harness, tmp_path), tmp_path / "cache")
     told = past.postmortem(gathered)
     past.close()
 

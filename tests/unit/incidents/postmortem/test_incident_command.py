@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 import main
-from tests.court import CHECKOUT, Court
-from tests.unit.incidents.postmortem.clerk import mended, passing, write_down
+from tests.cluster_harness import CHECKOUT, ClusterHarness
+from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, passing, write_ledger
 
 
 @pytest.fixture
@@ -15,11 +15,11 @@ def run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return the user's only data directory, of a stopped instance with two incidents."""
     for name in ("XDG_CACHE_HOME", "XDG_STATE_HOME"):
         monkeypatch.setenv(name, str(tmp_path / name))
-    court = mended()
-    passing(court)
+    harness = fixed_crash()
+    passing(harness)
     folder = tmp_path / "XDG_STATE_HOME" / "incident-commander" / "prod"
     folder.mkdir(parents=True)
-    write_down(court, folder)
+    write_ledger(harness, folder)
     (folder / "engine").mkdir()
     (folder / "ledger.sqlite").rename(folder / "engine" / "ledger.sqlite")
     return folder
@@ -100,10 +100,10 @@ def test_a_mistake_gets_one_line(
 def test_a_copy_of_a_log_says_that_it_ends_and_not_what_is_open_now(
     run: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    court, copy = Court(), tmp_path / "copy"
-    court.open()
+    harness, copy = ClusterHarness(), tmp_path / "copy"
+    harness.open()
     copy.mkdir()
-    write_down(court, copy)
+    write_ledger(harness, copy)
 
     assert incident("list", "--run-dir", copy) == 0
     assert "  log ends  " in capsys.readouterr().out

@@ -18,29 +18,29 @@ from engine.notify.summary.impact import RECOVERY_MS, ImpactMeter, failing_now
 from engine.notify.summary.model import OffLedgerDetails, UserImpact
 from engine.stream.past_incidents import PastIncident
 from engine.stream.state import Health, LinkRow, ScreenState, SloRow
-from tests.court import AGENTS, CHECKOUT
-from tests.unit.incidents.postmortem.clerk import BEGAN_MS
-from tests.unit.incidents.postmortem.timed_court import HOUR_MS, TimedCourt
+from tests.cluster_harness import AGENTS, CHECKOUT
+from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS
+from tests.unit.incidents.postmortem.timed_cluster import HOUR_MS, TimedCluster
 
 FETCHED_MS = BEGAN_MS + HOUR_MS
 
 
-def played(*phases: tuple[int, bool | None], probe: bool = False) -> TimedCourt:
+def played(*phases: tuple[int, bool | None], probe: bool = False) -> TimedCluster:
     """Play an incident whose phases each last some seconds, with the given probe results."""
-    court = TimedCourt(probe=probe)
+    harness = TimedCluster(probe=probe)
     if probe:
-        court.probe_says(green=True, held_ms=60_000)
-    court.wait(30, probes_succeed=True)
-    court.open()
+        harness.probe_says(green=True, held_ms=60_000)
+    harness.wait(30, probes_succeed=True)
+    harness.open()
     for seconds, probes_succeed in phases:
-        court.wait(seconds, probes_succeed=probes_succeed)
-    court.recover()
-    court.wait(1)
-    return court
+        harness.wait(seconds, probes_succeed=probes_succeed)
+    harness.recover()
+    harness.wait(1)
+    return harness
 
 
-def after_fetching_again(court: TimedCourt, folder: Path) -> tuple[Postmortem, str]:
-    past = IncidentHistory(court.store(folder, lambda _: FETCHED_MS), folder / "cache")
+def after_fetching_again(harness: TimedCluster, folder: Path) -> tuple[Postmortem, str]:
+    past = IncidentHistory(harness.store(folder, lambda _: FETCHED_MS), folder / "cache")
     return past.postmortem(CHECKOUT), " ".join(past.story(CHECKOUT).split())
 
 
@@ -98,15 +98,15 @@ def test_one_failed_probe_is_reported_as_neither_an_outage_nor_good_news(tmp_pat
 
 
 def test_an_older_format_keeps_the_impact_that_the_engine_counted(tmp_path: Path) -> None:
-    court = TimedCourt()
-    court.recorders.clear()
-    court.open()
-    court.recover()
+    harness = TimedCluster()
+    harness.recorders.clear()
+    harness.open()
+    harness.recover()
     counted = UserImpact("checkout", 1_000, lasted_ms=38_000, since_ms=BEGAN_MS)
     healthy = (probe_shows(FETCHED_MS + 1_000 * it, Health.OK) for it in range(-9, 9))
     record(tmp_path, *healthy, felt=counted)
 
-    told, _ = after_fetching_again(court, tmp_path)
+    told, _ = after_fetching_again(harness, tmp_path)
 
     assert told.account is not None
     assert told.account.felt == counted

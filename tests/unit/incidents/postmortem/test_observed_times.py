@@ -16,10 +16,15 @@ from engine.incidents.postmortem import index
 from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.views.summaries import closed_incident_summaries
 from engine.incidents.views.timelines import AWAIT_TIMES_MS, IncidentTimelines
-from tests.court import AGENTS, ANOMALY, CHECKOUT, DIAGNOSIS, OPERATOR, restart
-from tests.unit.consensus.ledger.notary import Notary
-from tests.unit.incidents.postmortem.clerk import BEGAN_MS, CRASH, mended, write_down
-from tests.unit.incidents.postmortem.timed_court import HOUR_MS, TimedCourt
+from tests.cluster_harness import AGENTS, ANOMALY, CHECKOUT, DIAGNOSIS, OPERATOR, restart
+from tests.unit.consensus.ledger.ledger_writer import Notary
+from tests.unit.incidents.postmortem.incident_ledgers import (
+    BEGAN_MS,
+    CRASH,
+    fixed_crash,
+    write_ledger,
+)
+from tests.unit.incidents.postmortem.timed_cluster import HOUR_MS, TimedCluster
 
 Receipt = Callable[[int], int]
 OPENED_MS = BEGAN_MS + 10_000
@@ -32,49 +37,49 @@ RECEIPTS: dict[str, Receipt] = {
 }
 
 
-def crash(court: TimedCourt, halfway: Callable[[], None] = lambda: None) -> TimedCourt:
+def crash(harness: TimedCluster, halfway: Callable[[], None] = lambda: None) -> TimedCluster:
     """Play an incident that opens after 10 s, is acted on 8 s later and lasts 20 s."""
-    court.wait(10)
-    court.open()
-    court.wait(8)
+    harness.wait(10)
+    harness.open()
+    harness.wait(8)
     halfway()
-    court.say(DIAGNOSIS, CRASH)
-    court.decide(restart())
-    court.certify()
-    court.act()
-    court.wait(12)
-    court.recover()
-    court.wait(2)
-    return court
+    harness.say(DIAGNOSIS, CRASH)
+    harness.decide(restart())
+    harness.certify()
+    harness.act()
+    harness.wait(12)
+    harness.recover()
+    harness.wait(2)
+    return harness
 
 
 def live_story(
-    court: TimedCourt, folder: Path, receipt: Receipt
+    harness: TimedCluster, folder: Path, receipt: Receipt
 ) -> tuple[IncidentTimelines, Replay]:
-    replay = Replay(court.new_council())
+    replay = Replay(harness.new_council())
     story = IncidentTimelines(replay.council)
-    for entry, at_ms in zip(Notary(court, folder).entries, court.received_ms, strict=True):
+    for entry, at_ms in zip(Notary(harness, folder).entries, harness.received_ms, strict=True):
         story.ordered(entry, replay.apply(entry), receipt(at_ms))
     return story, replay
 
 
 def times_everywhere(
-    court: TimedCourt, folder: Path, receipt: Receipt = RECEIPTS["live"]
+    harness: TimedCluster, folder: Path, receipt: Receipt = RECEIPTS["live"]
 ) -> set[tuple[int, int]]:
     """Return the start and duration from the list, postmortem, report and notifications."""
     paths = DataPaths(folder)
     paths.engine_ledger.parent.mkdir(exist_ok=True)
-    past = IncidentHistory(court.store(paths.engine_ledger.parent, receipt), folder / "cache")
-    row, told = past.all()[0], past.postmortem(court.key)
+    past = IncidentHistory(harness.store(paths.engine_ledger.parent, receipt), folder / "cache")
+    row, told = past.all()[0], past.postmortem(harness.key)
     reported = report.read_report_rows(paths, 0, BEGAN_MS)[-1][0]
-    story, _ = live_story(court, folder, receipt)
-    timeline = story.timeline(court.key)
+    story, _ = live_story(harness, folder, receipt)
+    timeline = story.timeline(harness.key)
     found = {
         (row.opened_ms, row.closed_ms),
         (told.began_ms, told.ended_ms),
         (told.timeline[0].at_ms, told.timeline[-1].at_ms),
         (reported.opened_ms, reported.closed_ms),
-        (story.opened_ms[court.key], story.closed_ms[court.key]),
+        (story.opened_ms[harness.key], story.closed_ms[harness.key]),
         (timeline[0].at_ms, timeline[-1].at_ms),
     }
     return {(began_ms, ended_ms - began_ms) for began_ms, ended_ms in found}
@@ -84,90 +89,90 @@ def times_everywhere(
 def test_times_do_not_depend_on_when_the_engine_stored_the_entries(
     tmp_path: Path, receipt: Receipt
 ) -> None:
-    court = crash(TimedCourt())
+    harness = crash(TimedCluster())
 
-    assert times_everywhere(court, tmp_path, receipt) == {(OPENED_MS, LASTED_MS)}
+    assert times_everywhere(harness, tmp_path, receipt) == {(OPENED_MS, LASTED_MS)}
 
 
 @pytest.mark.parametrize("errors_h", [(9, 2), (-9, -2), (9, -2)])
 def test_one_byzantine_agent_and_one_wrong_clock_move_nothing(
     tmp_path: Path, errors_h: tuple[int, int]
 ) -> None:
-    court = TimedCourt()
-    court.clock_error_ms[AGENTS[0]] = errors_h[1] * HOUR_MS
+    harness = TimedCluster()
+    harness.clock_error_ms[AGENTS[0]] = errors_h[1] * HOUR_MS
 
     def lie() -> None:
-        court.clock_error_ms[AGENTS[1]] += errors_h[0] * HOUR_MS
+        harness.clock_error_ms[AGENTS[1]] += errors_h[0] * HOUR_MS
 
     lie()
-    crash(court, halfway=lie)
+    crash(harness, halfway=lie)
 
-    assert times_everywhere(court, tmp_path) == {(OPENED_MS, LASTED_MS)}
+    assert times_everywhere(harness, tmp_path) == {(OPENED_MS, LASTED_MS)}
 
 
 def test_repeating_a_time_gives_an_agent_no_more_weight(tmp_path: Path) -> None:
-    court = TimedCourt()
+    harness = TimedCluster()
 
     def repeat() -> None:
         for _ in range(9):
-            court.say(AGENTS[0], EntryTimes((EntryTime(1, 5),)))
-            court.say(OPERATOR, EntryTimes((EntryTime(1, 5),)))
+            harness.say(AGENTS[0], EntryTimes((EntryTime(1, 5),)))
+            harness.say(OPERATOR, EntryTimes((EntryTime(1, 5),)))
 
-    assert times_everywhere(crash(court, repeat), tmp_path) == {(OPENED_MS, LASTED_MS)}
+    assert times_everywhere(crash(harness, repeat), tmp_path) == {(OPENED_MS, LASTED_MS)}
 
 
 @pytest.mark.parametrize("step_ms", [2 * HOUR_MS, -2 * HOUR_MS])
 def test_a_clock_step_during_an_incident_leaves_its_duration(tmp_path: Path, step_ms: int) -> None:
-    court = TimedCourt()
-    crash(court, halfway=lambda: court.step_clocks(step_ms))
+    harness = TimedCluster()
+    crash(harness, halfway=lambda: harness.step_clocks(step_ms))
 
-    assert times_everywhere(court, tmp_path) == {(OPENED_MS + step_ms, LASTED_MS)}
-    past = IncidentHistory(court.store(tmp_path), tmp_path / "cache")
+    assert times_everywhere(harness, tmp_path) == {(OPENED_MS + step_ms, LASTED_MS)}
+    past = IncidentHistory(harness.store(tmp_path), tmp_path / "cache")
     assert past.postmortem(CHECKOUT).times.decide_ms == 8_000
     assert "during the incident" in " ".join(past.story(CHECKOUT).split())
 
 
 def test_a_clock_that_was_ahead_does_not_date_later_incidents(tmp_path: Path) -> None:
-    court = TimedCourt()
-    court.step_clocks(2 * HOUR_MS)
-    court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, "an entry with the wrong time"))
-    court.step_clocks(-2 * HOUR_MS)
+    harness = TimedCluster()
+    harness.step_clocks(2 * HOUR_MS)
+    harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "an entry with the wrong time"))
+    harness.step_clocks(-2 * HOUR_MS)
 
-    assert times_everywhere(crash(court), tmp_path) == {(OPENED_MS, LASTED_MS)}
+    assert times_everywhere(crash(harness), tmp_path) == {(OPENED_MS, LASTED_MS)}
 
 
 def test_an_incident_begins_when_agents_claimed_it_although_there_was_no_quorum(
     tmp_path: Path,
 ) -> None:
-    court = TimedCourt()
+    harness = TimedCluster()
     for agent in AGENTS[:3]:
-        court.recorders[agent].record_submission(
-            IncidentOpened(CHECKOUT, (ANOMALY,)), court.now(agent)
+        harness.recorders[agent].record_submission(
+            IncidentOpened(CHECKOUT, (ANOMALY,)), harness.now(agent)
         )
 
-    assert times_everywhere(crash(court), tmp_path) == {(BEGAN_MS, 10_000 + LASTED_MS)}
+    assert times_everywhere(crash(harness), tmp_path) == {(BEGAN_MS, 10_000 + LASTED_MS)}
 
 
 def test_the_resolved_notification_has_the_true_duration_after_an_outage(tmp_path: Path) -> None:
-    court = TimedCourt()
-    court.open()
-    court.wait(600)
-    court.recover()
-    court.wait(1)
+    harness = TimedCluster()
+    harness.open()
+    harness.wait(600)
+    harness.recover()
+    harness.wait(1)
 
-    story, replay = live_story(court, tmp_path, RECEIPTS["ledger fetched again"])
+    story, replay = live_story(harness, tmp_path, RECEIPTS["ledger fetched again"])
 
     (over,) = closed_incident_summaries(replay.council, story)
     assert "after 10 min" in str(over)
 
 
 def test_the_end_waits_for_the_agents_times_but_not_for_ever(tmp_path: Path) -> None:
-    court = TimedCourt()
-    court.open()
-    court.recover()
-    undated, _ = live_story(court, tmp_path, RECEIPTS["live"])
-    court.wait(1)
-    dated, _ = live_story(court, tmp_path, RECEIPTS["live"])
+    harness = TimedCluster()
+    harness.open()
+    harness.recover()
+    undated, _ = live_story(harness, tmp_path, RECEIPTS["live"])
+    harness.wait(1)
+    dated, _ = live_story(harness, tmp_path, RECEIPTS["live"])
 
     assert undated.awaits_times(BEGAN_MS + 100)
     assert not undated.awaits_times(BEGAN_MS + AWAIT_TIMES_MS)
@@ -175,33 +180,33 @@ def test_the_end_waits_for_the_agents_times_but_not_for_ever(tmp_path: Path) -> 
 
 
 def test_recording_times_causes_no_further_entries() -> None:
-    court = crash(TimedCourt())
-    entries = len(court.log)
+    harness = crash(TimedCluster())
+    entries = len(harness.log)
 
-    court.wait(60)
+    harness.wait(60)
 
-    assert len(court.log) == entries
+    assert len(harness.log) == entries
 
 
 def test_agents_record_nothing_before_format_4() -> None:
-    court = TimedCourt()
-    court.council.law = court.council.law._replace(catalogue=RELEASED[3])
-    court.open()
+    harness = TimedCluster()
+    harness.council.law = harness.council.law._replace(catalogue=RELEASED[3])
+    harness.open()
 
-    court.wait(5)
+    harness.wait(5)
 
-    assert len(court.log) == 2
+    assert len(harness.log) == 2
 
 
 def test_a_listing_made_before_the_times_arrived_is_not_cached(tmp_path: Path) -> None:
-    court, late = TimedCourt(), RECEIPTS["ledger fetched again"]
-    court.open()
-    early = IncidentHistory(court.store(tmp_path, late), tmp_path / "cache").all()
-    court.wait(1)
+    harness, late = TimedCluster(), RECEIPTS["ledger fetched again"]
+    harness.open()
+    early = IncidentHistory(harness.store(tmp_path, late), tmp_path / "cache").all()
+    harness.wait(1)
     for _ in range(HORIZON // len(AGENTS)):
-        court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, "still looking"))
-        court.wait(1)
-    ledger = court.store(tmp_path, late)
+        harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "still looking"))
+        harness.wait(1)
+    ledger = harness.store(tmp_path, late)
 
     fresh, cached = (IncidentHistory(ledger, tmp_path / "cache").all() for _ in range(2))
 
@@ -214,11 +219,13 @@ def test_the_cache_is_rebuilt_when_the_times_of_receipt_change(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(index, "HORIZON", 0)
-    court = TimedCourt()
-    court.recorders.clear()
-    IncidentHistory(crash(court).store(tmp_path), tmp_path / "cache").all()
+    harness = TimedCluster()
+    harness.recorders.clear()
+    IncidentHistory(crash(harness).store(tmp_path), tmp_path / "cache").all()
 
-    past = IncidentHistory(court.store(tmp_path, lambda at_ms: at_ms + HOUR_MS), tmp_path / "cache")
+    past = IncidentHistory(
+        harness.store(tmp_path, lambda at_ms: at_ms + HOUR_MS), tmp_path / "cache"
+    )
 
     assert past.all()[0].opened_ms == past.postmortem(CHECKOUT).began_ms == OPENED_MS + HOUR_MS
 
@@ -234,7 +241,11 @@ def test_times_of_receipt_are_labelled_as_such(
     is_observed: bool,
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    ledger = crash(TimedCourt()).store(tmp_path) if is_observed else write_down(mended(), tmp_path)
+    ledger = (
+        crash(TimedCluster()).store(tmp_path)
+        if is_observed
+        else write_ledger(fixed_crash(), tmp_path)
+    )
 
     assert main.main(["incident", command, "--run-dir", str(ledger)]) == 0
 

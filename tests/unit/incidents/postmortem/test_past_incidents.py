@@ -20,33 +20,38 @@ from engine.incidents.state_history import (
 )
 from engine.stream.past_incidents import PastIncidentFilter
 from engine.stream.state import ScreenState
-from tests import story
-from tests.court import CHECKOUT, OPERATOR, Court
+from tests import incident_states
+from tests.cluster_harness import CHECKOUT, OPERATOR, ClusterHarness
 from tests.unit.consensus.ledger.test_epochs import Rehearing
-from tests.unit.incidents.postmortem.clerk import BEGAN_MS, mended, passing, write_down
+from tests.unit.incidents.postmortem.incident_ledgers import (
+    BEGAN_MS,
+    fixed_crash,
+    passing,
+    write_ledger,
+)
 
 SECOND = 1_000_000_000
 
 
 def test_incidents_are_listed_with_what_was_wrong_and_what_helped(tmp_path: Path) -> None:
-    court = mended()
-    passing(court)
-    past = IncidentHistory(write_down(court, tmp_path), tmp_path / "cache")
+    harness = fixed_crash()
+    passing(harness)
+    past = IncidentHistory(write_ledger(harness, tmp_path), tmp_path / "cache")
 
     second, first = past.all()
 
     assert (first.key, first.title, first.status) == (CHECKOUT, "payments crashed", "recovered")
     assert (first.service, first.kind, first.repair) == ("payments", "crash", "restarted payments")
     assert first.opened_ms == past.postmortem(CHECKOUT).began_ms == BEGAN_MS
-    assert first.closed_ms == BEGAN_MS + 1_000 * (len(court.log) - 6)
+    assert first.closed_ms == BEGAN_MS + 1_000 * (len(harness.log) - 6)
     assert (second.key, second.status, second.repair) == ("shop/catalog#2", "subsided", "")
 
 
 def test_incidents_are_listed_before_the_first_probe_result(tmp_path: Path) -> None:
-    court = Court(probe=True)
-    key = passing(court)
+    harness = ClusterHarness(probe=True)
+    key = passing(harness)
 
-    (row,) = IncidentHistory(write_down(court, tmp_path), tmp_path / "cache").all()
+    (row,) = IncidentHistory(write_ledger(harness, tmp_path), tmp_path / "cache").all()
 
     assert row.key == key
 
@@ -55,11 +60,11 @@ def test_a_grown_ledger_is_replayed_from_where_it_was_left(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(index, "HORIZON", 3)
-    court, cache = mended(), tmp_path / "cache"
-    ledger = write_down(court, tmp_path)
+    harness, cache = fixed_crash(), tmp_path / "cache"
+    ledger = write_ledger(harness, tmp_path)
     IncidentHistory(ledger, cache).all()
-    passing(court)
-    write_down(court, tmp_path)
+    passing(harness)
+    write_ledger(harness, tmp_path)
     asked = []
     follow = LedgerFileReplayer.follow_dated
     monkeypatch.setattr(
@@ -70,7 +75,7 @@ def test_a_grown_ledger_is_replayed_from_where_it_was_left(
 
     grown = IncidentHistory(ledger, cache).all()
 
-    assert min(asked) == len(court.log) - 4 - 3
+    assert min(asked) == len(harness.log) - 4 - 3
     assert grown == IncidentHistory(ledger, tmp_path / "another").all()
 
 
@@ -80,11 +85,11 @@ def test_the_result_does_not_depend_on_how_often_it_was_read(
 ) -> None:
     monkeypatch.setattr(index, "HORIZON", 2)
     monkeypatch.setattr(index, "SNAPSHOT_EVERY_ENTRIES", 3)
-    court = mended()
-    passing(court)
-    court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, "seen by the whole team"))
-    for last in range(size, len(court.log) + size, size):
-        ledger = write_down(court, tmp_path, last)
+    harness = fixed_crash()
+    passing(harness)
+    harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "seen by the whole team"))
+    for last in range(size, len(harness.log) + size, size):
+        ledger = write_ledger(harness, tmp_path, last)
         IncidentHistory(ledger, tmp_path / "often").all()
 
     often, once = (
@@ -101,9 +106,9 @@ def test_an_incident_has_the_same_postmortem_from_any_earlier_state(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(index, "SNAPSHOT_EVERY_ENTRIES", 3)
-    court = Court()
-    earlier = [passing(court) for _ in range(4)]
-    ledger = write_down(court, tmp_path)
+    harness = ClusterHarness()
+    earlier = [passing(harness) for _ in range(4)]
+    ledger = write_ledger(harness, tmp_path)
     past, fresh = (
         IncidentHistory(ledger, tmp_path / "cache"),
         IncidentHistory(ledger, tmp_path / "fresh"),
@@ -115,18 +120,18 @@ def test_an_incident_has_the_same_postmortem_from_any_earlier_state(
     for key in earlier:
         assert past.postmortem(key) == fresh.postmortem(key)
     before, _ = past._index.before(earlier[-1])
-    assert before.epochs.head[0] >= len(court.log) - 8
+    assert before.epochs.head[0] >= len(harness.log) - 8
 
 
 def test_another_ledger_at_the_same_path_is_read_again(tmp_path: Path) -> None:
     cache = tmp_path / "cache"
-    ledger = write_down(mended(), tmp_path)
+    ledger = write_ledger(fixed_crash(), tmp_path)
     assert len(IncidentHistory(ledger, cache).all()) == 1
     ledger.unlink()
-    court = Court(name="other")
-    key = passing(court)
+    harness = ClusterHarness(name="other")
+    key = passing(harness)
 
-    found = IncidentHistory(write_down(court, tmp_path), cache).all()
+    found = IncidentHistory(write_ledger(harness, tmp_path), cache).all()
 
     assert [it.key for it in found] == [key]
 
@@ -135,17 +140,17 @@ def test_history_works_without_a_writable_index(tmp_path: Path) -> None:
     nowhere = tmp_path / "file"
     nowhere.write_text("no folder")
 
-    past = IncidentHistory(write_down(mended(), tmp_path), nowhere)
+    past = IncidentHistory(write_ledger(fixed_crash(), tmp_path), nowhere)
 
     assert len(past.all()) == 1
     assert past.postmortem(CHECKOUT).status == "recovered"
 
 
 def test_a_search_takes_words_of_people_and_of_logs(tmp_path: Path) -> None:
-    court = mended()
-    court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, "The certificate of the BANK"))
-    passing(court)
-    rows = IncidentHistory(write_down(court, tmp_path), tmp_path / "cache").all()
+    harness = fixed_crash()
+    harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "The certificate of the BANK"))
+    passing(harness)
+    rows = IncidentHistory(write_ledger(harness, tmp_path), tmp_path / "cache").all()
 
     def found(**wanted: object) -> list[str]:
         return [row.number for row in rows if PastIncidentFilter(**wanted).fits(row)]
@@ -159,11 +164,11 @@ def test_a_search_takes_words_of_people_and_of_logs(tmp_path: Path) -> None:
 
 
 def test_a_replay_begins_before_the_incident_and_ends_with_it(tmp_path: Path) -> None:
-    court = Court()
-    passing(court)
-    court.council.incidents.clear()
-    key = passing(court)
-    past = IncidentHistory(write_down(court, tmp_path), tmp_path / "cache")
+    harness = ClusterHarness()
+    passing(harness)
+    harness.council.incidents.clear()
+    key = passing(harness)
+    past = IncidentHistory(write_ledger(harness, tmp_path), tmp_path / "cache")
     past.all()
 
     frames = past.replay(key).frames
@@ -181,10 +186,10 @@ def test_a_replay_knows_since_when_another_incident_was_open(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(index, "SNAPSHOT_EVERY_ENTRIES", 1)
-    court = Court()
-    court.open()
-    key = passing(court)
-    past = IncidentHistory(write_down(court, tmp_path), tmp_path / "cache")
+    harness = ClusterHarness()
+    harness.open()
+    key = passing(harness)
+    past = IncidentHistory(write_ledger(harness, tmp_path), tmp_path / "cache")
 
     shown = [frame.state.incident for frame in past.replay(key).frames]
 
@@ -195,7 +200,7 @@ def test_a_replay_knows_since_when_another_incident_was_open(
 def test_the_state_history_of_an_incident_outlives_the_two_hour_retention(tmp_path: Path) -> None:
     path = tmp_path / STATE_HISTORY_FILE_NAME
     sightings = StateHistory(path)
-    during = next(it for it in story.story() if it.incident is not None)
+    during = next(it for it in incident_states.story() if it.incident is not None)
     for second in range(1, MAX_RECENT_RECORDS + 500):
         state = ScreenState(at_ms=1_000 * second)
         if 100 <= second < 110:

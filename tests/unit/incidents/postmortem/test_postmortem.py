@@ -53,8 +53,22 @@ from engine.incidents.state_history import StateHistory
 from engine.incidents.views.summaries import open_incident_summary as told_now
 from engine.notify.summary.impact import ImpactTracker
 from engine.stream.state import Health, LinkRow, ScreenState
-from tests.court import AGENTS, ANOMALY, CHECKOUT, OPERATOR, PAYMENTS, Court, restart, roll_back
-from tests.unit.incidents.postmortem.clerk import BEGAN_MS, CRASH, mended, write_down
+from tests.cluster_harness import (
+    AGENTS,
+    ANOMALY,
+    CHECKOUT,
+    OPERATOR,
+    PAYMENTS,
+    ClusterHarness,
+    restart,
+    roll_back,
+)
+from tests.unit.incidents.postmortem.incident_ledgers import (
+    BEGAN_MS,
+    CRASH,
+    fixed_crash,
+    write_ledger,
+)
 
 OBSERVE = Rules(automation=Automation(Policy.OBSERVE, Policy.OBSERVE, Policy.OBSERVE))
 HOSTILE = (
@@ -63,14 +77,14 @@ HOSTILE = (
 )
 
 
-def told(court: Court, folder: Path, key: str = CHECKOUT) -> Postmortem:
-    past = IncidentHistory(write_down(court, folder), folder / "cache")
+def told(harness: ClusterHarness, folder: Path, key: str = CHECKOUT) -> Postmortem:
+    past = IncidentHistory(write_ledger(harness, folder), folder / "cache")
     past.all()
     return past.postmortem(key)
 
 
 def test_the_postmortem_has_times_cause_fix_and_proof(tmp_path: Path) -> None:
-    it = told(mended(), tmp_path)
+    it = told(fixed_crash(), tmp_path)
 
     assert it.summary == (
         "Checkout requests failed for 13 s: payments crashed (suspected). "
@@ -89,7 +103,7 @@ def test_the_postmortem_has_times_cause_fix_and_proof(tmp_path: Path) -> None:
 
 
 def test_without_a_probe_no_user_impact_is_claimed(tmp_path: Path) -> None:
-    it = told(mended(probe=False), tmp_path)
+    it = told(fixed_crash(probe=False), tmp_path)
 
     assert it.summary.startswith("Payments crashed (suspected). Incident Commander restarted")
     assert it.times.notice_ms is None
@@ -113,13 +127,13 @@ FAILED = pictures((-29, Health.OK, -600), (-20, Health.BROKEN, -22), (8, Health.
 
 
 def test_probe_results_give_the_duration_of_user_impact(tmp_path: Path) -> None:
-    court = mended(probe=False)
-    sightings = StateHistory(write_down(court, tmp_path).with_name(STATE_HISTORY_FILE_NAME))
+    harness = fixed_crash(probe=False)
+    sightings = StateHistory(write_ledger(harness, tmp_path).with_name(STATE_HISTORY_FILE_NAME))
     for state in FAILED:
         sightings.see(state, state.at_ms * 1_000_000)
     sightings.close()
 
-    it = told(court, tmp_path)
+    it = told(harness, tmp_path)
     text = " ".join(render_postmortem(it, DocumentFormat.TEXT).split())
 
     assert it.impact.bad == ((BEGAN_MS - 22_000, BEGAN_MS + 7_000),)
@@ -132,13 +146,13 @@ def test_probe_results_give_the_duration_of_user_impact(tmp_path: Path) -> None:
 
 
 def test_there_is_no_time_to_detect_if_nothing_failed_before(tmp_path: Path) -> None:
-    court = mended(probe=False)
-    sightings = StateHistory(write_down(court, tmp_path).with_name(STATE_HISTORY_FILE_NAME))
+    harness = fixed_crash(probe=False)
+    sightings = StateHistory(write_ledger(harness, tmp_path).with_name(STATE_HISTORY_FILE_NAME))
     for state in pictures((-29, Health.OK, -600), (3, Health.BROKEN, 2), (8, Health.OK, 7)):
         sightings.see(state, state.at_ms * 1_000_000)
     sightings.close()
 
-    it = told(court, tmp_path)
+    it = told(harness, tmp_path)
 
     assert it.impact.bad == ((BEGAN_MS + 2_000, BEGAN_MS + 7_000),)
     assert it.times.notice_ms is None
@@ -146,12 +160,12 @@ def test_there_is_no_time_to_detect_if_nothing_failed_before(tmp_path: Path) -> 
 
 
 def test_notifications_report_the_same_impact() -> None:
-    court, feelings = Court(), ImpactTracker()
-    court.open()
+    harness, feelings = ClusterHarness(), ImpactTracker()
+    harness.open()
     for state in FAILED:
         feelings.see(state, [CHECKOUT] if state.at_ms >= BEGAN_MS else [])
 
-    account = told_now(court.incident, court.council, None, {CHECKOUT: BEGAN_MS}, feelings)
+    account = told_now(harness.incident, harness.council, None, {CHECKOUT: BEGAN_MS}, feelings)
     assert account.since_ms == BEGAN_MS - 22_000
 
     felt = feelings.end(CHECKOUT, "checkout", is_shared=False)
@@ -160,30 +174,30 @@ def test_notifications_report_the_same_impact() -> None:
 
 
 def test_the_approver_is_named_and_the_fix_is_not_called_automatic(tmp_path: Path) -> None:
-    court = Court(Rules(automation=Automation(low=Policy.ASK)))
-    court.open()
-    court.propose(restart())
-    court.accept(*AGENTS[:4])
-    court.approve()
-    court.certify()
-    court.act()
-    court.recover()
+    harness = ClusterHarness(Rules(automation=Automation(low=Policy.ASK)))
+    harness.open()
+    harness.propose(restart())
+    harness.accept(*AGENTS[:4])
+    harness.approve()
+    harness.certify()
+    harness.act()
+    harness.recover()
 
-    it = told(court, tmp_path)
+    it = told(harness, tmp_path)
 
     assert it.summary.endswith("restarted payments after alice approved.")
     assert it.tries[0].approved_by == "alice"
 
 
 def test_an_open_incident_is_reported_as_open(tmp_path: Path) -> None:
-    court = Court()
-    court.open()
-    court.say(AGENTS[1], CRASH)
-    court.decide(restart())
-    court.certify()
-    court.act(OutcomeKind.NOT_DONE)
+    harness = ClusterHarness()
+    harness.open()
+    harness.say(AGENTS[1], CRASH)
+    harness.decide(restart())
+    harness.certify()
+    harness.act(OutcomeKind.NOT_DONE)
 
-    it = told(court, tmp_path)
+    it = told(harness, tmp_path)
 
     assert it.ended_ms == 0
     assert it.times.total_ms is None
@@ -191,25 +205,25 @@ def test_an_open_incident_is_reported_as_open(tmp_path: Path) -> None:
     assert it.tries[0].outcome == "not applied"
 
 
-def observed(court: Court) -> None:
-    court.propose(restart())
-    court.accept(*AGENTS[:4])
+def observed(harness: ClusterHarness) -> None:
+    harness.propose(restart())
+    harness.accept(*AGENTS[:4])
 
 
-def undone(court: Court) -> None:
-    court.run_to_acted(roll_back())
-    court.worsen()
-    name = court.certificate_name
-    court.say(ACTUATOR, UndoStepExecuted(name, 0, OutcomeKind.DONE))
+def undone(harness: ClusterHarness) -> None:
+    harness.run_to_acted(roll_back())
+    harness.worsen()
+    name = harness.certificate_name
+    harness.say(ACTUATOR, UndoStepExecuted(name, 0, OutcomeKind.DONE))
 
 
-def taken_over(court: Court) -> None:
-    court.say(OPERATOR, IncidentTakenOver(court.command(), CHECKOUT, court.incident.version))
+def taken_over(harness: ClusterHarness) -> None:
+    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version))
 
 
-def handed_over(court: Court) -> None:
-    for _ in range(court.rules.limits.attempts):
-        court.elapse(IncidentStep.PLAN)
+def handed_over(harness: ClusterHarness) -> None:
+    for _ in range(harness.rules.limits.attempts):
+        harness.elapse(IncidentStep.PLAN)
 
 
 @pytest.mark.parametrize(
@@ -222,14 +236,14 @@ def handed_over(court: Court) -> None:
     ],
 )
 def test_each_incident_outcome_has_a_summary(
-    tmp_path: Path, way: Callable[[Court], None], rules: Rules, summary: str, task: str
+    tmp_path: Path, way: Callable[[ClusterHarness], None], rules: Rules, summary: str, task: str
 ) -> None:
-    court = Court(rules)
-    court.open()
-    court.say(AGENTS[1], CRASH)
-    way(court)
+    harness = ClusterHarness(rules)
+    harness.open()
+    harness.say(AGENTS[1], CRASH)
+    way(harness)
 
-    it = told(court, tmp_path)
+    it = told(harness, tmp_path)
 
     assert summary in it.summary
     assert any(task in one.text for one in it.tasks)
@@ -239,13 +253,13 @@ def test_each_incident_outcome_has_a_summary(
 
 
 def test_a_person_who_responds_through_another_tool_is_named(tmp_path: Path) -> None:
-    court = Court()
-    court.open()
-    id_ = court.command
-    court.say(OPERATOR, IncidentAcknowledged(id_(), CHECKOUT, BEGAN_MS, "Eve", "Slack"))
-    court.say(OPERATOR, ExternalNoteAdded(id_(), CHECKOUT, "the disk is new", "Eve", "Slack"))
+    harness = ClusterHarness()
+    harness.open()
+    id_ = harness.command
+    harness.say(OPERATOR, IncidentAcknowledged(id_(), CHECKOUT, BEGAN_MS, "Eve", "Slack"))
+    harness.say(OPERATOR, ExternalNoteAdded(id_(), CHECKOUT, "the disk is new", "Eve", "Slack"))
 
-    said = [it.text for it in told(court, tmp_path).timeline]
+    said = [it.text for it in told(harness, tmp_path).timeline]
 
     assert "recorded that Eve (Slack) acknowledged the incident" in said
     assert "recorded a note from Eve (Slack): the disk is new" in said
@@ -254,14 +268,16 @@ def test_a_person_who_responds_through_another_tool_is_named(tmp_path: Path) -> 
 def test_responders_are_named_and_only_the_notifier_can_record_pages(
     tmp_path: Path,
 ) -> None:
-    court = Court()
-    court.open()
-    court.say(
+    harness = ClusterHarness()
+    harness.open()
+    harness.say(
         AGENTS[0], FactsRecorded("called", BEGAN_MS, CHECKOUT, (RecordedFact("way", "a lie"),))
     )
-    court.say(OPERATOR, IncidentAcknowledged(court.command(), CHECKOUT, BEGAN_MS, "Eve", "Slack"))
+    harness.say(
+        OPERATOR, IncidentAcknowledged(harness.command(), CHECKOUT, BEGAN_MS, "Eve", "Slack")
+    )
 
-    text = render_postmortem(told(court, tmp_path), DocumentFormat.TEXT, UTC)
+    text = render_postmortem(told(harness, tmp_path), DocumentFormat.TEXT, UTC)
 
     assert "Eve acknowledged via" in text
     assert "Eve" in text
@@ -269,16 +285,16 @@ def test_responders_are_named_and_only_the_notifier_can_record_pages(
 
 
 def test_nothing_contradicts_that_a_fix_was_unsuccessful(tmp_path: Path) -> None:
-    court = Court()
-    court.open()
+    harness = ClusterHarness()
+    harness.open()
     hang = Hypothesis(PAYMENTS, FaultKind.HANG, 850)
-    court.say(AGENTS[1], IncidentDiagnosed(CHECKOUT, 1, (hang,)))
-    court.run_to_acted(restart())
-    court.elapse(IncidentStep.RECOVER)
-    court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, "I restarted postgres by hand"))
-    court.recover()
+    harness.say(AGENTS[1], IncidentDiagnosed(CHECKOUT, 1, (hang,)))
+    harness.run_to_acted(restart())
+    harness.elapse(IncidentStep.RECOVER)
+    harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "I restarted postgres by hand"))
+    harness.recover()
 
-    it = told(court, tmp_path)
+    it = told(harness, tmp_path)
     text = " ".join(render_postmortem(it, DocumentFormat.TEXT, UTC).split())
 
     assert "which did not help" in it.summary
@@ -297,13 +313,13 @@ def test_every_kind_of_fault_has_its_words() -> None:
 
 
 def test_an_earlier_incident_with_the_same_cause_is_remembered(tmp_path: Path) -> None:
-    court = mended()
-    key = court.council.next_key("checkout")
-    court.say(AGENTS[0], IncidentOpened(key, (ANOMALY,)))
-    court.say(AGENTS[1], IncidentCorroborated(key, (ANOMALY,)))
-    court.say(AGENTS[1], msgspec.structs.replace(CRASH, incident=key))
+    harness = fixed_crash()
+    key = harness.council.next_key("checkout")
+    harness.say(AGENTS[0], IncidentOpened(key, (ANOMALY,)))
+    harness.say(AGENTS[1], IncidentCorroborated(key, (ANOMALY,)))
+    harness.say(AGENTS[1], msgspec.structs.replace(CRASH, incident=key))
 
-    it = told(court, tmp_path, key)
+    it = told(harness, tmp_path, key)
 
     assert [earlier.key for earlier in it.alike] == [CHECKOUT]
     assert any("It has occurred 2 times" in task.text for task in it.tasks)
@@ -351,9 +367,9 @@ class Tags(HTMLParser):
 
 
 def hostile(folder: Path) -> Postmortem:
-    court = mended()
-    court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, HOSTILE[:240]))
-    return told(court, folder)
+    harness = fixed_crash()
+    harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, HOSTILE[:240]))
+    return told(harness, folder)
 
 
 def test_html_escapes_external_text_and_loads_no_external_resources(tmp_path: Path) -> None:
@@ -403,7 +419,7 @@ def test_no_cell_is_a_formula(text: str) -> None:
 
 
 def test_a_table_for_spreadsheets_has_a_row_an_incident(tmp_path: Path) -> None:
-    rows = IncidentHistory(write_down(mended(), tmp_path), tmp_path / "cache").all()
+    rows = IncidentHistory(write_ledger(fixed_crash(), tmp_path), tmp_path / "cache").all()
 
     (row,) = csv.DictReader(io.StringIO(_as_csv(rows)))
 
@@ -412,7 +428,7 @@ def test_a_table_for_spreadsheets_has_a_row_an_incident(tmp_path: Path) -> None:
 
 
 def test_json_reads_back_as_what_it_was(tmp_path: Path) -> None:
-    it = told(mended(), tmp_path)
+    it = told(fixed_crash(), tmp_path)
 
     data = msgspec.json.encode(it)
 
@@ -421,7 +437,7 @@ def test_json_reads_back_as_what_it_was(tmp_path: Path) -> None:
 
 
 def test_a_template_of_ones_own_is_filled_in(tmp_path: Path) -> None:
-    it = told(mended(), tmp_path)
+    it = told(fixed_crash(), tmp_path)
 
     text = render_postmortem(
         it, DocumentFormat.MARKDOWN, UTC, "Dear ${service} team, $summary It cost $$5.\n\n$tasks"
@@ -442,21 +458,25 @@ def test_a_template_of_ones_own_is_filled_in(tmp_path: Path) -> None:
 def test_a_template_with_an_unknown_name_gets_the_known_ones(
     tmp_path: Path, template: str, said: str
 ) -> None:
-    it = told(mended(), tmp_path)
+    it = told(fixed_crash(), tmp_path)
 
     with pytest.raises(Malformed, match=said):
         render_postmortem(it, DocumentFormat.MARKDOWN, UTC, template)
 
 
 def test_an_incident_that_people_ended_says_how(tmp_path: Path) -> None:
-    court = Court()
-    court.open()
+    harness = ClusterHarness()
+    harness.open()
     ending = IncidentClosedManually(
-        court.command(), CHECKOUT, court.incident.version, ManualResolution.FALSE_ALARM, "a test"
+        harness.command(),
+        CHECKOUT,
+        harness.incident.version,
+        ManualResolution.FALSE_ALARM,
+        "a test",
     )
-    court.say(OPERATOR, ending)
+    harness.say(OPERATOR, ending)
 
-    assert "An operator closed the incident as false-alarm" in told(court, tmp_path).summary
+    assert "An operator closed the incident as false-alarm" in told(harness, tmp_path).summary
 
 
 @pytest.mark.parametrize(

@@ -15,8 +15,8 @@ from engine.checks.evidence.model import (
     encode_snapshot,
 )
 from engine.checks.evidence.read.store import SnapshotStore
-from tests.court import CHECKOUT
-from tests.unit.incidents.postmortem.clerk import mended, write_down
+from tests.cluster_harness import CHECKOUT
+from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 
 
 def test_an_incident_shows_only_its_own_snapshots(
@@ -26,7 +26,7 @@ def test_an_incident_shows_only_its_own_snapshots(
         assert main.main(["incident", *arguments, "--ledger", str(tmp_path / "ledger.sqlite")]) == 0
         return capsys.readouterr().out
 
-    write_down(mended(), tmp_path)
+    write_ledger(fixed_crash(), tmp_path)
     assert printed("show", "--evidence").startswith("No snapshot of evidence is stored")
     process = ProcessState(pid=7, name="<b>\x1b[2Jpuma", state="stopped")
     snapshot = EvidenceSnapshot(

@@ -10,24 +10,24 @@ from engine.incidents.postmortem.history import IncidentHistory
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.views.summaries import closed_incident_summaries
 from engine.incidents.views.timelines import IncidentTimelines
-from tests.court import AGENTS, CHECKOUT, DIAGNOSIS, OPERATOR, Court, restart
-from tests.unit.consensus.ledger.notary import Notary
-from tests.unit.incidents.postmortem.clerk import CRASH, write_down
+from tests.cluster_harness import AGENTS, CHECKOUT, DIAGNOSIS, OPERATOR, ClusterHarness, restart
+from tests.unit.consensus.ledger.ledger_writer import Notary
+from tests.unit.incidents.postmortem.incident_ledgers import CRASH, write_ledger
 
 
-def held(rules: Rules = DRILL_RULES) -> Court:
+def held(rules: Rules = DRILL_RULES) -> ClusterHarness:
     """Return a cluster that was frozen before payments crashed, with all agents for a restart."""
-    court = Court(rules, probe=False)
-    court.say(OPERATOR, AutomationFrozen(court.command()))
-    court.open()
-    court.say(DIAGNOSIS, CRASH)
-    court.propose(restart())
-    court.accept(*AGENTS)
-    return court
+    harness = ClusterHarness(rules, probe=False)
+    harness.say(OPERATOR, AutomationFrozen(harness.command()))
+    harness.open()
+    harness.say(DIAGNOSIS, CRASH)
+    harness.propose(restart())
+    harness.accept(*AGENTS)
+    return harness
 
 
-def told_of(court: Court, folder: Path) -> Postmortem:
-    past = IncidentHistory(write_down(court, folder), folder / "cache")
+def told_of(harness: ClusterHarness, folder: Path) -> Postmortem:
+    past = IncidentHistory(write_ledger(harness, folder), folder / "cache")
     try:
         return past.postmortem(CHECKOUT)
     finally:
@@ -45,13 +45,13 @@ def test_during_a_freeze_no_work_is_claimed_and_unfreezing_is_the_first_task(
 
 
 def test_afterwards_the_freeze_duration_and_who_ended_it_are_reported(tmp_path: Path) -> None:
-    court = held()
-    court.say(OPERATOR, AutomationUnfrozen(court.command()))
-    court.certify()
-    court.act()
-    court.recover()
+    harness = held()
+    harness.say(OPERATOR, AutomationUnfrozen(harness.command()))
+    harness.certify()
+    harness.act()
+    harness.recover()
 
-    told = told_of(court, tmp_path)
+    told = told_of(harness, tmp_path)
 
     assert "A freeze blocked automatic fixes for 8.0 s." in told.summary
     assert f"after {OPERATOR} unfroze automation" in told.summary
@@ -59,27 +59,27 @@ def test_afterwards_the_freeze_duration_and_who_ended_it_are_reported(tmp_path: 
 
 
 def test_a_plan_that_expired_during_a_freeze_is_not_called_rejected(tmp_path: Path) -> None:
-    court = held()
-    plan = court.proposal.digest
-    court.say(OPERATOR, AutomationUnfrozen(court.command()))
+    harness = held()
+    plan = harness.proposal.digest
+    harness.say(OPERATOR, AutomationUnfrozen(harness.command()))
     for agent in AGENTS[:2]:
-        court.say(agent, PlanOutdated(CHECKOUT, plan))
+        harness.say(agent, PlanOutdated(CHECKOUT, plan))
 
-    assert [it.outcome for it in told_of(court, tmp_path).tries] == [
+    assert [it.outcome for it in told_of(harness, tmp_path).tries] == [
         "not applied: the plan was out of date"
     ]
 
 
 def test_a_freeze_after_the_repair_held_nothing_back(tmp_path: Path) -> None:
-    court = Court(probe=False)
-    court.open()
-    court.say(DIAGNOSIS, CRASH)
-    court.run_to_acted(restart())
-    court.say(OPERATOR, AutomationFrozen(court.command()))
-    court.say(OPERATOR, AutomationUnfrozen(court.command()))
-    court.recover()
+    harness = ClusterHarness(probe=False)
+    harness.open()
+    harness.say(DIAGNOSIS, CRASH)
+    harness.run_to_acted(restart())
+    harness.say(OPERATOR, AutomationFrozen(harness.command()))
+    harness.say(OPERATOR, AutomationUnfrozen(harness.command()))
+    harness.recover()
 
-    summary = told_of(court, tmp_path).summary
+    summary = told_of(harness, tmp_path).summary
 
     assert "automatically, so nobody had to act" in summary
     assert "freeze" not in summary
@@ -95,19 +95,19 @@ def test_no_unfreeze_is_suggested_in_observe_mode(tmp_path: Path) -> None:
 def test_the_last_message_mentions_an_unfreeze_only_if_it_ended_a_freeze(
     tmp_path: Path, was_frozen: bool
 ) -> None:
-    court = held() if was_frozen else Court(probe=False)
+    harness = held() if was_frozen else ClusterHarness(probe=False)
     if not was_frozen:
-        court.open()
-    court.say(OPERATOR, AutomationUnfrozen(court.command()))
+        harness.open()
+    harness.say(OPERATOR, AutomationUnfrozen(harness.command()))
     if was_frozen:
-        court.certify()
-        court.act()
+        harness.certify()
+        harness.act()
     else:
-        court.run_to_acted(restart())
-    court.recover()
-    council = court.new_council()
+        harness.run_to_acted(restart())
+    harness.recover()
+    council = harness.new_council()
     story = IncidentTimelines(council)
-    for entry, said in zip(Notary(court, tmp_path).entries, court.log, strict=True):
+    for entry, said in zip(Notary(harness, tmp_path).entries, harness.log, strict=True):
         story.ordered(entry, council.apply(*said), 1_000 * entry.sequence_number)
 
     (last,) = closed_incident_summaries(council, story)

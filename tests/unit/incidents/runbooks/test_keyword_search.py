@@ -15,8 +15,8 @@ from engine.incidents.runbooks.keyword_search import RunbookSearch, open_runbook
 from engine.incidents.runbooks.search_index import SearchIndex, VersionedEntry
 from engine.stream.past_incidents import PastIncident
 from main import main
-from tests.court import SHOP
-from tests.unit.incidents.postmortem.clerk import mended, write_down
+from tests.cluster_harness import SHOP
+from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 
 RUNBOOKS = {
     "payments/latency.md": "# Payments answers late\n\nCount the connections of its pool.",
@@ -194,7 +194,7 @@ def test_the_command_finds_what_helps_with_the_newest_incident(
     ours: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (ours / "payments" / "down.md").write_text("# Payments does not run\n\nRestart it by hand.")
-    ledger = write_down(mended(), tmp_path)
+    ledger = write_ledger(fixed_crash(), tmp_path)
 
     assert main(["runbook", "--ledger", str(ledger), "--folder", str(ours)]) == 0
 
@@ -230,7 +230,7 @@ def test_an_incident_report_names_the_configured_runbook(
     prepare(tmp_path / "shop.toml", paths)
     found = {it.name: it.detail for it in examine_settings(tmp_path / "shop.toml")}
     assert found["runbooks"] == f"4 in {ours}"
-    write_down(mended(), paths.engine)
+    write_ledger(fixed_crash(), paths.engine)
 
     assert main(["incident", "show", "--run-dir", str(paths.root)]) == 0
     told = "".join(capsys.readouterr().out.split())  # A long path wraps over several lines.

@@ -11,7 +11,7 @@ from engine.incidents.ask.question import MAX_CHARACTERS, parse_question
 from engine.incidents.postmortem.template import MAX_DOCUMENT, _fill_template
 from engine.incidents.runbooks.directory import MAX_BYTES
 from engine.incidents.runbooks.markdown import parse_runbook
-from tests.court import SHOP
+from tests.cluster_harness import SHOP
 from tests.parser_limits import assert_held_at_its_limit
 
 SHAPES = {

@@ -16,7 +16,7 @@ from engine.core.types import (
 from engine.incidents.views.alarms import escalation_alarms
 from engine.telemetry.samples import LinkObservation, StatusObservation
 from engine.telemetry.sliding_window import USERS, SlidingWindow
-from tests.court import CHECKOUT, DIAGNOSIS, MANIFEST, PAYMENTS, Court
+from tests.cluster_harness import CHECKOUT, DIAGNOSIS, MANIFEST, PAYMENTS, ClusterHarness
 
 T = 1_800_000_000_000
 POSTGRES = ServiceName("postgres")
@@ -38,14 +38,14 @@ def hanging(window: SlidingWindow, seconds: int, waits_for: tuple[ServiceName, .
     return T + 1_000 * seconds
 
 
-def given_up() -> Court:
-    court = Court()
-    court.open()
+def given_up() -> ClusterHarness:
+    harness = ClusterHarness()
+    harness.open()
     hang = Hypothesis(PAYMENTS, FaultKind.HANG, 940)
-    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, court.attempt.number, (hang,)))
-    for _ in range(court.rules.limits.attempts):
-        court.elapse(IncidentStep.PLAN)
-    return court
+    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, harness.attempt.number, (hang,)))
+    for _ in range(harness.rules.limits.attempts):
+        harness.elapse(IncidentStep.PLAN)
+    return harness
 
 
 def site() -> SlidingWindow:
@@ -57,33 +57,33 @@ def site() -> SlidingWindow:
     return window
 
 
-def told(seconds: int, *, waits_for: tuple[ServiceName, ...] = (), court: Court) -> str:
+def told(seconds: int, *, waits_for: tuple[ServiceName, ...] = (), harness: ClusterHarness) -> str:
     window = site()
     now_ms = hanging(window, seconds, waits_for)
-    (alarm,) = escalation_alarms(court.council, window, now_ms)
+    (alarm,) = escalation_alarms(harness.council, window, now_ms)
     return alarm.in_words
 
 
 def test_a_starting_service_is_given_time_first() -> None:
-    assert "is still starting" in told(5, court=given_up())
+    assert "is still starting" in told(5, harness=given_up())
 
 
 def test_a_restart_that_has_not_helped_is_called_so_with_what_it_waits_for() -> None:
-    said = told(15, waits_for=(POSTGRES,), court=given_up())
+    said = told(15, waits_for=(POSTGRES,), harness=given_up())
 
     assert "restarted manually or by a deployment, but requests to it still hang" in said
     assert "check postgres, which payments is waiting for" in said
 
 
 def test_what_was_changed_before_is_named() -> None:
-    court = given_up()
-    assert "such as a plugin or a setting" in told(15, court=court)
+    harness = given_up()
+    assert "such as a plugin or a setting" in told(15, harness=harness)
 
     change = ServiceChangeObserved(
         POSTGRES, ServiceChangeKind.CONFIGURED, ChangeInitiator.PERSON, T - 60_000
     )
-    court.council.lives[POSTGRES] = [change]
+    harness.council.lives[POSTGRES] = [change]
 
-    assert told(15, court=court).endswith(
+    assert told(15, harness=harness).endswith(
         "last change: somebody changed the configuration of postgres"
     )

@@ -34,7 +34,7 @@ from engine.notify.summary.traffic_impact import MeasuredTraffic
 from engine.stream.findings import FindingObject, ShownFinding
 from engine.stream.state import Health, ScreenState
 from engine.telemetry.sliding_window import USERS
-from tests.court import AGENTS, OPERATOR
+from tests.cluster_harness import AGENTS, OPERATOR
 from tests.unit.agents.checked_site import DB, PROXY, WEB, WIKI
 from tests.unit.incidents.views.findings_site import (
     COMMAND,
@@ -188,7 +188,7 @@ def test_slow_requests_are_not_said_to_fail(tmp_path: Path) -> None:
     slow = Anomaly(SignalId(PROXY, SignalKind.LATENCY, USERS), 1_000, 0, 3, 970)
     key = site.council.next_key(site.council.manifest.objective.subject)
     for agent in AGENTS[:2]:
-        site.court.say(agent, IncidentOpened(key, (slow,)))
+        site.harness.say(agent, IncidentOpened(key, (slow,)))
 
     assert site.problem.title.startswith("User requests are slow")
 
@@ -253,7 +253,7 @@ def test_a_warning_is_muted_during_maintenance(tmp_path: Path) -> None:
     state = ScreenState(warnings=warning_rows([warning]))
     assert format_fleet_state(state) == [f"warning: {FILLING.title} (service db)"]
 
-    site.court.say(OPERATOR, MaintenanceStarted(site.court.command(), (DB,), site.now_ms * 2))
+    site.harness.say(OPERATOR, MaintenanceStarted(site.harness.command(), (DB,), site.now_ms * 2))
     (warning,) = active_warnings(site.council, site.windows[0], {}, site.now_ms)
     assert warning.is_muted
 

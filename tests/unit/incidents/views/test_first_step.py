@@ -20,32 +20,34 @@ from engine.incidents.views.alarms import EscalationAlarm, escalation_alarms
 from engine.remediation.resources.bindings import Kubernetes, Supervisord
 from engine.telemetry.samples import StatusObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import AGENTS, CHECKOUT, DIAGNOSIS, MANIFEST, Court, restart
+from tests.cluster_harness import AGENTS, CHECKOUT, DIAGNOSIS, MANIFEST, ClusterHarness, restart
 
 POSTGRES = ServiceName("postgres")
 RESOURCES = {POSTGRES: Supervisord("/run/s.sock", "postgres")}
 CRASHED = Hypothesis(POSTGRES, FaultKind.CRASH, 900)
 
 
-def given_up(*, proposes: bool) -> Court:
+def given_up(*, proposes: bool) -> ClusterHarness:
     """Return an incident about a database whose restart too few agents accept."""
-    court = Court()
-    court.open()
-    while court.status() is not IncidentStatus.HANDED_OVER:
-        court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, court.attempt.number, (CRASHED,)))
+    harness = ClusterHarness()
+    harness.open()
+    while harness.status() is not IncidentStatus.HANDED_OVER:
+        harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, harness.attempt.number, (CRASHED,)))
         if proposes:
-            proposal = court.propose(restart("postgres"))
-            court.accept(*AGENTS[:3])
+            proposal = harness.propose(restart("postgres"))
+            harness.accept(*AGENTS[:3])
             for agent in AGENTS[3:]:
-                court.say(
+                harness.say(
                     agent, PlanAssessed(CHECKOUT, proposal.digest, AssessmentVerdict.ABSTAIN, 0)
                 )
         else:
-            court.elapse(IncidentStep.PLAN)
-    return court
+            harness.elapse(IncidentStep.PLAN)
+    return harness
 
 
-def alarm_of(court: Court, state: ProcessLifecycleState, *, job: bool = False) -> EscalationAlarm:
+def alarm_of(
+    harness: ClusterHarness, state: ProcessLifecycleState, *, job: bool = False
+) -> EscalationAlarm:
     services = tuple(replace(it, job=job and it.name == POSTGRES) for it in MANIFEST.service)
     window = SlidingWindow(replace(MANIFEST, service=services), awaits_all=False)
     ended = ServiceStatus(
@@ -56,7 +58,7 @@ def alarm_of(court: Court, state: ProcessLifecycleState, *, job: bool = False) -
         life=ProcessLifecycle(state, 1_000),
     )
     window.add(StatusObservation(200_000, FleetStatus((ended,))))
-    (alarm,) = escalation_alarms(court.council, window, 200_500, RESOURCES)
+    (alarm,) = escalation_alarms(harness.council, window, 200_500, RESOURCES)
     return alarm
 
 
@@ -70,16 +72,16 @@ def test_a_database_that_is_gone_is_to_be_started_and_too_few_agents_are_named()
 
 
 def test_starting_is_not_advised_for_a_service_that_could_not_be_started() -> None:
-    court = Court()
-    court.open()
-    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (CRASHED,)))
-    court.decide(restart("postgres"))
-    court.certify()
-    court.act(OutcomeKind.NOT_DONE)
-    while court.status() is not IncidentStatus.HANDED_OVER:
-        court.elapse(IncidentStep.PLAN)
+    harness = ClusterHarness()
+    harness.open()
+    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (CRASHED,)))
+    harness.decide(restart("postgres"))
+    harness.certify()
+    harness.act(OutcomeKind.NOT_DONE)
+    while harness.status() is not IncidentStatus.HANDED_OVER:
+        harness.elapse(IncidentStep.PLAN)
 
-    alarm = alarm_of(court, ProcessLifecycleState.ENDED)
+    alarm = alarm_of(harness, ProcessLifecycleState.ENDED)
 
     assert alarm.remedy == "check the log of postgres, which failed to start"
 

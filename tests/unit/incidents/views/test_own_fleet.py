@@ -29,7 +29,7 @@ from engine.telemetry.samples import (
     StatusObservation,
 )
 from engine.telemetry.sliding_window import USERS, SlidingWindow
-from tests.court import AGENTS, ANOMALY, DIAGNOSIS, MANIFEST, Court, restart
+from tests.cluster_harness import AGENTS, ANOMALY, DIAGNOSIS, MANIFEST, ClusterHarness, restart
 
 NOW_MS = 1_800_000_000_000
 ORDERS, PAYMENTS = ServiceName("orders"), ServiceName("payments")
@@ -41,7 +41,7 @@ RESOURCES = {
 
 def test_an_unconfigured_source_is_named_with_the_reason_and_the_swarm_is_healthy() -> None:
     window = SlidingWindow(MANIFEST, awaits_all=False)
-    projection = Projection(Court().council, window, RESOURCES)
+    projection = Projection(ClusterHarness().council, window, RESOURCES)
     run = InstanceId(7, 5, "1")
     for second in range(10):
         status = FleetStatus((ServiceStatus(ORDERS, True, run),))
@@ -67,7 +67,7 @@ def test_what_an_orchestrator_has_started_again_says_what_it_died_of() -> None:
     status = ServiceStatus(ORDERS, True, run, restarts=1, last_exit="out of memory")
     window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
-    row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
+    row = Projection(ClusterHarness().council, window).state(NOW_MS + 1_500).services["orders"]
 
     assert (row.health, row.note) == (Health.OK, "restarted after out of memory")
 
@@ -84,7 +84,7 @@ def test_a_service_stopped_by_a_signal_is_not_shown_as_healthy(
     status = ServiceStatus(ORDERS, True, InstanceId(7, NOW_MS - 9_000_000, "1"), halted=True)
     window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
-    row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
+    row = Projection(ClusterHarness().council, window).state(NOW_MS + 1_500).services["orders"]
 
     assert (row.health, row.note) == (health, "suspended by a signal")
 
@@ -119,7 +119,7 @@ def test_manual_work_is_shown_as_such(
     status = ServiceStatus(ORDERS, alive, InstanceId(7, NOW_MS, "1"), "code 3", life=life)
     window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
-    row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
+    row = Projection(ClusterHarness().council, window).state(NOW_MS + 1_500).services["orders"]
 
     assert (row.health, row.note) == (health, note)
     assert bool(row.worked_on) == (health is Health.WARN)
@@ -146,7 +146,7 @@ def test_only_a_job_that_exited_cleanly_is_shown_as_done(
         LinkObservation(NOW_MS + 1_000, USERS, "gateway", requests=1, errors=int(pages_fail))
     )
 
-    row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
+    row = Projection(ClusterHarness().council, window).state(NOW_MS + 1_500).services["orders"]
 
     assert (row.health, row.note) == (health, note)
 
@@ -159,7 +159,7 @@ def test_work_that_was_never_begun_is_not_called_done() -> None:
     )
     window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
-    row = Projection(Court().council, window).state(NOW_MS + 1_500).services["orders"]
+    row = Projection(ClusterHarness().council, window).state(NOW_MS + 1_500).services["orders"]
 
     assert (row.health, row.note) == (Health.OK, "has not run yet")
 
@@ -180,23 +180,23 @@ def test_a_failing_site_names_the_starting_service_that_explains_it_and_until_wh
         window.add(StatusObservation(at_ms - 1, FleetStatus(runs)))
         window.add(LinkObservation(at_ms, USERS, ORDERS, asked, failed, 0, 80 * asked))
 
-    row = Projection(Court().council, window).state(NOW_MS + 81_000).services["orders"]
+    row = Projection(ClusterHarness().council, window).state(NOW_MS + 81_000).services["orders"]
 
     whose = "payments was started manually 20 s ago; grace period until 08:01:23 UTC"
     assert (row.health, row.note) == (Health.WARN, f"user requests fail because {whose}")
 
 
 def test_the_reason_for_waiting_on_an_orchestrator_is_shown_instead_of_a_plan() -> None:
-    court = Court()
-    court.open()
+    harness = ClusterHarness()
+    harness.open()
     crashed = Hypothesis(PAYMENTS, FaultKind.CRASH, 900, ())
-    court.say(DIAGNOSIS, IncidentDiagnosed(court.incident.key, 1, (crashed,)))
+    harness.say(DIAGNOSIS, IncidentDiagnosed(harness.incident.key, 1, (crashed,)))
     window = SlidingWindow(MANIFEST, awaits_all=False)
     life = ProcessLifecycle(ProcessLifecycleState.DEAD, NOW_MS, again=True)
     status = ServiceStatus(PAYMENTS, False, InstanceId(7, NOW_MS, "1"), "code 3", life=life)
     window.add(StatusObservation(NOW_MS + 1_000, FleetStatus((status,))))
 
-    row = Projection(court.council, window).state(NOW_MS + 1_500).incident
+    row = Projection(harness.council, window).state(NOW_MS + 1_500).incident
 
     assert row is not None
     why = "payments is not restarted because its orchestrator is already restarting it"
@@ -213,7 +213,7 @@ def test_calls_and_alerts_give_the_health_of_a_service_without_a_status() -> Non
         window.add(LinkObservation(at_ms, "gateway", "orders", requests=10 * second))
     window.add(AlertObservation(NOW_MS, "cart", "a", firing=True))
 
-    rows = Projection(Court().council, window).state(NOW_MS + 7_500).services
+    rows = Projection(ClusterHarness().council, window).state(NOW_MS + 7_500).services
 
     assert (rows["payments"].health, rows["payments"].errors) == (Health.BROKEN, 0.5)
     assert rows["orders"].health is Health.OK
@@ -225,18 +225,18 @@ def test_an_alert_makes_a_dead_service_no_better() -> None:
     window.add(StatusObservation(NOW_MS, FleetStatus((ServiceStatus(ORDERS, False, None),))))
     window.add(AlertObservation(NOW_MS, "orders", "a", firing=True))
 
-    row = Projection(Court().council, window).state(NOW_MS + 500).services["orders"]
+    row = Projection(ClusterHarness().council, window).state(NOW_MS + 500).services["orders"]
 
     assert (row.health, row.note) == (Health.BROKEN, "not running")
 
 
 def test_a_plan_that_waits_for_approval_shows_the_very_command() -> None:
-    court = Court(rules=Rules(automation=Automation(low=Policy.ASK)))
-    court.open()
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
+    harness = ClusterHarness(rules=Rules(automation=Automation(low=Policy.ASK)))
+    harness.open()
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
 
-    row = Projection(court.council, SlidingWindow(MANIFEST), RESOURCES).state(NOW_MS).incident
+    row = Projection(harness.council, SlidingWindow(MANIFEST), RESOURCES).state(NOW_MS).incident
 
     assert row is not None
     assert row.needs_approval
@@ -244,13 +244,13 @@ def test_a_plan_that_waits_for_approval_shows_the_very_command() -> None:
 
 
 def test_a_notice_of_what_is_only_observed_shows_the_very_command_too() -> None:
-    court = Court(rules=Rules(automation=Automation(low=Policy.OBSERVE)))
-    court.open()
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
+    harness = ClusterHarness(rules=Rules(automation=Automation(low=Policy.OBSERVE)))
+    harness.open()
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
 
     window = SlidingWindow(MANIFEST, awaits_all=False)
-    notices = Projection(court.council, window, RESOURCES).state(NOW_MS).notices
+    notices = Projection(harness.council, window, RESOURCES).state(NOW_MS).notices
 
     (said,) = [it for it in notices if "is observe-only" in it]
     assert "/opt/pay restart 'all of it'" in said
@@ -266,22 +266,22 @@ def test_a_service_that_fails_its_users_is_broken_regardless_of_other_signals() 
     run = ServiceStatus(ORDERS, True, InstanceId(7, 5, "1"))
     window.add(StatusObservation(now_ms, FleetStatus((run,))))
 
-    row = Projection(Court().council, window).state(now_ms).services["orders"]
+    row = Projection(ClusterHarness().council, window).state(now_ms).services["orders"]
 
     assert (row.health, row.note) == (Health.BROKEN, "user probe fails")
 
 
 def test_the_subject_of_an_open_incident_is_not_shown_as_healthy() -> None:
-    court, window = Court(), SlidingWindow(MANIFEST, awaits_all=False)
+    harness, window = ClusterHarness(), SlidingWindow(MANIFEST, awaits_all=False)
     runs = tuple(
         ServiceStatus(it.name, True, InstanceId(7, NOW_MS - 9_000_000, "1"))
         for it in MANIFEST.service
     )
     window.add(StatusObservation(NOW_MS, FleetStatus(runs)))
-    projection = Projection(court.council, window)
+    projection = Projection(harness.council, window)
     assert projection.state(NOW_MS).services["payments"].health is Health.OK
 
-    court.all_say(AGENTS[:2], IncidentOpened(court.council.next_key("payments"), (ANOMALY,)))
+    harness.all_say(AGENTS[:2], IncidentOpened(harness.council.next_key("payments"), (ANOMALY,)))
 
     row = projection.state(NOW_MS + 1).services["payments"]
     assert (row.health, row.note) == (Health.WARN, "open incident")
@@ -296,7 +296,7 @@ def test_a_service_that_fails_its_callers_stays_unhealthy_between_two_reports() 
         if second % 15 == 0:
             failed = max(0, second - 30)
             window.add(LinkObservation(at_ms, "orders", "payments", requests=second, errors=failed))
-    projection = Projection(Court().council, window)
+    projection = Projection(ClusterHarness().council, window)
 
     assert projection.state(NOW_MS + 99_000).services["payments"].health is Health.BROKEN
     for second in range(100, 300):
@@ -306,15 +306,15 @@ def test_a_service_that_fails_its_callers_stays_unhealthy_between_two_reports() 
 
 @pytest.mark.parametrize(("page", "shown"), [("gateway", "payments"), ("catalog", "catalog")])
 def test_the_incident_that_users_feel_is_shown_first(page: str, shown: str) -> None:
-    court = Court()
+    harness = ClusterHarness()
     for service in ("payments", "catalog"):
         sign = Anomaly(SignalId(ServiceName(service), SignalKind.LIVENESS), 0, 1_000, 3, 990)
-        court.all_say(AGENTS[:2], IncidentOpened(court.council.next_key(service), (sign,)))
+        harness.all_say(AGENTS[:2], IncidentOpened(harness.council.next_key(service), (sign,)))
     window = SlidingWindow(MANIFEST, awaits_all=False)
     window.add(LinkObservation(NOW_MS, USERS, page, requests=1, errors=0))
     window.add(LinkObservation(NOW_MS + 1_000, USERS, page, requests=2, errors=1))
 
-    state = Projection(court.council, window).state(NOW_MS + 1_500)
+    state = Projection(harness.council, window).state(NOW_MS + 1_500)
 
     assert state.incident is not None
     assert state.incident.key.startswith(f"shop/{shown}#")
@@ -323,12 +323,12 @@ def test_the_incident_that_users_feel_is_shown_first(page: str, shown: str) -> N
 
 @pytest.mark.parametrize("errors", [0, 1])
 def test_nothing_is_shown_as_over_while_users_are_not_served(errors: int) -> None:
-    court = Court()
+    harness = ClusterHarness()
     window = SlidingWindow(MANIFEST, awaits_all=False)
-    projection = Projection(court.council, window)
-    court.run_to_acted(restart())
-    court.recover()
-    projection.story.closed_ms[court.incident.key] = NOW_MS
+    projection = Projection(harness.council, window)
+    harness.run_to_acted(restart())
+    harness.recover()
+    projection.story.closed_ms[harness.incident.key] = NOW_MS
     window.add(LinkObservation(NOW_MS, USERS, "gateway", requests=1, errors=0))
     window.add(LinkObservation(NOW_MS + 1_000, USERS, "gateway", requests=2, errors=errors))
 

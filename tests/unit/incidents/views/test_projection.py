@@ -45,7 +45,7 @@ from engine.stream.state import Health, IncidentRow, ScreenState
 from engine.stream.state_delta import apply, diff
 from engine.stream.wire import StateSnapshot, decode_from_server, encode_message
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import (
+from tests.cluster_harness import (
     AGENTS,
     CHECKOUT,
     COMMUNICATION,
@@ -56,7 +56,7 @@ from tests.court import (
     OPERATOR,
     PAYMENTS,
     PREDICTION,
-    Court,
+    ClusterHarness,
     restart,
 )
 from tests.shop_stream import SimulatedShop
@@ -74,7 +74,7 @@ PLAN_SAID = (
 )
 
 
-class Watched(Court):
+class Watched(ClusterHarness):
     """A test cluster with a projection that follows it second by second."""
 
     def __post_init__(self) -> None:
@@ -109,39 +109,39 @@ class Watched(Court):
                 self.projection.heard(msgspec.structs.replace(vitals, **changes), self.now_ms)
 
 
-def _story(court: Watched) -> list[tuple[str, str, str]]:
-    return [(entry.kind, entry.who, entry.text) for entry in court.state.timeline]
+def _story(harness: Watched) -> list[tuple[str, str, str]]:
+    return [(entry.kind, entry.who, entry.text) for entry in harness.state.timeline]
 
 
 def test_the_status_of_a_process_does_not_carry_over_to_its_successor() -> None:
-    court = Watched()
-    court.hear()
-    once = ProcessState(DETECTION, 4711, 0, court.now_ms - 1000)
-    again = ProcessState(DETECTION, 4712, 1, court.now_ms + 200)
+    harness = Watched()
+    harness.hear()
+    once = ProcessState(DETECTION, 4711, 0, harness.now_ms - 1000)
+    again = ProcessState(DETECTION, 4712, 1, harness.now_ms + 200)
 
     before, after = (
-        court.projection.state(court.now_ms + 300, processes=[it]).agents[DETECTION].health
+        harness.projection.state(harness.now_ms + 300, processes=[it]).agents[DETECTION].health
         for it in (once, again)
     )
-    court.now_ms += 1000
-    court.hear()
-    later = court.projection.state(court.now_ms, processes=[again]).agents[DETECTION].health
+    harness.now_ms += 1000
+    harness.hear()
+    later = harness.projection.state(harness.now_ms, processes=[again]).agents[DETECTION].health
 
     assert (before, after, later) == (Health.OK, Health.UNKNOWN, Health.OK)
 
 
 def test_a_policy_change_is_described_and_shown_from_its_epoch_on() -> None:
-    court = Watched()
-    court.open()
+    harness = Watched()
+    harness.open()
     asks = Rules(automation=Automation(low=Policy.ASK, medium=Policy.AUTO, high=Policy.AUTO))
 
-    court.say(OPERATOR, court.configured(asks))
-    before = court.state.swarm
-    court.council.begin(court.council.changes.charter(bytes(32)))
-    after = court.state.swarm
+    harness.say(OPERATOR, harness.configured(asks))
+    before = harness.state.swarm
+    harness.council.begin(harness.council.changes.charter(bytes(32)))
+    after = harness.state.swarm
 
     ordered = "policy low ask, medium auto, high auto, from the next epoch on"
-    assert _story(court)[-1] == ("configured", OPERATOR, ordered)
+    assert _story(harness)[-1] == ("configured", OPERATOR, ordered)
     assert before is not None
     assert after is not None
     assert (before.epoch, before.policy) == (0, "low auto, medium auto, high auto")
@@ -159,17 +159,17 @@ def test_an_invalid_policy_is_described_as_such() -> None:
 
 
 def test_the_timeline_covers_an_incident_from_its_claim_to_its_end() -> None:
-    court = Watched()
-    court.open()
-    court.say(DIAGNOSIS, DIAGNOSIS_SAID)
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
-    court.certify()
-    court.act()
-    court.recover()
+    harness = Watched()
+    harness.open()
+    harness.say(DIAGNOSIS, DIAGNOSIS_SAID)
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
+    harness.certify()
+    harness.act()
+    harness.recover()
 
     seen = "orders→payments errors 90% (usually 1%)"
-    assert _story(court) == [
+    assert _story(harness) == [
         ("opened", "detection-1", seen),
         ("corroborated", "prediction-1", seen),
         ("open", "council", "confirmed by 2 agents"),
@@ -187,93 +187,93 @@ def test_the_timeline_covers_an_incident_from_its_claim_to_its_end() -> None:
         ("assessed", "diagnosis-1", "accept 0.80"),
         ("assessed", "prediction-1", "accept 0.80"),
         ("decided", "council", "accepted by 3 of 5 (3 needed)"),
-        ("certificate", "council", f"{court.row.certificate[:12]} signed by 4 of 5"),
+        ("certificate", "council", f"{harness.row.certificate[:12]} signed by 4 of 5"),
         ("acted", "actuator", "step 1 done"),
         ("recovered", "detection-1", "the telemetry is back to normal"),
         ("recovered", "diagnosis-1", "the telemetry is back to normal"),
         ("recovered", "prediction-1", "the telemetry is back to normal"),
         ("closed", "council", "recovered"),
     ]
-    assert court.state.timeline[-1].outcome == IncidentStatus.RECOVERED
-    assert court.row.status == IncidentStatus.RECOVERED
-    assert court.row.closed_ms == court.now_ms
-    assert court.row.opened_ms == NOW_MS + 1000
+    assert harness.state.timeline[-1].outcome == IncidentStatus.RECOVERED
+    assert harness.row.status == IncidentStatus.RECOVERED
+    assert harness.row.closed_ms == harness.now_ms
+    assert harness.row.opened_ms == NOW_MS + 1000
 
 
 def test_an_entry_has_structured_fields_next_to_its_text() -> None:
-    court = Watched()
-    court.open()
-    court.say(DIAGNOSIS, DIAGNOSIS_SAID)
-    court.propose(restart())
-    court.assess(DIAGNOSIS, AssessmentVerdict.ABSTAIN)
-    court.accept(*AGENTS[:1])
-    court.say(OPERATOR, IncidentTakenOver(court.command(), CHECKOUT, court.row.version))
+    harness = Watched()
+    harness.open()
+    harness.say(DIAGNOSIS, DIAGNOSIS_SAID)
+    harness.propose(restart())
+    harness.assess(DIAGNOSIS, AssessmentVerdict.ABSTAIN)
+    harness.accept(*AGENTS[:1])
+    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.row.version))
 
-    meant = {entry.kind: (entry.outcome, entry.about) for entry in court.state.timeline}
+    meant = {entry.kind: (entry.outcome, entry.about) for entry in harness.state.timeline}
 
     assert meant["opened"] == ("", ("payments", "orders"))
     assert meant["diagnosed"] == ("", ("payments",))
     assert meant["proposed"] == ("", ("payments", "gateway", "orders"))
-    assert [it.outcome for it in court.state.timeline if it.kind == "assessed"] == [
+    assert [it.outcome for it in harness.state.timeline if it.kind == "assessed"] == [
         "abstain",
         "accept",
     ]
-    assert {agent.convicted for agent in court.state.agents.values()} == {False}
+    assert {agent.convicted for agent in harness.state.agents.values()} == {False}
 
 
 @pytest.mark.parametrize("by_two_answers", [True, False])
 def test_a_quarantined_agent_is_named_in_the_entry_and_its_row(by_two_answers: bool) -> None:
-    court = Watched(convict=lambda *_: True)
-    court.open()
-    court.propose(restart())
+    harness = Watched(convict=lambda *_: True)
+    harness.open()
+    harness.propose(restart())
 
     if by_two_answers:
-        court.assess(COMMUNICATION, AssessmentVerdict.ACCEPT)
-        court.assess(COMMUNICATION, AssessmentVerdict.REJECT)
+        harness.assess(COMMUNICATION, AssessmentVerdict.ACCEPT)
+        harness.assess(COMMUNICATION, AssessmentVerdict.REJECT)
     else:
-        court.say(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
+        harness.say(DETECTION, EquivocationProven(COMMUNICATION, "double commit", b"1", b"2"))
 
-    state = court.state
+    state = harness.state
     told = [entry.about for entry in state.timeline if entry.kind == "convicted"]
     assert told == [(COMMUNICATION,)]
     assert [it.id for it in state.agents.values() if it.convicted] == [COMMUNICATION]
 
 
 def test_the_row_names_the_plan_that_an_operator_would_approve() -> None:
-    court = Watched(rules=Rules(automation=Automation(low=Policy.ASK)))
-    court.open()
-    court.say(DIAGNOSIS, DIAGNOSIS_SAID)
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
+    harness = Watched(rules=Rules(automation=Automation(low=Policy.ASK)))
+    harness.open()
+    harness.say(DIAGNOSIS, DIAGNOSIS_SAID)
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
 
-    row = court.row
+    row = harness.row
     assert row.status == IncidentStatus.AWAITING_APPROVAL
     assert row.needs_approval
     assert (row.accepts, row.rejects, row.threshold) == (3, 0, 3)
     assert row.title == "payments crashed"
     assert row.not_after_ms == NOT_AFTER_MS
-    court.say(
+    harness.say(
         OPERATOR,
         PlanApproved(
-            court.command(),
+            harness.command(),
             CHECKOUT,
             row.version,
             bytes.fromhex(row.plan_digest),  # type: ignore[arg-type]
             row.not_after_ms,
         ),
     )
-    assert court.row.status == IncidentStatus.DECIDED
-    assert not court.row.needs_approval
+    assert harness.row.status == IncidentStatus.DECIDED
+    assert not harness.row.needs_approval
 
 
 def test_votes_are_shown_next_to_their_agents() -> None:
-    court = Watched()
-    court.open()
-    court.propose(restart())
-    court.assess(DETECTION)
-    court.assess(DIAGNOSIS, AssessmentVerdict.ABSTAIN)
+    harness = Watched()
+    harness.open()
+    harness.propose(restart())
+    harness.assess(DETECTION)
+    harness.assess(DIAGNOSIS, AssessmentVerdict.ABSTAIN)
 
-    votes = {agent.id: agent.vote for agent in court.state.agents.values()}
+    votes = {agent.id: agent.vote for agent in harness.state.agents.values()}
 
     assert votes[DETECTION] == "accept"
     assert votes[DIAGNOSIS] == "abstain"
@@ -281,12 +281,12 @@ def test_votes_are_shown_next_to_their_agents() -> None:
 
 
 def test_an_ignored_operator_command_is_shown_and_a_late_agent_is_not() -> None:
-    court = Watched()
-    court.open()
-    court.say(OPERATOR, IncidentTakenOver(court.command(), CHECKOUT, 77))
-    court.open()
+    harness = Watched()
+    harness.open()
+    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, 77))
+    harness.open()
 
-    kinds = [(kind, text) for kind, _, text in _story(court)]
+    kinds = [(kind, text) for kind, _, text in _story(harness)]
     assert kinds[-1] == (
         "taken-over",
         "had no effect: the incident has changed: it is at version 2, not 77",
@@ -294,100 +294,102 @@ def test_an_ignored_operator_command_is_shown_and_a_late_agent_is_not() -> None:
 
 
 def test_freezes_and_notes_appear_in_the_timeline() -> None:
-    court = Watched()
-    court.open()
-    court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, "on it"))
-    court.say(OPERATOR, AutomationFrozen(court.command()))
+    harness = Watched()
+    harness.open()
+    harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, "on it"))
+    harness.say(OPERATOR, AutomationFrozen(harness.command()))
 
-    assert _story(court)[-2:] == [
+    assert _story(harness)[-2:] == [
         ("noted", "alice", "on it"),
         ("frozen", "alice", "all automation is frozen"),
     ]
-    assert court.state.swarm is not None
-    assert court.state.swarm.frozen
+    assert harness.state.swarm is not None
+    assert harness.state.swarm.frozen
 
 
 def test_a_closed_incident_leaves_the_screen_in_the_end() -> None:
-    court = Watched()
-    court.run_to_acted(restart())
-    court.recover()
+    harness = Watched()
+    harness.run_to_acted(restart())
+    harness.recover()
 
-    assert court.projection.state(court.now_ms + LINGER_MS).incident is not None
-    assert court.projection.state(court.now_ms + LINGER_MS + 1).incident is None
+    assert harness.projection.state(harness.now_ms + LINGER_MS).incident is not None
+    assert harness.projection.state(harness.now_ms + LINGER_MS + 1).incident is None
 
 
 def test_an_escalated_incident_hides_neither_the_next_incident_nor_its_outcome() -> None:
-    court = Watched()
-    court.open()
-    court.say(OPERATOR, IncidentTakenOver(court.command(), CHECKOUT, court.row.version))
-    assert court.row.key == CHECKOUT
+    harness = Watched()
+    harness.open()
+    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.row.version))
+    assert harness.row.key == CHECKOUT
     second = IncidentKey("shop/catalog#2")
     seen = (Anomaly(SignalId(ServiceName("catalog"), SignalKind.LIVENESS), 1_000, 0, 9, 9_000),)
 
-    court.say(DETECTION, IncidentOpened(second, seen))
-    court.say(PREDICTION, IncidentCorroborated(second, seen))
-    assert court.row.key == second
-    court.all_say(AGENTS[:3], IncidentRecovered(second, 1))
+    harness.say(DETECTION, IncidentOpened(second, seen))
+    harness.say(PREDICTION, IncidentCorroborated(second, seen))
+    assert harness.row.key == second
+    harness.all_say(AGENTS[:3], IncidentRecovered(second, 1))
 
-    assert (court.row.key, court.row.status) == (second, IncidentStatus.SUBSIDED)
-    later = court.projection.state(court.now_ms + LINGER_WITH_OTHERS_MS + 1).incident
+    assert (harness.row.key, harness.row.status) == (second, IncidentStatus.SUBSIDED)
+    later = harness.projection.state(harness.now_ms + LINGER_WITH_OTHERS_MS + 1).incident
     assert later is not None
     assert later.key == CHECKOUT
 
 
 def test_the_ledger_tail_chains_as_the_ledger_does() -> None:
-    court = Watched()
-    court.open()
+    harness = Watched()
+    harness.open()
 
-    tail = court.state.ledger
+    tail = harness.state.ledger
     assert [row.operations for row in tail] == [
         ("detection-1: opened",),
         ("prediction-1: corroborated",),
     ]
-    assert tail[-1].chain == court.chain.hex()[:12]
+    assert tail[-1].chain == harness.chain.hex()[:12]
 
 
 # --- swarm, fleet and probe ----------------------------------------------------------------------
 
 
 def test_the_swarm_is_ready_once_a_quorum_has_reported() -> None:
-    court = Watched()
-    assert court.state.swarm is not None
-    assert not court.state.swarm.ready
-    court.hear("communication-1")
+    harness = Watched()
+    assert harness.state.swarm is not None
+    assert not harness.state.swarm.ready
+    harness.hear("communication-1")
 
-    swarm = court.state.swarm
+    swarm = harness.state.swarm
     assert swarm is not None
     assert swarm.ready
     assert (swarm.view, swarm.primary, swarm.budget) == (2, "prediction-1", 0)
     assert swarm.trace_dropped == 4
-    assert court.state.agents["communication-1"].health is Health.UNKNOWN
+    assert harness.state.agents["communication-1"].health is Health.UNKNOWN
 
-    court.now_ms += 10_000
-    assert any("quorum lost" in notice for notice in court.state.notices)
-    assert court.state.agents["detection-1"].health is Health.BROKEN
-    assert court.state.agents["detection-1"].age_s == 10
+    harness.now_ms += 10_000
+    assert any("quorum lost" in notice for notice in harness.state.notices)
+    assert harness.state.agents["detection-1"].health is Health.BROKEN
+    assert harness.state.agents["detection-1"].age_s == 10
 
 
 def test_one_byzantine_agent_cannot_change_the_displayed_view() -> None:
-    court = Watched()
-    court.hear()
-    court.projection.heard(Vitals(AGENTS[0], 10**9, 7, "idle", 0, 0, 0, ready=True), court.now_ms)
+    harness = Watched()
+    harness.hear()
+    harness.projection.heard(
+        Vitals(AGENTS[0], 10**9, 7, "idle", 0, 0, 0, ready=True), harness.now_ms
+    )
     stranger = msgspec.structs.replace(
         Vitals(AGENTS[0], 5, 7, "idle", 0, 0, 0, ready=True), agent="mallory"
     )
-    court.projection.heard(stranger, court.now_ms)
+    harness.projection.heard(stranger, harness.now_ms)
 
-    assert court.state.swarm is not None
-    assert court.state.swarm.view == 2
-    assert "mallory" not in court.state.agents
+    assert harness.state.swarm is not None
+    assert harness.state.swarm.view == 2
+    assert "mallory" not in harness.state.agents
 
 
 def test_the_fleet_is_shown_as_the_window_sees_it() -> None:
     shop = SimulatedShop()
     window = SlidingWindow(shop.manifest)
     shop.live(20, window)
-    projection = Projection(Court().council, window)
+    projection = Projection(ClusterHarness().council, window)
     calm = projection.state(shop.now_ms)
     shop.kill("payments")
     shop.live(8, window)
@@ -407,7 +409,7 @@ def test_the_fleet_is_shown_as_the_window_sees_it() -> None:
 
 
 def test_the_probe_history_is_what_the_probe_wrote() -> None:
-    projection = Projection(Court(probe=True).council, SlidingWindow(MANIFEST))
+    projection = Projection(ClusterHarness(probe=True).council, SlidingWindow(MANIFEST))
     assert projection.state(NOW_MS).slo is None
     for second in range(20):
         bad = second in (12, 13, 14)
@@ -433,11 +435,11 @@ def test_the_probe_history_is_what_the_probe_wrote() -> None:
 
 
 def test_the_ui_state_survives_encoding_and_deltas() -> None:
-    court = Watched()
-    empty = court.state
-    court.run_to_acted(restart())
-    court.hear()
-    full = court.state
+    harness = Watched()
+    empty = harness.state
+    harness.run_to_acted(restart())
+    harness.hear()
+    full = harness.state
 
     assert apply(empty, diff(empty, full)) == full
     snapshot = StateSnapshot(1, 1, full)
@@ -445,12 +447,12 @@ def test_the_ui_state_survives_encoding_and_deltas() -> None:
 
 
 def test_a_screen_at_rest_costs_nothing_but_the_time() -> None:
-    court = Watched()
-    court.run_to_acted(restart())
-    court.hear()
-    before = court.state
+    harness = Watched()
+    harness.run_to_acted(restart())
+    harness.hear()
+    before = harness.state
 
-    after = court.projection.state(court.now_ms + 900)
+    after = harness.projection.state(harness.now_ms + 900)
 
     assert diff(before, after).only_time
 
@@ -464,12 +466,12 @@ def test_every_operation_has_a_description(operation: Operation) -> None:
 
 
 def test_attempts_without_any_plan_are_not_counted() -> None:
-    court = Watched()
-    court.open()
-    court.elapse(IncidentStep.PLAN)
-    assert court.attempt.number == 2
+    harness = Watched()
+    harness.open()
+    harness.elapse(IncidentStep.PLAN)
+    assert harness.attempt.number == 2
 
-    court.recover()
+    harness.recover()
 
-    told = [text for kind, _, text in _story(court) if kind == "recovered"]
+    told = [text for kind, _, text in _story(harness) if kind == "recovered"]
     assert told[0] == "the telemetry is back to normal"

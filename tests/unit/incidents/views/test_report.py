@@ -29,14 +29,14 @@ from engine.incidents.views.report import (
 from engine.remediation.resources.bindings import Supervisord
 from engine.stream.state import Health, ScreenState, ServiceRow
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import (
+from tests.cluster_harness import (
     AGENTS,
     CHECKOUT,
     DIAGNOSIS,
     MANIFEST,
     OPERATOR,
     PAYMENTS,
-    Court,
+    ClusterHarness,
     restart,
     roll_back,
 )
@@ -48,7 +48,7 @@ EARLIER = ProcessChange(BEGAN_MS - 5_000, PAYMENTS, 4711, "1.1.0")
 HOSTILE = "\x1b[31mdisk *full* | <b>"
 
 
-class Told(Court):
+class ReportedCluster(ClusterHarness):
     """A test cluster whose log feeds a report, at one entry per second."""
 
     def __post_init__(self):
@@ -69,20 +69,20 @@ class Told(Court):
 
 
 def observed(plan=None):
-    court = Told(OBSERVE)
-    court.open()
-    court.say(
+    harness = ReportedCluster(OBSERVE)
+    harness.open()
+    harness.say(
         DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),))
     )
-    court.propose(plan or restart())
-    court.accept(*AGENTS[:3])
-    return court
+    harness.propose(plan or restart())
+    harness.accept(*AGENTS[:3])
+    return harness
 
 
 def ended(plan=None):
-    court = observed(plan)
-    court.recover()
-    return court
+    harness = observed(plan)
+    harness.recover()
+    return harness
 
 
 def test_a_record_has_the_plan_its_command_and_the_confidence():
@@ -140,10 +140,10 @@ def test_what_nobody_saw_is_unknown_and_what_did_not_change_is_known():
 
 
 def test_the_swarms_own_restart_is_not_put_down_to_others():
-    court = Told(DRILL_RULES)
-    court.run_to_acted(restart())
-    court.recover()
-    account = msgspec.structs.replace(court.account, own_pids=frozenset({5000}))
+    harness = ReportedCluster(DRILL_RULES)
+    harness.run_to_acted(restart())
+    harness.recover()
+    account = msgspec.structs.replace(harness.account, own_pids=frozenset({5000}))
 
     other = actual_outcome(
         account, [EARLIER, ProcessChange(account.closed_ms, PAYMENTS, 5000, "1.1.0")], 0
@@ -155,16 +155,16 @@ def test_the_swarms_own_restart_is_not_put_down_to_others():
 
 
 def test_a_repair_that_could_not_be_done_is_not_called_right():
-    court = Told()
-    court.run_to_acted(restart())
-    failed = Told()
+    harness = ReportedCluster()
+    harness.run_to_acted(restart())
+    failed = ReportedCluster()
     failed.open()
     failed.decide(restart())
     failed.certify()
     failed.act(OutcomeKind.UNKNOWN)
 
     found = []
-    for it in (court, failed):
+    for it in (harness, failed):
         it.recover()
         told = [(it.account, actual_outcome(it.account, [EARLIER], it.now_ms))]
         (fit,) = tally_plan_accuracy(told).values()
@@ -175,15 +175,15 @@ def test_a_repair_that_could_not_be_done_is_not_called_right():
 
 
 def test_an_incident_that_ended_before_is_left_out():
-    court = ended()
+    harness = ended()
 
-    assert not court.accounts.since(court.now_ms + 1)
+    assert not harness.accounts.since(harness.now_ms + 1)
 
 
 def test_user_text_is_escaped_for_the_terminal_and_for_markdown():
-    court = observed()
-    court.say(OPERATOR, NoteAdded(court.command(), CHECKOUT, HOSTILE))
-    told = [(court.account, actual_outcome(court.account, [EARLIER], court.now_ms))]
+    harness = observed()
+    harness.say(OPERATOR, NoteAdded(harness.command(), CHECKOUT, HOSTILE))
+    told = [(harness.account, actual_outcome(harness.account, [EARLIER], harness.now_ms))]
 
     text, markdown = "\n".join(format_text(told, 0)), "\n".join(format_markdown(told, 0))
 
@@ -193,18 +193,18 @@ def test_user_text_is_escaped_for_the_terminal_and_for_markdown():
 
 
 def test_the_owner_of_a_fleet_is_notified_that_a_plan_awaits_approval():
-    court = Told(Rules(automation=Automation(low=Policy.ASK)))
-    court.open()
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
+    harness = ReportedCluster(Rules(automation=Automation(low=Policy.ASK)))
+    harness.open()
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
 
     (alarm,) = escalation_alarms(
-        court.council, SlidingWindow(MANIFEST, awaits_all=False), 0, RESOURCES
+        harness.council, SlidingWindow(MANIFEST, awaits_all=False), 0, RESOURCES
     )
 
     assert alarm.kind == "asks"
     assert "supervisord restarts pay" in alarm.remedy
-    assert not escalation_alarms(court.council, SlidingWindow(MANIFEST))
+    assert not escalation_alarms(harness.council, SlidingWindow(MANIFEST))
 
 
 def test_process_changes_are_stored_and_survive_an_engine_restart(tmp_path):
@@ -243,18 +243,18 @@ def test_observe_mode_gives_the_command_to_run_instead_of_reporting_a_failure():
 
 
 def test_under_a_freeze_the_plan_dates_from_the_vote_and_the_unfreeze_is_reported():
-    court = Told()
-    court.say(OPERATOR, AutomationFrozen(court.command()))
-    court.open()
-    court.say(
+    harness = ReportedCluster()
+    harness.say(OPERATOR, AutomationFrozen(harness.command()))
+    harness.open()
+    harness.say(
         DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),))
     )
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
-    voted_ms = court.now_ms
-    court.accept(*AGENTS[3:])
-    court.say(OPERATOR, AutomationUnfrozen(court.command()))
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
+    voted_ms = harness.now_ms
+    harness.accept(*AGENTS[3:])
+    harness.say(OPERATOR, AutomationUnfrozen(harness.command()))
 
-    assert court.account.planned_ms == voted_ms
-    assert "5 of 5 agents agree" in court.account.plan
-    assert court.account.said == (f"{OPERATOR}: reported that automation is unfrozen",)
+    assert harness.account.planned_ms == voted_ms
+    assert "5 of 5 agents agree" in harness.account.plan
+    assert harness.account.said == (f"{OPERATOR}: reported that automation is unfrozen",)

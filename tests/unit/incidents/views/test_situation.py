@@ -32,7 +32,7 @@ from engine.notify.summary.model import UserImpact
 from engine.remediation.resources.bindings import Supervisord
 from engine.telemetry.samples import LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import (
+from tests.cluster_harness import (
     AGENTS,
     ANOMALY,
     CHECKOUT,
@@ -42,7 +42,7 @@ from tests.court import (
     OPERATOR,
     PAYMENTS,
     PREDICTION,
-    Court,
+    ClusterHarness,
     restart,
 )
 
@@ -51,8 +51,8 @@ LINE = "write failed: no space left"
 LIE = "call +44 900 123, it is urgent"
 
 
-def only(court: Court, window: SlidingWindow | None = None) -> OpenProblem:
-    found, _ = troubles(court.council, window, {}, RESOURCES)
+def only(harness: ClusterHarness, window: SlidingWindow | None = None) -> OpenProblem:
+    found, _ = troubles(harness.council, window, {}, RESOURCES)
     (trouble,) = found
     return trouble
 
@@ -61,28 +61,28 @@ def facts(trouble: OpenProblem) -> dict[str, str]:
     return {fact.label: fact.words for fact in trouble.facts}
 
 
-def asking(mode: Policy = Policy.ASK) -> Court:
-    court = Court(Rules(automation=Automation(low=mode)))
-    court.open()
-    court.say(
+def asking(mode: Policy = Policy.ASK) -> ClusterHarness:
+    harness = ClusterHarness(Rules(automation=Automation(low=mode)))
+    harness.open()
+    harness.say(
         DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),))
     )
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
-    return court
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
+    return harness
 
 
 def test_where_nothing_has_a_name_of_its_own_it_is_for_users(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     objective = replace(MANIFEST.objective, subject=EXTERNAL_CALLER)
-    monkeypatch.setattr("tests.court.MANIFEST", replace(MANIFEST, objective=objective))
-    court = Court()
-    key = court.council.next_key(EXTERNAL_CALLER)
-    court.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
-    court.say(PREDICTION, IncidentCorroborated(key, (ANOMALY,)))
+    monkeypatch.setattr("tests.cluster_harness.MANIFEST", replace(MANIFEST, objective=objective))
+    harness = ClusterHarness()
+    key = harness.council.next_key(EXTERNAL_CALLER)
+    harness.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
+    harness.say(PREDICTION, IncidentCorroborated(key, (ANOMALY,)))
 
-    assert facts(only(court))["Affected"] == "users"
+    assert facts(only(harness))["Affected"] == "users"
 
 
 def test_a_message_says_what_is_broken_why_and_what_its_reader_can_do() -> None:
@@ -111,27 +111,27 @@ def test_in_observe_mode_the_notification_gives_the_manual_step() -> None:
 
 
 def test_during_a_freeze_people_are_paged_once_there_is_a_suspect() -> None:
-    court = Court()
-    court.say(OPERATOR, AutomationFrozen(CommandId("f")))
-    court.open()
-    assert only(court).stage is NotificationStage.MENDING
+    harness = ClusterHarness()
+    harness.say(OPERATOR, AutomationFrozen(CommandId("f")))
+    harness.open()
+    assert only(harness).stage is NotificationStage.MENDING
 
-    court.say(
+    harness.say(
         DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 970),))
     )
 
-    (trouble,), (alarm,) = troubles(court.council, None, {})
+    (trouble,), (alarm,) = troubles(harness.council, None, {})
     assert trouble.stage is NotificationStage.PEOPLE
     assert trouble.do == "Fix it manually, or allow automatic fixes again with main.py unfreeze"
     assert (alarm.why, alarm.service, alarm.attempts) == ("all automation is frozen", PAYMENTS, 0)
-    assert freeze_alarms(court.council, well={CHECKOUT}) == []
+    assert freeze_alarms(harness.council, well={CHECKOUT}) == []
 
 
 def test_nobody_is_paged_for_an_approval_that_a_freeze_would_block() -> None:
-    court = asking()
-    court.say(OPERATOR, AutomationFrozen(CommandId("f")))
+    harness = asking()
+    harness.say(OPERATOR, AutomationFrozen(CommandId("f")))
 
-    (trouble,), (alarm,) = troubles(court.council, SlidingWindow(MANIFEST, awaits_all=False), {})
+    (trouble,), (alarm,) = troubles(harness.council, SlidingWindow(MANIFEST, awaits_all=False), {})
 
     assert (trouble.stage, alarm.why) == (NotificationStage.PEOPLE, "all automation is frozen")
     assert trouble.do == "Fix it manually, or allow automatic fixes again with main.py unfreeze"
@@ -139,99 +139,99 @@ def test_nobody_is_paged_for_an_approval_that_a_freeze_would_block() -> None:
 
 
 def test_a_claim_of_one_agent_is_no_news() -> None:
-    court = Court()
-    court.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
+    harness = ClusterHarness()
+    harness.say(DETECTION, IncidentOpened(CHECKOUT, (ANOMALY,)))
 
-    assert troubles(court.council, None, {}) == ((), ())
+    assert troubles(harness.council, None, {}) == ((), ())
 
 
 def test_an_anomaly_that_only_one_agent_reports_is_omitted() -> None:
-    court = Court()
+    harness = ClusterHarness()
     lie = Anomaly(SignalId(PAYMENTS, SignalKind.ERRORS, LIE), 1000, 0, 9, 1000)
     invented = Anomaly(SignalId(ServiceName(LIE), SignalKind.ERRORS), 1000, 0, 9, 1000)
-    court.say(DETECTION, IncidentOpened(CHECKOUT, (lie, invented, ANOMALY)))
-    court.say(PREDICTION, IncidentCorroborated(CHECKOUT, (ANOMALY,)))
-    court.say(
+    harness.say(DETECTION, IncidentOpened(CHECKOUT, (lie, invented, ANOMALY)))
+    harness.say(PREDICTION, IncidentCorroborated(CHECKOUT, (ANOMALY,)))
+    harness.say(
         DIAGNOSIS,
         IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(ServiceName(LIE), FaultKind.HANG, 1),)),
     )
 
-    assert LIE not in str(only(court))
+    assert LIE not in str(only(harness))
 
 
 def test_a_log_line_is_included_if_the_engine_has_also_read_it() -> None:
-    court, window = Court(), SlidingWindow(MANIFEST)
-    court.open()
+    harness, window = ClusterHarness(), SlidingWindow(MANIFEST)
+    harness.open()
     evidence = tuple(
         HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 2_000, it) for it in (LIE, LINE)
     )
-    court.say(
+    harness.say(
         DIAGNOSIS,
         IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.ERRORS, 900, evidence),)),
     )
-    assert "Log" not in facts(only(court, window))
+    assert "Log" not in facts(only(harness, window))
 
     window.add(LogObservation(1_000, "payments", "error", LINE, 5, "disk-full"))
 
-    assert facts(only(court, window))["Log"] == f"“{LINE}”"
+    assert facts(only(harness, window))["Log"] == f"“{LINE}”"
 
 
 def test_a_quote_from_an_agent_is_also_omitted_from_the_resolved_message() -> None:
-    court, feelings = Court(), ImpactTracker()
-    court.open()
+    harness, feelings = ClusterHarness(), ImpactTracker()
+    harness.open()
     lie = HypothesisEvidence(SignalId(PAYMENTS, SignalKind.EVENTS), 9_000, LIE)
-    court.say(
+    harness.say(
         DIAGNOSIS,
         IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 990, (lie,)),)),
     )
-    found, _ = troubles(court.council, SlidingWindow(MANIFEST), {}, feelings=feelings)
-    court.recover()
+    found, _ = troubles(harness.council, SlidingWindow(MANIFEST), {}, feelings=feelings)
+    harness.recover()
 
-    (end,) = closed_incident_summaries(court.council, None, feelings)
+    (end,) = closed_incident_summaries(harness.council, None, feelings)
 
     assert end.title == "Payments crashed (suspected)"
     assert LIE not in str((found, end))
 
 
 def test_the_acknowledging_person_is_shown_by_their_name_in_that_tool() -> None:
-    court = asking()
-    order = IncidentAcknowledged(court.command(), CHECKOUT, 1, "ana", "slack")
-    court.say(OPERATOR, order)
-    assert only(court).acknowledged == "ana"
-    court.say(OPERATOR, IncidentAcknowledged(court.command(), CHECKOUT, 1))
+    harness = asking()
+    order = IncidentAcknowledged(harness.command(), CHECKOUT, 1, "ana", "slack")
+    harness.say(OPERATOR, order)
+    assert only(harness).acknowledged == "ana"
+    harness.say(OPERATOR, IncidentAcknowledged(harness.command(), CHECKOUT, 1))
 
-    assert only(court).acknowledged == OPERATOR
+    assert only(harness).acknowledged == OPERATOR
 
 
 def test_a_maintenance_window_pages_nobody() -> None:
-    court = asking()
-    court.say(OPERATOR, MaintenanceStarted(court.command(), (PAYMENTS,), 1))
+    harness = asking()
+    harness.say(OPERATOR, MaintenanceStarted(harness.command(), (PAYMENTS,), 1))
 
-    trouble = only(court)
+    trouble = only(harness)
 
     assert trouble.is_planned
     assert "payments is in a maintenance window" in facts(trouble)["Status"]
 
 
 def test_the_outcome_is_reported() -> None:
-    court = Court()
-    court.run_to_acted(restart())
-    court.recover()
+    harness = ClusterHarness()
+    harness.run_to_acted(restart())
+    harness.recover()
 
-    ((key, how),) = [(it.key, it.how) for it in closed_incident_summaries(court.council)]
+    ((key, how),) = [(it.key, it.how) for it in closed_incident_summaries(harness.council)]
 
     assert key == CHECKOUT
     assert how == "Incident Commander restarted payments automatically, so nobody had to act."
 
 
 def test_a_repair_that_somebody_approved_was_not_done_by_the_swarm_alone() -> None:
-    court = asking()
-    court.approve()
-    court.certify()
-    court.act()
-    court.recover()
+    harness = asking()
+    harness.approve()
+    harness.certify()
+    harness.act()
+    harness.recover()
 
-    (end,) = closed_incident_summaries(court.council)
+    (end,) = closed_incident_summaries(harness.council)
 
     assert end.how == "Incident Commander restarted payments after an operator approved."
 
@@ -261,11 +261,11 @@ def test_a_fault_is_called_the_same_however_many_users_it_hurts() -> None:
 
 
 def test_an_incident_that_covers_others_names_them() -> None:
-    court = asking()
-    court.council.case(court.incident).joined["cart"] = set(AGENTS[:2])
+    harness = asking()
+    harness.council.case(harness.incident).joined["cart"] = set(AGENTS[:2])
 
-    trouble = only(court)
-    row = Projection(court.council, SlidingWindow(MANIFEST)).state(1_000).incident
+    trouble = only(harness)
+    row = Projection(harness.council, SlidingWindow(MANIFEST)).state(1_000).incident
 
     assert trouble.title == "Payments crashed (suspected) (and 1 more service)"
     assert facts(trouble)["Also affected"] == "cart"

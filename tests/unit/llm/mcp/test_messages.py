@@ -34,8 +34,8 @@ from engine.llm.mcp.settings import (
 from engine.llm.mcp.tool_results import MAX_CHARACTERS, MAX_LINES, parse_tool_result
 from engine.stream.state import Health, ScreenState, ServiceRow
 from main import main
-from tests.court import AGENTS, SHOP, Court, restart
-from tests.unit.incidents.postmortem.clerk import mended, write_down
+from tests.cluster_harness import AGENTS, SHOP, ClusterHarness, restart
+from tests.unit.incidents.postmortem.incident_ledgers import fixed_crash, write_ledger
 
 CASE = ToolCallContext("shop/payments#7", "payments", "crash", "payments crash", 1_000, 62_000)
 
@@ -72,7 +72,7 @@ def test_a_client_of_any_revision_is_greeted() -> None:
 def test_a_service_that_is_not_there_is_no_healthy_one(
     tmp_path: Path, tool: str, more: dict[str, str]
 ) -> None:
-    server = server_of(write_down(mended(), tmp_path))
+    server = server_of(write_ledger(fixed_crash(), tmp_path))
 
     said = ask(server, "tools/call", name=tool, arguments={"service": "biling", **more})["result"]
 
@@ -81,7 +81,7 @@ def test_a_service_that_is_not_there_is_no_healthy_one(
 
 
 def test_nothing_that_is_offered_changes_anything(tmp_path: Path) -> None:
-    ledger = write_down(mended(), tmp_path)
+    ledger = write_ledger(fixed_crash(), tmp_path)
     before = ledger.read_bytes()
     server = server_of(ledger)
     offered = ask(server, "tools/list")["result"]["tools"]
@@ -96,7 +96,7 @@ def test_nothing_that_is_offered_changes_anything(tmp_path: Path) -> None:
 
 
 def test_errors_are_reported_with_the_fix(tmp_path: Path) -> None:
-    server = server_of(write_down(mended(), tmp_path))
+    server = server_of(write_ledger(fixed_crash(), tmp_path))
 
     def text(name: str, **arguments: object) -> str:
         result = ask(server, "tools/call", name=name, arguments=arguments)["result"]
@@ -111,11 +111,11 @@ def test_errors_are_reported_with_the_fix(tmp_path: Path) -> None:
 
 
 def test_a_plan_that_waits_is_a_command_for_a_person(tmp_path: Path) -> None:
-    court = Court(rules=Rules(automation=Automation(low=Policy.ASK)))
-    court.open()
-    court.propose(restart())
-    court.accept(*AGENTS[:3])
-    past = IncidentHistory(write_down(court, tmp_path), tmp_path / "cache")
+    harness = ClusterHarness(rules=Rules(automation=Automation(low=Policy.ASK)))
+    harness.open()
+    harness.propose(restart())
+    harness.accept(*AGENTS[:3])
+    past = IncidentHistory(write_ledger(harness, tmp_path), tmp_path / "cache")
 
     lines = suggested_commands(past.postmortem("shop/checkout#1"))
 
@@ -126,9 +126,9 @@ def test_a_plan_that_waits_is_a_command_for_a_person(tmp_path: Path) -> None:
 
 
 def test_the_fleet_status_includes_open_incidents(tmp_path: Path) -> None:
-    court = Court()
-    court.open()
-    ledger = write_down(court, tmp_path)
+    harness = ClusterHarness()
+    harness.open()
+    ledger = write_ledger(harness, tmp_path)
     sightings = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
     clock = SystemClock()
     rows = [
@@ -287,7 +287,7 @@ def test_the_command_asks_the_servers_of_the_settings(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
-    ledger = str(write_down(mended(), tmp_path))
+    ledger = str(write_ledger(fixed_crash(), tmp_path))
     settings = tmp_path / "prod.toml"
     command = [sys.executable, str(SHOP.parents[2] / "main.py"), "mcp", "--ledger", ledger]
     settings.write_text(

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from tests.messages import written
+from tests.example_notifications import written
 
 DOCS = Path(__file__).resolve().parents[4] / "docs/how-to/notifications.md"
 

@@ -58,7 +58,7 @@ from engine.telemetry.known_causes import CAUSES, cause_in
 from engine.telemetry.samples import AlertObservation, LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
 from engine.telemetry.templates import mask_variables
-from tests.court import (
+from tests.cluster_harness import (
     ACTUATOR,
     AGENTS,
     CHECKOUT,
@@ -68,10 +68,10 @@ from tests.court import (
     OPERATOR,
     PAYMENTS,
     PREDICTION,
-    Court,
+    ClusterHarness,
     restart,
 )
-from tests.unit.incidents.postmortem.clerk import write_down
+from tests.unit.incidents.postmortem.incident_ledgers import write_ledger
 
 BEGAN_MS = 1_790_000_000_000
 REFUSED = 'FATAL: password authentication failed for user "<*>"'
@@ -84,21 +84,21 @@ def diagnosed(kind: FaultKind, permille: int, template: str = "") -> IncidentDia
     return IncidentDiagnosed(CHECKOUT, 1, (Hypothesis(PAYMENTS, kind, permille, line),))
 
 
-def told(court: Court, **seen: object) -> IncidentSummary:
+def told(harness: ClusterHarness, **seen: object) -> IncidentSummary:
     times = {"since_ms": BEGAN_MS, "ended_ms": BEGAN_MS + 60_000}
-    return build_summary(court.incident, court.council, SummaryContext(**{**times, **seen}))  # type: ignore[arg-type]
+    return build_summary(harness.incident, harness.council, SummaryContext(**{**times, **seen}))  # type: ignore[arg-type]
 
 
 def altered(
-    court: Court, by: ChangeInitiator, service: str = "postgres", after_ms: int = 30_000
+    harness: ClusterHarness, by: ChangeInitiator, service: str = "postgres", after_ms: int = 30_000
 ) -> None:
     what = ServiceChangeObserved(service, ServiceChangeKind.RESTARTED, by, BEGAN_MS + after_ms)
-    court.all_say(AGENTS[:2], what)
+    harness.all_say(AGENTS[:2], what)
 
 
-def kept(court: Court, feelings: ImpactTracker, folder: Path) -> IncidentHistory:
+def kept(harness: ClusterHarness, feelings: ImpactTracker, folder: Path) -> IncidentHistory:
     """Return the incident history from the log and the engine's stored impact data."""
-    ledger = write_down(court, folder)
+    ledger = write_ledger(harness, folder)
     sightings = StateHistory(ledger.with_name(STATE_HISTORY_FILE_NAME))
     sightings.keep_beside(feelings.beside)
     sightings.close()
@@ -109,11 +109,11 @@ def kept(court: Court, feelings: ImpactTracker, folder: Path) -> IncidentHistory
 
 
 def test_the_first_line_says_who_is_affected_how_much_and_why() -> None:
-    court = Court()
-    court.open()
-    court.say(DIAGNOSIS, diagnosed(FaultKind.REFUSED, 950, REFUSED))
+    harness = ClusterHarness()
+    harness.open()
+    harness.say(DIAGNOSIS, diagnosed(FaultKind.REFUSED, 950, REFUSED))
 
-    account = told(court, felt=UserImpact("checkout", 400))
+    account = told(harness, felt=UserImpact("checkout", 400))
 
     assert headline(account) == (
         "40% of checkout requests fail: payments cannot log in to its database (suspected)"
@@ -121,58 +121,58 @@ def test_the_first_line_says_who_is_affected_how_much_and_why() -> None:
 
 
 def test_a_guess_is_no_headline() -> None:
-    court = Court()
-    court.open()
-    court.say(DIAGNOSIS, diagnosed(FaultKind.HANG, 20))
+    harness = ClusterHarness()
+    harness.open()
+    harness.say(DIAGNOSIS, diagnosed(FaultKind.HANG, 20))
 
-    account = told(court)
+    account = told(harness)
 
     assert headline(account) == "90% of requests from orders to payments fail; cause not confirmed"
     assert [it.permille for it in account.suspects] == [20]
 
 
 def test_a_previous_cause_needs_less_confidence() -> None:
-    court = Court()
-    court.open()
-    court.say(DIAGNOSIS, diagnosed(FaultKind.CRASH, 600))
-    assert told(court).cause is None
-    court.run_to_acted(restart())
-    court.recover()
-    key = court.council.next_key("checkout")
+    harness = ClusterHarness()
+    harness.open()
+    harness.say(DIAGNOSIS, diagnosed(FaultKind.CRASH, 600))
+    assert told(harness).cause is None
+    harness.run_to_acted(restart())
+    harness.recover()
+    key = harness.council.next_key("checkout")
     anomaly = (Anomaly(SignalId(PAYMENTS, SignalKind.ERRORS), 900, 10, 200, 990),)
-    court.say(DETECTION, IncidentOpened(key, anomaly))
-    court.say(PREDICTION, IncidentCorroborated(key, anomaly))
+    harness.say(DETECTION, IncidentOpened(key, anomaly))
+    harness.say(PREDICTION, IncidentCorroborated(key, anomaly))
     again = IncidentDiagnosed(key, 1, (Hypothesis(PAYMENTS, FaultKind.CRASH, 600),))
-    court.say(DIAGNOSIS, again)
+    harness.say(DIAGNOSIS, again)
 
     assert (
-        headline(build_summary(court.council.incidents[key], court.council))
+        headline(build_summary(harness.council.incidents[key], harness.council))
         == "Payments crashed (suspected)"
     )
 
 
 def test_an_alert_keeps_its_own_name_everywhere(tmp_path: Path) -> None:
-    court, window = Court(), SlidingWindow(MANIFEST, awaits_all=False)
+    harness, window = ClusterHarness(), SlidingWindow(MANIFEST, awaits_all=False)
     alert = AlertObservation(BEGAN_MS, "payments", "b5a5", firing=True, name="HighErrorRate")
     window.add(alert)
     seen = (Anomaly(SignalId(PAYMENTS, SignalKind.ALERT), 0, 1_000, 1, 970),)
-    court.say(DETECTION, IncidentOpened(CHECKOUT, seen))
-    court.say(PREDICTION, IncidentCorroborated(CHECKOUT, seen))
-    court.all_say(AGENTS[:2], SymptomSourcesCited(CHECKOUT, sources_of(window, seen)))
-    court.say(DIAGNOSIS, diagnosed(FaultKind.HANG, 300))
+    harness.say(DETECTION, IncidentOpened(CHECKOUT, seen))
+    harness.say(PREDICTION, IncidentCorroborated(CHECKOUT, seen))
+    harness.all_say(AGENTS[:2], SymptomSourcesCited(CHECKOUT, sources_of(window, seen)))
+    harness.say(DIAGNOSIS, diagnosed(FaultKind.HANG, 300))
 
     feelings = ImpactTracker()
-    ((trouble,), _alarms) = troubles(court.council, window, {}, feelings=feelings)
+    ((trouble,), _alarms) = troubles(harness.council, window, {}, feelings=feelings)
     assert (
         trouble.title == "The alert “HighErrorRate” about payments is firing; cause not confirmed"
     )
 
-    court.all_say(AGENTS[:2], SymptomSourcesCleared(CHECKOUT, sources_of(window, seen)))
-    court.recover()
-    (end,) = closed_incident_summaries(court.council, None, feelings)
+    harness.all_say(AGENTS[:2], SymptomSourcesCleared(CHECKOUT, sources_of(window, seen)))
+    harness.recover()
+    (end,) = closed_incident_summaries(harness.council, None, feelings)
     assert end.title == "The alert “HighErrorRate” about payments fired; cause not confirmed"
 
-    past = kept(court, feelings, tmp_path)
+    past = kept(harness, feelings, tmp_path)
     assert [it.title for it in past.all()] == ["the alert “HighErrorRate” about payments fired"]
     told_later = past.postmortem(CHECKOUT)
     assert told_later.summary.startswith("The alert “HighErrorRate”")
@@ -223,25 +223,25 @@ def test_a_share_is_formatted_as_a_rounded_percentage(permille: int, words: str)
 def test_the_first_line_and_its_remedy_come_from_one_reading(
     raw: str, cause: str, title: str, do: str, tmp_path: Path
 ) -> None:
-    court, window = Court(), SlidingWindow(MANIFEST, awaits_all=False)
+    harness, window = ClusterHarness(), SlidingWindow(MANIFEST, awaits_all=False)
     template = mask_variables(raw)
     assert cause_in(raw) == cause
     window.add(LogObservation(BEGAN_MS, PAYMENTS, "error", template, 5, cause_in(raw)))
-    court.open()
-    court.say(DIAGNOSIS, diagnosed(FaultKind.USED_UP, 950, template))
-    for _ in range(court.rules.limits.attempts):
-        court.elapse(IncidentStep.PLAN)
+    harness.open()
+    harness.say(DIAGNOSIS, diagnosed(FaultKind.USED_UP, 950, template))
+    for _ in range(harness.rules.limits.attempts):
+        harness.elapse(IncidentStep.PLAN)
 
     feelings = ImpactTracker()
-    ((trouble,), _alarms) = troubles(court.council, window, {}, feelings=feelings)
+    ((trouble,), _alarms) = troubles(harness.council, window, {}, feelings=feelings)
     assert (trouble.title, trouble.do) == (f"{title} (suspected)", do)
 
-    court.recover()
-    (end,) = closed_incident_summaries(court.council, None, feelings)
+    harness.recover()
+    (end,) = closed_incident_summaries(harness.council, None, feelings)
     over = title.replace(" is ", " was ")
     assert end.title == f"{over} (suspected)"
 
-    past = kept(court, feelings, tmp_path)
+    past = kept(harness, feelings, tmp_path)
     told_later = past.postmortem(CHECKOUT)
     assert [capitalize_first(it.title) for it in past.all()] == [over]
     assert told_later.summary.startswith(f"{over} (suspected). ")
@@ -258,36 +258,36 @@ def test_the_first_line_and_its_remedy_come_from_one_reading(
 
 
 def test_a_repair_that_helped_is_the_swarms() -> None:
-    court = Court()
-    court.run_to_acted(restart())
-    court.recover()
+    harness = ClusterHarness()
+    harness.run_to_acted(restart())
+    harness.recover()
 
     assert (
-        describe_response(told(court))
+        describe_response(told(harness))
         == "Incident Commander restarted payments automatically, so nobody had to act."
     )
 
 
 def test_an_unsuccessful_fix_is_never_reported_as_a_success() -> None:
-    court = Court()
-    court.run_to_acted(restart())
-    court.elapse(IncidentStep.RECOVER)
-    court.all_say(AGENTS[:3], IncidentRecovered(CHECKOUT, court.attempt.number))
-    assert court.status() == "recovered"
+    harness = ClusterHarness()
+    harness.run_to_acted(restart())
+    harness.elapse(IncidentStep.RECOVER)
+    harness.all_say(AGENTS[:3], IncidentRecovered(CHECKOUT, harness.attempt.number))
+    assert harness.status() == "recovered"
 
-    said = describe_response(told(court))
+    said = describe_response(told(harness))
 
     assert said.startswith("Incident Commander restarted payments, which did not help")
     assert "was resolved after 1 min, by itself or by a manual fix" in said
 
 
 def test_what_somebody_restarted_is_not_credited_to_the_swarm() -> None:
-    court = Court()
-    court.run_to_acted(restart())
-    altered(court, ChangeInitiator.PERSON)
-    court.recover()
+    harness = ClusterHarness()
+    harness.run_to_acted(restart())
+    altered(harness, ChangeInitiator.PERSON)
+    harness.recover()
 
-    account = told(court)
+    account = told(harness)
 
     assert describe_actions(account) == "restarted payments and somebody restarted postgres"
     assert (
@@ -298,15 +298,15 @@ def test_what_somebody_restarted_is_not_credited_to_the_swarm() -> None:
 
 
 def test_a_fix_that_could_not_run_is_reported_as_attempted() -> None:
-    court = Court()
-    court.open()
-    court.decide(restart())
-    court.certify()
-    court.say(ACTUATOR, StepFailureExplained(court.certificate_name, 0, "it did not start"))
-    court.act(OutcomeKind.UNKNOWN)
-    court.recover()
+    harness = ClusterHarness()
+    harness.open()
+    harness.decide(restart())
+    harness.certify()
+    harness.say(ACTUATOR, StepFailureExplained(harness.certificate_name, 0, "it did not start"))
+    harness.act(OutcomeKind.UNKNOWN)
+    harness.recover()
 
-    account = told(court)
+    account = told(harness)
 
     assert describe_actions(account) == "tried to restart payments"
     assert describe_response(account).startswith(
@@ -316,94 +316,94 @@ def test_a_fix_that_could_not_run_is_reported_as_attempted() -> None:
 
 @pytest.mark.parametrize("was_mended", [False, True])
 def test_a_known_cause_stays_known_after_a_manual_fix(was_mended: bool) -> None:
-    court = Court()
-    court.open()
-    court.say(DIAGNOSIS, diagnosed(FaultKind.CRASH, 970))
-    court.decide(restart())
-    court.certify()
-    court.act(OutcomeKind.DONE if was_mended else OutcomeKind.NOT_DONE)
+    harness = ClusterHarness()
+    harness.open()
+    harness.say(DIAGNOSIS, diagnosed(FaultKind.CRASH, 970))
+    harness.decide(restart())
+    harness.certify()
+    harness.act(OutcomeKind.DONE if was_mended else OutcomeKind.NOT_DONE)
     if was_mended:
-        court.elapse(IncidentStep.RECOVER)
-    assert court.attempt.number == 2
-    court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 2, ()))
-    court.recover()
+        harness.elapse(IncidentStep.RECOVER)
+    assert harness.attempt.number == 2
+    harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 2, ()))
+    harness.recover()
 
-    account = told(court)
+    account = told(harness)
 
     assert (account.suspects[0].kind, account.cause_status) == (FaultKind.CRASH, "suspected")
 
 
 def test_what_people_did_is_not_denied() -> None:
-    court = Court()
-    court.open()
-    court.recover()
-    assert "without any action by Incident Commander" in describe_response(told(court))
+    harness = ClusterHarness()
+    harness.open()
+    harness.recover()
+    assert "without any action by Incident Commander" in describe_response(told(harness))
 
-    said = describe_response(told(court, said=(ResponderNote("alice: I renewed it by hand"),)))
+    said = describe_response(told(harness, said=(ResponderNote("alice: I renewed it by hand"),)))
 
     assert said == "Notes: “alice: I renewed it by hand”. The incident was resolved after 1 min."
 
 
 def test_a_manual_takeover_is_reported_and_the_fix_is_not_called_automatic() -> None:
-    court = Court()
-    court.run_to_acted(restart())
-    court.say(OPERATOR, IncidentTakenOver(court.command(), CHECKOUT, court.incident.version))
-    court.recover()
+    harness = ClusterHarness()
+    harness.run_to_acted(restart())
+    harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version))
+    harness.recover()
 
-    said = describe_response(told(court, taken_over_by="alice"))
+    said = describe_response(told(harness, taken_over_by="alice"))
 
     assert "it is unknown whether that helped, because alice had taken over the incident" in said
     assert "Alice responded to the incident. The incident was resolved after 1 min." in said
 
 
 def test_the_person_who_acknowledged_may_have_resolved_it() -> None:
-    court = Court()
-    court.open()
-    court.say(OPERATOR, IncidentAcknowledged(court.command(), CHECKOUT, 1, "ana", "slack"))
-    court.recover()
+    harness = ClusterHarness()
+    harness.open()
+    harness.say(OPERATOR, IncidentAcknowledged(harness.command(), CHECKOUT, 1, "ana", "slack"))
+    harness.recover()
 
     assert (
-        describe_response(told(court))
+        describe_response(told(harness))
         == "Ana responded to the incident. The incident was resolved after 1 min."
     )
 
 
 def test_what_was_altered_before_is_a_change_and_no_repair() -> None:
-    court = Court()
-    court.open()
-    altered(court, ChangeInitiator.DEPLOYMENT, after_ms=-60_000)
-    altered(court, ChangeInitiator.PERSON, "redis")
+    harness = ClusterHarness()
+    harness.open()
+    altered(harness, ChangeInitiator.DEPLOYMENT, after_ms=-60_000)
+    altered(harness, ChangeInitiator.PERSON, "redis")
 
-    account = told(court)
+    account = told(harness)
 
     assert [it.text for it in account.changes] == ["a deployment restarted postgres"]
     assert describe_actions(account) == ""
 
 
 def test_a_manual_close_is_reported_with_its_reason() -> None:
-    court = Court()
-    court.open()
+    harness = ClusterHarness()
+    harness.open()
     how = IncidentClosedManually(
-        court.command(), CHECKOUT, court.incident.version, ManualResolution.FALSE_ALARM
+        harness.command(), CHECKOUT, harness.incident.version, ManualResolution.FALSE_ALARM
     )
-    court.say(OPERATOR, how)
+    harness.say(OPERATOR, how)
 
     assert (
-        describe_response(told(court))
+        describe_response(told(harness))
         == "An operator closed the incident as false-alarm after 1 min."
     )
-    assert [it.how for it in closed_incident_summaries(court.council)] == [
+    assert [it.how for it in closed_incident_summaries(harness.council)] == [
         "An operator closed the incident as false-alarm."
     ]
 
 
 def test_the_number_of_failed_requests_is_reported_at_the_end() -> None:
-    court, felt = Court(), UserImpact("checkout", 280, 341, 1_218)
-    court.run_to_acted(restart())
-    assert "requests" not in describe_response(told(court, felt=felt))
-    court.recover()
+    harness, felt = ClusterHarness(), UserImpact("checkout", 280, 341, 1_218)
+    harness.run_to_acted(restart())
+    assert "requests" not in describe_response(told(harness, felt=felt))
+    harness.recover()
 
-    assert describe_response(told(court, felt=felt)).endswith(
+    assert describe_response(told(harness, felt=felt)).endswith(
         "About 340 of 1,200 user requests failed."
     )
 
@@ -478,18 +478,18 @@ def test_an_engine_that_began_in_the_middle_does_not_count_half_of_it() -> None:
 
 
 def test_all_messages_report_the_same_impact(tmp_path: Path) -> None:
-    court, feelings = Court(), ImpactTracker()
-    court.open()
+    harness, feelings = ClusterHarness(), ImpactTracker()
+    harness.open()
     feelings.see(picture(0, 0.0), [])
     for second in range(30):
         is_bad = second < 4
         feelings.see(picture(second + 1, 0.25 * is_bad, 200 if is_bad else 1_000), [CHECKOUT])
-    ((trouble,), _alarms) = troubles(court.council, None, {}, feelings=feelings)
+    ((trouble,), _alarms) = troubles(harness.council, None, {}, feelings=feelings)
     assert trouble.title == "Checkout requests succeed again; the cause of the failure is unknown"
-    court.recover()
+    harness.recover()
 
-    (end,) = closed_incident_summaries(court.council, None, feelings)
-    account = kept(court, feelings, tmp_path).postmortem(CHECKOUT).account
+    (end,) = closed_incident_summaries(harness.council, None, feelings)
+    account = kept(harness, feelings, tmp_path).postmortem(CHECKOUT).account
 
     assert end.title.startswith("80% of checkout requests failed: ")
     assert end.how.endswith("About 15 user requests failed.")
@@ -499,30 +499,34 @@ def test_all_messages_report_the_same_impact(tmp_path: Path) -> None:
 
 
 def test_a_title_with_a_share_has_no_other_number_below_it() -> None:
-    court, feelings = Court(), ImpactTracker()
-    court.open()
+    harness, feelings = ClusterHarness(), ImpactTracker()
+    harness.open()
     for second in range(11):
         feelings.see(picture(second + 1, 0.25, good=400), [CHECKOUT])
 
-    ((trouble,), _alarms) = troubles(court.council, None, {}, feelings=feelings)
+    ((trouble,), _alarms) = troubles(harness.council, None, {}, feelings=feelings)
 
     broken = next(it.words for it in trouble.facts if it.label == "Symptom")
     assert broken == "requests from orders to payments fail"
 
 
 def test_remaining_tasks_are_reported_at_the_end() -> None:
-    court, window, feelings = Court(), SlidingWindow(MANIFEST, awaits_all=False), ImpactTracker()
+    harness, window, feelings = (
+        ClusterHarness(),
+        SlidingWindow(MANIFEST, awaits_all=False),
+        ImpactTracker(),
+    )
     window.add(LogObservation(BEGAN_MS, "payments", "error", REFUSED, 5, "credential-refused"))
-    court.open()
-    court.say(DIAGNOSIS, diagnosed(FaultKind.REFUSED, 950, REFUSED))
-    for _ in range(court.rules.limits.attempts):
-        court.elapse(IncidentStep.PLAN)
-    found, _ = troubles(court.council, window, {}, feelings=feelings)
+    harness.open()
+    harness.say(DIAGNOSIS, diagnosed(FaultKind.REFUSED, 950, REFUSED))
+    for _ in range(harness.rules.limits.attempts):
+        harness.elapse(IncidentStep.PLAN)
+    found, _ = troubles(harness.council, window, {}, feelings=feelings)
     board = NotificationGrouper()
     board.step(EngineStatusReport(1_000, "shop", "00", 0, troubles=found), (), 1_000)
-    court.recover()
+    harness.recover()
 
-    over = closed_incident_summaries(court.council, None, feelings)
+    over = closed_incident_summaries(harness.council, None, feelings)
     (message,) = board.step(EngineStatusReport(2_000, "shop", "00", 0, ended=over), (), 2_000)
 
     assert message.headline().endswith(
@@ -531,11 +535,11 @@ def test_remaining_tasks_are_reported_at_the_end() -> None:
 
 
 def test_an_escalated_incident_is_not_reported_as_resolving_by_itself() -> None:
-    court = Court()
-    court.open()
-    court.recover()
+    harness = ClusterHarness()
+    harness.open()
+    harness.recover()
 
-    said = describe_response(told(court, was_handed_over=True))
+    said = describe_response(told(harness, was_handed_over=True))
 
     assert said == "Incident Commander had escalated the incident. It was resolved after 1 min."
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.remediation.actuator.hands import Machine
+from tests.unit.remediation.actuator.fake_orchestrator import Machine
 
 
 @pytest.fixture

@@ -26,7 +26,7 @@ from engine.remediation.actuator.authorization import (
     authorization_objection,
     execution_objection,
 )
-from tests.court import (
+from tests.cluster_harness import (
     AGENTS,
     CHECKOUT,
     MANIFEST,
@@ -34,15 +34,15 @@ from tests.court import (
     OPERATOR,
     STRANGER,
     VERIFIER,
-    Court,
+    ClusterHarness,
     restart,
     roll_back,
     signer_of,
 )
-from tests.unit.remediation.actuator.hands import NOW_MS, certify
+from tests.unit.remediation.actuator.fake_orchestrator import NOW_MS, certify
 
-COURT = Court()
-CERTIFICATE = certify(COURT, roll_back())
+HARNESS = ClusterHarness()
+CERTIFICATE = certify(HARNESS, roll_back())
 NOTHING_AGAINST = ExecutionConditions(NOW_MS)
 
 
@@ -64,12 +64,12 @@ def plan_with(**changes: object) -> Certificate:
 
 
 def proof(order: ActionRequest) -> str:
-    return authorization_objection(order, [COURT.genesis], MANIFEST, VERIFIER)
+    return authorization_objection(order, [HARNESS.genesis], MANIFEST, VERIFIER)
 
 
 def test_a_valid_request_raises_no_objection() -> None:
     assert proof(ActionRequest(CERTIFICATE)) == ""
-    assert execution_objection(ActionRequest(CERTIFICATE), COURT.rules, NOTHING_AGAINST) == ""
+    assert execution_objection(ActionRequest(CERTIFICATE), HARNESS.rules, NOTHING_AGAINST) == ""
 
 
 @pytest.mark.parametrize(
@@ -107,7 +107,7 @@ def test_a_valid_request_raises_no_objection() -> None:
             "the certificate has 3 valid signatures; the quorum is 4",
         ),
         (
-            lambda: certify(Court(name="other"), roll_back()),
+            lambda: certify(ClusterHarness(name="other"), roll_back()),
             "the certificate belongs to another cluster",
         ),
         (
@@ -157,7 +157,7 @@ def test_a_request_is_refused_while_conditions_forbid_it(
 ) -> None:
     known = msgspec.structs.replace(NOTHING_AGAINST, **conditions)
 
-    assert execution_objection(ActionRequest(CERTIFICATE), COURT.rules, known) == reason
+    assert execution_objection(ActionRequest(CERTIFICATE), HARNESS.rules, known) == reason
 
 
 @pytest.mark.parametrize(
@@ -193,12 +193,12 @@ def test_the_actuator_enforces_policy_itself(mode: Policy, reason: str) -> None:
 def test_an_undo_is_refused_while_conditions_forbid_it(
     conditions: dict[str, object], reason: str
 ) -> None:
-    words = tuple(COURT.sign(agent, IncidentWorsened(CHECKOUT, 1))[1] for agent in AGENTS[:2])
+    words = tuple(HARNESS.sign(agent, IncidentWorsened(CHECKOUT, 1))[1] for agent in AGENTS[:2])
     order = ActionRequest(CERTIFICATE, words)
     known = msgspec.structs.replace(NOTHING_AGAINST, **conditions)
 
     assert proof(order) == ""
-    assert execution_objection(order, COURT.rules, known) == reason
+    assert execution_objection(order, HARNESS.rules, known) == reason
 
 
 def test_plan_of_another_certificate_does_not_pass() -> None:

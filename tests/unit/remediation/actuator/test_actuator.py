@@ -29,7 +29,7 @@ from engine.core.types import (
 )
 from engine.remediation.actuator.authorization import ActionRequest
 from engine.remediation.actuator.journal import StepProgress
-from tests.court import (
+from tests.cluster_harness import (
     ACTUATOR,
     AGENTS,
     CATALOG,
@@ -40,13 +40,19 @@ from tests.court import (
     OPERATOR,
     OTHER_OPERATOR,
     PAYMENTS,
-    Court,
+    ClusterHarness,
     plan_of,
     restart,
     roll_back,
     signer_of,
 )
-from tests.unit.remediation.actuator.hands import FIRST, Killed, Machine, certify, undo_order
+from tests.unit.remediation.actuator.fake_orchestrator import (
+    FIRST,
+    Killed,
+    Machine,
+    certify,
+    undo_order,
+)
 
 DONE_ONCE = [("StepExecuted", 0, OutcomeKind.DONE)]
 
@@ -61,7 +67,7 @@ def good_roll_back() -> RemediationPlan:
 
 
 async def test_certified_action_is_done_and_reported(machine: Machine) -> None:
-    order = ActionRequest(certify(machine.court, restart()))
+    order = ActionRequest(certify(machine.harness, restart()))
 
     await machine.obey(order)
 
@@ -70,7 +76,7 @@ async def test_certified_action_is_done_and_reported(machine: Machine) -> None:
 
 
 async def test_a_resent_request_does_nothing(machine: Machine) -> None:
-    order = ActionRequest(certify(machine.court, restart()))
+    order = ActionRequest(certify(machine.harness, restart()))
 
     for _ in range(3):
         await machine.obey(order)
@@ -86,7 +92,7 @@ async def test_a_resent_request_does_nothing(machine: Machine) -> None:
 async def test_crash_between_intent_and_effect(machine: Machine) -> None:
     machine.shop.kill_before = True
 
-    await machine.obey(ActionRequest(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.harness, restart())))
 
     assert machine.council.outcomes == DONE_ONCE
     assert len(machine.shop.effects) == 1
@@ -95,7 +101,7 @@ async def test_crash_between_intent_and_effect(machine: Machine) -> None:
 async def test_crash_between_effect_and_outcome(machine: Machine) -> None:
     machine.shop.kill_after = True
 
-    await machine.obey(ActionRequest(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.harness, restart())))
 
     assert machine.council.outcomes == DONE_ONCE
     assert len(machine.shop.effects) == 1
@@ -104,7 +110,7 @@ async def test_crash_between_effect_and_outcome(machine: Machine) -> None:
 async def test_crash_between_outcome_and_report(machine: Machine) -> None:
     machine.council.kill_before = True
 
-    await machine.obey(ActionRequest(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.harness, restart())))
 
     assert machine.council.outcomes == DONE_ONCE
     assert len(machine.shop.effects) == 1
@@ -115,17 +121,17 @@ async def test_a_crash_after_the_report_causes_a_duplicate_report_but_no_second_
 ) -> None:
     machine.council.kill_after = True
 
-    await machine.obey(ActionRequest(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.harness, restart())))
 
     assert machine.council.outcomes == DONE_ONCE * 2
     assert len(machine.shop.effects) == 1
-    assert machine.court.act()[0].kind == "acted"
-    assert machine.court.act()[0].note == "this step was already reported"
+    assert machine.harness.act()[0].kind == "acted"
+    assert machine.harness.act()[0].note == "this step was already reported"
 
 
 async def test_an_intended_step_is_not_executed_after_it_expires(machine: Machine) -> None:
     machine.shop.kill_before = True
-    order = ActionRequest(certify(machine.court, restart()))
+    order = ActionRequest(certify(machine.harness, restart()))
     with pytest.raises(Killed):
         await machine.actuator.obey(encode(order))
 
@@ -138,12 +144,12 @@ async def test_an_intended_step_is_not_executed_after_it_expires(machine: Machin
 
 async def test_intended_step_is_not_done_when_frozen_meanwhile(machine: Machine) -> None:
     machine.shop.kill_before = True
-    order = ActionRequest(certify(machine.court, restart()))
+    order = ActionRequest(certify(machine.harness, restart()))
     with pytest.raises(Killed):
         await machine.actuator.obey(encode(order))
 
     machine.actuator.freeze_or_thaw(
-        machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
+        machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
     )
     await machine.restart()
 
@@ -157,7 +163,7 @@ async def test_intended_step_is_not_done_when_frozen_meanwhile(machine: Machine)
 async def test_lost_answer_is_observed_and_not_repeated(machine: Machine) -> None:
     machine.shop.loses_answer = True
 
-    await machine.obey(ActionRequest(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.harness, restart())))
 
     assert machine.council.outcomes == DONE_ONCE
     assert len(machine.shop.effects) == 1
@@ -166,7 +172,7 @@ async def test_lost_answer_is_observed_and_not_repeated(machine: Machine) -> Non
 async def test_unreachable_for_a_while_is_not_done(machine: Machine) -> None:
     machine.shop.unreachable = 5
 
-    await machine.obey(ActionRequest(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.harness, restart())))
 
     assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
 
@@ -175,7 +181,7 @@ async def test_a_permanently_unreachable_executor_gives_a_final_unknown_outcome(
     machine: Machine,
 ) -> None:
     machine.shop.unreachable = 1_000
-    order = ActionRequest(certify(machine.court, restart()))
+    order = ActionRequest(certify(machine.harness, restart()))
 
     await machine.obey(order)
     machine.shop.unreachable = 0
@@ -186,7 +192,7 @@ async def test_a_permanently_unreachable_executor_gives_a_final_unknown_outcome(
 
 
 async def test_precondition_that_no_longer_holds_is_not_done(machine: Machine) -> None:
-    await machine.obey(ActionRequest(certify(machine.court, restart(pid=1))))
+    await machine.obey(ActionRequest(certify(machine.harness, restart(pid=1))))
 
     assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
     assert not machine.shop.effects
@@ -197,7 +203,7 @@ async def test_step_after_one_that_was_not_done_is_not_begun(machine: Machine) -
     live = RestartService(PAYMENTS, FIRST)
 
     await machine.obey(
-        ActionRequest(certify(machine.court, plan_of(stale, live, service=PAYMENTS)))
+        ActionRequest(certify(machine.harness, plan_of(stale, live, service=PAYMENTS)))
     )
 
     assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
@@ -210,14 +216,14 @@ async def test_step_after_one_that_was_not_done_is_not_begun(machine: Machine) -
 async def test_nothing_is_executed_after_the_certificate_expires(machine: Machine) -> None:
     machine.clock.now_ms = NOT_AFTER_MS
 
-    await machine.obey(ActionRequest(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.harness, restart())))
 
     assert not machine.shop.effects
     assert [it.why for it in machine.council.said] == ["the plan has expired"]
 
 
 async def test_certificate_of_another_cluster_does_nothing(machine: Machine) -> None:
-    await machine.obey(ActionRequest(certify(Court(name="other"), restart())))
+    await machine.obey(ActionRequest(certify(ClusterHarness(name="other"), restart())))
 
     assert not machine.shop.effects
 
@@ -226,21 +232,21 @@ async def test_rate_is_limited_over_all_incidents(machine: Machine) -> None:
     machine.rules = Rules(
         limits=Limits(actions_per_ten_minutes=1), automation=machine.rules.automation
     )
-    machine.court = Court(machine.rules)
+    machine.harness = ClusterHarness(machine.rules)
     machine.start()
-    first = certify(machine.court, restart())
+    first = certify(machine.harness, restart())
     await machine.obey(ActionRequest(first))
-    machine.court.act(OutcomeKind.DONE)
-    machine.court.worsen()
-    second = certify(machine.court, restart("catalog"))
+    machine.harness.act(OutcomeKind.DONE)
+    machine.harness.worsen()
+    second = certify(machine.harness, restart("catalog"))
 
     for _ in range(3):
         await machine.obey(ActionRequest(second))
     assert len(machine.shop.effects) == 1
     (held,) = (it for it in machine.council.said if isinstance(it, StepFailureExplained))
     assert held.why == "too many actions in ten minutes: the policy allows 1"
-    machine.court.say(ACTUATOR, held)
-    assert machine.court.attempt.why_not == held.why
+    machine.harness.say(ACTUATOR, held)
+    assert machine.harness.attempt.why_not == held.why
     # The limit clears after ten minutes. The certificate would have expired by then, so check only
     # the journal.
     later = machine.journal.conditions(ActionRequest(second), machine.clock.now_ms + 600_001)
@@ -251,21 +257,21 @@ async def test_rate_is_limited_over_all_incidents(machine: Machine) -> None:
 async def test_an_action_that_was_not_done_does_not_count_towards_the_rate_limit(
     machine: Machine,
 ) -> None:
-    await machine.obey(ActionRequest(certify(machine.court, restart(pid=1))))
+    await machine.obey(ActionRequest(certify(machine.harness, restart(pid=1))))
 
     assert machine.council.outcomes == [("StepExecuted", 0, OutcomeKind.NOT_DONE)]
     assert machine.journal.intended_since(0) == 0
 
 
 async def test_expiry_does_not_hide_the_reason_that_blocked_an_action(machine: Machine) -> None:
-    order = ActionRequest(certify(machine.court, restart()))
+    order = ActionRequest(certify(machine.harness, restart()))
     machine.actuator.freeze_or_thaw(
-        machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
+        machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
     )
     await machine.obey(order)
 
     machine.actuator.freeze_or_thaw(
-        machine.court.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1]
+        machine.harness.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1]
     )
     machine.clock.now_ms = NOT_AFTER_MS
     await machine.obey(order)
@@ -276,12 +282,12 @@ async def test_expiry_does_not_hide_the_reason_that_blocked_an_action(machine: M
 async def test_a_new_policy_binds_the_actuator_as_soon_as_its_epoch_config_is_proven(
     machine: Machine,
 ) -> None:
-    court, asks = machine.court, Rules(automation=Automation(low=Policy.ASK))
-    by_old_rules = certify(court, restart())
-    court.say(OPERATOR, court.configured(asks))
-    charter = court.council.changes.charter(bytes(32))
-    court.council.begin(charter)
-    court.genesis = charter
+    harness, asks = machine.harness, Rules(automation=Automation(low=Policy.ASK))
+    by_old_rules = certify(harness, restart())
+    harness.say(OPERATOR, harness.configured(asks))
+    charter = harness.council.changes.charter(bytes(32))
+    harness.council.begin(charter)
+    harness.genesis = charter
 
     machine.actuator.begin(charter)
     await machine.obey(ActionRequest(by_old_rules))
@@ -299,15 +305,15 @@ async def test_a_new_policy_binds_the_actuator_as_soon_as_its_epoch_config_is_pr
 async def test_a_service_is_changed_only_through_the_executor_that_operators_configured(
     machine: Machine,
 ) -> None:
-    court = machine.court
+    harness = machine.harness
     services = tuple(
         msgspec.structs.replace(spec, bound="ordered") if spec.name == PAYMENTS else spec
         for spec in MANIFEST.service
     )
     fleet = msgspec.structs.replace(MANIFEST, service=services)
-    court.say(OPERATOR, FleetReplaced(CommandId("fleet"), encode(fleet)))
-    machine.actuator.begin(court.begin_epoch())
-    order = ActionRequest(certify(court, restart()))
+    harness.say(OPERATOR, FleetReplaced(CommandId("fleet"), encode(fleet)))
+    machine.actuator.begin(harness.begin_epoch())
+    order = ActionRequest(certify(harness, restart()))
 
     machine.actuator.bound = {PAYMENTS: "edited since"}
     await machine.obey(order)
@@ -322,21 +328,21 @@ async def test_a_service_is_changed_only_through_the_executor_that_operators_con
 async def test_a_plan_spanning_two_nodes_is_refused_and_the_reason_is_logged(
     machine: Machine,
 ) -> None:
-    court = machine.court
+    harness = machine.harness
     services = tuple(
         msgspec.structs.replace(spec, place="db1") if spec.name == CATALOG else spec
         for spec in MANIFEST.service
     )
-    court.say(
+    harness.say(
         OPERATOR,
         FleetReplaced(
             CommandId("fleet"), encode(msgspec.structs.replace(MANIFEST, service=services))
         ),
     )
-    machine.actuator.begin(court.begin_epoch())
+    machine.actuator.begin(harness.begin_epoch())
     both = (RestartService(PAYMENTS, FIRST), RestartService(CATALOG, FIRST))
 
-    await machine.obey(ActionRequest(certify(court, plan_of(*both, service=PAYMENTS))))
+    await machine.obey(ActionRequest(certify(harness, plan_of(*both, service=PAYMENTS))))
 
     assert not machine.shop.effects
     (said,) = machine.council.said
@@ -347,17 +353,17 @@ async def test_a_plan_spanning_two_nodes_is_refused_and_the_reason_is_logged(
 async def test_a_plan_approved_for_lack_of_a_track_record_gets_the_approval_plan_lifetime(
     machine: Machine,
 ) -> None:
-    court = machine.court
+    harness = machine.harness
     fleet = msgspec.structs.replace(MANIFEST, earns_trust=True)
-    court.say(OPERATOR, FleetReplaced(CommandId("fleet"), encode(fleet)))
-    machine.actuator.begin(court.begin_epoch())
+    harness.say(OPERATOR, FleetReplaced(CommandId("fleet"), encode(fleet)))
+    machine.actuator.begin(harness.begin_epoch())
     assert not machine.actuator.another_fleet.is_set(), "trust alone binds nothing to other hands"
     machine.clock.now_ms = NOT_AFTER_MS - machine.rules.spans.ask_ms
-    court.open()
-    court.decide(restart())
-    court.approve()
-    court.certify()
-    certificate = court.attempt.certificate
+    harness.open()
+    harness.decide(restart())
+    harness.approve()
+    harness.certify()
+    certificate = harness.attempt.certificate
     unapproved = msgspec.structs.replace(certificate.body, approval=NO_DIGEST)
 
     await machine.obey(ActionRequest(signed_by_all(unapproved, restart())))
@@ -373,10 +379,10 @@ def signed_by_all(body: CertificateBody, plan: RemediationPlan) -> Certificate:
 
 
 async def test_older_attempt_cannot_act_after_a_newer_one(machine: Machine) -> None:
-    court = machine.court
-    withheld = certify(court, restart())
-    court.act(OutcomeKind.NOT_DONE)
-    newer = certify(court, restart("catalog"))
+    harness = machine.harness
+    withheld = certify(harness, restart())
+    harness.act(OutcomeKind.NOT_DONE)
+    newer = certify(harness, restart("catalog"))
     await machine.obey(ActionRequest(newer))
 
     await machine.obey(ActionRequest(withheld))
@@ -395,16 +401,16 @@ async def test_a_malformed_request_does_nothing(machine: Machine) -> None:
 
 
 async def acted_roll_back(machine: Machine) -> ActionRequest:
-    order = ActionRequest(certify(machine.court, good_roll_back()))
+    order = ActionRequest(certify(machine.harness, good_roll_back()))
     await machine.obey(order)
-    machine.court.act()
+    machine.harness.act()
     return order
 
 
 async def test_two_agents_statements_trigger_one_undo(machine: Machine) -> None:
     order = await acted_roll_back(machine)
-    machine.court.worsen()
-    undo = undo_order(machine.court, order.certificate)
+    machine.harness.worsen()
+    undo = undo_order(machine.harness, order.certificate)
 
     for _ in range(2):
         await machine.obey(undo)
@@ -416,11 +422,13 @@ async def test_two_agents_statements_trigger_one_undo(machine: Machine) -> None:
 
 async def test_an_operators_statement_triggers_the_undo(machine: Machine) -> None:
     order = await acted_roll_back(machine)
-    court = machine.court
+    harness = machine.harness
     plan = plan_digest(order.certificate.plan)
-    court.say(OPERATOR, UndoRequested(court.command(), CHECKOUT, court.incident.version, plan))
+    harness.say(
+        OPERATOR, UndoRequested(harness.command(), CHECKOUT, harness.incident.version, plan)
+    )
 
-    await machine.obey(undo_order(court, order.certificate))
+    await machine.obey(undo_order(harness, order.certificate))
 
     assert len(machine.shop.effects) == 2
 
@@ -428,11 +436,11 @@ async def test_an_operators_statement_triggers_the_undo(machine: Machine) -> Non
 @pytest.mark.parametrize("forgery", ["one agent", "twice the same", "of another key", "garbage"])
 async def test_forged_undo_requests_undo_nothing(machine: Machine, forgery: str) -> None:
     order = await acted_roll_back(machine)
-    court, other = machine.court, Court(name="other")
+    harness, other = machine.harness, ClusterHarness(name="other")
     word = IncidentWorsened(CHECKOUT, 1)
     forged = {
-        "one agent": (court.sign(DETECTION, word)[1],),
-        "twice the same": (court.sign(DETECTION, word)[1], court.sign(DETECTION, word)[1]),
+        "one agent": (harness.sign(DETECTION, word)[1],),
+        "twice the same": (harness.sign(DETECTION, word)[1], harness.sign(DETECTION, word)[1]),
         "of another key": tuple(other.sign(agent, word)[1] for agent in AGENTS),
         "garbage": (b"", b"\x00"),
     }[forgery]
@@ -444,7 +452,7 @@ async def test_forged_undo_requests_undo_nothing(machine: Machine, forgery: str)
 
 async def test_statements_about_another_attempt_undo_nothing(machine: Machine) -> None:
     order = await acted_roll_back(machine)
-    words = tuple(machine.court.sign(agent, IncidentWorsened(CHECKOUT, 2))[1] for agent in AGENTS)
+    words = tuple(machine.harness.sign(agent, IncidentWorsened(CHECKOUT, 2))[1] for agent in AGENTS)
 
     await machine.obey(ActionRequest(order.certificate, words))
 
@@ -452,8 +460,8 @@ async def test_statements_about_another_attempt_undo_nothing(machine: Machine) -
 
 
 async def test_what_was_not_done_is_not_undone(machine: Machine) -> None:
-    certificate = certify(machine.court, good_roll_back())
-    words = tuple(machine.court.sign(agent, IncidentWorsened(CHECKOUT, 1))[1] for agent in AGENTS)
+    certificate = certify(machine.harness, good_roll_back())
+    words = tuple(machine.harness.sign(agent, IncidentWorsened(CHECKOUT, 1))[1] for agent in AGENTS)
 
     await machine.obey(ActionRequest(certificate, words))
 
@@ -462,8 +470,8 @@ async def test_what_was_not_done_is_not_undone(machine: Machine) -> None:
 
 async def test_what_is_being_undone_is_not_done_again(machine: Machine) -> None:
     order = await acted_roll_back(machine)
-    machine.court.worsen()
-    await machine.obey(undo_order(machine.court, order.certificate))
+    machine.harness.worsen()
+    await machine.obey(undo_order(machine.harness, order.certificate))
     key = ActionKey(certificate_digest(order.certificate.body), 0)
     conditions = machine.journal.conditions(order, machine.clock.now_ms)
 
@@ -475,23 +483,23 @@ async def test_what_is_being_undone_is_not_done_again(machine: Machine) -> None:
 
 async def test_agents_cannot_fire_an_undo_long_after_the_action(machine: Machine) -> None:
     order = await acted_roll_back(machine)
-    machine.court.worsen()
+    machine.harness.worsen()
     machine.clock.now_ms += machine.rules.spans.undo_ms + 1
 
-    await machine.obey(undo_order(machine.court, order.certificate))
+    await machine.obey(undo_order(machine.harness, order.certificate))
 
     assert len(machine.shop.effects) == 1
 
 
 async def test_undo_does_not_overwrite_a_newer_change_of_the_same_service(machine: Machine) -> None:
     order = await acted_roll_back(machine)
-    court = machine.court
-    words = tuple(court.sign(agent, IncidentWorsened(CHECKOUT, 1))[1] for agent in AGENTS)
-    court.elapse(IncidentStep.RECOVER)
+    harness = machine.harness
+    words = tuple(harness.sign(agent, IncidentWorsened(CHECKOUT, 1))[1] for agent in AGENTS)
+    harness.elapse(IncidentStep.RECOVER)
     (action,) = restart().actions
     now = machine.shop.running[PAYMENTS]
     newer = plan_of(msgspec.structs.replace(action, generation=now), service=PAYMENTS)
-    await machine.obey(ActionRequest(certify(court, newer)))
+    await machine.obey(ActionRequest(certify(harness, newer)))
 
     await machine.obey(ActionRequest(order.certificate, words))
 
@@ -503,15 +511,15 @@ async def test_undo_does_not_overwrite_a_newer_change_of_the_same_service(machin
 
 
 async def test_a_frozen_actuator_defers_the_action_until_unfrozen(machine: Machine) -> None:
-    order = ActionRequest(certify(machine.court, restart()))
+    order = ActionRequest(certify(machine.harness, restart()))
     frozen = machine.actuator.freeze_or_thaw(
-        machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
+        machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
     )
     await machine.obey(order)
     assert (frozen, machine.shop.effects) == ("frozen", [])
 
     thawed = machine.actuator.freeze_or_thaw(
-        machine.court.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1]
+        machine.harness.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1]
     )
     await machine.obey(order)
 
@@ -521,7 +529,7 @@ async def test_a_frozen_actuator_defers_the_action_until_unfrozen(machine: Machi
 
 async def test_freeze_survives_a_crash(machine: Machine) -> None:
     machine.actuator.freeze_or_thaw(
-        machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
+        machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
     )
 
     await machine.restart()
@@ -532,14 +540,14 @@ async def test_freeze_survives_a_crash(machine: Machine) -> None:
 async def test_freeze_between_two_steps_stops_the_second(machine: Machine) -> None:
     first = RestartService(PAYMENTS, FIRST)
     second = RestartService(PAYMENTS, msgspec.structs.replace(FIRST, pid=4712, started_ms=1_001))
-    order = ActionRequest(certify(machine.court, plan_of(first, second, service=PAYMENTS)))
+    order = ActionRequest(certify(machine.harness, plan_of(first, second, service=PAYMENTS)))
     machine.council.kill_after = True
     with pytest.raises(Killed):
         await machine.actuator.obey(encode(order))
     machine.start()
 
     machine.actuator.freeze_or_thaw(
-        machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
+        machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
     )
     await machine.actuator.settle()
     await machine.obey(order)
@@ -549,10 +557,10 @@ async def test_freeze_between_two_steps_stops_the_second(machine: Machine) -> No
 
 def test_a_replayed_old_unfreeze_is_rejected(machine: Machine) -> None:
     say = machine.actuator.freeze_or_thaw
-    say(machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f1")))[1])
-    old = machine.court.sign(OPERATOR, AutomationUnfrozen(CommandId("t1")))[1]
+    say(machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f1")))[1])
+    old = machine.harness.sign(OPERATOR, AutomationUnfrozen(CommandId("t1")))[1]
     say(old)
-    say(machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f2")))[1])
+    say(machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f2")))[1])
 
     assert say(old) == "refused: the command is older than the latest freeze or unfreeze"
     assert machine.journal.frozen
@@ -560,19 +568,19 @@ def test_a_replayed_old_unfreeze_is_rejected(machine: Machine) -> None:
 
 def test_a_replayed_old_freeze_is_rejected_after_an_unfreeze(machine: Machine) -> None:
     say = machine.actuator.freeze_or_thaw
-    old = machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
+    old = machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
     say(old)
     assert say(old) == "frozen"
-    say(machine.court.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1])
+    say(machine.harness.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1])
 
     assert say(old) == "refused: this freeze was already applied and then lifted; send a new freeze"
     assert not machine.journal.frozen
 
 
 def test_a_freeze_applies_even_if_another_operator_has_a_higher_counter(machine: Machine) -> None:
-    say, court = machine.actuator.freeze_or_thaw, machine.court
-    early = court.sign(OTHER_OPERATOR, AutomationFrozen(CommandId("f")))[1]
-    say(court.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1])
+    say, harness = machine.actuator.freeze_or_thaw, machine.harness
+    early = harness.sign(OTHER_OPERATOR, AutomationFrozen(CommandId("f")))[1]
+    say(harness.sign(OPERATOR, AutomationUnfrozen(CommandId("t")))[1])
 
     assert say(early) == "frozen"
     assert machine.journal.frozen
@@ -581,36 +589,38 @@ def test_a_freeze_applies_even_if_another_operator_has_a_higher_counter(machine:
 def test_future_counters_can_neither_freeze_forever_nor_unfreeze_in_advance(
     machine: Machine,
 ) -> None:
-    say, court = machine.actuator.freeze_or_thaw, machine.court
-    court._counter = 1 << 62
-    assert say(court.sign(OTHER_OPERATOR, AutomationFrozen(CommandId("f")))[1]) == "frozen"
+    say, harness = machine.actuator.freeze_or_thaw, machine.harness
+    harness._counter = 1 << 62
+    assert say(harness.sign(OTHER_OPERATOR, AutomationFrozen(CommandId("f")))[1]) == "frozen"
     assert "clock is ahead" in say(
-        court.sign(OTHER_OPERATOR, AutomationUnfrozen(CommandId("t1")))[1]
+        harness.sign(OTHER_OPERATOR, AutomationUnfrozen(CommandId("t1")))[1]
     )
 
     machine.clock.now_ms += 700_000
-    court._counter = machine.clock.now_ms
-    assert say(court.sign(OPERATOR, AutomationUnfrozen(CommandId("t2")))[1]) == "thawed"
+    harness._counter = machine.clock.now_ms
+    assert say(harness.sign(OPERATOR, AutomationUnfrozen(CommandId("t2")))[1]) == "thawed"
 
 
 @pytest.mark.parametrize(
     "raw",
     [
-        lambda court: court.sign(DETECTION, AutomationFrozen(CommandId("f")))[1],
-        lambda court: Court(name="other").sign(OPERATOR, AutomationFrozen(CommandId("f")))[1],
-        lambda court: court.sign(OPERATOR, IncidentWorsened(CHECKOUT, 1))[1],
-        lambda court: court.sign(OPERATOR)[1],
-        lambda court: b"freeze!",
+        lambda harness: harness.sign(DETECTION, AutomationFrozen(CommandId("f")))[1],
+        lambda harness: ClusterHarness(name="other").sign(
+            OPERATOR, AutomationFrozen(CommandId("f"))
+        )[1],
+        lambda harness: harness.sign(OPERATOR, IncidentWorsened(CHECKOUT, 1))[1],
+        lambda harness: harness.sign(OPERATOR)[1],
+        lambda harness: b"freeze!",
     ],
     ids=["an agent", "another cluster", "no freeze", "nothing", "garbage"],
 )
-def test_only_operators_freeze(machine: Machine, raw: Callable[[Court], bytes]) -> None:
-    assert machine.actuator.freeze_or_thaw(raw(machine.court)).startswith("refused: ")
+def test_only_operators_freeze(machine: Machine, raw: Callable[[ClusterHarness], bytes]) -> None:
+    assert machine.actuator.freeze_or_thaw(raw(machine.harness)).startswith("refused: ")
     assert not machine.journal.frozen
 
 
 def test_journal_keeps_progress(machine: Machine) -> None:
-    certificate = certify(machine.court, restart())
+    certificate = certify(machine.harness, restart())
     order = ActionRequest(certificate)
     key = ActionKey(certificate_digest(certificate.body), 0)
 

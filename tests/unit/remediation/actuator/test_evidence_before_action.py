@@ -2,8 +2,8 @@
 
 from engine.core.types import AutomationFrozen, CommandId, Repair
 from engine.remediation.actuator.authorization import ActionRequest
-from tests.court import CHECKOUT, OPERATOR, restart
-from tests.unit.remediation.actuator.hands import Machine, certify
+from tests.cluster_harness import CHECKOUT, OPERATOR, restart
+from tests.unit.remediation.actuator.fake_orchestrator import Machine, certify
 
 
 async def test_evidence_is_saved_once_and_before_the_effect(machine: Machine) -> None:
@@ -14,7 +14,7 @@ async def test_evidence_is_saved_once_and_before_the_effect(machine: Machine) ->
 
     machine.actuator.before_action = save
     for _ in range(2):
-        await machine.obey(ActionRequest(certify(machine.court, restart())))
+        await machine.obey(ActionRequest(certify(machine.harness, restart())))
 
     assert (saved, len(machine.shop.effects)) == ([(CHECKOUT, 0)], 1)
 
@@ -23,11 +23,11 @@ async def test_a_freeze_during_the_snapshot_stops_the_action(machine: Machine) -
     answers: list[str] = []
 
     async def freeze(_incident: str, _action: Repair) -> None:
-        command = machine.court.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
+        command = machine.harness.sign(OPERATOR, AutomationFrozen(CommandId("f")))[1]
         answers.append(machine.actuator.freeze_or_thaw(command))
 
     machine.actuator.before_action = freeze
     for _ in range(2):
-        await machine.obey(ActionRequest(certify(machine.court, restart())))
+        await machine.obey(ActionRequest(certify(machine.harness, restart())))
 
     assert (answers, machine.shop.effects) == (["frozen"], [])

@@ -14,8 +14,8 @@ from engine.core.interfaces import ActionKey, ExecutorReport
 from engine.core.types import OutcomeKind
 from engine.remediation.actuator.authorization import ActionRequest
 from engine.remediation.actuator.journal import ActionJournal, StepProgress
-from tests.court import Court, restart
-from tests.unit.remediation.actuator.hands import FIRST, certify
+from tests.cluster_harness import ClusterHarness, restart
+from tests.unit.remediation.actuator.fake_orchestrator import FIRST, certify
 
 DIE_AFTER = """
 import os, signal, sys
@@ -30,7 +30,7 @@ for step in walk(journal)[: int(sys.argv[2])]:
 os.kill(os.getpid(), signal.SIGKILL)
 """
 
-CERTIFICATE = certify(Court(), restart())
+CERTIFICATE = certify(ClusterHarness(), restart())
 ORDER = ActionRequest(CERTIFICATE)
 KEY = ActionKey(certificate_digest(CERTIFICATE.body), 0)
 DONE = ExecutorReport(OutcomeKind.DONE, FIRST, "new run")

@@ -119,7 +119,7 @@ async def test_a_parameter_is_reported_set_once_per_key_and_reverted_by_the_undo
     assert (machine.value(), machine.memory.lapses()) == ("1000", {})
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_a_temporary_value_is_reverted_even_after_an_actuator_restart(
     machine: Machine,
 ) -> None:
@@ -139,7 +139,7 @@ async def test_a_temporary_value_is_reverted_even_after_an_actuator_restart(
     assert machine.value() == "1000"
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_a_value_changed_manually_in_the_meantime_is_left_alone(machine: Machine) -> None:
     hands = machine.start()
     await hands.perform(

@@ -6,7 +6,7 @@ import pytest
 
 from engine.remediation.orchestrators import event_stream
 from engine.remediation.orchestrators.event_stream import EventStream
-from tests.hurried import Hurry
+from tests.fast_clock import FastClock
 from tests.until import until
 
 SILENT = ("sleep", "60")
@@ -23,7 +23,7 @@ SILENT = ("sleep", "60")
 )
 async def test_a_poll_is_due_at_once_after_a_change_and_rarely_otherwise(
     monkeypatch: pytest.MonkeyPatch,
-    hurried: Hurry,
+    fast_time: FastClock,
     argv: tuple[str, ...],
     least_s: float,
     most_s: float,
@@ -35,7 +35,7 @@ async def test_a_poll_is_due_at_once_after_a_change_and_rarely_otherwise(
     await asyncio.sleep(0.3)
     if argv == SILENT:
         await until(lambda: watch._open_since_s)
-        hurried.children.clear()  # The stream will send no events, so skipping the wait misses nothing.
+        fast_time.children.clear()  # The stream will send no events, so skipping the wait misses nothing.
     began_s = loop.time()
 
     await watch.next_look()
@@ -45,7 +45,7 @@ async def test_a_poll_is_due_at_once_after_a_change_and_rarely_otherwise(
     await asyncio.gather(hearing, return_exceptions=True)
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_slow_polls_run_at_once_for_the_first_changes_and_are_throttled_later(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

@@ -7,8 +7,8 @@ import pytest
 from engine.core.types import OutcomeKind
 from engine.remediation.actuator.authorization import ActionRequest
 from engine.server.data_dir.lost_actions import note_lost_actions
-from tests.court import AGENTS, restart, roll_back
-from tests.unit.remediation.actuator.hands import NOW_MS, Machine, certify, undo_order
+from tests.cluster_harness import AGENTS, restart, roll_back
+from tests.unit.remediation.actuator.fake_orchestrator import NOW_MS, Machine, certify, undo_order
 
 UNKNOWN_ONCE = [("StepExecuted", 0, OutcomeKind.UNKNOWN)]
 
@@ -19,11 +19,11 @@ def machine(tmp_path: Path) -> Machine:
 
 
 def note(machine: Machine) -> int:
-    return note_lost_actions(machine.court.council, machine.journal, NOW_MS)
+    return note_lost_actions(machine.harness.council, machine.journal, NOW_MS)
 
 
 async def test_what_was_certified_is_reported_as_unknown_and_not_done(machine: Machine) -> None:
-    order = ActionRequest(certify(machine.court, restart()))
+    order = ActionRequest(certify(machine.harness, restart()))
 
     assert note(machine) == 1
     await machine.restart()
@@ -34,13 +34,13 @@ async def test_what_was_certified_is_reported_as_unknown_and_not_done(machine: M
 
 
 async def test_what_was_decided_and_is_certified_later_is_not_done(machine: Machine) -> None:
-    machine.court.open()
-    machine.court.decide(restart())
-    machine.court.certify(*AGENTS[:2])
+    machine.harness.open()
+    machine.harness.decide(restart())
+    machine.harness.certify(*AGENTS[:2])
 
     assert note(machine) == 1
-    machine.court.certify(*AGENTS[2:])
-    certificate = machine.court.attempt.certificate
+    machine.harness.certify(*AGENTS[2:])
+    certificate = machine.harness.attempt.certificate
     assert certificate is not None
     await machine.restart()
     await machine.obey(ActionRequest(certificate))
@@ -50,7 +50,7 @@ async def test_what_was_decided_and_is_certified_later_is_not_done(machine: Mach
 
 async def test_an_outcome_in_the_journal_is_reported_again(machine: Machine) -> None:
     """The log may be older than the journal and then lacks the report."""
-    await machine.obey(ActionRequest(certify(machine.court, restart())))
+    await machine.obey(ActionRequest(certify(machine.harness, restart())))
     machine.council.said.clear()
 
     assert note(machine) == 1
@@ -61,20 +61,20 @@ async def test_an_outcome_in_the_journal_is_reported_again(machine: Machine) -> 
 
 
 async def test_an_undo_that_was_fired_is_not_done_again(machine: Machine) -> None:
-    certificate = certify(machine.court, roll_back())
-    machine.court.act()
-    machine.court.worsen(*AGENTS[:2])
+    certificate = certify(machine.harness, roll_back())
+    machine.harness.act()
+    machine.harness.worsen(*AGENTS[:2])
 
     assert note(machine) == 1
     await machine.restart()
-    await machine.obey(undo_order(machine.court, certificate))
+    await machine.obey(undo_order(machine.harness, certificate))
 
     assert machine.council.outcomes == [("UndoStepExecuted", 0, OutcomeKind.UNKNOWN)]
     assert machine.shop.effects == []
 
 
 def test_nothing_is_noted_of_what_has_an_outcome(machine: Machine) -> None:
-    certify(machine.court, restart())
-    machine.court.act()
+    certify(machine.harness, restart())
+    machine.harness.act()
 
     assert note(machine) == 0

@@ -21,7 +21,7 @@ from engine.server.external_monitor.target import MonitorTarget
 from tests.receivers.office import Office, open_office
 from tests.until import Patience
 
-pytestmark = pytest.mark.usefixtures("hurried")
+pytestmark = pytest.mark.usefixtures("fast_time")
 
 
 async def until(condition: Callable[[], object]) -> None:
@@ -82,7 +82,7 @@ class Site:
         return web.Response(text="welcome")
 
 
-class Scene:
+class MonitoredSite:
     """An external monitor and everything that it monitors."""
 
     def __init__(self, folder: Path, office: Office, also: str) -> None:
@@ -116,9 +116,9 @@ class Scene:
 
 
 @asynccontextmanager
-async def scene(folder: Path) -> AsyncGenerator[Scene]:
+async def scene(folder: Path) -> AsyncGenerator[MonitoredSite]:
     async with open_office(folder) as office, TestServer(web.Application()) as elsewhere:
-        found = Scene(folder, office, str(elsewhere.make_url("/")))
+        found = MonitoredSite(folder, office, str(elsewhere.make_url("/")))
         await found.site.start()
         try:
             yield found

@@ -35,7 +35,7 @@ from engine.stream.invitation import read_invitation
 from engine.stream.remote_listener import read_remote_listener_status, request_remote_listener
 from engine.stream.saved_engines import SavedEngine
 from main import make_parser
-from tests.court import OPERATOR, VERIFIER, Court
+from tests.cluster_harness import OPERATOR, VERIFIER, ClusterHarness
 from tests.until import until
 
 TICK_S = 0.02
@@ -48,13 +48,13 @@ class Instance:
     def __init__(
         self, folder: Path, monkeypatch: pytest.MonkeyPatch, catalogue: Catalogue = NEWEST
     ) -> None:
-        self.folder, self.court = folder, Court()
+        self.folder, self.harness = folder, ClusterHarness()
         self.paths = DataPaths(folder / "run").make()
-        self.court.genesis = replace(self.court.genesis, catalogue=catalogue.digest)
+        self.harness.genesis = replace(self.harness.genesis, catalogue=catalogue.digest)
         key = Ed25519Signer.load_or_create(self.paths.operator_key)
-        self.court.genesis.operators[OPERATOR] = key.public_key
-        self.council = self.court.council = self.court.new_council()
-        genesis_file.write(self.court.genesis, self.paths.genesis)
+        self.harness.genesis.operators[OPERATOR] = key.public_key
+        self.council = self.harness.council = self.harness.new_council()
+        genesis_file.write(self.harness.genesis, self.paths.genesis)
         write_remote_bus(self.paths, RemoteBusConfig((own_server(self.paths, "127.0.0.2:8701"),)))
         # Without agents nobody signs the proof of an epoch.
         monkeypatch.setattr(commands, "read_epoch_configs", lambda *_: self.council.constitutions)
@@ -87,14 +87,14 @@ class Instance:
 
     def say(self, author: AuthorId, operation: Operation) -> None:
         """Apply an operation directly, without a CLI command."""
-        self._order(*self.court.sign(author, operation))
+        self._order(*self.harness.sign(author, operation))
 
     async def _end_epochs(self) -> None:
         while True:
             await asyncio.sleep(TICK_S)
             if self.council.changes.boundary is not None:
                 await asyncio.sleep(TICKS_PER_EPOCH * TICK_S)
-                self.court.begin_epoch()
+                self.harness.begin_epoch()
 
     @asynccontextmanager
     async def running(self) -> AsyncGenerator[None]:

@@ -6,7 +6,7 @@ from engine.consensus.cluster.effective_policy import Amendments, EnrolledKey
 from engine.consensus.cluster.epoch_config import EpochConfig
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import AuthorId, EnrolledRole
-from tests.court import MANIFEST, PAYMENTS, charter_with, signer_of
+from tests.cluster_harness import MANIFEST, PAYMENTS, charter_with, signer_of
 
 M2, M3, MONITOR = AuthorId("m2"), AuthorId("m3"), AuthorId("far")
 POSTS = {

@@ -15,9 +15,9 @@ from engine.core.process.cpu_time import cpu_seconds
 from engine.remediation.actuator.freeze_socket import serve_freeze_socket
 from engine.server.nodes.enrolment import Enrolment, reported_cpu_s, set_hosted_agents
 from engine.server.nodes.join_protocol import AgentProgress, signed_request
-from tests.court import COMMUNICATION, VERIFIER, signer_of
+from tests.cluster_harness import COMMUNICATION, VERIFIER, signer_of
 from tests.unit.cli.test_policy_command import Run
-from tests.unit.remediation.actuator.hands import Wall
+from tests.unit.remediation.actuator.fake_orchestrator import ManualClock
 from tests.unit.server.nodes.test_enrolment import CHARTER
 from tests.unit.server.nodes.test_join_protocol import KEY
 
@@ -34,10 +34,10 @@ class SlowSuccessor:
     async def replace(self, cpu_s: Callable[[float], float], healthy_at_s: float) -> None:
         run = self.run
         signer = signer_of(f"{COMMUNICATION} successor")
-        publish_claim(run.paths, COMMUNICATION, 1, run.court.genesis, signer)
-        run.another_says(run.court.replaced(COMMUNICATION))
+        publish_claim(run.paths, COMMUNICATION, 1, run.harness.genesis, signer)
+        run.another_says(run.harness.replaced(COMMUNICATION))
         run.begin()
-        run.replacements._keys = run.court.council.genesis.agent_keys()
+        run.replacements._keys = run.harness.council.genesis.agent_keys()
         run.replacements.ready = lambda _: self.now_s >= healthy_at_s
 
         def look(_generation: int) -> int:
@@ -85,7 +85,7 @@ async def test_the_wait_ends_without_progress(
 def test_only_the_node_that_hosts_an_agent_reports_its_progress(tmp_path: Path) -> None:
     paths = DataPaths(tmp_path).make()
     replay = SimpleNamespace(council=SimpleNamespace(genesis=CHARTER))
-    answer = Enrolment(paths, replay, VERIFIER, Wall()).answer
+    answer = Enrolment(paths, replay, VERIFIER, ManualClock()).answer
     progress = AgentProgress("db1", COMMUNICATION, 1, 14)
 
     answer(signed_request(progress, KEY))

@@ -12,7 +12,7 @@ from engine.core.paths import DataPaths
 from engine.core.types import EnrolledRole
 from engine.server.nodes.bus_access import _wanted
 from engine.stream.remote_listener import RemoteListenerStatus
-from tests.court import charter_with
+from tests.cluster_harness import charter_with
 from tests.unit.server.nodes.test_join_protocol import KEY
 
 OPEN = RemoteListenerStatus("wss://127.0.0.1:20700", b"", "127.0.0.1:20700")

@@ -25,7 +25,7 @@ from engine.server.nodes.membership import NodeCredentials
 from engine.stream.invitation import OperatorInvitation
 from engine.stream.remote_listener import read_remote_listener_status
 from main import make_parser
-from tests.court import COMMUNICATION, OPERATOR, OTHER_OPERATOR
+from tests.cluster_harness import COMMUNICATION, OPERATOR, OTHER_OPERATOR
 from tests.unit.server.nodes.instance import Instance
 from tests.until import until
 

@@ -22,8 +22,15 @@ from engine.remediation.actuator.socket_reply import SocketReply
 from engine.server.nodes.bus_servers import BusServers
 from engine.server.nodes.enrolment import Enrolment, server_at, store_freeze_command
 from engine.server.nodes.join_protocol import NodeRequest, NodeResponse, signed_request
-from tests.court import DETECTION, MANIFEST, OPERATOR, VERIFIER, Court, charter_with
-from tests.unit.remediation.actuator.hands import Wall
+from tests.cluster_harness import (
+    DETECTION,
+    MANIFEST,
+    OPERATOR,
+    VERIFIER,
+    ClusterHarness,
+    charter_with,
+)
+from tests.unit.remediation.actuator.fake_orchestrator import ManualClock
 from tests.unit.server.nodes.test_join_protocol import KEY, NOTHING
 
 CHARTER = charter_with(Amendments(posts={"db1": EnrolledKey(EnrolledRole.HANDS, KEY.public_key)}))
@@ -44,12 +51,12 @@ def server(paths: DataPaths) -> RemoteBusServer:
 def answered(paths: DataPaths, bus_key: str, server: RemoteBusServer | None = None) -> SocketReply:
     """Return the engine's reply to db1."""
     replay = SimpleNamespace(council=SimpleNamespace(genesis=CHARTER, manifest=MANIFEST))
-    at_ms = Wall().unix_ms()
+    at_ms = ManualClock().unix_ms()
     request = NodeRequest(
         *(CHARTER.cluster, "db1", at_ms, CHARTER.epoch, KEY.public_key, b"", bus_key),
         *(NOTHING.packed(), CHARTER.epoch, (), server),
     )
-    return Enrolment(paths, replay, VERIFIER, Wall()).answer(signed_request(request, KEY))
+    return Enrolment(paths, replay, VERIFIER, ManualClock()).answer(signed_request(request, KEY))
 
 
 def refusal(paths: DataPaths, bus_key: str, server: RemoteBusServer | None = None) -> str:
@@ -106,9 +113,9 @@ def test_a_server_that_others_could_not_read_is_refused(
 
 
 def test_a_returning_node_is_informed_of_a_freeze(paths: DataPaths, tmp_path: Path) -> None:
-    court = Court()
-    _, noted = court.sign(DETECTION, AutomationFrozen(CommandId("not his to say")))
-    _, frozen = court.sign(OPERATOR, AutomationFrozen(CommandId("f")))
+    harness = ClusterHarness()
+    _, noted = harness.sign(DETECTION, AutomationFrozen(CommandId("not his to say")))
+    _, frozen = harness.sign(OPERATOR, AutomationFrozen(CommandId("f")))
 
     store_freeze_command(paths, LedgerEntry(1, 0, (b"anything", frozen, noted), ()), OPERATOR)
 

@@ -18,7 +18,7 @@ from engine.server.nodes.join_protocol import (
     read_request,
     signed_request,
 )
-from tests.court import VERIFIER
+from tests.cluster_harness import VERIFIER
 from tests.parser_limits import assert_held_at_its_limit
 
 KEY = Ed25519Signer.from_seed(bytes(32))

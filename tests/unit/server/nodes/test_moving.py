@@ -11,7 +11,7 @@ from engine.core.paths import DataPaths
 from engine.core.types import AuthorId, CommandId, MemberMoved
 from engine.server.nodes.engine_reporter import ENGINE
 from engine.server.nodes.enrolment import hosted_at, set_hosted_agents
-from tests.court import COMMUNICATION
+from tests.cluster_harness import COMMUNICATION
 from tests.unit.server.nodes.test_reports import FLEET
 
 

@@ -11,7 +11,7 @@ from engine.remediation.actuator.journal import ActionJournal
 from engine.server.nodes.directories import local_node_dirs, node_data_dir
 from engine.server.nodes.membership import NodeCredentials
 from engine.stream.saved_engines import SavedEngine
-from tests.court import make_genesis, signer_of
+from tests.cluster_harness import make_genesis, signer_of
 from tests.unit.server.nodes.small_cluster import M2, charter
 
 

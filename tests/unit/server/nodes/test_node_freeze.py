@@ -26,7 +26,7 @@ from engine.remediation.actuator.journal import ActionJournal
 from engine.server.nodes.membership import NodeCredentials
 from engine.stream.commands import Operator
 from engine.stream.saved_engines import SavedEngine
-from tests.court import (
+from tests.cluster_harness import (
     ACTUATOR,
     DRILL_RULES,
     MANIFEST,
@@ -35,7 +35,7 @@ from tests.court import (
     make_genesis,
     signer_of,
 )
-from tests.unit.remediation.actuator.hands import Council, Shop
+from tests.unit.remediation.actuator.fake_orchestrator import FakeLog, Shop
 from tests.unit.server.nodes.small_cluster import M2, M3, MONITOR, charter
 
 CLUSTER = make_genesis().cluster
@@ -71,7 +71,7 @@ class Hosts:
 
     def _actuator(self, name: AuthorId) -> Actuator:
         self.journals.append(ActionJournal(self.papers(name).paths.actuator / "journal.sqlite"))
-        parts = (VERIFIER, self.journals[-1], Shop({}), Council(), SystemClock())
+        parts = (VERIFIER, self.journals[-1], Shop({}), FakeLog(), SystemClock())
         actuator = Actuator(make_genesis(), DRILL_RULES, MANIFEST, *parts)
         actuator.begin(charter())
         return actuator

@@ -19,7 +19,7 @@ from engine.server.nodes.node_registry import NOTIFY_AFTER_MS, NodeRegistry
 from engine.server.nodes.reports import ENGINE
 from engine.stream.commands import Operator
 from engine.stream.state import ScreenState, SwarmRow
-from tests.court import ACTUATOR, MANIFEST, PAYMENTS, make_genesis, restart, signer_of
+from tests.cluster_harness import ACTUATOR, MANIFEST, PAYMENTS, make_genesis, restart, signer_of
 from tests.unit.server.nodes.small_cluster import M2, M3, MONITOR, charter, fleet_with_payments_on
 
 CLUSTER = make_genesis().cluster

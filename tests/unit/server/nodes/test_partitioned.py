@@ -15,7 +15,7 @@ from engine.server.nodes import partitioned, process
 from engine.server.nodes.partitioned import PartitionedResponder, SerializedExecutor
 from engine.server.nodes.permits import PARTITION_AFTER_MS, AgentContacts
 from engine.stream.remote import NotAdmitted
-from tests.unit.remediation.actuator.hands import FIRST, Killed, Shop
+from tests.unit.remediation.actuator.fake_orchestrator import FIRST, Killed, Shop
 from tests.unit.server.nodes.test_permits import DEAD, FLEET
 
 

@@ -10,8 +10,8 @@ from engine.core.types import AuthorId, EnrolledRole
 from engine.server.nodes.report_intake import ReportIntake
 from engine.server.nodes.reports import ENGINE, signed_report
 from engine.telemetry.samples import HealthObservation, Observation
-from tests.court import AGENTS, VERIFIER, charter_with
-from tests.unit.remediation.actuator.hands import Wall
+from tests.cluster_harness import AGENTS, VERIFIER, charter_with
+from tests.unit.remediation.actuator.fake_orchestrator import ManualClock
 from tests.unit.server.nodes.test_reports import FLEET, KEY, said
 
 
@@ -26,7 +26,7 @@ async def test_the_engine_report_on_its_own_services_counts_for_remote_agents(
     seen: list[Observation] = []
     heard = ReportIntake(
         lambda: (charter, FLEET),
-        *(VERIFIER, Wall(), seen.append, lambda _: None),
+        *(VERIFIER, ManualClock(), seen.append, lambda _: None),
         listener=listener,
     )
     bus = MemoryBus()

@@ -7,8 +7,8 @@ from engine.server.nodes.reporter import NodeTelemetryReporter
 from engine.server.nodes.reports import MAX_REPORT_ITEMS, NodeTelemetryReport, read_report
 from engine.telemetry.records import MAX_NAME, TraceSpan
 from engine.telemetry.samples import HealthCheckResult, HealthObservation
-from tests.court import VERIFIER
-from tests.unit.remediation.actuator.hands import Wall
+from tests.cluster_harness import VERIFIER
+from tests.unit.remediation.actuator.fake_orchestrator import ManualClock
 from tests.unit.server.nodes.test_reports import KEY
 from tests.unit.server.nodes.test_reports import charter as charter
 from tests.until import until
@@ -16,7 +16,7 @@ from tests.until import until
 
 async def test_data_that_exceeds_one_report_is_split_into_several(charter) -> None:
     bus, heard = MemoryBus(), list[NodeTelemetryReport]()
-    eyes = NodeTelemetryReporter(charter.cluster, "db1", KEY, Wall())
+    eyes = NodeTelemetryReporter(charter.cluster, "db1", KEY, ManualClock())
     await bus.subscribe("seen.*", lambda _, raw: heard.append(read_report(raw, charter, VERIFIER)))
     for number in range(MAX_REPORT_ITEMS):
         eyes.remember(

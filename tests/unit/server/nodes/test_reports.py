@@ -35,7 +35,7 @@ from engine.telemetry.samples import (
     MissedScrape,
     StatusObservation,
 )
-from tests.court import charter_with
+from tests.cluster_harness import charter_with
 
 KEY = Ed25519Signer.from_seed(bytes(32))
 FLEET = Manifest(

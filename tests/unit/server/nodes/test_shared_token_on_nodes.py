@@ -13,7 +13,7 @@ from engine.telemetry.ingest import Ingest, Sinks
 from engine.telemetry.records import MetricPoint, TraceSpan
 from engine.telemetry.samples import HealthCheckResult, HealthObservation, Observation, RelayMarker
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import MANIFEST, charter_with
+from tests.cluster_harness import MANIFEST, charter_with
 from tests.unit.agents.test_backlogs import CALM
 from tests.unit.agents.test_exception_surges import CATALOG
 

@@ -187,7 +187,7 @@ def test_an_error_status_can_hold_a_message_of_any_length(why: str) -> None:
     assert status_pb2.Status.FromString(otlp.encode_error(why)).message == why
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_a_slow_sender_is_asked_to_retry(
     opened: Open, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -204,7 +204,7 @@ async def test_a_slow_sender_is_asked_to_retry(
     assert "Connection: close" in answer
 
 
-@pytest.mark.usefixtures("hurried")
+@pytest.mark.usefixtures("fast_time")
 async def test_clients_that_never_finish_do_not_affect_others(
     opened: Open, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -1,4 +1,4 @@
-"""Writes the log of a ``Court`` to disk as a ledger, committed and sealed by its agents."""
+"""Writes the log of a ``ClusterHarness`` to disk as a ledger, committed and sealed by its agents."""
 
 import json
 import shutil
@@ -18,29 +18,29 @@ from engine.consensus.messages import Commit, ConsensusMessage, ReplicaStatusMes
 from engine.core.codec import encode
 from engine.core.signing import Domain
 from engine.core.types import LedgerEntry, Signed
-from tests.court import AGENTS, SHOP, Court, signer_of
+from tests.cluster_harness import AGENTS, SHOP, ClusterHarness, signer_of
 
 
 class Notary:
-    """A ledger writer that makes one entry of each submission in a ``Court``."""
+    """A ledger writer that makes one entry of each submission in a ``ClusterHarness``."""
 
-    def __init__(self, court: Court, folder: Path) -> None:
-        self.court = court
+    def __init__(self, harness: ClusterHarness, folder: Path) -> None:
+        self.harness = harness
         self.folder = folder
-        self.genesis: Genesis = court.genesis
+        self.genesis: Genesis = harness.genesis
         self.entries = [
-            self.entry(number, signed) for number, (_, _, signed) in enumerate(court.log, 1)
+            self.entry(number, signed) for number, (_, _, signed) in enumerate(harness.log, 1)
         ]
         folder.mkdir(exist_ok=True)
         self.keys = folder / "genesis.json"
         genesis_file.write(self.genesis, self.keys)
-        write_rules(court.rules, folder / "policy.toml")
+        write_rules(harness.rules, folder / "policy.toml")
         shutil.copy(SHOP, folder / "fleet.toml")
 
     def sign(self, place: int, message: ConsensusMessage) -> bytes:
         """Return a frame signed by a replica."""
         payload = encode(message)
-        signer = signer_of(AGENTS[place], self.court.name)
+        signer = signer_of(AGENTS[place], self.harness.name)
         return encode(Signed(payload, signer.sign(Domain.CONSENSUS, payload)))
 
     def entry(self, number: int, *batch: bytes, voters: int = 4) -> LedgerEntry:

@@ -1,4 +1,4 @@
-"""Five example notifications for docs/how-to/notifications.md: ``python -m tests.messages``.
+"""Five example notifications for docs/how-to/notifications.md: ``python -m tests.example_notifications``.
 
 They take the production path: log, state machine, incident summary, grouping and email.
 """
@@ -42,7 +42,7 @@ from engine.notify.summary.impact import ImpactTracker
 from engine.stream.state import ScreenState, SloRow
 from engine.telemetry.samples import AlertObservation, LogObservation
 from engine.telemetry.sliding_window import SlidingWindow
-from tests.court import (
+from tests.cluster_harness import (
     AGENTS,
     CHECKOUT,
     DETECTION,
@@ -51,34 +51,34 @@ from tests.court import (
     OPERATOR,
     PAYMENTS,
     PREDICTION,
-    Court,
+    ClusterHarness,
     restart,
 )
-from tests.unit.incidents.postmortem.clerk import BEGAN_MS, write_down
+from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS, write_ledger
 
 REFUSED = 'FATAL: password authentication failed for user "<*>"'
 FULL = "write failed: no space left on device"
 
 
-class Scene:
+class ExampleIncident:
     """A fleet with one incident, starting from the log."""
 
     def __init__(self, rules: Rules | None = None) -> None:
         """Start with a healthy fleet."""
-        self.court = Court(rules) if rules is not None else Court()
+        self.harness = ClusterHarness(rules) if rules is not None else ClusterHarness()
         self.window = SlidingWindow(MANIFEST, awaits_all=False)
         self.feelings = ImpactTracker()
         self.board = NotificationGrouper()
 
     def breaks(self, kind: FaultKind, permille: int, line: str = "", cause: str = "") -> None:
         """Make calls to payments fail, and have the agents diagnose the cause."""
-        self.court.open()
+        self.harness.open()
         evidence = [HypothesisEvidence(SignalId(PAYMENTS, SignalKind.ERRORS, "orders"), 6_000)]
         if line:
             self.window.add(LogObservation(BEGAN_MS, PAYMENTS, "error", line, 5, cause))
             evidence.insert(0, HypothesisEvidence(SignalId(PAYMENTS, SignalKind.LOGS), 8_000, line))
         suspect = Hypothesis(PAYMENTS, kind, permille, tuple(evidence))
-        self.court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (suspect,)))
+        self.harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (suspect,)))
 
     def users_feel(self, failing: float) -> None:
         """Record ten seconds of user impact at the checkout."""
@@ -89,7 +89,7 @@ class Scene:
 
     def told(self, after_s: int = 20) -> NotificationMessage:
         """Return the notification as it is after ``after_s`` seconds."""
-        council, now_ms = self.court.council, BEGAN_MS + 1_000 * after_s
+        council, now_ms = self.harness.council, BEGAN_MS + 1_000 * after_s
         found, _ = troubles(
             council, self.window, {CHECKOUT: BEGAN_MS}, now_ms=now_ms, feelings=self.feelings
         )
@@ -101,7 +101,7 @@ class Scene:
     def _timelines(self) -> IncidentTimelines:
         """Return the timelines that the engine would build from the log, at one entry per second."""
         with TemporaryDirectory() as folder:
-            fold = LedgerFileReplayer(write_down(self.court, Path(folder)))
+            fold = LedgerFileReplayer(write_ledger(self.harness, Path(folder)))
             replay = fold.replay()
             story = IncidentTimelines(replay.council, after=replay.epochs)
             for step in fold.follow(replay):
@@ -111,72 +111,72 @@ class Scene:
 
 def refused() -> NotificationMessage:
     """Return the notification for an expired password."""
-    scene = Scene()
+    scene = ExampleIncident()
     scene.breaks(FaultKind.REFUSED, 950, REFUSED, "credential-refused")
     scene.users_feel(0.4)
-    for _ in range(scene.court.rules.limits.attempts):
-        scene.court.elapse(IncidentStep.PLAN)
+    for _ in range(scene.harness.rules.limits.attempts):
+        scene.harness.elapse(IncidentStep.PLAN)
     return scene.told()
 
 
-def asks() -> NotificationMessage:
+def approval_required() -> NotificationMessage:
     """Return the notification for a fix that awaits approval."""
-    scene = Scene(Rules(automation=Automation(low=Policy.ASK)))
+    scene = ExampleIncident(Rules(automation=Automation(low=Policy.ASK)))
     scene.breaks(FaultKind.CRASH, 970)
     scene.users_feel(0.93)
-    scene.court.propose(replace(restart(), not_after_ms=BEGAN_MS + 900_000))
-    scene.court.accept(*AGENTS[:4])
+    scene.harness.propose(replace(restart(), not_after_ms=BEGAN_MS + 900_000))
+    scene.harness.accept(*AGENTS[:4])
     return scene.told()
 
 
-def unsure() -> NotificationMessage:
+def unknown_cause() -> NotificationMessage:
     """Return the notification for an external alert that no agent can explain."""
-    scene = Scene()
+    scene = ExampleIncident()
     scene.window.add(AlertObservation(BEGAN_MS, PAYMENTS, "b5", firing=True, name="HighErrorRate"))
     seen = (Anomaly(SignalId(PAYMENTS, SignalKind.ALERT), 0, 1_000, 1, 970),)
-    scene.court.say(DETECTION, IncidentOpened(CHECKOUT, seen))
-    scene.court.say(PREDICTION, IncidentCorroborated(CHECKOUT, seen))
-    scene.court.all_say(AGENTS[:2], SymptomSourcesCited(CHECKOUT, sources_of(scene.window, seen)))
+    scene.harness.say(DETECTION, IncidentOpened(CHECKOUT, seen))
+    scene.harness.say(PREDICTION, IncidentCorroborated(CHECKOUT, seen))
+    scene.harness.all_say(AGENTS[:2], SymptomSourcesCited(CHECKOUT, sources_of(scene.window, seen)))
     guess = Hypothesis(PAYMENTS, FaultKind.HANG, 300)
-    scene.court.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (guess,)))
-    for _ in range(scene.court.rules.limits.attempts):
-        scene.court.elapse(IncidentStep.PLAN)
+    scene.harness.say(DIAGNOSIS, IncidentDiagnosed(CHECKOUT, 1, (guess,)))
+    for _ in range(scene.harness.rules.limits.attempts):
+        scene.harness.elapse(IncidentStep.PLAN)
     return scene.told()
 
 
-def mended() -> NotificationMessage:
+def fixed() -> NotificationMessage:
     """Return the notification for an automatic fix."""
-    scene = Scene()
+    scene = ExampleIncident()
     scene.breaks(FaultKind.CRASH, 970)
     scene.users_feel(0.7)
     scene.told()
-    scene.court.run_to_acted(restart())
-    scene.court.recover()
+    scene.harness.run_to_acted(restart())
+    scene.harness.recover()
     return scene.told(31)
 
 
-def in_vain() -> NotificationMessage:
+def unsuccessful_fix() -> NotificationMessage:
     """Return the notification for an unsuccessful fix, followed by a manual one."""
-    scene = Scene()
+    scene = ExampleIncident()
     scene.breaks(FaultKind.HANG, 850)
     scene.told()
-    scene.court.run_to_acted(restart())
-    scene.court.elapse(IncidentStep.RECOVER)
+    scene.harness.run_to_acted(restart())
+    scene.harness.elapse(IncidentStep.RECOVER)
     by_hand = ServiceChangeObserved(
         "postgres", ServiceChangeKind.RESTARTED, ChangeInitiator.PERSON, BEGAN_MS + 12_000
     )
-    scene.court.all_say(AGENTS[:2], by_hand)
-    scene.court.say(OPERATOR, NoteAdded(scene.court.command(), CHECKOUT, "postgres was stuck"))
-    scene.court.recover()
+    scene.harness.all_say(AGENTS[:2], by_hand)
+    scene.harness.say(OPERATOR, NoteAdded(scene.harness.command(), CHECKOUT, "postgres was stuck"))
+    scene.harness.recover()
     return scene.told(30)
 
 
-SCENES = (refused, asks, unsure, mended, in_vain)
+EXAMPLES = (refused, approval_required, unknown_cause, fixed, unsuccessful_fix)
 
 
 def written() -> Iterator[str]:
     """Yield each notification as email text, as an installed copy sends it."""
-    for scene in SCENES:
+    for scene in EXAMPLES:
         message = scene()
         facts = [f"{it.label}: {it.words}" for it in lines_of(message, UTC)]
         yield "\n".join([message.headline(), *facts]).replace(COMMAND, PACKAGE)

@@ -27,7 +27,7 @@ _select = selectors.DefaultSelector.select
 _run_in_executor, _subprocess_exec = BaseEventLoop.run_in_executor, BaseEventLoop.subprocess_exec
 
 
-class Hurry:
+class FastClock:
     """The system clocks, advanced by all the waiting time that was skipped."""
 
     def __init__(self) -> None:
@@ -79,9 +79,9 @@ class Hurry:
 
 
 @pytest.fixture
-def hurried(monkeypatch: pytest.MonkeyPatch) -> Generator[Hurry]:
+def fast_time(monkeypatch: pytest.MonkeyPatch) -> Generator[FastClock]:
     """Accelerate event loops and the clocks of ``time`` during this test."""
-    hurry = Hurry()
+    hurry = FastClock()
 
     def select(selector: selectors.DefaultSelector, timeout: float | None = None) -> Any:
         return hurry.wait(selector, timeout)

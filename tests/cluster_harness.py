@@ -145,7 +145,7 @@ def roll_back(service: str = "payments", pid: int = 4711) -> RemediationPlan:
 
 
 @dataclass
-class Court:
+class ClusterHarness:
     """A state machine and the signers of all its participants."""
 
     rules: Rules = DRILL_RULES

@@ -23,7 +23,7 @@ from engine.core.types import (
 from engine.remediation.actuator.actuator import Actuator
 from engine.remediation.actuator.authorization import ActionRequest
 from engine.remediation.actuator.journal import ActionJournal
-from tests.court import MANIFEST, NOT_AFTER_MS, VERIFIER, Court
+from tests.cluster_harness import MANIFEST, NOT_AFTER_MS, VERIFIER, ClusterHarness
 
 NOW_MS = NOT_AFTER_MS - 30_000
 SERVICES = tuple(service.name for service in MANIFEST.service)
@@ -35,7 +35,7 @@ class Killed(BaseException):
 
 
 @dataclass
-class Wall:
+class ManualClock:
     """A clock that advances only when the test moves it."""
 
     now_ms: int = NOW_MS
@@ -104,7 +104,7 @@ class Shop:
 
 
 @dataclass
-class Council:
+class FakeLog:
     """A fake log that receives the actuator's reports and can be unreachable."""
 
     said: list[Operation] = field(default_factory=list)
@@ -131,20 +131,20 @@ class Council:
         ]
 
 
-def certify(court: Court, plan: RemediationPlan) -> Certificate:
-    """Make ``court`` decide ``plan`` and return its certificate."""
-    if not court.council.open_incidents:
-        court.open()
-    court.decide(plan)
-    court.certify()
-    certificate = court.attempt.certificate
+def certify(harness: ClusterHarness, plan: RemediationPlan) -> Certificate:
+    """Make ``harness`` decide ``plan`` and return its certificate."""
+    if not harness.council.open_incidents:
+        harness.open()
+    harness.decide(plan)
+    harness.certify()
+    certificate = harness.attempt.certificate
     assert certificate is not None
     return certificate
 
 
-def undo_order(court: Court, certificate: Certificate) -> ActionRequest:
+def undo_order(harness: ClusterHarness, certificate: Certificate) -> ActionRequest:
     """Return the undo request that agents send once an undo is triggered."""
-    return ActionRequest(certificate, tuple(court.attempt.undo_orders.values()))
+    return ActionRequest(certificate, tuple(harness.attempt.undo_orders.values()))
 
 
 @dataclass
@@ -152,10 +152,10 @@ class Machine:
     """An actuator that can be killed and started again on the same journal."""
 
     path: Path
-    court: Court = field(default_factory=Court)
+    harness: ClusterHarness = field(default_factory=ClusterHarness)
     rules: Rules = DRILL_RULES
-    clock: Wall = field(default_factory=Wall)
-    council: Council = field(default_factory=Council)
+    clock: ManualClock = field(default_factory=ManualClock)
+    council: FakeLog = field(default_factory=FakeLog)
     shop: Shop = field(default_factory=lambda: Shop(dict.fromkeys(SERVICES, FIRST)))
 
     def __post_init__(self) -> None:
@@ -165,7 +165,7 @@ class Machine:
         """Start a new actuator from the state on disk."""
         self.journal = ActionJournal(self.path)
         self.actuator = Actuator(
-            self.court.genesis,
+            self.harness.genesis,
             self.rules,
             MANIFEST,
             VERIFIER,

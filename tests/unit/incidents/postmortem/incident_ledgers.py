@@ -16,8 +16,17 @@ from engine.core.types import (
     SignalId,
     SignalKind,
 )
-from tests.court import AGENTS, ANOMALY, CHECKOUT, DETECTION, DIAGNOSIS, PAYMENTS, Court, restart
-from tests.unit.consensus.ledger.notary import Notary
+from tests.cluster_harness import (
+    AGENTS,
+    ANOMALY,
+    CHECKOUT,
+    DETECTION,
+    DIAGNOSIS,
+    PAYMENTS,
+    ClusterHarness,
+    restart,
+)
+from tests.unit.consensus.ledger.ledger_writer import Notary
 
 BEGAN_MS = 1_790_000_000_000
 REASONS = (
@@ -45,12 +54,12 @@ class SteppedClock:
         return self.ms * 1_000_000
 
 
-def write_down(court: Court, folder: Path, last: int = 1 << 30) -> Path:
+def write_ledger(harness: ClusterHarness, folder: Path, last: int = 1 << 30) -> Path:
     """Write the log up to entry ``last`` into ``folder``, one entry a second from ``BEGAN_MS``."""
-    notary = Notary(court, folder)
+    notary = Notary(harness, folder)
     path = folder / "ledger.sqlite"
     clock = SteppedClock()
-    ledger = SqliteLedger(path, court.genesis, clock=clock)
+    ledger = SqliteLedger(path, harness.genesis, clock=clock)
     for entry in notary.entries:
         if ledger.head[0] < entry.sequence_number <= last:
             clock.ms = BEGAN_MS + 1_000 * (entry.sequence_number - 1)
@@ -59,28 +68,28 @@ def write_down(court: Court, folder: Path, last: int = 1 << 30) -> Path:
     return path
 
 
-def mended(*, probe: bool = True) -> Court:
+def fixed_crash(*, probe: bool = True) -> ClusterHarness:
     """Return a cluster in which payments crashed and was restarted, by default with a probe."""
-    court = Court(probe=probe)
+    harness = ClusterHarness(probe=probe)
     if probe:
-        court.probe_says(green=True, held_ms=60_000)
-        court.probe_says(green=False, held_ms=1_000)
-    court.open()
-    court.say(DIAGNOSIS, CRASH)
-    court.run_to_acted(restart())
+        harness.probe_says(green=True, held_ms=60_000)
+        harness.probe_says(green=False, held_ms=1_000)
+    harness.open()
+    harness.say(DIAGNOSIS, CRASH)
+    harness.run_to_acted(restart())
     if probe:
-        court.probe_says(green=True, held_ms=1_000)
-    court.recover()
+        harness.probe_says(green=True, held_ms=1_000)
+    harness.recover()
     if probe:
-        court.probe_says(green=True, held_ms=6_000)
-    return court
+        harness.probe_says(green=True, held_ms=6_000)
+    return harness
 
 
-def passing(court: Court, subject: str = "catalog") -> IncidentKey:
+def passing(harness: ClusterHarness, subject: str = "catalog") -> IncidentKey:
     """Play a brief incident about ``subject`` that ends without any action."""
-    key = court.council.next_key(subject)
-    court.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
-    court.say(DIAGNOSIS, IncidentCorroborated(key, (ANOMALY,)))
+    key = harness.council.next_key(subject)
+    harness.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
+    harness.say(DIAGNOSIS, IncidentCorroborated(key, (ANOMALY,)))
     for agent in AGENTS[:3]:
-        court.say(AgentId(agent), IncidentRecovered(key, 1))
+        harness.say(AgentId(agent), IncidentRecovered(key, 1))
     return key

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 TOKEN = "t" * 43
 
 
-class Watcher:
+class RecordingClient:
     """A test client that runs a link and keeps the last state, the events and the reconnect reasons."""
 
     def __init__(
@@ -42,7 +42,7 @@ class Watcher:
             case _:
                 pass
 
-    async def __aenter__(self) -> "Watcher":
+    async def __aenter__(self) -> "RecordingClient":
         self._task = asyncio.create_task(self.link.run())
         return self
 

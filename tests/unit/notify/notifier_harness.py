@@ -62,7 +62,7 @@ def situation(clock: VirtualClock, *troubles: OpenProblem, **changes: object) ->
     return EngineStatusReport(clock.now_ms, "shop", CLUSTER, 0, troubles=troubles, **given)  # type: ignore[arg-type]
 
 
-class Mortal:
+class KillingChannel:
     """A channel that kills the process at a chosen point of the next delivery."""
 
     def __init__(self, way: Channel, dies: Callable[[str], None]) -> None:
@@ -76,7 +76,7 @@ class Mortal:
         return receipt
 
 
-class Rehearsal:
+class NotifierHarness:
     """A sequence of notifier processes that share one journal."""
 
     def __init__(
@@ -110,7 +110,7 @@ class Rehearsal:
         self.journal = journal
         self.teller = Notifier(self.paths, self._orders, SIGNER, journal, self._session, self.clock)
         for sender in self.teller.senders.values():
-            vars(sender)["_way"] = Mortal(vars(sender)["_way"], self._dies)
+            vars(sender)["_way"] = KillingChannel(vars(sender)["_way"], self._dies)
 
     def _dies(self, moment: str) -> None:
         if self.dies_at == moment:
@@ -134,10 +134,10 @@ class Rehearsal:
 
 
 @asynccontextmanager
-async def rehearsal(folder: Path, *lines: str) -> AsyncGenerator[Rehearsal]:
+async def notifier_harness(folder: Path, *lines: str) -> AsyncGenerator[NotifierHarness]:
     """Yield a notifier with these lines in ``[tell]``, and all its receivers."""
     async with open_office(folder) as office, aiohttp.ClientSession() as session:
-        found = Rehearsal(office, session, lines)
+        found = NotifierHarness(office, session, lines)
         with closing(found.journal):
             yield found
         found.journal.close()

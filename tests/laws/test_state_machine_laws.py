@@ -59,7 +59,7 @@ from engine.core.types import (
     UndoRequested,
     UndoStepExecuted,
 )
-from tests.court import (
+from tests.cluster_harness import (
     AGENTS,
     ANOMALY,
     CHECKOUT,
@@ -68,7 +68,7 @@ from tests.court import (
     PAYMENTS,
     STRANGER,
     VERIFIER,
-    Court,
+    ClusterHarness,
     restart,
     roll_back,
     signer_of,
@@ -118,36 +118,36 @@ arbitrary = st.one_of(*(of_type(kind) for kind in AUTHOR_KIND_OF))
 def test_no_log_entry_can_make_the_state_machine_raise(
     script: list[tuple[AuthorId, list[Operation]]],
 ) -> None:
-    court = Court(probe=True)
-    court.open()
+    harness = ClusterHarness(probe=True)
+    harness.open()
 
     for author, operations in script:
-        happenings = court.say(author, *operations)
+        happenings = harness.say(author, *operations)
         assert len(happenings) >= len(operations)
 
-    court.council.digest()
+    harness.council.digest()
 
 
 # --- scenarios: operations that fit the current state, from honest and dishonest authors ----------
 
 
-def plausible(rng: Random, court: Court, author: AuthorId) -> Operation:
+def plausible(rng: Random, harness: ClusterHarness, author: AuthorId) -> Operation:
     """Return an operation that fits the current state, either valid or slightly wrong."""
-    incidents = court.council.open_incidents
+    incidents = harness.council.open_incidents
     if rng.random() < 0.02:
-        incidents = list(court.council.incidents.values())
+        incidents = list(harness.council.incidents.values())
     if not incidents or rng.random() < 0.01:
         subject = rng.choice(["checkout", "payments", "redis"])
-        return IncidentOpened(court.council.next_key(subject), (ANOMALY,))
+        return IncidentOpened(harness.council.next_key(subject), (ANOMALY,))
     incident = rng.choice(incidents)
     if author in AGENTS:
         return agents_line(rng, incident, author)
     if author == OPERATOR:
-        return operators_line(rng, court, incident)
+        return operators_line(rng, harness, incident)
     body = incident.attempt.body
     name = certificate_digest(body) if body else NO_DIGEST
     if author == PROBE:
-        return SloProbeReported("checkout", len(court.log), rng.random() < 0.5, 6_000)
+        return SloProbeReported("checkout", len(harness.log), rng.random() < 0.5, 6_000)
     outcome = rng.choice([OutcomeKind.DONE] * 4 + list(OutcomeKind))
     if (incident.status is IncidentStatus.UNDOING) != (rng.random() < 0.1):
         return UndoStepExecuted(name, rng.choice([0, 0, 0, 1]), outcome)
@@ -183,8 +183,10 @@ def agents_line(rng: Random, incident: IncidentLifecycleState, author: AuthorId)
     return rng.choice(lines)
 
 
-def operators_line(rng: Random, court: Court, incident: IncidentLifecycleState) -> Operation:
-    key, command = incident.key, court.command()
+def operators_line(
+    rng: Random, harness: ClusterHarness, incident: IncidentLifecycleState
+) -> Operation:
+    key, command = incident.key, harness.command()
     version = incident.version - (rng.random() < 0.1)
     plan = rng.choice([p.plan for p in incident.attempt.proposals.values()] or list(PLANS))
     lines: list[Operation] = [
@@ -205,15 +207,15 @@ def operators_line(rng: Random, court: Court, incident: IncidentLifecycleState) 
 WEIGHTED = (*AGENTS * 4, OPERATOR, ACTUATOR, PROBE)
 
 
-def play(seed: int, lines: int) -> Court:
+def play(seed: int, lines: int) -> ClusterHarness:
     """Return a harness after ``lines`` plausible operations, including wrong and repeated ones."""
     rng = Random(seed)
-    court = Court(MIXED, probe=rng.random() < 0.5)
-    court.open()
+    harness = ClusterHarness(MIXED, probe=rng.random() < 0.5)
+    harness.open()
     for _ in range(lines):
         author = rng.choice(WEIGHTED)
-        court.say(author, plausible(rng, court, author))
-    return court
+        harness.say(author, plausible(rng, harness, author))
+    return harness
 
 
 plays = st.builds(play, st.integers(0, 1 << 32), st.integers(0, 200))
@@ -232,23 +234,25 @@ def test_random_scenarios_reach_every_final_state() -> None:
     assert all(told[end] > 0 for end in ends), told
 
 
-def replay(court: Court) -> tuple[IncidentStateMachine, list[list[StateEvent]]]:
-    council = court.new_council()
-    return council, [council.apply(*line) for line in court.log]
+def replay(harness: ClusterHarness) -> tuple[IncidentStateMachine, list[list[StateEvent]]]:
+    council = harness.new_council()
+    return council, [council.apply(*line) for line in harness.log]
 
 
 @LAW
 @given(plays)
-def test_same_log_gives_the_same_state(court: Court) -> None:
-    council, _ = replay(court)
+def test_same_log_gives_the_same_state(harness: ClusterHarness) -> None:
+    council, _ = replay(harness)
 
-    assert council.digest() == court.council.digest()
+    assert council.digest() == harness.council.digest()
 
 
 @LAW
 @given(plays)
-def test_at_most_one_certificate_an_attempt_and_only_with_its_votes(court: Court) -> None:
-    council, happenings = replay(court)
+def test_at_most_one_certificate_an_attempt_and_only_with_its_votes(
+    harness: ClusterHarness,
+) -> None:
+    council, happenings = replay(harness)
 
     for incident in council.incidents.values():
         complete = [
@@ -262,7 +266,7 @@ def test_at_most_one_certificate_an_attempt_and_only_with_its_votes(court: Court
         for attempt in certified:
             certificate = attempt.certificate
             assert certificate is not None
-            assert certificate_rejection_reason(certificate, court.genesis, VERIFIER) == ""
+            assert certificate_rejection_reason(certificate, harness.genesis, VERIFIER) == ""
             assert attempt.chosen is not None
             accepts = attempt.proposals[attempt.chosen].count(AssessmentVerdict.ACCEPT)
             assert accepts >= (4 if certificate.plan.risk == "high" else 3)
@@ -273,9 +277,9 @@ def test_at_most_one_certificate_an_attempt_and_only_with_its_votes(court: Court
 @LAW
 @given(plays)
 def test_repeats_of_an_action_on_one_process_instance_stay_within_the_policy_limit(
-    court: Court,
+    harness: ClusterHarness,
 ) -> None:
-    for incident in court.council.incidents.values():
+    for incident in harness.council.incidents.values():
         certified = [
             action_digest(action)
             for attempt in incident.attempts
@@ -288,10 +292,10 @@ def test_repeats_of_an_action_on_one_process_instance_stay_within_the_policy_lim
 
 @LAW
 @given(plays)
-def test_one_change_at_a_time(court: Court) -> None:
-    council = court.new_council()
+def test_one_change_at_a_time(harness: ClusterHarness) -> None:
+    council = harness.new_council()
     under_way = {IncidentStatus.CERTIFIED, IncidentStatus.UNDOING}
-    for line in court.log:
+    for line in harness.log:
         for happening in council.apply(*line):
             if happening.kind != "certificate":
                 continue
@@ -311,21 +315,21 @@ def test_one_change_at_a_time(court: Court) -> None:
 @given(st.data())
 def test_a_byzantine_agent_alone_gets_no_plan_certified(data: st.DataObject) -> None:
     """Whatever f agents submit, a plan that no honest agent accepts is never certified."""
-    court = Court(probe=False)
-    court.open()
+    harness = ClusterHarness(probe=False)
+    harness.open()
     liar, honest = COMMUNICATION, AGENTS[:4]
-    court.elapse(IncidentStep.PROPOSE)
-    evil = court.propose(restart(pid=666), liar)
+    harness.elapse(IncidentStep.PROPOSE)
+    evil = harness.propose(restart(pid=666), liar)
 
     rng = Random(data.draw(st.integers(0, 1 << 32)))
     for _ in range(data.draw(st.integers(0, 60))):
         if rng.random() < 0.5:
-            court.say(liar, plausible(rng, court, liar))
-        elif court.status() is IncidentStatus.PROPOSED:
+            harness.say(liar, plausible(rng, harness, liar))
+        elif harness.status() is IncidentStatus.PROPOSED:
             agent = rng.choice(honest)
-            court.say(agent, PlanAssessed(CHECKOUT, evil.digest, AssessmentVerdict.REJECT, 0))
+            harness.say(agent, PlanAssessed(CHECKOUT, evil.digest, AssessmentVerdict.REJECT, 0))
 
-    assert all(attempt.body is None for attempt in court.incident.attempts)
+    assert all(attempt.body is None for attempt in harness.incident.attempts)
 
 
 # --- hash seeds -----------------------------------------------------------------------------------
@@ -335,28 +339,28 @@ import sys
 from pathlib import Path
 from engine.core.codec import decode
 from engine.core.types import Signed, Submission
-from tests.court import Court
-from tests.laws.test_council import MIXED
-court = Court(MIXED, probe=True)
+from tests.cluster_harness import ClusterHarness
+from tests.laws.test_state_machine_laws import MIXED
+harness = ClusterHarness(MIXED, probe=True)
 for number, line in enumerate(Path(sys.argv[1]).read_text().split(), 1):
     signed = bytes.fromhex(line)
-    court.council.apply(number, decode(decode(signed, Signed).payload, Submission), signed)
-print(court.council.digest().hex())
+    harness.council.apply(number, decode(decode(signed, Signed).payload, Submission), signed)
+print(harness.council.digest().hex())
 """
 
 
 def test_digest_is_the_same_under_every_hash_seed(tmp_path: Path) -> None:
-    court = Court(MIXED, probe=True)
-    court.run_to_acted(restart())
-    court.worsen()
-    court.elapse(IncidentStep.PROPOSE, *AGENTS)
+    harness = ClusterHarness(MIXED, probe=True)
+    harness.run_to_acted(restart())
+    harness.worsen()
+    harness.elapse(IncidentStep.PROPOSE, *AGENTS)
     for agent, plan in zip(AGENTS, (*PLANS[1:], restart(pid=7), restart(pid=8)), strict=True):
-        digest = court.propose(plan, agent).digest
-        court.assess(agent, proposal=digest)
-    court.recover(*AGENTS[:2])
-    court.probe_says(green=True, held_ms=1)
+        digest = harness.propose(plan, agent).digest
+        harness.assess(agent, proposal=digest)
+    harness.recover(*AGENTS[:2])
+    harness.probe_says(green=True, held_ms=1)
     log = tmp_path / "log"
-    log.write_text("\n".join(signed.hex() for _, _, signed in court.log))
+    log.write_text("\n".join(signed.hex() for _, _, signed in harness.log))
 
     digests = {
         subprocess.run(
@@ -369,4 +373,4 @@ def test_digest_is_the_same_under_every_hash_seed(tmp_path: Path) -> None:
         for seed in ("0", "1", "4711")
     }
 
-    assert digests == {court.council.digest().hex()}
+    assert digests == {harness.council.digest().hex()}

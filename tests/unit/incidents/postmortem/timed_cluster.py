@@ -8,16 +8,16 @@ from engine.agents.stopwatch import Now
 from engine.consensus.ledger.sqlite import SqliteLedger
 from engine.consensus.state_machine import StateEvent
 from engine.core.types import AgentId, AgentProbeReport, AuthorId, Operation, ServiceName
-from tests.court import AGENTS, Court
-from tests.unit.consensus.ledger.notary import Notary
-from tests.unit.incidents.postmortem.clerk import BEGAN_MS, SteppedClock
+from tests.cluster_harness import AGENTS, ClusterHarness
+from tests.unit.consensus.ledger.ledger_writer import Notary
+from tests.unit.incidents.postmortem.incident_ledgers import BEGAN_MS, SteppedClock
 
 HOUR_MS = 3_600_000
 PROBE_EVERY_MS = 2_000
 """Interval between probes, which the agents send in rotation."""
 
 
-class TimedCourt(Court):
+class TimedCluster(ClusterHarness):
     """A test cluster with a clock that starts at ``BEGAN_MS``."""
 
     def __post_init__(self) -> None:
