@@ -151,11 +151,15 @@ class FailureHistory(msgspec.Struct, omit_defaults=True):
         failure = next((it for it in trouble.failures if it.text == text), None)
         if failure is None:
             return trouble
+        # While a confirmed cause lasts, further failures are most likely its effects.
+        is_explained = trouble.cause_status == "confirmed" and trouble.do
         is_for_people = trouble.stage is NotificationStage.PEOPLE and failure.service
         return msgspec.structs.replace(
             trouble,
             title=f"New failure: {failure.text}. Already open: {trouble.title}",
-            do=f"Check {failure.service} first" if is_for_people else trouble.do,
+            do=f"Check {failure.service} first"
+            if is_for_people and not is_explained
+            else trouble.do,
         )
 
     def _is_new(

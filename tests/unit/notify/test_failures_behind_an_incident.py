@@ -7,9 +7,15 @@ import pytest
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import IncidentClosedManually, ManualResolution
 from engine.incidents.views.situation import troubles
-from engine.notify.engine_status import EngineStatusReport, EscalationAlarm, OpenProblem
+from engine.notify.engine_status import (
+    EngineStatusReport,
+    EscalationAlarm,
+    Failure,
+    NotificationStage,
+    OpenProblem,
+)
 from engine.notify.grouping import NotificationGrouper
-from engine.notify.novelty import AlarmCauses
+from engine.notify.novelty import AlarmCauses, FailureHistory
 from engine.notify.summary.impact import ImpactTracker
 from engine.notify.summary.model import UserImpact
 from engine.telemetry.probe_failures import CERTIFICATE_EXPIRED, TIMEOUT
@@ -234,3 +240,18 @@ def test_only_new_log_lines_reopen_an_incident(line: tuple[str, str], goes_on: b
         site.live(90)
 
     assert len(site.incidents) == 1 + goes_on
+
+
+@pytest.mark.parametrize(
+    ("status", "step"), [("confirmed", "Run df"), ("suspected", "Check proxy first")]
+)
+def test_a_new_failure_does_not_replace_the_first_step_for_a_confirmed_cause(status, step) -> None:
+    failure = Failure("proxy probe: HTTP status 500", "proxy")
+    problem = OpenProblem(
+        *("shop/db#1", "db", "The disk is full", NotificationStage.PEOPLE),
+        do="Run df",
+        failures=(failure,),
+        cause_status=status,
+    )
+
+    assert FailureHistory(newest={problem.key: failure.text}).named(problem).do == step
