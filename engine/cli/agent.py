@@ -57,8 +57,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         default=0,
         metavar="N",
         help=(
-            "use the agent's Nth signing key; the number rises each time admin replace-agent "
-            "replaces the agent (default: 0, the original key)"
+            "use the agent's Nth signing key; the number rises each time 'admin "
+            "replace-agent' replaces the agent (default: 0, the original key)"
         ),
     )
     add_renamed_flag(
@@ -128,8 +128,8 @@ def add_serve_arguments(parser: argparse.ArgumentParser) -> None:
         default=0,
         metavar="N",
         help=(
-            "use the agent's Nth signing key; the number rises each time admin replace-agent "
-            "replaces the agent (default: 0, the original key)"
+            "use the agent's Nth signing key; the number rises each time 'admin "
+            "replace-agent' replaces the agent (default: 0, the original key)"
         ),
     )
     parser.set_defaults(word=None, agent=None, within=TIMEOUT_S)

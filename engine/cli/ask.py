@@ -54,7 +54,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     what.add_argument(
         "--change",
         metavar="FILE",
-        help="find the lines of this diff that probably caused the incident; - reads standard input",
+        help="find the lines of this diff that probably caused the incident; use '-' for "
+        "standard input",
     )
     what.add_argument(
         "--line", metavar="TEXT", help="explain what this line from a service's log means"

@@ -74,7 +74,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help=(
             "install Incident Commander as a service that keeps running after logout and "
-            "reboot; undo with admin uninstall"
+            "reboot; undo with 'admin uninstall'"
         ),
     )
     parser.add_argument(

@@ -49,23 +49,22 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="?",
         choices=["set", "alias", "ignore", "call"],
         help=(
-            "change the list of monitored services; see the help of fleet set, fleet alias, "
-            "fleet ignore and fleet call (default: show the list)"
+            "change the list of monitored services; see the help of 'fleet set', 'fleet "
+            "alias', 'fleet ignore' and 'fleet call' (default: show the list)"
         ),
     )
     parser.add_argument(
         "file",
         nargs="?",
         metavar="FILE|SERVICE|NAME",
-        help="name what to act on: a settings file after set, a monitored service after alias "
-        "or call, or a service to ignore after ignore",
+        help="give the settings file for 'fleet set', or the service's name for the other "
+        "subcommands",
     )
     parser.add_argument(
         "name",
         nargs="?",
         metavar="NAME",
-        help="name a second service: after alias, the other name that appears in telemetry; "
-        "after call, the service that receives the requests",
+        help="give the alias for 'fleet alias', or the service that is called for 'fleet call'",
     )
     parser.add_argument(
         "--config",

@@ -47,9 +47,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=address,
         metavar="HOST:PORT",
         help=(
-            "send the command directly to the actuator (the process that executes fixes) at "
-            "this address; of the data directory's files, only genesis.json and charters.json "
-            "are then needed"
+            "bypass the engine, and send the command to the process that executes fixes, at "
+            "this address; needs only genesis.json and charters.json in the data directory"
         ),
     )
     parser.add_argument(

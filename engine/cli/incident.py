@@ -82,12 +82,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     listing.add_argument(
         "--json",
         metavar="FILE",
-        help="write the incident list to FILE as JSON; - means standard output",
+        help="write the incident list to FILE as JSON; use '-' for standard output",
     )
     listing.add_argument(
         "--csv",
         metavar="FILE",
-        help="write the incident list to FILE as CSV; - means standard output",
+        help="write the incident list to FILE as CSV; use '-' for standard output",
     )
     add_ledger_arguments(listing, elsewhere=True)
 
@@ -129,8 +129,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         metavar="DIR",
         help=(
-            "also write the agents' signed decisions (certificates) for the incident to this "
-            "directory; admin verify checks them"
+            "also write the agents' signed decisions (certificates) for the incident to "
+            "this directory; 'admin verify' checks them"
         ),
     )
 

@@ -32,9 +32,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="*",
         metavar="TOKEN",
         help=(
-            "connect this machine to Incident Commander with this join token, printed by node "
-            "add or node token create (default: resume monitoring if this machine has already "
-            "joined)"
+            "connect this machine to Incident Commander with this join token, printed by "
+            "'node add' or 'node token create' (default: resume monitoring if this machine "
+            "has already joined)"
         ),
     )
     parser.add_argument(

@@ -70,8 +70,8 @@ def add_token_arguments(parser: argparse.ArgumentParser) -> None:
         choices=list(Policy),
         default=Policy.OBSERVE,
         help=(
-            "limit fixes on the nodes that join with this token: observe only reports them, "
-            "ask waits for approval, auto runs them (default: observe)"
+            "limit fixes on the nodes that join with this token: 'observe' only reports "
+            "them, 'ask' waits for approval, and 'auto' runs them (default: observe)"
         ),
     )
     create.add_argument(

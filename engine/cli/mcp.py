@@ -27,8 +27,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         choices=("serve", "ask", "tools"),
         default="serve",
         help=(
-            "serve: run the MCP server; ask: query the external MCP servers in your settings "
-            "about an incident; tools: list their tools (default: serve)"
+            "choose an action: 'serve' runs the MCP server, 'ask' queries your external MCP "
+            "servers about an incident, and 'tools' lists their tools (default: serve)"
         ),
     )
     parser.add_argument(
@@ -72,8 +72,8 @@ def add_client_arguments(parser: argparse.ArgumentParser) -> None:
         "action",
         choices=("ask", "tools"),
         help=(
-            "ask: query the external MCP servers in your settings about an incident; tools: "
-            "list their tools and show which ones are used"
+            "choose an action: 'ask' queries your external MCP servers about an incident, "
+            "and 'tools' lists their tools and shows which ones are used"
         ),
     )
     parser.add_argument(

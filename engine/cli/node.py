@@ -92,8 +92,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         choices=list(Policy),
         default=Policy.OBSERVE,
         help=(
-            "limit fixes on the new node: observe only reports them, ask waits for approval, "
-            "auto runs them (default: observe)"
+            "limit fixes on the new node: 'observe' only reports them, 'ask' waits for "
+            "approval, and 'auto' runs them (default: observe)"
         ),
     )
     add_engine_arguments(add)

@@ -102,7 +102,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "invitation",
         nargs="+",
         metavar="INVITATION",
-        help="paste the invitation that access invite printed; added line breaks are ignored",
+        help="paste the invitation that 'access invite' printed; added line breaks are ignored",
     )
     accept.add_argument(
         "--as",

@@ -45,8 +45,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         metavar="LEDGER",
         help=(
-            "export the telemetry that is stored next to this ledger file (a saved audit log, "
-            "such as one from lab drill) instead of an instance's telemetry"
+            "export the telemetry of a past drill: give the ledger file in that drill's "
+            "directory (default: export from a running instance)"
         ),
     )
     parser.add_argument(

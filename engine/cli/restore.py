@@ -24,7 +24,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "file",
         type=Path,
         metavar="FILE",
-        help="restore from this backup file, which admin backup wrote",
+        help="restore from this backup file, which 'admin backup' wrote",
     )
     parser.add_argument(
         "folder", type=Path, metavar="DIR", help="restore into this new data directory"

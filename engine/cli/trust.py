@@ -47,8 +47,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Policy,
         choices=list(Policy),
         help=(
-            "choose how the service's fixes run: observe only reports them, ask waits for "
-            "approval, auto runs them"
+            "choose how the service's fixes run: 'observe' only reports them, 'ask' waits "
+            "for approval, and 'auto' runs them"
         ),
     )
     add_renamed_flag(

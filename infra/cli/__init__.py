@@ -38,7 +38,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--approve",
         default="",
         metavar="DIGEST",
-        help="approve the deployment plan with this hash, which deploy plan printed",
+        help="approve the deployment plan with this hash, which 'deploy plan' printed",
     )
     parser.add_argument(
         "--confirm",
@@ -57,7 +57,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--read-only",
         action="store_true",
         help="preview the AWS changes with read-only credentials; you cannot approve this "
-        "preview (only with deploy plan)",
+        "preview (only with 'deploy plan')",
     )
     parser.add_argument(
         "--orphan",
@@ -72,39 +72,39 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="number",
         type=int,
         metavar="N",
-        help="give the number of an earlier deployment: deploy history shows its events, and "
-        "deploy rollback returns to it",
+        help="give the number of an earlier deployment: 'deploy history' shows its events, "
+        "and 'deploy rollback' returns to it",
     )
     parser.add_argument(
         "--window",
         action="store_true",
-        help="open the 3D window instead of the console (only with deploy screens)",
+        help="open the 3D window instead of the console (only with 'deploy screens')",
     )
     parser.add_argument(
         "--do",
         nargs=argparse.REMAINDER,
         metavar="COMMAND",
         help="run this Incident Commander command against the deployed server instead of "
-        "opening the console; must be the last option (only with deploy screens)",
+        "opening the console; must be the last option (only with 'deploy screens')",
     )
     parser.add_argument(
         "--accept",
         metavar="INVITATION",
-        help="accept this invitation from access invite before connecting to the deployed "
-        "server (only with deploy screens)",
+        help="accept this invitation from 'access invite' before connecting to the deployed "
+        "server (only with 'deploy screens')",
     )
     parser.add_argument(
         "--port",
         type=int,
         metavar="N",
-        help="use this local port for the tunnel to the Incident Commander server on AWS (only "
-        "with deploy screens)",
+        help="use this local port for the tunnel to the Incident Commander server on AWS "
+        "(only with 'deploy screens')",
     )
     parser.add_argument(
         "--print",
         action="store_true",
         help="print the commands that connect to the deployed server instead of running them "
-        "(only with deploy screens)",
+        "(only with 'deploy screens')",
     )
     parser.add_argument(
         "--state", type=Path, metavar="DIR", help="keep the deployment history in this directory"

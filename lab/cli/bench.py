@@ -164,8 +164,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--recordings",
         type=Path,
         metavar="DIR",
-        help="also use the recorded telemetry in this directory as test cases for the ablation "
-        "benchmark, which turns off one detection or diagnosis heuristic at a time",
+        help="add the recorded incidents in this directory to the test cases of the ablation "
+        "benchmark",
     )
     worth.add_argument(
         "--only",
@@ -176,15 +176,14 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     worth.add_argument(
         "--fine",
         action="store_true",
-        help="make the ablation benchmark, which turns off one detection or diagnosis "
-        "heuristic at a time, also turn off each condition inside a heuristic; takes "
-        "about four times as long",
+        help="run the ablation benchmark in more detail, testing single conditions as well "
+        "as whole rules; takes about four times as long",
     )
     worth.add_argument(
         "--quick",
         action="store_true",
-        help="shorten the ablation benchmark: move on to the next detection or diagnosis "
-        "heuristic as soon as one test case gets worse without the current one",
+        help="shorten the ablation benchmark: stop testing a rule as soon as one test case "
+        "needs it",
     )
 
 

@@ -59,9 +59,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="+",
         required=True,
         metavar="FILE",
-        help="read Incident Commander's results from these files, which lab evaluate wrote; if "
-        "you give one file for each of several configurations, cross-validation picks the "
-        "best one (required)",
+        help="score these result files from 'lab evaluate'; among several files, "
+        "cross-validation picks the best (required)",
     )
     parser.add_argument(
         "--with",
@@ -70,17 +69,17 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="+",
         required=True,
         metavar="FILE",
-        help="read the results of the competing methods from these files, which lab evaluate "
-        "--method wrote; each method is labelled with its file name (required)",
+        help="compare with these result files of other methods, from 'lab evaluate --method' "
+        "(required)",
     )
     parser.add_argument(
         "--for",
         dest="purpose",
         choices=MEASURES,
         default="cause",
-        help="choose what to score: cause scores finding the root cause when the fault's start "
-        "time is given, detection scores noticing and diagnosing faults unaided, and "
-        "warnings scores predicting that a resource will run out (default: cause)",
+        help="choose the task to score: 'cause' for diagnosis, 'detection' for detection and "
+        "diagnosis, or 'warnings' for forecasts that a resource runs out (default: "
+        "cause)",
     )
     add_renamed_flag(
         parser,
@@ -88,9 +87,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         dest="signs",
         type=Path,
         metavar="FILE",
-        help="read anomaly scores from these files, which lab evaluate --method anomalies "
-        "wrote, and pick the score that raises an alarm by cross-validation; needs --for "
-        "detection",
+        help="tune the alarm threshold on these result files from 'lab evaluate --method "
+        "anomalies'; needs --for detection",
     )
 
 

@@ -101,10 +101,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--policy",
         action="append",
         choices=RESPONDERS,
-        help="choose what responds to the injected fault: the swarm of agents, fixed if-then "
-        "rules with the same fixes (rulebook), a scripted runbook, a supervisor that only "
-        "restarts, or nothing; repeat the option to compare them (default: swarm; with "
-        "--report, all except rulebook)",
+        help="choose the repair strategy: the swarm of agents, a rulebook of if-then rules, "
+        "a scripted runbook, plain restarts or none; can be repeated (default: swarm; "
+        "with --report, all except rulebook)",
     )
     add_renamed_flag(
         parser,
@@ -146,8 +145,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--report",
         type=Path,
         metavar="DIR",
-        help="compare how well each responder in --policy handles the faults, and write the "
-        "report to this directory as HTML and Markdown; an interrupted comparison resumes",
+        help="write an HTML and a Markdown report to this directory that compares the repair "
+        "strategies; an interrupted comparison resumes",
     )
     add_renamed_flag(
         parser,
@@ -166,7 +165,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         metavar="DIR",
         help="save the metrics, logs and traces of each drill in this directory, so that the "
-        "command lab evaluate can replay them",
+        "command 'lab evaluate' can replay them",
     )
     add_descriptor_option(parser)
 

@@ -76,7 +76,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add(
         "--json",
         metavar="FILE",
-        help="also write the scorecard as JSON; - writes only JSON to stdout",
+        help="write the scorecard as JSON to this file; use '-' to print the JSON instead of "
+        "the table",
     )
     add(
         "--cache",
