@@ -73,7 +73,7 @@ def add_client_arguments(parser: argparse.ArgumentParser) -> None:
         choices=("ask", "tools"),
         help=(
             "choose an action: 'ask' queries your external MCP servers about an incident, "
-            "and 'tools' lists their tools and shows which ones are used"
+            "and 'tools' shows which of their tools Incident Commander may call"
         ),
     )
     parser.add_argument(

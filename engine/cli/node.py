@@ -130,8 +130,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=int,
         default=1,
         help=(
-            "allow the disconnected node to restart the service at most this many times per "
-            "--period; 0 withdraws the permission (default: 1)"
+            "while the node cannot reach the engine, let it restart the named service at "
+            "most this many times per --period; 0 withdraws the permission (default: 1)"
         ),
     )
     add_renamed_flag(

@@ -84,8 +84,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=Path,
         metavar="LEDGER|CERTIFICATE|EVIDENCE",
         help=(
-            "verify the signatures in this file: a ledger (audit log), a certificate or an "
-            "evidence file; dynamodb:TABLE[/CLUSTER] selects a ledger's copy in DynamoDB"
+            "verify this ledger (audit log) or exported signed decision; for a ledger's "
+            "copy in DynamoDB, give dynamodb:TABLE or dynamodb:TABLE/CLUSTER_ID"
         ),
     )
 
