@@ -1,7 +1,7 @@
 # Everything here works on a fresh clone with Python 3.11+ and make; the second call of any target installs nothing.
 
-# pyenv builds Python without its optimisations. If python3 is such a build, the system's own of the same version is
-# taken where there is one: it needs a fifth less processor time. `make clean venv PYTHON=python3` insists.
+# pyenv builds Python without optimisations. If python3 is such a build, make uses the system's Python of the same
+# version, which needs 20 % less CPU time. To use your own build, run `make clean venv PYTHON=python3`.
 PYTHON ?= $(shell quicker=$$(python3 -c 'import sysconfig as it; \
 	"--enable-optimizations" in (it.get_config_var("CONFIG_ARGS") or "") or print("/usr/bin/python" + it.get_python_version())'); \
 	test -n "$$quicker" && $$quicker -c 'import ensurepip, sys; sys.exit(sys.version_info.releaselevel != "final")' 2>/dev/null && \
@@ -10,29 +10,29 @@ VENV := .venv
 BIN := $(VENV)/bin
 SOURCE := engine controlroom chaos infra lab main.py incident_commander.py
 CHECKED := $(SOURCE) hatch_build.py tests
-# What Qt and VTK need of Debian or Ubuntu, beside their wheels, to show a window on a screen that is none.
+# The Debian or Ubuntu packages that Qt and VTK need to show a window on a virtual screen.
 SCREEN := xvfb libgl1 libegl1 libgl1-mesa-dri libopengl0 libxkbcommon-x11-0 libxcb-cursor0 libxcb-icccm4 libxcb-image0 \
 	libxcb-keysyms1 libxcb-randr0 libxcb-render-util0 libxcb-shape0 libxcb-xfixes0 libxcb-xinerama0 libxcb-xkb1
 # The real servers that the telemetry adapters are tested against.
 SERVERS := prometheus prometheus-alertmanager
 PIN_EXTRAS := shop dev window aws deploy meaning
 EVERYTHING := $(VENV)/.everything
-# Quick, and it compiles nothing; where only pip was told of an index, pip does it.
+# Installs quickly, without compiling. pip is used if only pip is configured with a package index.
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check --require-hashes --no-compile
 # This variable is meant for read-only directories. With it, each process would recompile every module that it imports.
 unexport PYTHONDONTWRITEBYTECODE
 install = $(BIN)/uv pip install --quiet --python $(BIN)/python --require-hashes $(1) || $(PIP) $(1)
-# A tenth of the CDK's library is used. Compiled, it is imported in 0.6 s of processor time instead of 4.7, and the
-# emulator is up after 0.3 instead of 1.8.
+# Precompiles the tenth of the CDK library that is used. Its import then takes 0.6 s of CPU time instead of 4.7 s, and
+# the AWS emulator starts in 0.3 s instead of 1.8 s.
 define compile
 $(BIN)/python -c 'from infra.tools import use_bundled_node; use_bundled_node(); import boto3, infra.cdk_app, ministack.app'
 @$(BIN)/python -m compileall -q $(VENV)/lib/python3.*/site-packages/ministack
 endef
-# What reaches every line and branch of the consensus core.
+# The tests that cover every line and branch of the consensus core.
 CORE_TESTS := $(wildcard tests/unit/consensus/test_*.py) tests/scripts $(patsubst %,tests/simulator/test_scenarios_%.py,epochs faults restored view_change)
-# Whole clusters under 1,000 seeds of faults.
+# Simulations of whole clusters, with 1,000 random seeds for the faults.
 STORMS := tests/simulator/test_storms.py
-# What only computes, and knows no deadline: the storms, agents in virtual time, laws, blueprints.
+# CPU-bound tests without deadlines: simulations, agents in virtual time, property tests and CDK stacks.
 PURE_FOLDERS := simulator laws unit/agents unit/consensus/state_machine unit/analysis/detection unit/analysis/diagnosis \
 	unit/evaluation unit/remediation/kubernetes unit/core/stats
 HAVE_DEADLINES := laws/test_message_limits unit/agents/test_probe_evidence unit/agents/test_agent_process unit/evaluation/test_command
@@ -59,7 +59,7 @@ inspect: $(VENV)/.base
 connect: $(VENV)/.base
 	@exec $(BIN)/python main.py connect
 
-# A live incident in the 3D window: closing it ends everything.
+# Shows a live incident in the 3D window. Closing the window stops the demo.
 window: $(VENV)/.window
 	@exec $(BIN)/python main.py demo --drill demo --window --plain
 
@@ -85,7 +85,7 @@ test-tier: $(EVERYTHING) screen coverage
 		LIVE="$(LIVE)" COMPUTING_MARKS="$(COMPUTING_MARKS)" || code=$$?; exit $$code
 
 # Two files run at a time, but only one fleet with agents (marker `world`): two of those starve each other on two cores.
-# The CDK's own validator takes seconds to start; tests/aws/test_assembly.py has had it read the same blueprints.
+# The CDK's validator takes seconds to start, and tests/aws/test_assembly.py already runs it on the same stacks.
 test-fleet: export CDK_VALIDATION := false
 test-fleet: export NODE_COMPILE_CACHE := $(CURDIR)/build/node
 test-fleet: $(EVERYTHING)
@@ -100,20 +100,20 @@ full-tools:
 	test "$$(id -u)" = 0 || { echo "make test-full creates namespaces and needs root. Run it with sudo." >&2; exit 1; }; \
 	test -z "$$missing" || { echo "make test-full needs programs that are not installed:" $$missing >&2; exit 1; }
 
-# What takes long with a real systemd, Docker and Compose, each in namespaces of its own: needs root and them installed.
+# The slow tests with real systemd, Docker and Compose, each in its own namespaces. They need root and those programs.
 test-orchestrators: $(EVERYTHING)
 	@$(BIN)/python -m pytest -m orchestrator tests/fleet
 
-# Changes the cluster of kubectl's current context, in a namespace of its own; IMAGES="a:1 a:2" where it has a registry of its own.
+# Tests on the cluster of kubectl's current context, in a separate namespace. With a private registry, set IMAGES="a:1 a:2".
 test-kubernetes: $(EVERYTHING)
 	@TEST_KUBERNETES=1 $(BIN)/python -m pytest tests/fleet/test_real_cluster.py
 
-# Builds the image and runs it beside others: needs root, and Docker installed. BASE=debian makes the image below it, where no
-# registry of images is reached; that needs debootstrap.
+# Builds the image and tests it with other containers. It needs root and Docker. If no image registry is reachable,
+# BASE=debian builds the base image with debootstrap.
 test-images: $(EVERYTHING)
 	@TEST_IMAGE_BASE=$(or $(BASE),registry) $(BIN)/python -m pytest tests/images
 
-# Each may wait long for a processor.
+# These tests run at idle priority, so each may wait long for a CPU.
 test-computing: $(EVERYTHING)
 	@mkdir -p build
 	@$(BIN)/python -m tests.idle $(BIN)/python -m pytest $(COMPUTING) -m "$(COMPUTING_MARKS)" -n 2 --dist worksteal --timeout=2400 \
@@ -123,7 +123,7 @@ test-computing: $(EVERYTHING)
 test-storms: $(EVERYTHING)
 	@$(BIN)/python -m pytest $(STORMS) -n 2 --timeout=2400
 
-# Part of `test`, in which these tests run only once: fails below 100 %, and nothing can be excluded from that.
+# Part of `make test`, which runs these tests only here. It fails below 100 % coverage, and nothing can be excluded.
 coverage: $(EVERYTHING)
 	@mkdir -p build
 	@echo "== the consensus core: every line, every branch"
@@ -144,14 +144,14 @@ screen:
 	echo "installing "$$missing; \
 	apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends $$missing >/dev/null
 
-# All of them, whatever one of them says; fails where one has missed an aim.
+# Runs all benchmarks, even if one fails. The target fails if a benchmark misses its aim.
 bench: $(VENV)/.base
-	@mkdir -p build; missed=""; for subject in $$($(BIN)/python main.py bench --list); do \
+	@mkdir -p build; missed=""; for subject in $$($(BIN)/python main.py lab bench --list); do \
 		echo "== bench $$subject"; \
-		$(BIN)/python main.py bench $$subject --json build/bench-$$subject.json || missed="$$missed $$subject"; \
+		$(BIN)/python main.py lab bench $$subject --json build/bench-$$subject.json || missed="$$missed $$subject"; \
 	done; $(MAKE) --no-print-directory bench-night || missed="$$missed night"; test -z "$$missed" || { echo "an aim was missed:$$missed" >&2; exit 1; }
 
-# Every fault that a fleet of its own is proved with, one after another; a run that was cut off goes on where it ended.
+# Runs the series of faults and the soak tests. An interrupted run resumes where it stopped.
 bench-night: $(EVERYTHING)
 	@echo "== a night of faults"
 	@$(BIN)/python -m pytest -m night tests/fleet/test_post_office.py tests/fleet/test_composed_office.py tests/fleet/test_cluster_night.py tests/fleet/test_soak.py \
@@ -162,11 +162,11 @@ bench-night: $(EVERYTHING)
 scorecard: $(VENV)/.base
 	@exec $(BIN)/python main.py lab scorecard $(FLEETS) $(if $(SCENES),--scenario $(SCENES)) $(SCORECARD_FLAGS)
 
-# The pictures of the 3D window in the documentation; needs no screen.
+# Renders the screenshots in the documentation. It needs no display.
 screenshots: $(VENV)/.window
-	$(BIN)/python main.py screenshots
+	$(BIN)/python main.py lab screenshots
 
-# Two at a time: the two type checkers take a core each, and nearly all of the time.
+# Runs two checks at a time, because the two type checkers need one core each and most of the time.
 check: $(EVERYTHING)
 	@$(MAKE) --no-print-directory --jobs=2 --output-sync=target $(CHECKS)
 
@@ -179,7 +179,7 @@ check-lint:
 check-mypy:
 	@echo "== mypy --strict" && $(BIN)/mypy
 
-# It keeps no cache and takes one to two minutes: what has passed is read again once its names or its contents change.
+# basedpyright has no cache and takes minutes, so it runs again only if a file's name or content has changed.
 check-basedpyright:
 	@mkdir -p build; \
 	now=$$(find $(SOURCE) pyproject.toml requirements -type f -not -name '*.pyc' -print0 | LC_ALL=C sort -z | \
@@ -211,7 +211,7 @@ $(VENV)/.made:
 	@$(PIP) --requirement requirements/uv.txt
 	@touch $@
 
-# What every process of a run imports is compiled now, and not by ten of them at once.
+# Compiles the modules now, so that the ten processes of an instance do not all compile them at the first start.
 $(VENV)/.base: requirements/shop.txt $(VENV)/.made
 	@echo "installing $< (once)"
 	@UV_COMPILE_BYTECODE=1 $(call install,--requirement $<)
@@ -231,7 +231,7 @@ $(EVERYTHING): $(PIN_EXTRAS:%=requirements/%.txt) requirements/little-model.txt 
 
 # Keeps the pinned versions that still fit; `make pins UPGRADE=--upgrade` takes the newest of everything.
 # All extras are resolved together first and constrain each file, so that any file can be installed over any other.
-# Later ones of huggingface-hub need a package by the kind of processor, and for some kinds PostgreSQL has no wheel.
+# Later versions of huggingface-hub depend on the CPU architecture, and for some architectures PostgreSQL has no wheel.
 pins: $(VENV)/.made
 	@set -e; mkdir -p build; cat requirements/*.txt > build/pins.txt; \
 	echo "huggingface-hub<0.32" > build/limits.txt; \
