@@ -438,7 +438,8 @@ def _suggested_actions(
         yield from _plan(proposal, resources, council)
         if stage is NotificationStage.ASKS:
             yield NotificationField(
-                FieldLabel.NEXT_STEP, f"run {CONSOLE}, then press a to approve or r to reject"
+                FieldLabel.NEXT_STEP,
+                f"press a to approve or r to reject in the console. To open it, run {CONSOLE}",
             )
         else:
             service = proposal.plan.actions[0].service
