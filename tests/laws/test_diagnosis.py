@@ -162,7 +162,7 @@ def test_every_process_comes_to_the_same_diagnosis_to_the_last_digit() -> None:
     code = (
         "from tests.laws.test_diagnosis import *\n"
         "for kind in ('slow', 'way', 'failing', 'mute'):\n"
-        "    print(found_in(history(Trouble('pay', kind), 7)).ranking)"
+        "    print(found_in(history(ServiceFailure('pay', kind), 7)).ranking)"
     )
     said = {
         subprocess.run(
