@@ -122,8 +122,8 @@ def format_finding(finding: DoctorFinding, *, plain: bool) -> str:
     glyph = "" if plain else f"{finding.status.glyph} "
     # The detail contains untrusted text from services, tools and files.
     line = f"{glyph}{finding.status.word:<9}{finding.name:<16} {one_line(finding.detail)}"
-    mend = f"{'':{len(glyph)}}{'fix:':<9}{one_line(finding.mend)}"
-    return mask_url_passwords(f"{line}\n{mend}" if finding.mend else line)
+    hint = f"{'':{len(glyph)}}{'fix:':<9}{one_line(finding.mend)}"
+    return mask_url_passwords(f"{line}\n{hint}" if finding.mend else line)
 
 
 def examine() -> Iterator[DoctorFinding]:
@@ -146,14 +146,14 @@ def _python() -> DoctorFinding:
     version = platform.python_version()
     if (3, 11) <= sys.version_info < (3, 15):
         return DoctorFinding("Python", DoctorStatus.OK, version)
-    mend = "make clean && make venv PYTHON=python3.11"
+    hint = "make clean && make venv PYTHON=python3.11"
     if INSTALLED:
-        mend = (
+        hint = (
             "reinstall with a supported Python: uvx --python 3.11, or pipx install --python "
             "python3.11"
         )
     return DoctorFinding(
-        "Python", DoctorStatus.MISSING, f"found {version}, but 3.11 to 3.14 is required", mend
+        "Python", DoctorStatus.MISSING, f"found {version}, but 3.11 to 3.14 is required", hint
     )
 
 
@@ -162,8 +162,8 @@ def _packages() -> DoctorFinding:
     absent = missing(packages)
     if not absent:
         return DoctorFinding("base packages", DoctorStatus.OK, f"{len(packages)} found")
-    mend = install_command() if INSTALLED else f"make venv && .venv/bin/python {COMMAND} doctor"
-    return DoctorFinding("base packages", DoctorStatus.MISSING, ", ".join(absent), mend)
+    hint = install_command() if INSTALLED else f"make venv && .venv/bin/python {COMMAND} doctor"
+    return DoctorFinding("base packages", DoctorStatus.MISSING, ", ".join(absent), hint)
 
 
 def _check_demo() -> Iterator[DoctorFinding]:
@@ -218,8 +218,8 @@ def _check_temp_dir() -> DoctorFinding:
                 listener.bind(str(Path(folder) / "a.sock"))
             free_mb = shutil.disk_usage(folder).free // 1_000_000
     except OSError as error:
-        mend = "export TMPDIR=DIR (a writable directory with a short path)"
-        return DoctorFinding("temp directory", DoctorStatus.MISSING, f"{place}: {error}", mend)
+        hint = "export TMPDIR=DIR (a writable directory with a short path)"
+        return DoctorFinding("temp directory", DoctorStatus.MISSING, f"{place}: {error}", hint)
     return DoctorFinding("temp directory", DoctorStatus.OK, f"{place}, {free_mb} MB free")
 
 
@@ -242,9 +242,9 @@ def _extra(extra: str, purpose: str, packages: tuple[str, ...]) -> DoctorFinding
     absent = missing(packages)
     if not absent:
         return DoctorFinding(purpose, DoctorStatus.OK, "installed")
-    mend = f".venv/bin/python -m pip install --require-hashes -r requirements/{extra}.txt"
+    hint = f".venv/bin/python -m pip install --require-hashes -r requirements/{extra}.txt"
     if INSTALLED:
-        mend = install_command((extra,))
+        hint = install_command((extra,))
     return DoctorFinding(
-        purpose, DoctorStatus.OPTIONAL, f"not installed: {', '.join(absent)}", mend
+        purpose, DoctorStatus.OPTIONAL, f"not installed: {', '.join(absent)}", hint
     )

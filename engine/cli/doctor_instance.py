@@ -50,8 +50,8 @@ def examine_instance(root: Path) -> Iterator[DoctorFinding]:
     """
     state, why = asyncio.run(read_state(EngineLocator(root)))
     if state is None:
-        mend = f"{COMMAND} serve engine --data-dir {root}"
-        yield DoctorFinding("engine", DoctorStatus.MISSING, f"{root}: {why or 'no response'}", mend)
+        hint = f"{COMMAND} serve engine --data-dir {root}"
+        yield DoctorFinding("engine", DoctorStatus.MISSING, f"{root}: {why or 'no response'}", hint)
         return
     now_ms = time.time_ns() // 1_000_000
     yield from (_source(row, now_ms) for row in state.sources.values())
@@ -111,14 +111,14 @@ def _source(row: SourceRow, now_ms: int) -> DoctorFinding:
     spoke = f"{_ago(now_ms - row.spoke_ms)}, {row.taken:,} received" if row.spoke_ms else "never"
     left_out = f", {row.left_out:,} dropped" if row.left_out else ""
     why = f": {row.why}" if row.why else ""
-    mend = (
+    hint = (
         f"if the name belongs to one of your services: {COMMAND} fleet alias SERVICE NAME"
         # An engine of an earlier release uses the second phrase.
         if UNKNOWN_SERVICE_MESSAGE in row.why or "is no service of the manifest" in row.why
         else ""
     )
     return DoctorFinding(
-        "source", STATUSES[row.health], f"{source_label(row.name):<28} {spoke}{left_out}{why}", mend
+        "source", STATUSES[row.health], f"{source_label(row.name):<28} {spoke}{left_out}{why}", hint
     )
 
 
@@ -199,18 +199,18 @@ def _single_points_of_failure(state: ScreenState, paths: DataPaths) -> Iterator[
             "redundancy", DoctorStatus.OK, "the agents keep a quorum if any one machine fails"
         )
         return
-    mend = (
+    hint = (
         f"{COMMAND} node spread"
         if len(places) >= swarm.n
         else f"add {swarm.n - len(places)} more nodes, then run: {COMMAND} node spread"
     )
     if len(buses) < REDUNDANT_BUS_SERVERS:
-        mend += "; for three bus servers, run node join --bus HOST:PORT on two nodes"
+        hint += "; for three bus servers, run node join --bus HOST:PORT on two nodes"
     yield DoctorFinding(
         "redundancy",
         DoctorStatus.WARN,
         f"single points of failure for all decisions: {', '.join(named)}",
-        mend,
+        hint,
     )
 
 

@@ -397,6 +397,6 @@ async def _keep_open(door: Callable[[], AbstractAsyncContextManager[object]], po
                 raise
         if not is_told:
             is_told = True
-            mend = "stop the process that uses the port, or change port in [ingest]"
-            log.warning("door_is_taken", port=port, mend=mend)
+            hint = "stop the process that uses the port, or change port in [ingest]"
+            log.warning("door_is_taken", port=port, mend=hint)
         await asyncio.sleep(BIND_RETRY_S)

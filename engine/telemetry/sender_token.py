@@ -39,11 +39,11 @@ def agent_token(paths: DataPaths, agent: str) -> str:
 
 def _in_environment(variable: str) -> str:
     token = os.environ.get(variable, "").strip()
-    mend = f"run: export {variable}=$(openssl rand -hex 32)"
+    hint = f"run: export {variable}=$(openssl rand -hex 32)"
     if not token:
-        raise Malformed(f"[ingest]: the environment variable {variable} is not set; {mend}")
+        raise Malformed(f"[ingest]: the environment variable {variable} is not set; {hint}")
     if len(token) < TOKEN_BYTES or not (token.isascii() and token.isprintable()) or " " in token:
         raise Malformed(
-            f"[ingest]: {variable} must hold a token of at least {TOKEN_BYTES} characters; {mend}"
+            f"[ingest]: {variable} must hold a token of at least {TOKEN_BYTES} characters; {hint}"
         )
     return token

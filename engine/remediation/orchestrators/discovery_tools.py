@@ -29,8 +29,8 @@ class DiscoveryTool(NamedTuple):
 
 def missing(tool: DiscoveryTool) -> DiscoveryResult:
     """Return the result for a missing tool, with an install command if this machine needs it."""
-    mend = f"sudo apt-get install {tool.package}" if tool.needed_by.exists() else ""
-    return DiscoveryResult(tool.asks, False, f"{tool.name} is not installed", mend)
+    hint = f"sudo apt-get install {tool.package}" if tool.needed_by.exists() else ""
+    return DiscoveryResult(tool.asks, False, f"{tool.name} is not installed", hint)
 
 
 async def query_or_explain(tool: DiscoveryTool, *words: str) -> ToolOutput | DiscoveryResult:

@@ -111,18 +111,18 @@ async def discover_workloads(
         items += await cluster.nodes()
     services = inventory.services({"items": items}, context, maps)
     if not services and complaint.strip():
-        said, mend = explain_kubectl_error(complaint, context)
+        said, hint = explain_kubectl_error(complaint, context)
         if cluster.looked_in:
-            said, mend = f"{said} in {' or '.join(cluster.looked_in)}; {_UNLISTED}", _NAMESPACE_HINT
-        return DiscoveryResult("kubernetes", False, f"{context.name}: {said}", mend)
+            said, hint = f"{said} in {' or '.join(cluster.looked_in)}; {_UNLISTED}", _NAMESPACE_HINT
+        return DiscoveryResult("kubernetes", False, f"{context.name}: {said}", hint)
     if not services:
         names = ", ".join(namespaces or cluster.looked_in) or "any namespace that you can read"
-        said, mend = f"{context.account}: no services found in {names}", ""
+        said, hint = f"{context.account}: no services found in {names}", ""
         if cluster.looked_in:
-            said, mend = f"{said}; {_UNLISTED}", _NAMESPACE_HINT
-        return DiscoveryResult("kubernetes", True, said, mend)
+            said, hint = f"{said}; {_UNLISTED}", _NAMESPACE_HINT
+        return DiscoveryResult("kubernetes", True, said, hint)
     places = {str(it.resource["namespace"]) for it in services}
-    may, mend = await cluster.rights(services)
+    may, hint = await cluster.rights(services)
     beside = f"; skipped: {', '.join(sorted(left_out))}" if left_out else ""
     if cluster.unseen:
         beside += (
@@ -134,11 +134,11 @@ async def discover_workloads(
     # Ignore denials in namespaces where nothing was found, which belong to other teams.
     refused = [it for it in parse_denials(complaint) if it.place in places.union(namespaces)]
     if refused:
-        said, mend = describe_denials(refused, context)
+        said, hint = describe_denials(refused, context)
         beside += f"; {said}"
     found = f"{pluralize(len(services), 'service')} in {pluralize(len(places), 'namespace')}"
     return DiscoveryResult(
-        "kubernetes", True, f"{context.account}: {found}; {may}{beside}", mend, services
+        "kubernetes", True, f"{context.account}: {found}; {may}{beside}", hint, services
     )
 
 

@@ -218,8 +218,8 @@ class WorkloadReader:
         An empty reason marks the data as readable, so that the next failure is logged again.
         """
         if why and name not in self._unread:
-            mend = f"{COMMAND} connect --print-permissions"
-            log.warning("cluster_unread", what=name, why=why, mend=mend)
+            hint = f"{COMMAND} connect --print-permissions"
+            log.warning("cluster_unread", what=name, why=why, mend=hint)
         (self._unread.add if why else self._unread.discard)(name)
 
 
