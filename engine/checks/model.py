@@ -36,7 +36,7 @@ class Check(msgspec.Struct, frozen=True, kw_only=True):
     """The definition of one check. The reference page is generated from these."""
 
     id: str
-    """A name that never changes, of the form ``subject.condition``, such as ``disk.space``."""
+    """A name that never changes, of the form ``subject.condition``, such as ``disk.full``."""
     title: str
     """The condition as a short sentence, such as "A filesystem is full or filling up"."""
     why: str

@@ -49,7 +49,7 @@ async def run_checks(
         partial(
             machine_collectors,
             config=settings.checks,
-            credentials_dir=paths.actuator / "credentials",
+            credentials_dir=paths.credentials,
             synthetic=synthetic_inputs(paths, manifest, settings),
             traffic=TrafficInputs(access_streams, log_files, manifest.objective.latency_ms),
         ),
