@@ -29,6 +29,8 @@ from engine.incidents.backtest.responses import (
 )
 from engine.telemetry.adapters.prometheus_api import REFUSALS, headers_of, requires_tenant
 from engine.telemetry.adapters.prometheus_settings import PrometheusConfig
+from engine.telemetry.context import ChangeEvent
+from engine.telemetry.promql.model import LeftOut, PastFinding
 
 __all__ = ["DownloadedHistory", "download_history"]
 
@@ -64,6 +66,16 @@ class DownloadedHistory(NamedTuple):
     calls: tuple[tuple[str, str], ...]
     unanswered: tuple[str, ...]
     """The queries that failed for at least part of the time range."""
+    findings: tuple[PastFinding, ...] = ()
+    """The warnings and critical findings that the exporters' metrics show, oldest first."""
+    releases: tuple[ChangeEvent, ...] = ()
+    """A ``deploy`` event for each change of a service's image tag or version, oldest first."""
+    left_out: tuple[LeftOut, ...] = ()
+    """The server's data that was not used."""
+    entries: tuple[str, ...] = ()
+    """The services that receive users' requests from an ingress controller, if there is one."""
+    kinds: tuple[tuple[str, str], ...] = ()
+    """The services that are data stores, each with its kind: ``postgres``, ``mysql`` or ``redis``."""
 
 
 DownloadProgressCallback = Callable[[int, int, float], None]

@@ -1,0 +1,31 @@
+"""The results of reading a Prometheus server, other than its time series. No I/O."""
+
+from typing import NamedTuple
+
+from engine.checks.model import CheckFinding
+
+REQUESTS, ERRORS, LATENCY = "requests", "errors", "latency_seconds"
+"""The names of a service's request rate, failure rate and mean latency, whichever library reports them."""
+CLIENT_ERRORS, CLIENT_LATENCY = "client_errors", "client_latency_seconds"
+"""The failure rate and mean latency of a service's calls. A series adds ``.to.CALLEE`` to the name."""
+
+
+class LeftOut(NamedTuple):
+    """Data on a Prometheus server that is not used, with the reason."""
+
+    what: str
+    reason: str
+
+    def __str__(self) -> str:
+        """Return the data and the reason as one sentence."""
+        return f"{self.what}: {self.reason}."
+
+
+class PastFinding(NamedTuple):
+    """A check's finding from exporter metrics, and the period in which it kept one severity."""
+
+    finding: CheckFinding
+    """The finding at the start of the period. ``preexisting`` is set if the data begins with it."""
+    from_s: float
+    to_s: float
+    """The time of the last sample that showed the finding."""
