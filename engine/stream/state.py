@@ -497,7 +497,7 @@ class ScreenState(msgspec.Struct, frozen=True):
     questions: dict[str, QuestionRow] = {}
     """The open prompts about unknown names in the telemetry, by name, in the order to be asked."""
     beside: dict[str, IncidentRow] = {}
-    """Up to 8 other open incidents, by key. Each may have its own plan that awaits approval."""
+    """The other open incidents, by key. Each may have its own plan that awaits approval."""
     nodes: dict[str, NodeRow] = {}
     """The hosts of the swarm by name. The engine's own host is named ``engine``."""
     warnings: dict[str, WarningRow] = {}

@@ -6,6 +6,7 @@ from engine.agents.scope import causes_of, initial_services, joined_subjects
 from engine.agents.suppression import restart_block_reason
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, voting
+from engine.consensus.state_machine.incident_opening import MAX_DECLARED, MAX_OPEN_INCIDENTS
 from engine.consensus.state_machine.state import (
     OPERATOR_OWNED_STATUSES,
     IncidentLifecycleState,
@@ -30,7 +31,8 @@ from engine.stream.findings import ShownFinding
 from engine.stream.state import IncidentRow
 from engine.telemetry.sliding_window import SlidingWindow
 
-MAX_OTHER_INCIDENTS = 8
+MAX_OTHER_INCIDENTS = MAX_OPEN_INCIDENTS + MAX_DECLARED
+"""Every incident that the state machine can keep open has a row."""
 LINGER_MS = 600_000
 """How long a closed incident stays on screen: ten minutes."""
 LINGER_UNFOUNDED_MS = 15_000
@@ -85,7 +87,7 @@ def incident_to_show(
 def other_open_incidents(
     shown: IncidentLifecycleState | None, council: IncidentStateMachine
 ) -> list[IncidentLifecycleState]:
-    """Return the open incidents other than the displayed one, oldest first, up to the display limit."""
+    """Return the open incidents other than the displayed one, oldest first."""
     return [
         it
         for it in council.open_incidents

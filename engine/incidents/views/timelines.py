@@ -51,7 +51,7 @@ MAX_BATCHES = 50
 MAX_PENDING_EVENTS = 65_536
 """Maximum number of events waiting to be sent. It equals the stream's own limit."""
 MAX_INCIDENTS = 8
-"""Maximum number of incidents whose timelines are kept."""
+"""Maximum number of closed incidents whose timelines are kept, in addition to the open ones."""
 MAX_OPERATIONS = 12
 """Maximum number of operations listed for one batch. The rest are only counted."""
 _SHOWN_BY_EFFECT = frozenset({"certified", "elapsed", "probed", "acted on", "requested"})
@@ -100,7 +100,7 @@ class IncidentTimelines:
             council: The state machine.
             resources: The services' resource bindings.
             after: The current log position, if ``council`` has already applied entries.
-            most: The maximum number of incidents whose timelines are kept.
+            most: The maximum number of closed incidents whose timelines are kept.
             is_dated: Whether entries arrive with their final times, which need no correction.
         """
         self._is_dated = is_dated
@@ -309,8 +309,11 @@ class IncidentTimelines:
             return []
         if key not in self._timelines:
             self._timelines[key] = deque(maxlen=MAX_ENTRIES)
-            while len(self._timelines) > self._most:
-                self._forget(next(iter(self._timelines)))
+            # An open incident keeps its timeline. The state machine limits how many are open.
+            kept = {key, *(it.key for it in self._council.open_incidents)}
+            closed = [it for it in self._timelines if it not in kept]
+            for old in closed[: max(0, len(closed) + 1 - self._most)]:
+                self._forget(old)
         return [self._timelines[key]]
 
     def _forget(self, key: IncidentKey) -> None:

@@ -52,6 +52,7 @@ from engine.stream.wire import StateSnapshot, decode_from_server, encode_message
 from engine.telemetry.sliding_window import SlidingWindow
 from tests.cluster_harness import (
     AGENTS,
+    ANOMALY,
     CHECKOUT,
     COMMUNICATION,
     DETECTION,
@@ -503,3 +504,17 @@ def test_the_newest_note_is_in_the_report_for_the_notifier() -> None:
 
     assert (problem.note, problem.note_entry) == ("alice: restoring the backup", 3)
     assert problem.since_ms
+
+
+def test_every_open_incident_has_a_row_with_its_start_time() -> None:
+    watched = Watched()
+    subjects = [MANIFEST.objective.subject, "customers", *(it.name for it in MANIFEST.service)]
+    for subject in subjects:
+        key = watched.council.next_key(subject)
+        watched.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
+        watched.say(PREDICTION, IncidentCorroborated(key, (ANOMALY,)))
+
+    rows = [watched.row, *watched.state.beside.values()]
+
+    assert len(rows) == len(subjects) > 9
+    assert all(it.opened_ms for it in rows)
