@@ -11,7 +11,7 @@ from engine.config.loader import EngineSettings
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.state import IncidentLifecycleState
 from engine.core.codec import Malformed
-from engine.core.types import IncidentKey
+from engine.core.types import HypothesisEvidence, IncidentKey
 from engine.incidents.detail_recorder import DetailRecorder
 from engine.incidents.state_history import StateHistory, read_between
 from engine.incidents.views import Projection
@@ -20,9 +20,13 @@ from engine.incidents.views.gaps import ConfiguredMonitoring, gap_rows
 from engine.incidents.views.hosts import host_rows
 from engine.incidents.views.log_tail import LogTails
 from engine.incidents.views.service_details import service_details
-from engine.incidents.views.summaries import closed_incident_summary, open_incident_summary
+from engine.incidents.views.summaries import (
+    cause_from_log_line,
+    closed_incident_summary,
+    open_incident_summary,
+)
 from engine.incidents.views.trends import SPAN_MS, TrendRecorder
-from engine.notify.summary.builder import SummaryContext, build_summary
+from engine.notify.summary.builder import SummaryContext, build_summary, suspects_of
 from engine.notify.summary.impact import ImpactTracker
 from engine.notify.summary.model import IncidentSummary
 from engine.stream.changes import ShownChange
@@ -127,13 +131,21 @@ class ScreenData:
         """Return the notifications' summary or, until that has caught up, one from the ledger."""
         known = self._summaries.get(incident.key)
         if known is not None and known.is_over == incident.status.is_closed:
-            return known
+            if known.is_over or known.suspects:
+                return known
+            # A fix must not appear beside "cause unknown" because the summary is a moment older.
+            texts = self._projection.findings.get(incident.key, ())
+            suspects = suspects_of(incident, self._machine, self._logged_cause, texts)
+            return replace(known, suspects=tuple(suspects))
         if incident.status.is_closed:
             findings = self._projection.findings.get(incident.key, ())
             context = SummaryContext(row.opened_ms, row.closed_ms, findings=findings)
             return build_summary(incident, self._machine, context)
         opened_ms = self._projection.story.opened_ms
         return open_incident_summary(incident, self._machine, self._window, opened_ms, None)
+
+    def _logged_cause(self, evidence: HypothesisEvidence) -> str | None:
+        return cause_from_log_line(self._window, evidence)
 
 
 def _configured(settings: EngineSettings | None) -> ConfiguredMonitoring | None:

@@ -314,6 +314,7 @@ def describe_hypothesis(
     # Prefer the first line with a known cause; otherwise use the first line.
     line, told = next((it for it in lines if it[1]), lines[0] if lines else ("", ""))
     complaints = (one.template for one, _ in believed if one.signal.kind is SignalKind.EVENTS)
+    spec = council.manifest.spec(it.service) if council is not None else None
     return SuspectedCause(
         service=it.service,
         kind=it.kind,
@@ -325,6 +326,7 @@ def describe_hypothesis(
         complaint=next(complaints, ""),
         change_kind=_blamed_kind(it, council),
         is_requested_undo=_is_requested_undo(it, council),
+        is_stateful=spec is not None and spec.stateful,
     )
 
 

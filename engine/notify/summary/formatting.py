@@ -25,6 +25,7 @@ from engine.notify.summary.model import (
 )
 from engine.notify.summary.phrases import (
     CAUSE_PHRASES,
+    CLIENT_LOGIN_PHRASE,
     DATABASE_LOGIN_PHRASE,
     FAULT_PHRASES,
     in_tense,
@@ -76,8 +77,11 @@ def capitalize_first(text: str) -> str:
 def logged_cause_id(cause: SuspectedCause) -> str:
     """Return the ID of the cause found in the service's log, such as ``disk-full``.
 
-    Return "" if the diagnosed fault kind, such as a bad deployment, is more informative.
+    Return "" if the diagnosed fault kind, such as a bad deployment, is more informative, or if the
+    orchestrator says why the service hangs.
     """
+    if cause.kind is FaultKind.HANG and cause.complaint and cause.finding is None:
+        return ""
     return "" if cause.kind in _SPECIFIC_FAULT_KINDS and cause.finding is None else cause.told
 
 
@@ -94,7 +98,7 @@ def broke(cause: SuspectedCause, *, over: bool, release: str = "") -> str:
         return f"{cause.service} was stopped and not started again"
     phrase = CAUSE_PHRASES.get(logged_cause_id(cause), FAULT_PHRASES[cause.kind])
     if is_about_database(cause):
-        phrase = DATABASE_LOGIN_PHRASE
+        phrase = CLIENT_LOGIN_PHRASE if cause.is_stateful else DATABASE_LOGIN_PHRASE
     if cause.change_kind in KIND_NAMES and cause.change_kind != ChangeKind.RELEASE:
         phrase, release = (
             f"{{}} [fails|failed] after a change of {KIND_NAMES[cause.change_kind]}",

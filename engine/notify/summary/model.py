@@ -64,6 +64,8 @@ class SuspectedCause(SummaryStruct, frozen=True):
     """The kind of the change that is blamed, such as ``package``. Empty if none is."""
     is_requested_undo: bool = False
     """Whether an operator asked to undo the cited change, which is not known to be unhealthy."""
+    is_stateful: bool = False
+    """Whether the service stores data, so that a login in its log is that of a client."""
 
 
 class ExternalAlert(SummaryStruct, frozen=True):

@@ -76,6 +76,7 @@ CAUSE_PHRASES = {
 }
 """Phrases by the cause id of a log line. They are more specific than those for the fault kind."""
 DATABASE_LOGIN_PHRASE = "{} [cannot|could not] log in to its database"
+CLIENT_LOGIN_PHRASE = "{} [refuses|refused] the login of a client"
 
 UNNAMED_ALERT = "an alert about "
 """Prefix of the description of an alert whose name was not stored."""

@@ -35,3 +35,26 @@ def test_after_users_recover_the_cause_is_in_the_past_tense() -> None:
     assert headline(summary) == (
         "Checkout requests succeed again; they failed because the disk of postgres was full (suspected)"
     )
+
+
+def test_a_database_is_not_said_to_log_in_to_itself() -> None:
+    line = "Access denied for user <*>"
+    cause = SuspectedCause("db", FaultKind.REFUSED, is_sure=True, line=line, is_stateful=True)
+
+    assert headline(replace(OPEN, suspects=(cause,))) == (
+        "Db refuses the login of a client (suspected)"
+    )
+
+
+def test_the_orchestrators_reason_for_a_hang_outranks_a_log_line() -> None:
+    cause = SuspectedCause(
+        "web",
+        FaultKind.HANG,
+        is_sure=True,
+        told="connections-used-up",
+        complaint="Container web-2 is stopped by a signal",
+    )
+
+    assert headline(replace(OPEN, suspects=(cause,))) == (
+        "Web is not responding: Container web-2 is stopped by a signal (suspected)"
+    )
