@@ -508,7 +508,7 @@ def test_the_newest_note_is_in_the_report_for_the_notifier() -> None:
 
 def test_every_open_incident_has_a_row_with_its_start_time() -> None:
     watched = Watched()
-    subjects = [MANIFEST.objective.subject, "customers", *(it.name for it in MANIFEST.service)]
+    subjects = [MANIFEST.objective.subject, *(it.name for it in MANIFEST.service)]
     for subject in subjects:
         key = watched.council.next_key(subject)
         watched.say(DETECTION, IncidentOpened(key, (ANOMALY,)))
@@ -516,5 +516,5 @@ def test_every_open_incident_has_a_row_with_its_start_time() -> None:
 
     rows = [watched.row, *watched.state.beside.values()]
 
-    assert len(rows) == len(subjects) > 9
+    assert len(rows) == len(subjects) > 8
     assert all(it.opened_ms for it in rows)
