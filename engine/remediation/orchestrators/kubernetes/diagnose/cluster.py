@@ -96,9 +96,13 @@ class NamespaceSnapshot:
 
         That is known only if objects of its kind could be listed.
         """
-        kind = title.partition(" ")[0]
-        is_read = bool(self.kinds.get(kind)) or (kind == "ConfigMap" and self.things.is_whole)
-        return is_read and title not in self.named
+        return self.is_listed(title.partition(" ")[0]) and title not in self.named
+
+    def is_listed(self, kind: str) -> bool:
+        """Check whether the snapshot has all objects of ``kind``."""
+        if self.things.listed is not None:
+            return kind in self.things.listed
+        return bool(self.kinds.get(kind)) or (kind == "ConfigMap" and self.things.is_whole)
 
     def is_there(self, found: ObjectFault, said_ms: int = 0) -> bool:
         """Check whether an object that was reported as missing exists by now.

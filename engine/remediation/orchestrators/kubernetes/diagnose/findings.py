@@ -11,6 +11,7 @@ from engine.consensus.cluster.findings import (
 from engine.remediation.orchestrators.kubernetes.diagnose.admission import AdmissionDiagnoser
 from engine.remediation.orchestrators.kubernetes.diagnose.causes import CauseAnalyzer
 from engine.remediation.orchestrators.kubernetes.diagnose.cluster import NamespaceSnapshot
+from engine.remediation.orchestrators.kubernetes.diagnose.history import FindingHistory
 from engine.remediation.orchestrators.kubernetes.diagnose.messages import OBJECT_TITLE, ObjectFault
 from engine.remediation.orchestrators.kubernetes.diagnose.objects import (
     KubernetesObject,
@@ -22,14 +23,20 @@ from engine.remediation.orchestrators.kubernetes.state import Pod
 
 
 def diagnose_namespace(
-    things: NamespaceObjects, services: Mapping[str, str], now_ms: int
+    things: NamespaceObjects,
+    services: Mapping[str, str],
+    now_ms: int,
+    history: FindingHistory | None = None,
 ) -> dict[str, tuple[OrchestratorFinding, ...]]:
     """Return, for each service, why its pods do not work, strongest finding first.
 
     ``services`` maps workload titles such as ``Deployment orders`` to service names. Other
-    workloads are left out.
+    workloads are left out. ``history`` is updated, and must be the same for each snapshot of
+    one namespace.
     """
-    judge = _NamespaceDiagnoser(NamespaceSnapshot(things, now_ms))
+    cluster, history = NamespaceSnapshot(things, now_ms), history or FindingHistory()
+    history.observe(cluster)
+    judge = _NamespaceDiagnoser(cluster, history)
     told = {service: judge.explained(title) for title, service in services.items()}
     return {service: it for service, it in told.items() if it}
 
@@ -37,8 +44,9 @@ def diagnose_namespace(
 class _NamespaceDiagnoser:
     """Diagnoses each top-level workload in a snapshot of a namespace."""
 
-    def __init__(self, cluster: NamespaceSnapshot) -> None:
+    def __init__(self, cluster: NamespaceSnapshot, history: FindingHistory) -> None:
         self._cluster = cluster
+        self._history = history
         self._pods = PodDiagnoser(cluster)
         self._refusals = AdmissionDiagnoser(cluster, self._pods)
         there = cluster.things.workloads
@@ -57,8 +65,9 @@ class _NamespaceDiagnoser:
         """Return the problems of one workload, without tracing them to other workloads."""
         if maker.replicas == 0:
             names = (it.metadata.name for it in self._routes.leading[maker.title])
+            since_ms = self._history.scaled_to_zero_ms.get(maker.title, 0)
             off = OrchestratorFinding(
-                OrchestratorFindingKind.SWITCHED_OFF, maker.title, serves=True
+                OrchestratorFindingKind.SWITCHED_OFF, maker.title, since_ms, serves=True
             )
             return (off,) if any(self._routes.callers[it] for it in names) else ()
         newest = self._newest(maker)

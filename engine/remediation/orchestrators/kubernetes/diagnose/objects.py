@@ -87,6 +87,11 @@ class KubernetesObject(msgspec.Struct, frozen=True, rename="camel", dict=True):
         return unix_ms(self.metadata.creation_timestamp)
 
     @cached_property
+    def edited_ms(self) -> int:
+        """When the object was last created or changed."""
+        return max(self.made_ms, self.metadata.changed_ms)
+
+    @cached_property
     def conditions(self) -> Sequence[Condition]:
         """The conditions in the object's status."""
         try:
@@ -142,6 +147,8 @@ class NamespaceObjects(msgspec.Struct, frozen=True, dict=True):
     """Whether the listing is complete, so that a ConfigMap that is not in it does not exist."""
     unheeded: Mapping[str, int] = {}
     """Workloads whose latest generation no controller has observed, by title, with the time since when."""
+    listed: frozenset[str] | None = None
+    """The kinds whose lists are complete and current, even if empty. None if that is unknown."""
 
     @cached_property
     def workloads(self) -> Sequence[KubernetesObject]:
