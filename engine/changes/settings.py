@@ -2,6 +2,7 @@
 
 from fnmatch import fnmatchcase
 from pathlib import Path
+from typing import Annotated
 
 import msgspec
 
@@ -24,6 +25,8 @@ class ChangesConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Files whose changes are not recorded and that are never copied, as paths with ``*`` wildcards."""
     discover: bool = True
     """Whether to find the files, packages and schemas of the services that run without a container. If false, only ``files`` and each ``release_link`` are read."""
+    max_programs_mb: Annotated[int, msgspec.Meta(ge=0)] = 1024
+    """The size limit in MiB of the copies of executables and JAR files that are saved for an undo. With 0, none are copied."""
 
     def __post_init__(self) -> None:
         """Reject a size limit that is too small and a path that is not absolute."""

@@ -44,7 +44,7 @@ MAX_LISTED_PARTS = 200
 DISCOVERY_DELAY_MS = 120_000
 """How long an observer may take to find a new part. One that is older was merely overlooked."""
 _PLAIN_NAME = re.compile(r"[A-Za-z0-9_.:/@-]{0,120}")
-_PATH_KEYS = ("file", "link", "checkout", "section_file")
+_PATH_KEYS = ("file", "link", "checkout", "section_file", "program")
 _KIND_ORDER = {kind: index for index, kind in enumerate(ChangeKind)}
 
 

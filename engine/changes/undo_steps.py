@@ -30,6 +30,8 @@ def _restoration(part: Part, *, is_new: bool) -> str:
         return f"point {restore['link']} to {restore.get('target', 'the earlier release')}"
     if "checkout" in restore:
         return f"reset {restore['checkout']} to commit {restore.get('commit', '')[:12]}"
+    if "program" in restore:
+        return f"restore version {part.version} of {restore['program']} from its saved copy"
     if "section_file" in restore:
         return f"restore [{restore.get('section', '')}] in {restore['section_file']}"
     return f"restore {restore['file']}" if "file" in restore else ""

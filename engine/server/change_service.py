@@ -37,7 +37,7 @@ def machine_observers(
     revision_of: Callable[[str], str] | None = None,
 ) -> Iterator[Observer]:
     """Create the observers of the services that run on this machine, without reading anything."""
-    yield from host_observers(settings.changes, bindings)
+    yield from host_observers(settings.changes, bindings, paths.saved_states)
     if settings.changes.discover:
         yield SchemaObserver(settings.checks.datastore, paths.credentials)
     yield from container_observers(bindings, paths, revision_of)

@@ -1,6 +1,7 @@
 """Creates the observers of the services that run on this machine without a container."""
 
 from collections.abc import Iterator, Mapping
+from pathlib import Path
 
 from msgspec.structs import replace
 
@@ -8,20 +9,26 @@ from engine.changes.observer import Observer
 from engine.changes.read.host.observer import HostObserver
 from engine.changes.read.host.packages import PackageObserver
 from engine.changes.settings import ChangesConfig
+from engine.changes.store.program_copies import ProgramCopies
 from engine.config.host_services import host_service
 from engine.remediation.resources.bindings import LocalBinding
 
 
 def host_observers(
-    config: ChangesConfig, bindings: Mapping[str, LocalBinding]
+    config: ChangesConfig, bindings: Mapping[str, LocalBinding], saved_states: Path | None = None
 ) -> Iterator[Observer]:
-    """Yield the observers of the services under systemd or supervisord, and of plain processes."""
+    """Yield the observers of the services under systemd or supervisord, and of plain processes.
+
+    Copies of the services' executables are kept below the directory ``saved_states``.
+    """
     services = {
         name: replace(service, discover=config.discover)
         for name, binding in bindings.items()
         if (service := host_service(binding, config.files.get(name, ())))
     }
     if services:
-        yield HostObserver(services)
+        max_bytes = config.max_programs_mb << 20
+        copies = ProgramCopies(saved_states / "programs", max_bytes) if saved_states else None
+        yield HostObserver(services, copies=copies)
     if services and config.discover:
         yield PackageObserver(services)

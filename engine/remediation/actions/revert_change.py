@@ -30,9 +30,10 @@ from engine.remediation.restore.files import (
     directory_for_copies,
     section_change,
 )
+from engine.remediation.restore.programs import ProgramRestore
 
 VALIDATION_TIMEOUT_S = 60.0
-_HOST_KEYS = ("file", "section_file", "link", "checkout")
+_HOST_KEYS = ("file", "section_file", "link", "checkout", "program")
 
 log = structlog.get_logger()
 
@@ -176,9 +177,10 @@ def _having(key: str, changes: Sequence[PartChange]) -> list[PartChange]:
     return [it for it in changes if key in it.part.restore]
 
 
-def _paths(changes: Sequence[PartChange]) -> Iterator[FileRestore | LinkRestore]:
+def _paths(changes: Sequence[PartChange]) -> Iterator[FileRestore | LinkRestore | ProgramRestore]:
     """Yield the links first, because the path of a file may lead through one."""
     yield from map(LinkRestore, _having("link", changes))
+    yield from map(ProgramRestore, _having("program", changes))
     yield from map(FileRestore, _having("file", changes))
     yield from map(FileRestore, map(section_change, _having("section_file", changes)))
 

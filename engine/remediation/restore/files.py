@@ -76,7 +76,7 @@ class FileRestore:
         for version in versions:
             if content == (version.content if version else None):
                 return version
-        raise _edited(self._path)
+        raise edited_error(self._path)
 
     def _replace(self, found: Part | None) -> None:
         if self._saved is not None and self._path.is_symlink():
@@ -105,7 +105,7 @@ class FileRestore:
         elif link.exists():
             # Tools such as ``sed -i`` replace a symlink by an edited copy of its target.
             if self._current is None or _read(link) != self._current.content:
-                raise _edited(link)
+                raise edited_error(link)
             _keep_copy(copies, link, self._current)
             repoint_link(link, target)
             self._reversal.callback(_replace_link, link, self._current)
@@ -144,7 +144,7 @@ class LinkRestore:
         if not (self._link.parent / self._saved).exists():
             raise ActionRefusedError(f"{self._saved} no longer exists: deploy that release again")
         if self._link.readlink() not in (self._current, self._saved):
-            raise _edited(self._link)
+            raise edited_error(self._link)
         if not os.access(self._link.parent, os.W_OK):
             raise ActionRefusedError(f"the actuator's user may not change {self._link}")
         return f"point {self._link} to {self._saved}"
@@ -195,21 +195,21 @@ def _write(path: Path, part: Part, expected: Part | None) -> None:
     descriptors that are written to, so that a swapped symlink cannot redirect the write.
     """
     real = path.resolve() if expected is not None else _place_of(part)
-    with _directory(real.parent) as directory:
+    with open_directory(real.parent) as directory:
         if expected is None:
             _create(directory, real.name, part)
             return
         flags = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK
         with os.fdopen(os.open(real.name, flags, dir_fd=directory), "rb") as file:
             if file.read(MAX_CONTENT_BYTES + 1) != expected.content:
-                raise _edited(path)
+                raise edited_error(path)
             keeps_inode = "in_place" in part.restore or os.fstat(file.fileno()).st_nlink > 1
             if keeps_inode or not _replace(directory, real.name, part):
                 with Path(f"/proc/self/fd/{file.fileno()}").open("r+b") as same:
                     same.write(part.content)
                     same.truncate()
                     if not _has_access_of(real, part):
-                        _set_access(same.fileno(), part)
+                        set_access(same.fileno(), part)
                     os.fsync(same.fileno())
 
 
@@ -222,7 +222,7 @@ def _place_of(part: Part) -> Path:
 
 def _replace_link(link: Path, part: Part) -> None:
     """Replace a symlink by a regular file."""
-    with _directory(_place_of(part).parent) as directory:
+    with open_directory(_place_of(part).parent) as directory:
         if not _replace(directory, link.name, part):
             raise ActionRefusedError(f"the actuator's user may not change {link}")
 
@@ -248,7 +248,7 @@ def _create(directory: int, name: str, part: Part) -> None:
         try:
             file.write(part.content)
             file.flush()
-            _set_access(file.fileno(), part)
+            set_access(file.fileno(), part)
             os.fsync(file.fileno())
         except OSError:
             os.unlink(name, dir_fd=directory)
@@ -265,14 +265,15 @@ def _has_access_of(path: Path, part: Part) -> bool:
     return (status.st_uid, status.st_gid, status.st_mode & 0o777) == _access_of(part)
 
 
-def _set_access(descriptor: int, part: Part) -> None:
+def set_access(descriptor: int, part: Part) -> None:
+    """Give an open file the saved owner, group and permission bits."""
     uid, gid, mode = _access_of(part)
     os.fchown(descriptor, uid, gid)
     os.fchmod(descriptor, mode)
 
 
 @contextmanager
-def _directory(path: Path) -> Generator[int]:
+def open_directory(path: Path) -> Generator[int]:
     """Open a directory, and refuse it if its path leads through a symlink."""
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     try:
@@ -283,7 +284,8 @@ def _directory(path: Path) -> Generator[int]:
         os.close(descriptor)
 
 
-def _edited(path: Path) -> ActionRefusedError:
+def edited_error(path: Path) -> ActionRefusedError:
+    """Return the refusal for a file that has neither the expected nor the saved version."""
     return ActionRefusedError(
         f"somebody changed {path} after the undo was planned, so it was not overwritten"
     )

@@ -51,7 +51,7 @@ supervisor.rpcinterface_factory = supervisor.rpcinterface:make_main_rpcinterface
 [include]
 files = ROOT/etc/programs.ini
 """,
-    "run.sh": "echo $MODE > ROOT/$1.mode; echo $$ > ROOT/$1.pid; exec sleep 600\n",
+    "run.sh": "echo $MODE > ROOT/$1.mode; echo $$ > ROOT/$1.pid; exec ROOT/app/shop 600\n",
     "etc/programs.ini": "".join(PROGRAM.replace("NAME", it) for it in SERVICES),
     "etc/main.conf": "include ROOT/etc/enabled/*.conf;\ninclude ROOT/etc/local.conf;\n",
     "etc/enabled/plain.conf": "plain\n",
@@ -111,7 +111,7 @@ class Machine:
         config, clock = ChangesConfig(), SystemClock()
         stored = StoredTracker(self.root / "saved", config, redact_configuration)
         self._running.enter_context(closing(stored))
-        observers = list(host_observers(config, self._bindings))[:1]
+        observers = list(host_observers(config, self._bindings, self.root / "saved"))[:1]
         self.recorder = ChangeRecorder(stored, observers, self.targets, clock, redact_configuration)
         store = self._running.enter_context(closing(ExecutorStore(self.root / "store.sqlite")))
         reader = ServiceStateReader(self._bindings, store, clock)
@@ -140,11 +140,20 @@ class Machine:
         return reports
 
 
+def install_program(machine, release):
+    """Replace the executable as a deployment script does. Bytes at its end make it differ."""
+    new = machine.root / "app/shop.new"
+    new.write_bytes(Path(shutil.which("sleep")).read_bytes() + release)
+    new.chmod(0o755)
+    new.rename(machine.root / "app/shop")
+
+
 @pytest.fixture
 async def machine(tmp_path_factory):
     it = Machine(tmp_path_factory.mktemp("undo"))
     for name, text in FILES.items():
         it.write(name, text)
+    install_program(it, b"first")
     for name, target in LINKS.items():
         it.link(name, target)
     argv = ("-W", "ignore", "-m", "supervisor.supervisord", "-c", f"{it.root}/supervisord.conf")
@@ -168,6 +177,8 @@ def replace_link_by_file(machine):
 
 CHANGES = {
     "release link": lambda it: it.link("app/current", "releases/2"),
+    "small executable": lambda it: install_program(it, b"second"),
+    "large executable": lambda it: install_program(it, bytes(3 << 20)),
     "variables file": lambda it: it.write("app/shared/.env", "WORKERS=0\n"),
     "program section": lambda it: it.edit("etc/programs.ini", "web-one", "web-two"),
     "edited file": lambda it: it.write("etc/enabled/plain.conf", "bad\n"),
@@ -183,7 +194,13 @@ CHANGES = {
         "etc/enabled/plain.conf", "../available/b.conf"
     ),
 }
-AFTER_RESTART = ("release link", "new included file", "removed symlink", "program section")
+AFTER_RESTART = (
+    "release link",
+    "large executable",
+    "new included file",
+    "removed symlink",
+    "program section",
+)
 
 
 async def assert_undone(machine, healthy, files):

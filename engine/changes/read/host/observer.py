@@ -10,6 +10,7 @@ from engine.changes.read.host.code import CodeReader
 from engine.changes.read.host.configuration import MAX_FILES
 from engine.changes.read.host.scan import PartKey, ServiceMemory, ServiceScan
 from engine.changes.read.host.watched_paths import WatchedPaths
+from engine.changes.store.program_copies import ProgramCopies
 from engine.checks.collector import CheckContext, ServiceTarget
 
 RESCAN_MS = 300_000
@@ -29,7 +30,10 @@ class HostObserver(Observer):
         self,
         services: Mapping[str, HostService],
         unit_directories: Sequence[str] = SYSTEM_DIRECTORIES,
+        copies: ProgramCopies | None = None,
     ) -> None:
+        """Without ``copies``, a replaced executable is recorded but cannot be restored."""
+        self._copies = copies
         self._services = services
         self._unit_directories = unit_directories
         self._reader = FileReader()
@@ -80,9 +84,8 @@ class HostObserver(Observer):
             if is_recent and not scan.paths.has_changed():
                 return
         paths = WatchedPaths(self._reader)
-        scan = ServiceScan(
-            name, self._services[name], target.pids, self._memories[name], known, paths
-        )
+        service, memory = self._services[name], self._memories[name]
+        scan = ServiceScan(name, service, target.pids, memory, known, paths, self._copies)
         scan.run(self._unit_directories, roots)
         self._scans[name], self._inputs[name] = scan, (inputs, context.now_ms)
 

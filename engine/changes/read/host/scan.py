@@ -41,7 +41,9 @@ from engine.changes.read.host.processes import (
     program_processes,
     read_only_files,
 )
+from engine.changes.read.host.programs import program_part
 from engine.changes.read.host.watched_paths import WatchedPaths
+from engine.changes.store.program_copies import ProgramCopies
 from engine.changes.supervisor_files import sections_of
 from engine.checks.datastores.read.processes import process_tree, status_numbers
 from engine.checks.host.read import proc
@@ -85,7 +87,9 @@ class ServiceScan:
         memory: ServiceMemory,
         known: Mapping[PartKey, Part],
         paths: WatchedPaths,
+        copies: ProgramCopies | None = None,
     ) -> None:
+        self._copies = copies
         self.name, self.pids, self.paths = name, pids, paths
         self._service, self._memory = service, memory
         self._known = {key: it for key, it in known.items() if key[0] == name}
@@ -316,7 +320,7 @@ class ServiceScan:
         return is_older or any(is_within(real, it) for it in (*targets, *checkouts))
 
     def _read_programs(self, checkouts: Sequence[str]) -> None:
-        """Read the executables and scripts that belong to no package or release. They are not restored."""
+        """Read the executables and scripts that belong to no package or release."""
         started = [it if "/" in it else find_program(it) for it, _ in self._started_programs()]
         scripts = [it for it in self._code_paths() if it.endswith(CODE_SUFFIXES)]
         self.programs = list(
@@ -331,14 +335,11 @@ class ServiceScan:
             is_tracked = any(
                 is_within(real, it) and git.is_tracked(it, real, self.paths) for it in checkouts
             )
-            if is_tracked or self._is_released(path, ()) or not (file := self.paths.read(path)):
+            if is_tracked or self._is_released(path, ()) or not self.paths.read(path):
                 continue
             with suppress(OSError):
-                part = self.paths.reader.part(self.name, ChangeKind.RELEASE, path)
-                if part.format is ContentFormat.SECRET:
-                    digest = digest_text(file.data) if file.is_complete else file.data
-                    part = replace(part, content=digest, version=digest[7:17].decode())
-                self._add(replace(part, restore={}), Loading.UNKNOWN)
+                part = program_part(self.name, path, self.paths.reader, self._copies)
+                self._add(part, Loading.UNKNOWN)
 
     def _read_files(self, checkouts: Sequence[str]) -> None:
         memory, definition = self._memory, self._memory.definition

@@ -1,0 +1,65 @@
+"""Reads an executable or a script that belongs to no package and no release directory."""
+
+import json
+import os
+import posixpath
+from contextlib import suppress
+
+from msgspec.structs import replace
+
+from engine.changes.host.servers import is_general_program, server_of
+from engine.changes.observer import ContentFormat, Part
+from engine.changes.read.files import FileReader, digest_text, ownership_of
+from engine.changes.store.program_copies import ProgramCopies, open_program
+from engine.core.types import ChangeKind
+
+_ARCHIVES = (".jar", ".war")
+_KEPT_ATTRIBUTES = ("security.capability", "security.selinux")
+"""The extended attributes without which a restored program may fail, such as the right to use port 443."""
+
+
+def program_part(service: str, path: str, reader: FileReader, copies: ProgramCopies | None) -> Part:
+    """Return a program as a part. It can be restored if it is a whole release and has a copy.
+
+    Raises:
+        OSError: The program is missing or not readable.
+    """
+    file = reader.read(path)
+    part = replace(reader.part(service, ChangeKind.RELEASE, path), restore={})
+    if part.format is not ContentFormat.SECRET:
+        return part
+    content = digest_text(file.data) if file.is_complete else file.data
+    digest = content.split()[1].decode()
+    part = replace(part, content=content, version=digest[:10])
+    if copies is None or file.real_path != path or not _is_whole_release(path):
+        return part
+    if (copy := copies.keep(path, digest)) is None:
+        return part
+    restore = {"program": path, "copy": str(copy), "attributes": _attributes(path)}
+    return replace(
+        part,
+        restore=restore | ownership_of(file),
+        is_read_only=os.geteuid() not in (0, file.uid)
+        or not os.access(posixpath.dirname(path), os.W_OK),
+    )
+
+
+def _is_whole_release(path: str) -> bool:
+    """Check whether one file holds all of an application's code.
+
+    That is not so for a script, an interpreter or a known server, which come with further files.
+    """
+    if path.endswith(_ARCHIVES):
+        return True
+    if is_general_program(path) or server_of(path) is not None:
+        return False
+    with open_program(path) as file:
+        return file.read(4) == b"\x7fELF"
+
+
+def _attributes(path: str) -> str:
+    found: dict[str, str] = {}
+    for name in _KEPT_ATTRIBUTES:
+        with suppress(OSError):
+            found[name] = os.getxattr(path, name, follow_symlinks=False).hex()
+    return json.dumps(found)
