@@ -47,7 +47,13 @@ from engine.agents.probe_evidence import (
 from engine.agents.proposals import PEER_PROPOSES_AFTER_MS, ProposalHandler, StatementLog
 from engine.agents.resource_kinds import known_hypotheses
 from engine.agents.scope import causes_of, initial_services, suspects
-from engine.agents.severity import UNMEASURED_WAIT_MS, is_too_early, measure_impact, severity_of
+from engine.agents.severity import (
+    UNMEASURED_WAIT_MS,
+    failure_witnesses,
+    is_too_early,
+    measure_impact,
+    severity_of,
+)
 from engine.agents.similar_incidents import weigh_by_history
 from engine.agents.sources import cited_by, sources_of
 from engine.agents.stopwatch import Now, Stopwatch
@@ -322,7 +328,8 @@ class AgentPlanner:
         if handling.assessed_severity == 1 or not council.says_enough(incident.witnesses):
             return
         felt = self._lookout.attributor.felt.get(incident.key)
-        impact = measure_impact(incident, felt, self._window, now.unix_ms)
+        service_fails = council.says_enough(failure_witnesses(incident))
+        impact = measure_impact(felt, self._window, now.unix_ms, service_fails=service_fails)
         if not impact.is_measured and self._window.watched_ms(now.unix_ms) < UNMEASURED_WAIT_MS:
             return
         severity = severity_of(impact)

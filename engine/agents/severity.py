@@ -16,7 +16,7 @@ from engine.agents.probe_evidence import recent_streak
 from engine.agents.recovery import is_external_caller
 from engine.agents.scope import IncidentScope
 from engine.consensus.state_machine import IncidentLifecycleState
-from engine.core.types import SignalKind
+from engine.core.types import AuthorId, SignalKind
 from engine.telemetry.sliding_window import SlidingWindow
 
 OUTAGE_PERCENT, DEGRADED_PERCENT = 50, 5
@@ -80,12 +80,22 @@ def is_too_early(severity: int, open_for_ms: int) -> bool:
     return severity > DEGRADED_SEVERITY and open_for_ms < LOW_IMPACT_WAIT_MS
 
 
+def failure_witnesses(incident: IncidentLifecycleState) -> list[AuthorId]:
+    """Return the agents that reported a failing service, as opposed to only a finding or a forecast."""
+    return [
+        agent
+        for agent, anomalies in incident.witnesses.items()
+        if any(it.signal.kind in _FAILURE_SIGNALS for it in anomalies)
+    ]
+
+
 def measure_impact(
-    incident: IncidentLifecycleState, felt: IncidentScope | None, window: SlidingWindow, now_ms: int
+    felt: IncidentScope | None, window: SlidingWindow, now_ms: int, *, service_fails: bool
 ) -> MeasuredImpact:
-    """Return the current impact of ``incident``.
+    """Return the current impact of an incident.
 
     ``felt`` is the incident's scope if it affects users. Otherwise failed requests are not its doing.
+    ``service_fails`` must rest on the reports of f + 1 agents, so that no single agent decides it.
     """
     services = felt.shows_at | felt.suspects if felt is not None else frozenset()
     probes = {
@@ -101,7 +111,6 @@ def measure_impact(
         requests, failed, slow = _count_requests(window, services, now_ms - span_ms, now_ms)
         if requests >= ENOUGH_REQUESTS:
             break
-    seen = (it.signal.kind for found in incident.witnesses.values() for it in found)
     return MeasuredImpact(
         requests,
         failed,
@@ -109,7 +118,7 @@ def measure_impact(
         is_probed=bool(probes),
         probe_fails=probe_fails,
         probe_is_slow=any(it.late for it in streaks),
-        service_fails=not _FAILURE_SIGNALS.isdisjoint(seen),
+        service_fails=service_fails,
     )
 
 

@@ -20,7 +20,7 @@ from engine.core.installation import COMMAND
 from engine.core.types import IncidentKey, ManualResolution, PlanRequested, RemediationPlan
 from engine.incidents.control_status import ControlStatus
 from engine.incidents.postmortem.escaping import plain
-from engine.incidents.views.manual_status import RequestProgress, RequestStage
+from engine.notify.summary.requested_plans import RequestProgress, RequestStage
 from engine.stream.queries import OfferedAction
 
 __all__ = ["add_arguments", "request_action", "run"]
@@ -120,12 +120,13 @@ async def _wait(
 async def _finish(
     client: IncidentClient, progress: RequestProgress, before: ControlStatus, after: ControlStatus
 ) -> None:
-    """Resolve an incident that this command declared only to record a successful action."""
+    """Say how to resolve the action's incident if it is still open, or resolve it on format 4.3."""
     incident = next((it for it in after.incidents if it.key == progress.incident), None)
     if incident is None or not incident.is_for_action:
         return
     is_new = all(it.key != incident.key for it in before.incidents)
-    if is_new and progress.stage is RequestStage.HEALTHY and not incident.is_confirmed:
+    is_over = progress.stage is RequestStage.HEALTHY and not incident.is_confirmed
+    if is_new and is_over and not after.closes_actions:
         await client.close(incident, ManualResolution.MENDED, "")
         print("Resolved the incident, which was declared to record the action.")
     else:

@@ -9,8 +9,8 @@ from engine.consensus.cluster.operator_requests import IncidentStatusRequest
 from engine.consensus.state_machine import IncidentStateMachine
 from engine.consensus.state_machine.incident_opening import machine_subjects
 from engine.core.types import IncidentKey, PlanRequested
-from engine.incidents.views.manual_status import RequestProgress, request_progress
 from engine.incidents.views.offered_actions import offered_actions
+from engine.notify.summary.requested_plans import RequestProgress, request_progress
 from engine.remediation.resources.bindings import Binding
 from engine.stream.queries import OfferedAction
 from engine.telemetry.sliding_window import SlidingWindow
@@ -39,6 +39,8 @@ class ControlStatus(msgspec.Struct, frozen=True):
     actions: tuple[OfferedAction, ...] = ()
     no_actions_reason: str = ""
     progress: RequestProgress | None = None
+    closes_actions: bool = False
+    """Whether the ledger's format closes the incident of a manual action without a command."""
 
 
 def control_status(
@@ -74,4 +76,5 @@ def control_status(
         actions=actions,
         no_actions_reason=reason,
         progress=request_progress(wanted, machine) if wanted is not None else None,
+        closes_actions=machine.has_revision(4),
     )

@@ -42,6 +42,7 @@ class Catalogue(msgspec.Struct, frozen=True, forbid_unknown_fields=True, omit_de
     Revision 1 of format 4: the findings of direct checks, and the causes that they confirm.
     Revision 2: changes with their verdicts, and the guarded actions.
     Revision 3: declared incidents, severities, requested plans, devices and API clients.
+    Revision 4: the incident of a manual action closes itself, and an earlier action can be undone.
     """
 
     @property
@@ -121,6 +122,7 @@ RELEASED = (
     Catalogue(4, (*RULES, *PARAMETER_RULES), revision=1),
     Catalogue(4, (*RULES, *PARAMETER_RULES, *GUARDED_RULES), revision=2),
     Catalogue(4, (*RULES, *PARAMETER_RULES, *GUARDED_RULES), revision=3),
+    Catalogue(4, (*RULES, *PARAMETER_RULES, *GUARDED_RULES), revision=4),
 )
 """All catalogues that were ever released. Never change or remove one: clusters pin them."""
 FIRST, SECOND, NEWEST = RELEASED[0], RELEASED[2], RELEASED[-1]

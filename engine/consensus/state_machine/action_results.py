@@ -1,8 +1,17 @@
 """State transitions for the results of actions and undos, and for requests to undo."""
 
+from copy import deepcopy
+
+from msgspec.structs import replace
+
 from engine.consensus.cluster.certificate import certificate_digest
 from engine.consensus.cluster.genesis import ACTUATOR
-from engine.consensus.state_machine.closing import escalate_incident, next_attempt
+from engine.consensus.state_machine.closing import (
+    close_if_nothing_changed,
+    escalate_incident,
+    next_attempt,
+)
+from engine.consensus.state_machine.incident_opening import declare_incident
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.service_changes import (
     mark_reapplied,
@@ -12,11 +21,13 @@ from engine.consensus.state_machine.service_changes import (
 from engine.consensus.state_machine.service_lifecycle import is_executor_of
 from engine.consensus.state_machine.state import (
     Attempt,
+    Declaration,
     ExecutionState,
     IncidentLifecycleState,
     IncidentStatus,
 )
 from engine.core.types import (
+    SEVERITIES,
     Certificate,
     Digest,
     IncidentWorsened,
@@ -66,7 +77,7 @@ def has_slow_step(state: MachineState, incident: IncidentLifecycleState) -> bool
     """Check whether the plan or undo for which ``incident`` waits has started and is taking long."""
     if incident.status not in (IncidentStatus.CERTIFIED, IncidentStatus.UNDOING):
         return False
-    awaited = (incident.attempt.number, incident.status is IncidentStatus.UNDOING)
+    awaited = (incident.acting_attempt.number, incident.status is IncidentStatus.UNDOING)
     execution = state.executions.get(incident.key, ExecutionState())
     return any((attempt, undo) == awaited for attempt, _, undo in execution.started)
 
@@ -114,8 +125,8 @@ def apply_undo_result(docket: MachineState, operation: UndoStepExecuted) -> None
     attempt.undo_outcomes[operation.step] = operation.outcome
     action = certificate.plan.undo[operation.step]
     if isinstance(action, RevertChange | RedeployRelease) and operation.outcome is OutcomeKind.DONE:
-        mark_reapplied(docket, action, incident.key)
-    if attempt is not incident.attempt or incident.status is not IncidentStatus.UNDOING:
+        mark_reapplied(docket, action, certificate.body.incident)
+    if attempt is not incident.acting_attempt or incident.status is not IncidentStatus.UNDOING:
         return
     if operation.outcome is not OutcomeKind.DONE:
         escalate_incident(
@@ -125,7 +136,7 @@ def apply_undo_result(docket: MachineState, operation: UndoStepExecuted) -> None
         return
     elif attempt.undo_from is None or attempt.undo_from.is_automatic:
         next_attempt(docket, incident, "undone")
-    else:
+    elif not close_if_nothing_changed(docket, incident, "undone"):
         # Operators had control of the incident when the undo was requested, so it returns to them.
         incident.move(attempt.undo_from)
         docket.tell(str(attempt.undo_from), incident.key, note="undone")
@@ -140,26 +151,58 @@ def apply_worse_report(docket: MachineState, operation: IncidentWorsened) -> Non
         raise OperationIgnored("this agent has already reported this")
     attempt.undo_orders[docket.author] = docket.signed
     if docket.says_enough(attempt.undo_orders):
-        _fire_undo(docket, incident, "the fix made the incident worse and cannot be undone")
+        why_not = "the fix made the incident worse and cannot be undone"
+        _fire_undo(docket, incident, attempt, why_not)
+
+
+def attempt_to_undo(state: MachineState, incident: IncidentLifecycleState) -> Attempt:
+    """Return the attempt that an operator's undo applies to.
+
+    From format 4.4 on, that is the newest one that may have acted. Before, it is the current one.
+    """
+    acted = (it for it in reversed(incident.attempts) if it.may_have_acted or it.undo_from)
+    return next(acted, incident.attempt) if state.has_revision(4) else incident.attempt
 
 
 def apply_undo_request(docket: MachineState, operation: UndoRequested) -> None:
-    """Apply an operator's request to undo the actions of the current attempt."""
-    incident = docket.seen(operation.incident, operation.version)
-    attempt = incident.attempt
+    """Apply an operator's request to undo the newest action of an incident."""
+    incident = docket.incidents.get(operation.incident)
+    if incident is None or not (incident.status.is_closed and docket.closes_itself(incident.key)):
+        incident = docket.seen(operation.incident, operation.version)
+    attempt = attempt_to_undo(docket, incident)
     certificate = attempt.certificate
     if certificate is None or certificate.body.plan != operation.plan:
         raise OperationIgnored("this plan was not certified in the current attempt")
-    if incident.status not in _UNDOABLE or not attempt.outcomes or attempt.undo_outcomes:
+    is_closed = incident.status.is_closed
+    is_requested = not attempt.undo_orders.keys().isdisjoint(docket.genesis.operators)
+    is_possible = not is_requested if is_closed else incident.status in _UNDOABLE
+    if not is_possible or not attempt.outcomes or attempt.undo_outcomes:
         raise OperationIgnored("no action has run, or the undo has already started")
     if not certificate.plan.undo:
         raise OperationIgnored("this plan cannot be undone")
+    if is_closed:
+        incident = _declare_undo(docket, incident, attempt)
+        attempt = incident.attempt
     attempt.undo_orders[docket.author] = docket.signed
-    _fire_undo(docket, incident, "")
+    _fire_undo(docket, incident, attempt, "")
 
 
-def _fire_undo(docket: MachineState, incident: IncidentLifecycleState, why_not: str) -> None:
-    attempt = incident.attempt
+def _declare_undo(
+    state: MachineState, closed: IncidentLifecycleState, attempt: Attempt
+) -> IncidentLifecycleState:
+    """Return a new incident with a copy of ``attempt`` to undo, because a closed incident is final."""
+    title = f"Undo of the manual action of incident {closed.key.rpartition('#')[2]}"
+    declaration = Declaration(state.author, title, SEVERITIES[-1], is_for_action=True)
+    incident = declare_incident(state, closed.subject, declaration)
+    incident.attempts = [replace(deepcopy(attempt), number=1, recovered=set(), elapsed={})]
+    incident.status = IncidentStatus.HANDED_OVER
+    attempt.undo_orders[state.author] = state.signed
+    return incident
+
+
+def _fire_undo(
+    docket: MachineState, incident: IncidentLifecycleState, attempt: Attempt, why_not: str
+) -> None:
     if attempt.certificate is None or not attempt.certificate.plan.undo:
         next_attempt(docket, incident, why_not)
         return
@@ -177,7 +220,8 @@ def _find_by_certificate(
     docket: MachineState, name: Digest
 ) -> tuple[IncidentLifecycleState, Attempt, Certificate]:
     """Return the incident, repair attempt and quorum certificate that the given certificate hash refers to."""
-    for incident in docket.incidents.values():
+    # Open incidents come first, because the incident of an undo has a copy of an older certificate.
+    for incident in sorted(docket.incidents.values(), key=lambda it: it.status.is_closed):
         for attempt in incident.attempts:
             complete = attempt.certificate
             if complete is None or certificate_digest(complete.body) != name:

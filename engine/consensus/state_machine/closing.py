@@ -55,11 +55,13 @@ def try_to_close(docket: MachineState, incident: IncidentLifecycleState) -> None
     if not probe_agrees(docket) or has_confirmed_failing_source(docket, incident):
         return
     if docket.declaration_of(incident.key) is not None:
-        if has_outcome_to_verify(docket, incident):
+        if not has_outcome_to_verify(docket, incident):
+            return
+        if not docket.closes_itself(incident.key):
             # The agents may confirm a later failure again, which starts a new attempt.
             incident.witnesses.clear()
             return_to_operators(docket, incident, AWAITS_RESOLUTION)
-        return
+            return
     something_was_done = any(
         outcome is not OutcomeKind.NOT_DONE
         for attempt in incident.attempts
@@ -73,11 +75,32 @@ def try_to_close(docket: MachineState, incident: IncidentLifecycleState) -> None
 
 def has_outcome_to_verify(state: MachineState, incident: IncidentLifecycleState) -> bool:
     """Check whether an action has just run, or f+1 agents have seen a failure that may end."""
+    if state.closes_itself(incident.key) and not incident.status.is_automatic:
+        return True  # The action's effect is unverified, or the incident would have closed.
     return incident.status is IncidentStatus.ACTED or state.says_enough(incident.witnesses)
+
+
+def close_if_nothing_changed(
+    state: MachineState, incident: IncidentLifecycleState, why: str
+) -> bool:
+    """Close the incident of a manual action that did not run or was undone. Return whether it closed.
+
+    The incident stays open if the agents have confirmed a failure.
+    """
+    if not state.closes_itself(incident.key) or state.says_enough(incident.witnesses):
+        return False
+    acted = [it for it in incident.attempts if it.may_have_acted]
+    if not all(it.is_undone for it in acted):
+        return False
+    state.tell("request ended", incident.key, note=why)
+    close(state, incident, IncidentStatus.RECOVERED if acted else IncidentStatus.SUBSIDED)
+    return True
 
 
 def return_to_operators(state: MachineState, incident: IncidentLifecycleState, why: str) -> None:
     """Escalate the incident, or give it back to the operator who had taken it over."""
+    if close_if_nothing_changed(state, incident, why):
+        return
     request = state.current_request(incident)
     before = request.returns_to if request is not None else None
     if IncidentStatus.TAKEN_OVER in (incident.status, before):
@@ -183,7 +206,15 @@ def close(docket: MachineState, incident: IncidentLifecycleState, status: Incide
 
 
 def _manual_attempts(state: MachineState, incident: IncidentLifecycleState) -> list[int]:
-    """Return the attempts that say nothing about trust: requested plans, and fixes that they cut short."""
+    """Return the attempts that say nothing about trust: requested plans, and fixes that they cut short.
+
+    So does the attempt that an undo has copied from a closed incident.
+    """
+    copied = [
+        it.number
+        for it in incident.attempts
+        if it.body is not None and it.body.incident != incident.key
+    ]
     started = [it for it in state.handling_of(incident.key).requests if it.attempt]
     cut_short = [it.attempt - 1 for it in started if it.returns_to is IncidentStatus.ACTED]
-    return [*(it.attempt for it in started), *cut_short]
+    return [*(it.attempt for it in started), *cut_short, *copied]

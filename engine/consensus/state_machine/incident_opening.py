@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.cluster.finding_refs import machine_subject
-from engine.consensus.state_machine.closing import begin_attempt
+from engine.consensus.state_machine.closing import begin_attempt, escalate_incident
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.severity import release_set_severity, require_valid_severity
 from engine.consensus.state_machine.state import (
@@ -26,6 +26,8 @@ MAX_OPEN_INCIDENTS = 16
 """Maximum number of open incidents. Further failures are added to the newest, so none goes unreported."""
 MAX_DECLARED = 8
 """Maximum number of open declared incidents, so that they leave room for those that agents detect."""
+MAX_DECLARED_ATTEMPTS = 32
+"""From this attempt on, a new failure in a declared incident is escalated without further attempts."""
 MAX_JOINED = 512
 MAX_CLAIMS_PER_AGENT = 2
 """Maximum unconfirmed reports per agent, so that a Byzantine agent cannot fill all incident slots."""
@@ -154,13 +156,17 @@ def add_witness(
     """Count an agent that sees the failure. With f+1 agents, the report becomes an open incident."""
     if incident.status.is_closed or docket.author in incident.witnesses:
         raise OperationIgnored("this agent has already reported this, or the incident is closed")
+    is_declared = docket.declaration_of(incident.key) is not None
+    if is_declared and incident.status is IncidentStatus.UNDOING and docket.has_revision(4):
+        # A failure that is confirmed now would stay with the operators without a page.
+        raise OperationIgnored("an action is in progress")
     was_confirmed = docket.says_enough(incident.witnesses)
     incident.witnesses[docket.author] = operation.anomalies
     if incident.status is IncidentStatus.CLAIMED and docket.says_enough(incident.witnesses):
         incident.attempts = [Attempt(1)]
         incident.move(IncidentStatus.OPEN)
         docket.tell("open", incident.key)
-    elif docket.declaration_of(incident.key) is not None and not was_confirmed:
+    elif is_declared and not was_confirmed:
         _confirm_declared(docket, incident)
 
 
@@ -177,14 +183,23 @@ def _confirm_declared(state: MachineState, incident: IncidentLifecycleState) -> 
     # A takeover ends with the failure that it was for, as it does when an ordinary incident closes.
     needed = state.genesis.quorum - state.genesis.f
     has_recovered = any(len(it.recovered) >= needed for it in incident.attempts)
-    is_past_takeover = status is IncidentStatus.TAKEN_OVER and has_recovered
+    # From revision 4 on, it also does not cover a failure that was unconfirmed when it began.
+    is_past_takeover = status is IncidentStatus.TAKEN_OVER and (
+        has_recovered or state.has_revision(4)
+    )
     if status is not IncidentStatus.HANDED_OVER and not is_past_takeover:
         return
     _reset_for_new_failure(state, incident)
-    if request is None:
-        begin_attempt(state, incident, "the agents have detected a failure")
+    is_exhausted = state.has_revision(4) and incident.attempt.number >= MAX_DECLARED_ATTEMPTS
+    if request is not None:
+        # If the requested plan fails, the agents continue or the operators are paged.
+        request.returns_to = IncidentStatus.HANDED_OVER if is_exhausted else IncidentStatus.OPEN
+    elif is_exhausted:
+        incident.attempt.recovered.clear()  # Those reports were about the previous failure.
+        why = f"a new failure, and the incident has had its {MAX_DECLARED_ATTEMPTS} attempts"
+        escalate_incident(state, incident, why)
     else:
-        request.returns_to = IncidentStatus.OPEN  # The agents continue if the requested plan fails.
+        begin_attempt(state, incident, "the agents have detected a failure")
 
 
 def _reset_for_new_failure(state: MachineState, incident: IncidentLifecycleState) -> None:

@@ -203,7 +203,7 @@ class IncidentStateMachine(MachineState):
             return self.told()
         plan_requests.start_waiting_requests(self)
         consequences = self.told()
-        if isinstance(operation, IncidentDeclared | PlanRequested):
+        if isinstance(operation, IncidentDeclared | PlanRequested | UndoRequested):
             key = consequences[0].incident  # The author cannot know the key of a new incident.
         self.tell(str(operation.__struct_config__.tag), key, operation)
         return [*self.told(), *consequences]

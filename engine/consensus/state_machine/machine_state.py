@@ -36,6 +36,7 @@ from engine.consensus.state_machine.state import (
 from engine.core.codec import digest_of, encode
 from engine.core.signing import Verifier
 from engine.core.types import (
+    SEVERITIES,
     AgentId,
     AuthorId,
     CommandId,
@@ -211,6 +212,17 @@ class MachineState:
         known = filter(None, (declared, handling.assessed_severity))
         return handling.set_severity or min(known, default=0)
 
+    def closes_itself(self, key: IncidentKey) -> bool:
+        """Check whether the incident only records a manual action, so that no operator has to close it.
+
+        An operator who raises its severity makes it an ordinary declared incident.
+        """
+        handling = self.handling_of(key)
+        declaration = handling.declaration
+        if declaration is None or not declaration.is_for_action or not self.has_revision(4):
+            return False
+        return (handling.set_severity or declaration.severity) == SEVERITIES[-1]
+
     def current_request(self, incident: IncidentLifecycleState) -> PlanRequest | None:
         """Return the request whose plan the incident's current attempt is about, or None."""
         return self.handling_of(incident.key).request_in(incident.attempt.number)
@@ -302,6 +314,10 @@ class MachineState:
     def keeps(self, name: str) -> bool:
         """Check whether the ledger's format has the attribute ``name`` of ``LATER_FIELDS``."""
         return LATER_FIELDS[name] <= self.law.catalogue.version
+
+    def has_revision(self, revision: int) -> bool:
+        """Check whether the ledger has the given revision of format 4, or a later format or revision."""
+        return self.law.catalogue.version >= (4, revision)
 
     def note_intervention(self, incident: IncidentLifecycleState) -> None:
         """Record that a recovery in the current attempt may be somebody else's work."""

@@ -10,7 +10,7 @@ from engine.consensus.cluster.epoch_config import amendments_of
 from engine.consensus.state_machine.closing import ACTION_IN_PROGRESS
 from engine.consensus.state_machine.incident_opening import declare_incident
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
-from engine.consensus.state_machine.planning import require_not_repeated
+from engine.consensus.state_machine.planning import action_digest, require_not_repeated
 from engine.consensus.state_machine.service_changes import require_consistent_reverts
 from engine.consensus.state_machine.state import (
     OPERATOR_OWNED_STATUSES,
@@ -34,6 +34,8 @@ MAX_PENDING_REQUESTS = 3
 """Maximum pending requests of all operators, and likewise of all API clients, who cannot block them."""
 MAX_REQUESTS_PER_AUTHOR = 16
 """Maximum requests of one author in one incident. Each one adds an attempt to the state."""
+OPERATOR_RETRIES = 2
+"""How often operators may run an action in one incident beyond the policy's ``limits.repeats``."""
 
 
 def apply_plan_request(state: MachineState, operation: PlanRequested) -> None:
@@ -45,6 +47,10 @@ def apply_plan_request(state: MachineState, operation: PlanRequested) -> None:
     pending = [it for it in state.pending_requests if it.is_from_operator == is_operator]
     if len(pending) >= MAX_PENDING_REQUESTS:
         raise OperationIgnored(f"{MAX_PENDING_REQUESTS} requested plans are already pending")
+    requests = (it for handling in state.handling.values() for it in handling.requests)
+    if state.has_revision(4) and any(it.plan == operation.plan for it in requests):
+        # The first copy of a command that was signed twice may already have closed its incident.
+        raise OperationIgnored("the same plan was already requested")
     service = operation.plan.hypothesis.service
     incident = (
         state.incident(operation.incident) if operation.incident else state.incident_about(service)
@@ -107,6 +113,13 @@ def _require_room(
         require_not_repeated(state, incident, plan)
     elif incident.status in ACTION_IN_PROGRESS:
         raise OperationIgnored("an action is in progress")
+    elif state.has_revision(4):
+        limit = state.rules.limits.repeats + OPERATOR_RETRIES
+        if any(incident.tried.get(action_digest(it), 0) >= limit for it in plan.actions):
+            raise OperationIgnored(
+                f"this action was already tried {limit} times on this target in this incident; "
+                "to allow more, raise limits.repeats in the policy"
+            )
 
 
 def start_waiting_requests(state: MachineState) -> None:

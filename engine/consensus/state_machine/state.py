@@ -144,6 +144,18 @@ class Attempt(msgspec.Struct):
         waiting = [proposal for proposal in self.proposals.values() if not proposal.refused]
         return waiting[-1] if waiting else None
 
+    @property
+    def may_have_acted(self) -> bool:
+        """Whether a step of the attempt's plan has run, or has an unknown outcome."""
+        is_refused = set(self.outcomes.values()) == {OutcomeKind.NOT_DONE}
+        return self.certificate is not None and not is_refused
+
+    @property
+    def is_undone(self) -> bool:
+        """Whether the attempt's plan has an undo, and all steps of that undo are done."""
+        done = sum(it is OutcomeKind.DONE for it in self.undo_outcomes.values())
+        return self.certificate is not None and 0 < done == len(self.certificate.plan.undo)
+
 
 class IncidentLifecycleState(msgspec.Struct):
     """The state of one incident: a group of correlated anomalies, from first report to close."""
@@ -171,6 +183,13 @@ class IncidentLifecycleState(msgspec.Struct):
     def attempt(self) -> Attempt:
         """The current attempt."""
         return self.attempts[-1]
+
+    @property
+    def acting_attempt(self) -> Attempt:
+        """The attempt whose plan the actuator works on: the one being undone, or else the current one."""
+        if self.status is not IncidentStatus.UNDOING:
+            return self.attempt
+        return next(it for it in reversed(self.attempts) if it.undo_from is not None)
 
     @property
     def last_diagnosis(self) -> IncidentDiagnosed | None:

@@ -78,6 +78,7 @@ _EVENT_PHRASES = {
     "severity": "recorded that {}",
     "assessment-explained": "gave the reason: {}",
     "request dropped": "dropped a requested plan: {}",
+    "request ended": "ended the manual action: {}",
     "undoing": "started to undo the fix",
 }
 _VERDICTS = {

@@ -236,6 +236,7 @@ class ImpactTracker:
         open_ones = tuple(open_ones)
         if not self._open.issubset(open_ones):
             self.closed_ms = state.at_ms
+        self.closed_ms = min(self.closed_ms, state.at_ms)  # The clock may have been set back.
         self._open = frozenset(open_ones)
         last_ms = self._recent[-1].at_ms if self._recent else 0
         if last_ms and is_discontinuous(state.at_ms - last_ms):
@@ -256,13 +257,13 @@ class ImpactTracker:
         """Create the user impact meter for a new incident.
 
         It is fed the last few seconds of state snapshots, to count failures from before the
-        incident was detected.
+        incident was detected. Snapshots from before another incident closed are left out.
         """
         # An engine that started during the incident cannot know the total number of failed
         # requests.
         feeling = ImpactMeter(is_whole=bool(self._recent))
         for state in self._recent:
-            if 0 < now_ms - state.at_ms < RECOVERY_MS:
+            if 0 < now_ms - state.at_ms < RECOVERY_MS and state.at_ms >= self.closed_ms:
                 feeling.see(state)
         return feeling
 

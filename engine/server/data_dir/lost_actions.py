@@ -24,7 +24,7 @@ def note_lost_actions(council: IncidentStateMachine, journal: ActionJournal, now
     """
     count = 0
     for incident, order in _authorized_actions(council):
-        attempt = incident.attempt
+        attempt = incident.acting_attempt
         known = attempt.undo_outcomes if order.undo_orders else attempt.outcomes
         for key, _ in steps_of(order):
             if key.step in known:
@@ -46,7 +46,7 @@ def _authorized_actions(
 ) -> Iterator[tuple[IncidentLifecycleState, ActionRequest]]:
     """Yield each fix or undo of an open incident that the agents have agreed on, signed yet or not."""
     for incident in council.open_incidents:
-        attempt, live = incident.attempt, incident.attempt.live
+        attempt, live = incident.acting_attempt, incident.acting_attempt.live
         certificate = attempt.certificate
         if certificate is None and attempt.body is not None and live is not None:
             certificate = Certificate(attempt.body, live.plan, {})

@@ -13,16 +13,23 @@ from engine.core.types import (
     AutomationFrozen,
     ClientAuthorized,
     ClientScope,
+    IncidentCorroborated,
     IncidentDeclared,
     IncidentKey,
     IncidentTakenOver,
+    OutcomeKind,
     PlanRequested,
     RemediationPlan,
     RestartService,
     ServiceName,
     SeverityAssessed,
+    SignalId,
+    SignalKind,
 )
-from tests.cluster_harness import MANIFEST, OPERATOR
+from engine.incidents.views.situation import troubles
+from engine.notify.summary.builder import build_summary
+from engine.notify.summary.formatting import describe_response
+from tests.cluster_harness import AGENTS, ANOMALY, MANIFEST, OPERATOR
 from tests.unit.agents.checked_site import DB, DISK, ERRORS, LOCK, WEB, WIKI, Site
 
 BOT = AuthorId("bot")
@@ -80,8 +87,65 @@ def escalate_lock(site: Site) -> None:
     run_until(site, IncidentStatus.HANDED_OVER)
 
 
-def test_an_operator_restarts_a_healthy_service_and_only_an_operator_closes_the_incident() -> None:
+def test_the_incident_of_a_manual_restart_closes_itself_so_the_next_fix_is_automatic() -> None:
     site = Site()
+    request(site, restart_plan(site, WEB))
+    execute_restart(site, WEB)
+    run_until(site, IncidentStatus.RECOVERED, 30)
+    summary = build_summary(newest(site), site.council)
+    site.run(200, step_s=4)
+
+    site.fixed.clear()
+    site.processes[WEB] = replace(site.processes[WEB], alive=False)
+    run_until(site, IncidentStatus.CERTIFIED, 60)
+
+    assert len(site.incidents) == 2
+    assert describe_response(summary) == (
+        "Alice requested to restart web: the action is done, and the service is healthy."
+    )
+
+
+def test_the_incident_of_an_action_with_an_unknown_outcome_waits_for_a_healthy_service() -> None:
+    site = Site()
+    request(site, restart_plan(site, WEB))
+    run_until(site, IncidentStatus.CERTIFIED, 10)
+
+    site.harness.act(OutcomeKind.UNKNOWN)
+
+    assert newest(site).status is IncidentStatus.HANDED_OVER
+    run_until(site, IncidentStatus.RECOVERED, 30)
+    assert "unknown" in describe_response(build_summary(newest(site), site.council))
+
+
+def test_a_failure_that_is_confirmed_after_a_takeover_is_handled_and_pages() -> None:
+    site = Site()
+    declare(site, WEB)
+    run_until(site, IncidentStatus.HANDED_OVER)
+    incident, harness = newest(site), site.harness
+    harness.say(OPERATOR, IncidentTakenOver(harness.command(), incident.key, incident.version))
+    site.run(60, step_s=4)
+
+    site.processes[WEB] = replace(site.processes[WEB], alive=False)
+    run_until(site, IncidentStatus.AWAITING_APPROVAL, 60)
+
+    (problem,), _ = troubles(site.council, site.windows[0], {}, {}, site.now_ms)
+    assert (problem.acknowledged, problem.never_pages) == ("", False)
+
+
+def test_one_agents_report_of_errors_does_not_raise_a_declared_severity() -> None:
+    site = Site()
+    site.harness.say(OPERATOR, IncidentDeclared(site.harness.command(), "host", 4, "Slow disk"))
+    errors = replace(ANOMALY, signal=SignalId(WEB, SignalKind.ERRORS))
+    site.harness.say(AGENTS[-1], IncidentCorroborated(newest(site).key, (errors,)))
+
+    site.find(DISK)
+    site.run(40)
+
+    assert site.council.handling_of(newest(site).key).assessed_severity == 4
+
+
+def test_on_format_4_3_only_an_operator_closes_the_incident_of_a_manual_restart() -> None:
+    site = Site(RELEASED[7])
 
     request(site, restart_plan(site, WEB))
     execute_restart(site, WEB)
@@ -98,7 +162,7 @@ def test_an_operator_restarts_a_healthy_service_and_only_an_operator_closes_the_
 
 
 def test_a_failure_after_a_forgotten_manual_action_is_still_diagnosed_and_needs_approval() -> None:
-    site = Site()
+    site = Site(RELEASED[7])
     request(site, restart_plan(site, WEB))
     execute_restart(site, WEB)
     site.run(200, step_s=4)
@@ -122,8 +186,9 @@ def test_the_agents_reject_a_plan_whose_process_was_replaced_and_say_why() -> No
     site.run(2)
 
     request(site, plan)
-    run_until(site, IncidentStatus.HANDED_OVER, 30)
+    run_until(site, IncidentStatus.SUBSIDED, 30)
 
+    assert "was not accepted: the target" in build_summary(newest(site), site.council).action_result
     assert newest(site).attempt.certificate is None
     assert reasons(site) == {
         "the target of restart-service on web has changed, or a safety rule protects it"
@@ -137,7 +202,7 @@ def test_agents_without_a_current_status_do_not_accept_a_request() -> None:
     site.run(20, step_s=4)
 
     request(site, plan)
-    run_until(site, IncidentStatus.HANDED_OVER, 60)
+    run_until(site, IncidentStatus.SUBSIDED, 60)
 
     assert newest(site).attempt.certificate is None
     assert reasons(site) == {"the status of web is out of date"}

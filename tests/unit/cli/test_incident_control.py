@@ -8,7 +8,7 @@ import pytest
 from engine.cli import CommandError, incident_action, incident_control
 from engine.cli.incident_client import IncidentClient
 from engine.cli.submit import OperationFactory
-from engine.consensus.cluster.catalogues import RELEASED
+from engine.consensus.cluster.catalogues import NEWEST, RELEASED, Catalogue
 from engine.consensus.cluster.operator_requests import IncidentStatusRequest
 from engine.consensus.state_machine import IncidentStatus
 from engine.core.types import ManualResolution, OutcomeKind
@@ -117,12 +117,17 @@ async def test_an_action_is_not_requested_without_confirmation(
     assert not client.site.incidents
 
 
-async def test_a_successful_action_resolves_the_incident_that_records_it() -> None:
-    client = SiteClient(Site())
+@pytest.mark.parametrize(
+    ("catalogue", "end"), [(RELEASED[7], IncidentStatus.ENDED), (NEWEST, IncidentStatus.RECOVERED)]
+)
+async def test_a_successful_action_resolves_the_incident_that_records_it(
+    catalogue: Catalogue, end: IncidentStatus
+) -> None:
+    client = SiteClient(Site(catalogue))
 
     assert await act(client, "web", "restart", "--yes") == 0
 
-    assert [it.status for it in client.site.incidents] == [IncidentStatus.ENDED]
+    assert [it.status for it in client.site.incidents] == [end]
 
 
 async def test_an_action_leaves_an_earlier_declared_incident_open() -> None:
@@ -143,5 +148,4 @@ async def test_a_failed_action_is_reported_and_pages_nobody(
     assert await act(client, "web", "restart", "--yes") == 4
 
     assert "site/web#1: the action was not done." in capsys.readouterr().out
-    assert client.problem.never_pages
-    assert troubles(client.site.council, None, {})[1] == ()
+    assert troubles(client.site.council, None, {}) == ((), ())

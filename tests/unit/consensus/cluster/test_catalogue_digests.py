@@ -19,6 +19,7 @@ PINNED = [
     (4, "11ac965d2ca640ef7efc1fca"),
     (4, "7bb37c4eeb2e2e8fdd5a4a81"),
     (4, "a30f8fe027d985df403f4d91"),
+    (4, "2d21534c514d0dc7afe39647"),
 ]
 """Format and digest prefix of each catalogue. Append a row for a new catalogue; never edit a row."""
 

@@ -80,6 +80,13 @@ def with_client() -> ClusterHarness:
     return harness
 
 
+def on_format_4_3(key: IncidentKey = CHECKOUT) -> ClusterHarness:
+    harness = ClusterHarness(key=key)
+    harness.genesis = replace(harness.genesis, catalogue=RELEASED[7].digest)
+    harness.council = harness.new_council()
+    return harness
+
+
 def escalate(harness: ClusterHarness) -> None:
     while harness.status() is not IncidentStatus.HANDED_OVER and not (
         harness.council.current_request(harness.incident)
@@ -178,7 +185,7 @@ def test_an_earlier_severity_and_acknowledgement_do_not_silence_a_new_failure() 
 
 
 def test_the_takeover_of_a_declared_incident_does_not_cover_a_failure_after_its_recovery() -> None:
-    harness = ClusterHarness()
+    harness = on_format_4_3()
     harness.say(OPERATOR, declared(harness))
     harness.say(OPERATOR, IncidentTakenOver(harness.command(), CHECKOUT, harness.incident.version))
     harness.all_say(AGENTS, IncidentCorroborated(CHECKOUT, (ANOMALY,)))
@@ -339,6 +346,8 @@ def test_observe_mode_permits_no_request_and_declares_no_incident() -> None:
 
 def test_requests_are_limited_in_total_and_for_each_author() -> None:
     harness = ClusterHarness(key=OF_PAYMENTS)
+    harness.say(OPERATOR, declared(harness, PAYMENTS))
+    escalate(harness)
     for _ in range(MAX_REQUESTS_PER_AUTHOR):
         harness.say(OPERATOR, requested(harness, key=""))
         reject(harness)

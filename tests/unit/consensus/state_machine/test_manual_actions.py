@@ -1,0 +1,182 @@
+"""How the incident of a manual action ends, and how the action is undone or repeated."""
+
+from engine.consensus.cluster.catalogues import NEWEST
+from engine.consensus.cluster.certificate import certificate_digest, plan_digest
+from engine.consensus.cluster.genesis import ACTUATOR
+from engine.consensus.state_machine import IncidentStatus
+from engine.consensus.state_machine.incident_opening import MAX_DECLARED_ATTEMPTS
+from engine.core.codec import encode
+from engine.core.types import (
+    CatalogueUpgraded,
+    IncidentCorroborated,
+    IncidentKey,
+    IncidentStep,
+    IncidentTakenOver,
+    OutcomeKind,
+    PlanProposed,
+    SeveritySet,
+    UndoRequested,
+    UndoStepExecuted,
+)
+from engine.incidents.views.incident import incident_row
+from engine.incidents.views.timelines import IncidentTimelines
+from engine.notify.summary.requested_plans import manual_action_result
+from tests.cluster_harness import (
+    AGENTS,
+    ANOMALY,
+    CHECKOUT,
+    NOT_AFTER_MS,
+    OPERATOR,
+    PAYMENTS,
+    RESOLUTION,
+    ClusterHarness,
+    plan_of,
+    restart,
+    roll_back,
+)
+from tests.unit.consensus.state_machine.test_plan_requests import (
+    OF_PAYMENTS,
+    declared,
+    escalate,
+    execute,
+    on_format_4_3,
+    reject,
+    requested,
+)
+
+
+def undo_of_rollback(harness: ClusterHarness) -> UndoRequested:
+    version = harness.incident.version
+    return UndoRequested(harness.command(), harness.key, version, plan_digest(roll_back()))
+
+
+def finish_undo(harness: ClusterHarness, outcome: OutcomeKind = OutcomeKind.DONE) -> None:
+    certificate = harness.incident.acting_attempt.certificate
+    assert certificate is not None
+    harness.say(ACTUATOR, UndoStepExecuted(certificate_digest(certificate.body), 0, outcome))
+
+
+def after_manual_rollback(harness: ClusterHarness | None = None) -> ClusterHarness:
+    harness = harness or ClusterHarness(key=OF_PAYMENTS)
+    harness.say(OPERATOR, requested(harness, roll_back(), ""))
+    execute(harness)
+    harness.recover()
+    return harness
+
+
+def take_over(harness: ClusterHarness) -> None:
+    version = harness.incident.version
+    harness.say(OPERATOR, IncidentTakenOver(harness.command(), harness.key, version))
+
+
+def test_a_request_that_is_signed_twice_does_not_run_again_after_its_incident_closed() -> None:
+    harness = after_manual_rollback()
+
+    assert harness.status() is IncidentStatus.RECOVERED
+    assert "already requested" in harness.ignored(OPERATOR, requested(harness, roll_back(), ""))
+
+
+def test_the_incident_of_an_action_stays_open_if_an_operator_raises_its_severity() -> None:
+    harness = ClusterHarness(key=OF_PAYMENTS)
+    harness.say(OPERATOR, requested(harness, key=""))
+    harness.say(OPERATOR, SeveritySet(harness.command(), OF_PAYMENTS, 2))
+
+    execute(harness)
+    harness.recover()
+
+    assert harness.status() is IncidentStatus.HANDED_OVER
+
+
+def test_an_upgrade_closes_the_forgotten_incident_of_a_successful_action() -> None:
+    harness = after_manual_rollback(on_format_4_3(OF_PAYMENTS))
+    assert harness.status() is IncidentStatus.HANDED_OVER
+
+    harness.say(OPERATOR, CatalogueUpgraded(harness.command(), encode(NEWEST)))
+    harness.begin_epoch()
+
+    assert harness.status() is IncidentStatus.RECOVERED
+
+
+def test_the_action_of_a_closed_incident_is_undone_once_in_a_new_incident() -> None:
+    harness = after_manual_rollback()
+    again = undo_of_rollback(harness)
+
+    events = harness.say(OPERATOR, undo_of_rollback(harness))
+    harness.key = IncidentKey("shop/payments#2")
+    assert (events[0].incident, harness.status()) == (harness.key, IncidentStatus.UNDOING)
+    finish_undo(harness)
+
+    assert not harness.council.open_incidents
+    assert manual_action_result(harness.incident, harness.council).endswith("then undone")
+    assert harness.council.records == {}
+    assert "already started" in harness.ignored(OPERATOR, again)
+
+
+def test_a_failed_undo_is_still_reported_when_its_incident_has_closed() -> None:
+    harness = after_manual_rollback()
+    harness.say(OPERATOR, undo_of_rollback(harness))
+    harness.key = IncidentKey("shop/payments#2")
+
+    finish_undo(harness, OutcomeKind.NOT_DONE)
+    assert harness.status() is IncidentStatus.HANDED_OVER
+    harness.recover()
+
+    assert manual_action_result(harness.incident, harness.council).endswith("undo failed")
+
+
+def after_rollback_and_rejected_request(harness: ClusterHarness) -> ClusterHarness:
+    harness.run_to_acted(roll_back())
+    take_over(harness)
+    harness.say(OPERATOR, requested(harness))
+    reject(harness)
+    return harness
+
+
+def test_a_rejected_request_leaves_the_previous_action_shown_and_undoable() -> None:
+    harness = after_rollback_and_rejected_request(ClusterHarness())
+    machine = harness.council
+    row = incident_row(harness.incident, None, machine, IncidentTimelines(machine))
+    assert row.plan_digest == plan_digest(roll_back()).hex()
+
+    harness.say(OPERATOR, undo_of_rollback(harness))
+    assert (harness.status(), harness.incident.acting_attempt.number) == (IncidentStatus.UNDOING, 1)
+    finish_undo(harness)
+
+    assert harness.status() is IncidentStatus.TAKEN_OVER
+
+
+def test_format_4_3_cannot_undo_the_action_before_a_request() -> None:
+    harness = after_rollback_and_rejected_request(on_format_4_3())
+
+    assert "not certified" in harness.ignored(OPERATOR, undo_of_rollback(harness))
+
+
+def test_operators_may_repeat_an_action_twice_more_than_the_agents_and_use_up_their_limit() -> None:
+    harness = ClusterHarness()
+    harness.open()
+    same = [
+        plan_of(*restart().actions, service=PAYMENTS, not_after_ms=NOT_AFTER_MS + it)
+        for it in range(4)
+    ]
+    for plan in same[:3]:
+        harness.say(OPERATOR, requested(harness, plan))
+        execute(harness)
+
+    assert "limits.repeats" in harness.ignored(OPERATOR, requested(harness, same[3]))
+    harness.elapse(IncidentStep.RECOVER)
+    proposal = PlanProposed(CHECKOUT, harness.attempt.number, same[3])
+    assert "already tried" in harness.ignored(RESOLUTION, proposal)
+
+
+def test_a_flapping_declared_incident_stops_getting_attempts_but_escalates_each_failure() -> None:
+    harness = ClusterHarness()
+    harness.say(OPERATOR, declared(harness))
+    escalate(harness)
+    for _ in range(MAX_DECLARED_ATTEMPTS + 5):
+        take_over(harness)
+        harness.all_say(AGENTS[:2], IncidentCorroborated(CHECKOUT, (ANOMALY,)))
+        assert harness.status() in (IncidentStatus.OPEN, IncidentStatus.HANDED_OVER)
+        harness.recover()
+        assert not harness.incident.witnesses
+
+    assert len(harness.incident.attempts) == MAX_DECLARED_ATTEMPTS
