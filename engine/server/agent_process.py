@@ -401,7 +401,7 @@ class Agent:
         """Keep sending each quorum-signed fix to the actuator until the actuator reports its outcome."""
         while True:
             for incident in self._council.open_incidents:
-                attempt = incident.attempt
+                attempt = incident.acting_attempt
                 certificate = attempt.certificate
                 if certificate is None:
                     continue

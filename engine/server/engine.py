@@ -186,7 +186,7 @@ class Engine:
         self._trace = MessageTrace(paths.trace)
         self._sightings = StateHistory(paths.sightings)
         self._tape = TelemetryBuffer(paths.tape, is_rehearsal=self._settings is None)
-        own = self._settings or EngineSettings()
+        own = self._settings or demo_settings_of(paths) or EngineSettings()
         resources = BindingsWithActions(own.resources, own.action)
         self._register = SourceRegister()
         self._projection = Projection(self._council, self._window, resources, self._register)
@@ -419,7 +419,7 @@ class Engine:
                 self._window.alerts_last_ms = self._settings.alerts.last_ms
 
     def _refresh_resources(self) -> None:
-        own = self._settings or EngineSettings()
+        own = self._settings or demo_settings_of(self._paths) or EngineSettings()
         self._projection.resources = self._nodes.resources(own.resources, own.action)
 
     async def _heed_answers(self) -> None:

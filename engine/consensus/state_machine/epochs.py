@@ -18,7 +18,7 @@ from engine.consensus.cluster.epoch_changes import (
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.consensus.cluster.policy import Automation, PlanLifetimes
 from engine.consensus.state_machine.check_findings import forget_agents
-from engine.consensus.state_machine.closing import escalate_incident, next_attempt
+from engine.consensus.state_machine.closing import escalate_incident, next_attempt, try_to_close
 from engine.consensus.state_machine.machine_state import MachineState, OperationIgnored
 from engine.consensus.state_machine.service_changes import forget_change_reports
 from engine.consensus.state_machine.state import IncidentLifecycleState, IncidentStatus
@@ -120,6 +120,8 @@ def begin(docket: MachineState, charter: EpochConfig) -> None:
             next_attempt(docket, incident, "the policy for the plan has changed")
         elif incident.status is IncidentStatus.OBSERVED and _may_act_now(docket, incident):
             next_attempt(docket, incident, "the policy now allows fixes")
+        elif docket.closes_itself(incident.key):
+            try_to_close(docket, incident)  # It may have recovered before the upgrade to 4.4.
     for name in [name for name in docket.planned if docket.manifest.spec(name) is None]:
         del docket.planned[name]
     for name in [name for name in docket.lives if docket.manifest.spec(name) is None]:

@@ -132,6 +132,8 @@ def _state(
 ) -> str:
     if summary.is_frozen:
         return "Blocked by a freeze"
+    if summary.action_result and incident.status is IncidentStatus.SUBSIDED:
+        return "Closed: the action was not done"
     if incident.status.is_automatic and machine.worked_on(incident) is not None:
         return "In a maintenance window"
     return _STATES.get(incident.status) or capitalize_first(status_label(incident.status))

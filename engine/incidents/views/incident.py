@@ -6,9 +6,11 @@ from engine.agents.scope import causes_of, initial_services, joined_subjects
 from engine.agents.suppression import restart_block_reason
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.state_machine import IncidentStateMachine, IncidentStatus, voting
+from engine.consensus.state_machine.action_results import attempt_to_undo
 from engine.consensus.state_machine.incident_opening import MAX_DECLARED, MAX_OPEN_INCIDENTS
 from engine.consensus.state_machine.state import (
     OPERATOR_OWNED_STATUSES,
+    Attempt,
     IncidentLifecycleState,
     ProposalState,
 )
@@ -127,13 +129,15 @@ def incident_row(
     """
     account = build_summary(incident, council, SummaryContext(findings=findings))
     best = next(iter(account.suspects), None)
+    certificate = incident.attempt.certificate
+    if (earlier := _undoable_before_request(incident, council)) is not None:
+        proposal, certificate = earlier.live, earlier.certificate
     plan = proposal.plan if proposal is not None else None
     details = plan_details(plan, council, resources, window, now_ms) if plan else None
     diagnosis = incident.last_conclusive_diagnosis
     hypotheses = diagnosis.hypotheses if diagnosis is not None else ()
     accepts = proposal.count(AssessmentVerdict.ACCEPT) if proposal is not None else 0
     rejects = proposal.count(AssessmentVerdict.REJECT) if proposal is not None else 0
-    certificate = incident.attempt.certificate
     return IncidentRow(
         key=incident.key,
         title=with_joined(describe_problem(account), incident, council),
@@ -165,6 +169,20 @@ def incident_row(
         held=blocking_reason(incident, council),
         hurts_users=not incident.status.is_closed and affects_users(incident, council, failing),
     )
+
+
+def _undoable_before_request(
+    incident: IncidentLifecycleState, council: IncidentStateMachine
+) -> Attempt | None:
+    """Return the attempt that can still be undone because the requests after it did not run, or None."""
+    attempt, requests = (
+        attempt_to_undo(council, incident),
+        council.handling_of(incident.key).requests,
+    )
+    if incident.status.is_automatic and incident.status is not IncidentStatus.UNDOING:
+        return None
+    has_undo = attempt.certificate is not None and bool(attempt.certificate.plan.undo)
+    return attempt if has_undo and any(it.attempt > attempt.number for it in requests) else None
 
 
 def _waiting(

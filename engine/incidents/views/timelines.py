@@ -347,6 +347,9 @@ class IncidentTimelines:
             self._by_certificate[certificate_digest(attempt.body)] = key
         elif happening.kind == "certificate" and attempt.certificate is not None:
             self.certificates[key] = certificate_digest(attempt.certificate.body)
+        elif happening.kind == "undoing" and attempt.body is not None:
+            # The undo of a closed incident's action is recorded in a new incident.
+            self._by_certificate[certificate_digest(attempt.body)] = key
 
     def _said(self, happening: StateEvent, key: IncidentKey | None) -> tuple[str, str, str] | None:
         """Return the kind, author and text with which an event appears in the timeline.

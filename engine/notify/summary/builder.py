@@ -42,6 +42,7 @@ from engine.notify.summary.model import (
     UserImpact,
 )
 from engine.notify.summary.phrases import describe_anomaly
+from engine.notify.summary.requested_plans import manual_action_result
 from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
 from engine.stream.state import TimelineEntry
@@ -164,6 +165,8 @@ def build_summary(
         severity=council.severity_of(incident.key) if council is not None else 0,
         declared_by=declaration.operator if declaration is not None else "",
         declared_title=declaration.title if declaration is not None else "",
+        closes_itself=council is not None and council.closes_itself(incident.key),
+        action_result=manual_action_result(incident, council) if council is not None else "",
     )
 
 

@@ -346,6 +346,13 @@ def describe_response(account: IncidentSummary, noticed: str = "") -> str:
     """
     if account.status == IncidentStatus.UNFOUNDED:
         return "Only one agent detected it, so it was closed as a false alarm."
+    if account.action_result:
+        losses = describe_losses(account) if account.felt.failed else ""
+        return " ".join(f"{capitalize_first(it)}." for it in (account.action_result, losses) if it)
+    return _describe_handling(account, noticed)
+
+
+def _describe_handling(account: IncidentSummary, noticed: str) -> str:
     own = [it for it in account.deeds if it.by is ChangeInitiator.SWARM]
     others = [it for it in account.deeds if it.by is not ChangeInitiator.SWARM]
     helped = _join_action_texts([it for it in own if it.helped])
@@ -417,6 +424,8 @@ def _describe_open_status(account: IncidentSummary, *, was_tried: bool) -> str:
     status = IncidentStatus(account.status)
     if account.is_frozen:
         return _FROZEN
+    if status is IncidentStatus.HANDED_OVER and account.closes_itself:
+        return "The incident of a manual action stays open until the agents see a healthy service."
     if status is IncidentStatus.HANDED_OVER and account.declared_by:
         return "The incident was declared, so it stays open until an operator resolves it."
     if status is IncidentStatus.HANDED_OVER and not was_tried:

@@ -200,6 +200,10 @@ class IncidentSummary(SummaryStruct, frozen=True):
     declared_by: str = ""
     """The operator who declared the incident. Empty if the agents opened it."""
     declared_title: str = ""
+    closes_itself: bool = False
+    """Whether the incident only records a manual action, so that no operator has to resolve it."""
+    action_result: str = ""
+    """The result of that action, once the incident has closed without a confirmed failure."""
 
     @property
     def cause_status(self) -> CauseStatus:
