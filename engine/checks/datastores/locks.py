@@ -97,6 +97,9 @@ class LockHistory:
                     # A busy session blocks others briefly in each of many transactions.
                     held_ms = max(root.transaction_ms, root.state_ms)
                     since_ms = self._since_ms[root_id] = max(since_ms, now_ms - held_ms)
+                elif root_id is None and now_ms - since_ms >= NOTABLE_MS:
+                    # The holder is unknown, so only an unbroken series of long waits is one block.
+                    since_ms = self._since_ms[None] = min(since_ms, earlier.get(None, now_ms))
             if now_ms - since_ms >= NOTABLE_MS:
                 findings.append(
                     self._finding(store, root_id, by_id, waiters, now_ms - since_ms, right)

@@ -186,3 +186,14 @@ def test_invalid_settings_are_rejected_without_repeating_a_password(table):
     with pytest.raises(msgspec.ValidationError) as raised:
         msgspec.convert(table, DatastoreConfig)
     assert "secret" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("waits_s", "severity"), [((3, 6, 6), CRITICAL), ((6, 0, 6), INFO)], ids=["unbroken", "broken"]
+)
+def test_short_waits_for_an_unknown_holder_add_up_while_they_do_not_stop(waits_s, severity):
+    history = LockHistory()
+    for number, wait_s in enumerate(waits_s):
+        sessions = [msgspec.structs.replace(waiter(n, wait_s), blocked_by=()) for n in (2, 3)]
+        found = history.findings(STORE, sessions, number * 5000)
+    assert worst(found) is severity
