@@ -41,11 +41,22 @@ def traffic_suspects(window: SlidingWindow, now_ms: int) -> dict[ServiceName, Tr
 
 
 def fails_since_start(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
-    """Check whether requests to ``service`` began to fail soon after its process started."""
+    """Check whether requests to ``service`` began to fail soon after its process started.
+
+    This does not hold for a process that worked at first and now leaves requests unanswered, as in
+    a deadlock, because a restart fixes that.
+    """
     finding, status = traffic_suspects(window, now_ms).get(service), window.status(service)
     if finding is None or status is None or status.generation is None:
         return False
-    age_ms = finding.onset_ms - status.generation.started_ms
+    started_ms = status.generation.started_ms
+    steps = [it for it in window.checks.requests.since(started_ms) if it.target == service]
+    steps = [it for it in steps if it.from_ms > started_ms + LOG_DELAY_MS]
+    has_worked = any(it.requests and not it.failed for it in steps)
+    # HTTP 500 comes from the service itself. Other failures are the proxy's own responses.
+    if has_worked and not any(it.internal_errors for it in steps):
+        return False
+    age_ms = finding.onset_ms - started_ms
     return finding.check.fault is FaultKind.ERRORS and age_ms < RECENT_CHANGE_MS
 
 
