@@ -57,6 +57,7 @@ from engine.core.types import (
     ServiceDiscovered,
     SeverityAssessed,
     SeveritySet,
+    SourceKind,
     StateDigestReported,
     StepFailureExplained,
     StepStarted,
@@ -298,7 +299,9 @@ def _short_id_of(record: ChangeObserved | ChangeDeclared) -> str:
 
 
 def _sources_in_words(sources: tuple[SymptomSource, ...]) -> str:
-    return ", ".join(dict.fromkeys(f"{it.kind} of {it.service}" for it in sources))
+    names = {SourceKind.PROMISE: "probe", SourceKind.HEALTH: "health check"}
+    texts = (f"{names.get(it.kind, it.kind)} of {it.service}" for it in sources)
+    return ", ".join(dict.fromkeys(texts))
 
 
 def _edits_in_words(edited: FleetEdited) -> str:
