@@ -4,6 +4,8 @@ import argparse
 import asyncio
 import io
 import sys
+from contextlib import closing, redirect_stdout
+from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -48,17 +50,48 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         ),
     )
     add_ledger_arguments(parser)
+    _add_tool_arguments(parser)
 
 
 def add_serve_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``serve mcp``."""
     add_ledger_arguments(parser)
+    _add_tool_arguments(parser)
     parser.set_defaults(action="serve", incident="", config=None)
+
+
+def _add_tool_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "--no-log-lines",
+        action="store_true",
+        help="keep log lines out of every result (default: redacted log lines are included)",
+    )
+    parser.add_argument(
+        "--as-of",
+        type=_unix_ms,
+        default=0,
+        metavar="TIME",
+        help=(
+            "serve the stored data as it was at this time, such as 2026-03-01T14:05:00Z, and "
+            "nothing later (default: the present)"
+        ),
+    )
+
+
+def _unix_ms(text: str) -> int:
+    try:
+        at_ms = round(1_000 * datetime.fromisoformat(text).timestamp())
+    except (ValueError, OverflowError):
+        at_ms = 0
+    if at_ms <= 0:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a time like 2026-03-01T14:05:00Z")
+    return at_ms
 
 
 def add_client_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``admin mcp``."""
-    add_serve_arguments(parser)
+    add_ledger_arguments(parser)
+    parser.set_defaults(incident="")
     parser.add_argument(
         "--config",
         type=Path,
@@ -114,11 +147,9 @@ def _ledger(args: argparse.Namespace) -> Path:
 
 def _serve(args: argparse.Namespace) -> int:
     from engine.cli.program import VERSION
-    from engine.core.clock import SystemClock
-    from engine.incidents.mcp_tools.backend import LedgerToolBackend
-    from engine.incidents.mcp_tools.definitions import read, resources, tools
+    from engine.incidents.mcp_tools.toolbox import InstanceToolbox
     from engine.llm.mcp.messages import MAX_BYTES
-    from engine.llm.mcp.server import McpServer
+    from engine.llm.mcp.server import BlockingToolbox, McpServer
 
     if sys.stdin.isatty():
         hint = (
@@ -133,15 +164,20 @@ def _serve(args: argparse.Namespace) -> int:
         except CommandError as error:
             raise Malformed(str(error)) from None
 
-    looking = LedgerToolBackend(ledger)
-    offered = tools(looking, SystemClock().unix_ms)
-    server = McpServer(offered, lambda: resources(looking), lambda uri: read(looking, uri), VERSION)
-    if isinstance(sys.stdout, io.TextIOWrapper):
-        sys.stdout.reconfigure(encoding="utf-8", newline="\n")
-    while line := sys.stdin.buffer.readline(MAX_BYTES + 2):
-        if line.strip():
-            sys.stdout.write(server.answer(line).decode())
-            sys.stdout.flush()
+    toolbox = InstanceToolbox(ledger, log_lines=not args.no_log_lines, at_ms=args.as_of)
+    output = sys.stdout
+    if isinstance(output, io.TextIOWrapper):
+        output.reconfigure(encoding="utf-8", newline="\n")
+    # A log message on standard output would corrupt the protocol.
+    with closing(asyncio.new_event_loop()) as loop, redirect_stdout(sys.stderr):
+        tools = BlockingToolbox(
+            toolbox.specs(), lambda name, given: loop.run_until_complete(toolbox.call(name, given))
+        )
+        server = McpServer(tools, toolbox.resources, toolbox.read_resource, VERSION)
+        while line := sys.stdin.buffer.readline(MAX_BYTES + 2):
+            if line.strip():
+                output.write(server.answer(line).decode())
+                output.flush()
     return 0
 
 

@@ -230,6 +230,11 @@ class DataPaths:
         return self.root / "changes.sock"
 
     @property
+    def diagnostics_socket(self) -> Path:
+        """The actuator's read-only socket for snapshots of its machine and for Kubernetes objects."""
+        return self.root / "diag.sock"
+
+    @property
     def log_socket(self) -> Path:
         """The actuator's socket for the container logs that only it may read."""
         return self.root / "logs.sock"

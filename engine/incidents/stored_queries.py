@@ -1,7 +1,8 @@
 """Answers the queries of UI clients from the files next to a ledger.
 
 A live engine uses this for changes and past incidents, and a replay for everything. Every method
-blocks. The answers quote monitored systems, so an LLM must not receive them.
+blocks. The answers quote monitored systems, so an LLM receives them only through the tools in
+``engine.incidents.mcp_tools``, which redact them.
 """
 
 import sqlite3
@@ -30,6 +31,7 @@ from engine.stream.queries import (
     ChangeList,
     ChangeQuery,
     ChangesQuery,
+    DiagnosticQuery,
     HistoryQuery,
     IncidentDetails,
     IncidentHistory,
@@ -122,6 +124,11 @@ class StoredQueries:
                 return self.history(query, shown.at_ms)
             case IncidentQuery():
                 return self._recorded_incident(query, shown)
+            case _ if isinstance(query, DiagnosticQuery):
+                # Only an investigation needs these modules in memory.
+                from engine.incidents.diagnostics.stored import recorded_diagnostics
+
+                return recorded_diagnostics(self._ledger, query, shown)
             case _:
                 raise QueryFailed("a recording cannot answer this query")
 

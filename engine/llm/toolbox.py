@@ -52,3 +52,14 @@ class Toolbox(Protocol):
         Each gives a result with ``is_error``.
         """
         ...
+
+
+def json_schema(form: type) -> dict[str, Any]:
+    """Return the JSON Schema of a struct that holds a tool's arguments or its result."""
+    (_,), parts = msgspec.json.schema_components([form], ref_template="#/$defs/{name}")
+    schema = dict(parts.pop(form.__name__))
+    schema.pop("title", None)
+    schema.pop("description", None)
+    if parts:
+        schema["$defs"] = parts
+    return schema

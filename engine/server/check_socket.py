@@ -91,6 +91,26 @@ async def read_report(path: Path) -> CheckReport | None:
         return None
 
 
+async def run_checks_now(path: Path, now_ms: int, within_s: float) -> CheckReport | None:
+    """Request deep collection, and return the report once every working collector has run again.
+
+    After ``within_s``, the newest report is returned as it is. Return None if no report arrives.
+    """
+    report = None
+    with suppress(OSError, EOFError, ValueError, asyncio.LimitOverrunError):
+        async with asyncio.timeout(within_s):
+            reader, writer = await call_socket(path, MAX_REPORT_BYTES)
+            try:
+                writer.write(b"\n")
+                while True:
+                    report = msgspec.json.decode(await reader.readuntil(), type=CheckReport)
+                    if all(it.error or it.ran_ms >= now_ms for it in report.collectors):
+                        break
+            finally:
+                writer.close()
+    return report
+
+
 async def follow_checks(
     path: Path,
     see: Callable[[Observation], None],

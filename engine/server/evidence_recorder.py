@@ -77,6 +77,8 @@ class EvidenceRecorder:
         self._timeout_s = timeout_s
         self._limiter = RequestLimiter()
         self._readers = BoundedSemaphore(MAX_READERS)
+        self._query_reader = BoundedSemaphore(1)
+        """A reader for queries that hangs must not use up the readers of incidents."""
         stored = [raw for raw, _ in islice(self._store.read(), MAX_UNDELIVERED)]
         self._undelivered: dict[bytes, bytes] = {snapshot_digest(it): it for it in reversed(stored)}
         self._unrecorded: asyncio.Queue[EvidenceSaved] = asyncio.Queue(MAX_UNDELIVERED)
@@ -93,6 +95,16 @@ class EvidenceRecorder:
         """Take a snapshot with extra time for stack tools, and return whether it was read to its end."""
         about = self._before(incident, action)
         return await self._take(about, (action.service,), is_thorough=True)
+
+    async def read_now(self, services: Sequence[str]) -> EvidenceSnapshot | None:
+        """Return a snapshot of ``services`` without storing it, or None if snapshots are off."""
+        if self.machine is None:
+            return None
+        named = services or [it.name for it in self.machine.services()]
+        about = EvidenceSnapshot(
+            at_ms=self._clock.unix_ms(), trigger=SnapshotTrigger.INCIDENT_OPENED
+        )
+        return await self._read(self.machine, about, named, OPENING_TIME_FACTOR, self._query_reader)
 
     def _before(self, incident: str, action: Repair) -> EvidenceSnapshot:
         return EvidenceSnapshot(
@@ -152,7 +164,7 @@ class EvidenceRecorder:
             return False
         factor = OPENING_TIME_FACTOR if is_thorough else 1
         try:
-            snapshot = await self._read(self.machine, about, named, factor)
+            snapshot = await self._read(self.machine, about, named, factor, self._readers)
             raw = encode_snapshot(snapshot)
         except Exception:
             # This process also executes fixes, which must not depend on a snapshot.
@@ -174,7 +186,12 @@ class EvidenceRecorder:
         return not snapshot.gaps
 
     async def _read(
-        self, machine: MachineView, about: EvidenceSnapshot, named: Sequence[str], factor: int
+        self,
+        machine: MachineView,
+        about: EvidenceSnapshot,
+        named: Sequence[str],
+        factor: int,
+        readers: BoundedSemaphore,
     ) -> EvidenceSnapshot:
         """Return as much of the machine's state as can be read within the time limit."""
         report, services = machine.report(), machine.services()
@@ -185,12 +202,12 @@ class EvidenceRecorder:
         deadline_s = time.monotonic() + limit_s - TOOL_MARGIN_S
 
         def read() -> None:
-            if not self._readers.acquire(blocking=False):
+            if not readers.acquire(blocking=False):
                 raise RuntimeError("earlier snapshots are still being read")
             try:
                 read_machine(steps[0], suspects, services, redact_example, deadline_s, steps.append)
             finally:
-                self._readers.release()
+                readers.release()
 
         try:
             async with asyncio.timeout(limit_s):

@@ -69,6 +69,11 @@ class IncidentLogs:
         """Record a log line that the engine has just read, as a possible example of its log template."""
         self._recent.add(service, level, template, text, stack, self._clock.unix_ms())
 
+    @property
+    def recent(self) -> RecentExamples:
+        """The newest real line of each warning or error template."""
+        return self._recent
+
     def close(self) -> None:
         """Close the database of example log lines."""
         self._store.close()

@@ -1,7 +1,7 @@
 """Answers the queries of UI clients in a running engine. Files are read outside the event loop."""
 
 import asyncio
-from collections.abc import Callable, Hashable
+from collections.abc import Awaitable, Callable, Hashable
 from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
@@ -27,6 +27,8 @@ from engine.stream.queries import (
     ChangeList,
     ChangeQuery,
     ChangesQuery,
+    DiagnosticQuery,
+    Diagnostics,
     HistoryQuery,
     IncidentDetails,
     IncidentHistory,
@@ -90,8 +92,13 @@ class EngineQueries:
         window: SlidingWindow,
         screen: ScreenData,
         clock: Clock,
+        diagnose: Callable[[DiagnosticQuery], Awaitable[Diagnostics]] | None = None,
     ) -> None:
-        """Answer from the engine's current data and from the files next to ``ledger``."""
+        """Answer from the engine's current data and from the files next to ``ledger``.
+
+        ``diagnose`` answers the diagnostic queries.
+        """
+        self._diagnose = diagnose
         self._machine = machine
         self._projection = projection
         self._window = window
@@ -145,6 +152,12 @@ class EngineQueries:
         if (details := self._displayed(query.incident)) is not None:
             return details
         return await self._read_ledger(query, partial(self._stored.incident, query))
+
+    async def diagnose(self, query: DiagnosticQuery) -> Diagnostics:
+        """Return the answer to a diagnostic query."""
+        if self._diagnose is None:
+            raise QueryFailed("this engine has no diagnostic data")
+        return await self._diagnose(query)
 
     def _displayed(self, name: str) -> IncidentDetails | None:
         """Return an open incident from the UI state, or None if the state does not have it."""

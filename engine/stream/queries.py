@@ -3,7 +3,7 @@
 A live engine answers them over the stream. In a replay, the recording answers them.
 """
 
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 import msgspec
 
@@ -57,6 +57,87 @@ class IncidentQuery(StreamQuery, frozen=True, tag="incident"):
     """Asks for the ``IncidentDetails`` of an open or closed incident, by its key or number."""
 
     incident: str
+
+
+class StatusQuery(StreamQuery, frozen=True, tag="status"):
+    """Asks for ``Diagnostics`` with what the orchestrator and the kernel report about a service."""
+
+    service: str
+
+
+class ChecksQuery(StreamQuery, frozen=True, tag="checks"):
+    """Asks for ``Diagnostics`` with the findings of the direct checks, and which checks ran."""
+
+    service: str = ""
+    run_now: bool = False
+    """Whether to run the checks of the engine's machine first, which takes a few seconds."""
+
+
+class PeriodQuery(StreamQuery, frozen=True, kw_only=True):
+    """Base class of the queries that compare a period's telemetry with the time before it."""
+
+    service: str = ""
+    from_ms: int
+    to_ms: int
+
+
+class LogPatternsQuery(PeriodQuery, frozen=True, kw_only=True, tag="log-patterns"):
+    """Asks for ``Diagnostics`` with the log templates of a period, new errors first."""
+
+    contains: str = ""
+    log_lines: bool = True
+    """If false, the answer has only the number of lines at each level."""
+
+
+class MetricsQuery(PeriodQuery, frozen=True, kw_only=True, tag="metrics"):
+    """Asks for ``Diagnostics`` with the stored metrics of a period, most changed first."""
+
+    metric: str = ""
+    """Text that a metric's name must contain."""
+
+
+class TracesQuery(PeriodQuery, frozen=True, kw_only=True, tag="traces"):
+    """Asks for ``Diagnostics`` with the traced operations of a period, failing and slow ones first."""
+
+    log_lines: bool = True
+    """If false, the spans' error messages are left out."""
+
+
+class SnapshotQuery(StreamQuery, frozen=True, tag="snapshot"):
+    """Asks for ``Diagnostics`` with the processes and stacks in a snapshot of evidence."""
+
+    service: str = ""
+    incident: str = ""
+    """The key of the incident whose saved snapshots are wanted. If empty, a new one is taken."""
+    log_lines: bool = True
+    """If false, the stacks that were read from a log are left out."""
+
+
+class KubernetesQuery(StreamQuery, frozen=True, tag="kubernetes"):
+    """Asks for ``Diagnostics`` with Kubernetes objects or events of a monitored namespace."""
+
+    kind: str
+    name: str = ""
+    namespace: str = ""
+    log_lines: bool = True
+    """If false, the termination messages of containers are left out."""
+
+
+class PromqlQuery(StreamQuery, frozen=True, tag="promql"):
+    """Asks for ``Diagnostics`` with the result of a query to a configured Prometheus server."""
+
+    promql: str
+    minutes: int = 15
+    server: int = 1
+    """The position of the server among the ``[[prometheus]]`` sections of the settings."""
+
+
+class Diagnostics(msgspec.Struct, frozen=True):
+    """The answer to a diagnostic query as lines of text, which quote monitored systems."""
+
+    lines: tuple[str, ...] = ()
+    missing: tuple[str, ...] = ()
+    """One sentence for each thing that could not be read or was left out."""
 
 
 class RouteTraffic(msgspec.Struct, frozen=True):
@@ -172,8 +253,29 @@ class IncidentDetails(msgspec.Struct, frozen=True):
     trend: TrendRow | None = None
 
 
-Query = ServiceQuery | LogQuery | ChangesQuery | ChangeQuery | HistoryQuery | IncidentQuery
-QUERY_KINDS = ("service", "log", "changes", "change", "history", "incident")
+DiagnosticQuery = (
+    StatusQuery
+    | ChecksQuery
+    | LogPatternsQuery
+    | MetricsQuery
+    | TracesQuery
+    | SnapshotQuery
+    | KubernetesQuery
+    | PromqlQuery
+)
+Query = (
+    ServiceQuery
+    | LogQuery
+    | ChangesQuery
+    | ChangeQuery
+    | HistoryQuery
+    | IncidentQuery
+    | DiagnosticQuery
+)
+QUERY_KINDS = (
+    *("service", "log", "changes", "change", "history", "incident"),
+    *("status", "checks", "log-patterns", "metrics", "traces", "snapshot", "kubernetes", "promql"),
+)
 
 
 class QueryFailed(Exception):
@@ -208,6 +310,15 @@ class QuerySource(Protocol):
         ...
 
 
+@runtime_checkable
+class DiagnosticSource(QuerySource, Protocol):
+    """A ``QuerySource`` that also answers the queries of an investigation."""
+
+    async def diagnose(self, query: DiagnosticQuery) -> Diagnostics:
+        """Return the answer to a diagnostic query."""
+        ...
+
+
 async def answer_query(source: QuerySource, query: Query) -> msgspec.Struct:
     """Return the answer of ``source`` to a query of any kind.
 
@@ -227,3 +338,7 @@ async def answer_query(source: QuerySource, query: Query) -> msgspec.Struct:
             return await source.history(query)
         case IncidentQuery():
             return await source.incident(query)
+        case _ if isinstance(source, DiagnosticSource):
+            return await source.diagnose(query)
+        case _:
+            raise QueryFailed("this source has no diagnostic data")

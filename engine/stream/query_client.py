@@ -18,6 +18,8 @@ from engine.stream.queries import (
     ChangeList,
     ChangeQuery,
     ChangesQuery,
+    DiagnosticQuery,
+    Diagnostics,
     HistoryQuery,
     IncidentDetails,
     IncidentHistory,
@@ -50,7 +52,7 @@ _Result = TypeVar("_Result", bound=msgspec.Struct)
 
 
 class _QueryMethods(ABC):
-    """The methods of ``QuerySource``, implemented by one method that handles every query."""
+    """The methods of ``DiagnosticSource``, implemented by one method that handles every query."""
 
     @abstractmethod
     async def _ask(self, query: Query, result: type[_Result]) -> _Result:
@@ -79,6 +81,10 @@ class _QueryMethods(ABC):
     async def incident(self, query: IncidentQuery) -> IncidentDetails:
         """Return an open or closed incident."""
         return await self._ask(query, IncidentDetails)
+
+    async def diagnose(self, query: DiagnosticQuery) -> Diagnostics:
+        """Return the answer to a diagnostic query."""
+        return await self._ask(query, Diagnostics)
 
 
 class LiveQueries(_QueryMethods):

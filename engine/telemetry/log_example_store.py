@@ -14,7 +14,7 @@ from engine.core.io.files import open_or_recreate_database, recreate_database
 from engine.core.io.sqlite_files import open_sqlite_readonly
 from engine.telemetry.log_examples import LogExample
 
-__all__ = ["FILE_NAME", "LogExampleStore", "read_examples"]
+__all__ = ["FILE_NAME", "LogExampleStore", "read_all_examples", "read_examples"]
 
 FILE_NAME = "log-examples.sqlite"
 MAX_EXAMPLES = 1_000
@@ -92,6 +92,16 @@ def read_examples(path: Path, incident: str) -> list[LogExample]:
     try:
         with open_sqlite_readonly(path, MAX_ROW_BYTES) as db:
             rows = db.execute(query, (incident, MAX_PER_INCIDENT))
+            return [msgspec.json.decode(blob, type=LogExample) for (blob,) in rows]
+    except (sqlite3.Error, msgspec.DecodeError, TypeError):
+        return []
+
+
+def read_all_examples(path: Path) -> list[LogExample]:
+    """Return the sample log lines of all incidents, oldest first, or none if the file is unusable."""
+    try:
+        with open_sqlite_readonly(path, MAX_ROW_BYTES) as db:
+            rows = db.execute("SELECT example FROM examples ORDER BY id LIMIT ?", (MAX_EXAMPLES,))
             return [msgspec.json.decode(blob, type=LogExample) for (blob,) in rows]
     except (sqlite3.Error, msgspec.DecodeError, TypeError):
         return []

@@ -16,7 +16,7 @@ from engine.telemetry.log_redaction import redact_example
 from engine.telemetry.records import MAX_BODY
 from engine.telemetry.severity import is_frame, names_exception
 
-__all__ = ["LogExample", "RecentExamples", "shortened_trace"]
+__all__ = ["LogExample", "RecentExamples", "is_part_of_trace", "shortened_trace"]
 
 MAX_TEMPLATES = 128
 """Maximum number of templates per service. The least recently logged one is dropped."""
@@ -72,7 +72,8 @@ def _is_frame(line: str) -> bool:
     return is_frame(line) or _OTHER_FRAME.match(line) is not None
 
 
-def _is_part_of_trace(text: str) -> bool:
+def is_part_of_trace(text: str) -> bool:
+    """Check whether a log line is the header or a frame of a stack trace."""
     line = _without_tags(text.strip())
     return line.endswith(_PYTHON_HEAD) or _is_frame(line) or _CHAINED.match(line) is not None
 
@@ -218,7 +219,7 @@ class RecentExamples:
             if it.is_error
             and it.at_ms >= since_ms
             and (it.first_ms >= new_since_ms or not only_new)
-            and not _is_part_of_trace(it.text)
+            and not is_part_of_trace(it.text)
         ]
         return max(ranked)[-1] if ranked else ""
 

@@ -59,7 +59,7 @@ async def test_an_assistant_reads_everything_and_gets_commands_to_show(
         assert "Find out why payments crashed" in await asked("what_to_type")
         (resource,) = (await client.list_resources()).resources
         (content,) = (await client.read_resource(resource.uri)).contents
-        assert content.text == await asked("incident")
+        assert content.text.splitlines() == (await asked("incident")).splitlines()[1:]
         refused = await client.call_tool("incidents", {"kind": "gremlins"})
         assert refused.is_error
         assert "'gremlins' is not a fault kind" in refused.content[0].text

@@ -1,5 +1,5 @@
-"""The read-only MCP tools that Incident Commander offers to a user's AI assistant.
+"""The tools with which a language model investigates an incident, over MCP or in the built-in loop.
 
-``engine.incidents.mcp_tools.definitions`` defines the tools, ``engine.incidents.mcp_tools.backend`` reads their data from
-the data directory, and ``engine.llm.mcp.server`` implements the protocol.
+Start reading at ``toolbox``. ``investigation`` and ``definitions`` define the tools, ``sources``
+and ``backend`` read their data, and ``results`` redacts and limits what a model receives.
 """

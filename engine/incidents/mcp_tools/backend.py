@@ -52,12 +52,18 @@ class LedgerToolBackend:
     The ledger is located on each call, because the instance may start later than the AI assistant.
     """
 
-    def __init__(self, ledger: Callable[[], Path]) -> None:
+    def __init__(
+        self,
+        ledger: Callable[[], Path],
+        visible: Callable[[Sequence[PastIncident]], Sequence[PastIncident]] | None = None,
+    ) -> None:
         """Store ``ledger``, a function that is called on each request to locate the ledger.
 
-        The function raises ``Malformed`` if there is no ledger yet.
+        The function raises ``Malformed`` if there is no ledger yet. ``visible`` restricts the
+        incidents that are listed. The runbook search then leaves out past incidents.
         """
         self._ledger = ledger
+        self._visible = visible
 
     def ask(self, question: str) -> StructuredToolResult:
         """Answer a natural-language question about incidents, without an LLM.
@@ -83,7 +89,7 @@ class LedgerToolBackend:
         """List the newest incidents that match the given filters, one per line."""
         with self._past() as past:
             _check_service(past, wanted.service)
-            rows = [it for it in past.all() if is_confirmed_incident(it) and wanted.fits(it)]
+            rows = [it for it in self._confirmed(past) if wanted.fits(it)]
         values = _sanitize_struct(incident_list_result(rows, most))
         if not rows:
             return StructuredToolResult("no incident matches", values)
@@ -132,6 +138,8 @@ class LedgerToolBackend:
         with self._past() as past:
             _check_service(past, question.service)
             incidents = past.all()
+        if self._visible is not None:
+            question = msgspec.structs.replace(question, source=SearchEntrySource.RUNBOOK)
         library = InstanceRunbookSearch(ledger)
         try:
             library.take_incidents(incidents)
@@ -156,7 +164,11 @@ class LedgerToolBackend:
     def newest(self) -> Sequence[PastIncident]:
         """Return the confirmed incidents, newest first."""
         with self._past() as past:
-            return list(filter(is_confirmed_incident, past.all()))
+            return self._confirmed(past)
+
+    def _confirmed(self, past: IncidentHistory) -> Sequence[PastIncident]:
+        rows = list(filter(is_confirmed_incident, past.all()))
+        return rows if self._visible is None else self._visible(rows)
 
     @contextmanager
     def _past(self) -> Generator[IncidentHistory]:

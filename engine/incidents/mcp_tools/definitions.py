@@ -130,7 +130,7 @@ def tools(looking: ToolBackend, now_ms: Callable[[], int]) -> Sequence[McpTool[A
         McpTool(
             "ask",
             "Answer a question about incidents: what is open, the cause, the start time, "
-            "the user impact and the actions taken. Use this tool first. Each statement "
+            "the user impact and the actions taken. Each statement "
             "cites an evidence id; pass that id to this tool to open the evidence.",
             AskArguments,
             lambda it: looking.ask(it.question),
@@ -146,7 +146,7 @@ def tools(looking: ToolBackend, now_ms: Callable[[], int]) -> Sequence[McpTool[A
         McpTool(
             "incident",
             "Get the full report of one incident: what changed, impact, cause, timeline, "
-            "attempted fixes and action items.",
+            "attempted fixes and action items. For an open incident, timeline is shorter.",
             IncidentArguments,
             lambda it: looking.story(it.incident),
         ),

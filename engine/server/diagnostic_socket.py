@@ -1,0 +1,190 @@
+"""The socket on which the actuator answers the diagnostic queries that need its credentials.
+
+A client sends one query as a line of JSON and receives one line. The actuator only reads: it takes
+a snapshot of its machine, or lists objects of a monitored Kubernetes namespace.
+"""
+
+import asyncio
+import time
+from contextlib import AbstractAsyncContextManager, suppress
+from itertools import islice
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+import structlog
+
+from engine.config.loader import settings_of
+from engine.core.paths import DataPaths
+from engine.core.process.socket_file import call_socket, serve_socket
+from engine.server.evidence_recorder import EvidenceRecorder
+from engine.stream.queries import Diagnostics, KubernetesQuery, QueryFailed, SnapshotQuery
+
+if TYPE_CHECKING:
+    from engine.checks.evidence.model import EvidenceSnapshot
+    from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+
+TIMEOUT_S = 25.0
+"""Time limit of one query, including its wait for a turn. The engine gives up after 30 s."""
+KUBECTL_TIMEOUT_S = 15.0
+SNAPSHOT_INTERVAL_S = 5.0
+"""Minimum time between two snapshots. Stack tools can pause the monitored processes briefly."""
+MAX_WAITING = 8
+MAX_ANSWER_BYTES = 1 << 20
+MAX_LINES = 400
+MAX_LINE_CHARS = 600
+
+log = structlog.get_logger()
+
+
+class _Reply(msgspec.Struct, frozen=True):
+    result: Diagnostics = Diagnostics()
+    error: str = ""
+
+
+class _ObjectList(msgspec.Struct):
+    items: list[dict[str, Any]] = []
+
+
+class _Reader:
+    """Answers one query at a time, so that queries cannot load the machine or the cluster."""
+
+    def __init__(self, paths: DataPaths, evidence: EvidenceRecorder) -> None:
+        self._paths = paths
+        self._evidence = evidence
+        self._turn = asyncio.Lock()
+        self._waiting = 0
+        self._last: tuple[float, str, EvidenceSnapshot] | None = None
+        """When the last snapshot was finished, its service, and the snapshot."""
+
+    async def attend(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        if self._waiting >= MAX_WAITING:
+            return
+        self._waiting += 1
+        try:
+            with suppress(OSError, EOFError, asyncio.LimitOverrunError):
+                async with asyncio.timeout(TIMEOUT_S):
+                    reply = await self._reply(await reader.readuntil())
+                    writer.write(msgspec.json.encode(reply) + b"\n")
+                    await writer.drain()
+        finally:
+            self._waiting -= 1
+
+    async def _reply(self, line: bytes) -> _Reply:
+        try:
+            query = msgspec.json.decode(line, type=SnapshotQuery | KubernetesQuery)
+            async with self._turn:
+                if isinstance(query, SnapshotQuery):
+                    found = await self._snapshot(query)
+                else:
+                    found = await _kubernetes(self._paths, query)
+        except (QueryFailed, msgspec.DecodeError) as error:
+            return _Reply(error=str(error))
+        except Exception:
+            # This process also executes fixes, which a query must not disturb.
+            log.exception("diagnostic_query_failed")
+            return _Reply(error="the query failed; the actuator's log has the details")
+        lines = tuple(it[:MAX_LINE_CHARS] for it in found.lines[:MAX_LINES])
+        return _Reply(Diagnostics(lines, found.missing))
+
+    async def _snapshot(self, query: SnapshotQuery) -> Diagnostics:
+        from engine.incidents.diagnostics.machine import describe_snapshot
+
+        if self._last is not None:
+            wait_s = self._last[0] + SNAPSHOT_INTERVAL_S - time.monotonic()
+            if wait_s > 0 and self._last[1] == query.service:
+                return Diagnostics(describe_snapshot(self._last[2], query))
+            await asyncio.sleep(wait_s)
+        snapshot = await self._evidence.read_now([query.service] if query.service else [])
+        if snapshot is None:
+            raise QueryFailed("processes cannot be read, because the host's checks are off")
+        self._last = (time.monotonic(), query.service, snapshot)
+        return Diagnostics(describe_snapshot(snapshot, query))
+
+
+async def _kubernetes(paths: DataPaths, query: KubernetesQuery) -> Diagnostics:
+    """List the queried objects. No text of the query becomes an argument of ``kubectl``."""
+    from engine.remediation.orchestrators import tools
+    from engine.remediation.orchestrators.kubernetes import object_text
+    from engine.remediation.orchestrators.observed_state import StateUnavailableError
+
+    if query.kind not in object_text.KINDS:
+        raise QueryFailed(f"this kind cannot be read; use one of: {', '.join(object_text.KINDS)}")
+    binding = _binding_of(paths, query.namespace)
+    command = (*binding.kubectl, "get", object_text.KINDS[query.kind], "--output=json")
+    try:
+        printed = await tools.tool_stdout(command, KUBECTL_TIMEOUT_S)
+    except StateUnavailableError as error:
+        raise QueryFailed(f"{query.kind} cannot be listed: {error}") from None
+    # A large namespace takes seconds, and the actuator must stay responsive.
+    return await asyncio.to_thread(_describe_objects, printed, query, binding.namespace)
+
+
+def _describe_objects(printed: str, query: KubernetesQuery, namespace: str) -> Diagnostics:
+    from engine.remediation.orchestrators.kubernetes import object_text
+    from engine.telemetry.log_redaction import redact_configuration
+
+    objects = msgspec.json.decode(printed, type=_ObjectList).items
+    names = [str(it.get("metadata", {}).get("name")) for it in objects]
+    limit = object_text.MAX_LISTED
+    if query.kind == "events":
+        found = object_text.list_events(objects, query.name)
+    elif query.name in names:
+        one, limit = objects[names.index(query.name)], object_text.MAX_LINES
+        found = object_text.describe_object(one, log_lines=query.log_lines)
+    else:
+        matching = [it for it, name in zip(objects, names, strict=True) if query.name in name]
+        found = object_text.list_objects(matching)
+    lines = [redact_configuration(it) for it in islice(found, limit)]
+    if not lines:
+        named = " with this name" if query.name and objects else ""
+        lines = [f"There are no {query.kind}{named}."]
+    missing = (f"Only the first {limit} lines are shown.",) if len(lines) == limit else ()
+    where = "the cluster" if query.kind == "nodes" else f"namespace {namespace}"
+    return Diagnostics((f"{query.kind} of {where}:", *lines), missing)
+
+
+def _binding_of(paths: DataPaths, namespace: str) -> "Kubernetes":
+    """Return a workload of the monitored namespace that a query names, or of the only one."""
+    from engine.remediation.orchestrators.kubernetes.binding import Kubernetes
+
+    settings = settings_of(paths)
+    resources = settings.resources.values() if settings is not None else ()
+    found = {(it.context, it.namespace): it for it in resources if isinstance(it, Kubernetes)}
+    if not found:
+        raise QueryFailed("no monitored service runs in Kubernetes")
+    has_clusters = len({context for context, _ in found}) > 1
+    by_name = {"/".join(key) if has_clusters else key[1]: it for key, it in found.items()}
+    if namespace in by_name or (not namespace and len(by_name) == 1):
+        return by_name[namespace or next(iter(by_name))]
+    raise QueryFailed(f"set namespace to a monitored one: {', '.join(by_name)}")
+
+
+def serve_diagnostic_socket(
+    paths: DataPaths, evidence: EvidenceRecorder
+) -> AbstractAsyncContextManager[None]:
+    """Answer diagnostic queries on the instance's socket while the context is open."""
+    return serve_socket(paths.diagnostics_socket, _Reader(paths, evidence).attend, shared=True)
+
+
+async def query_actuator(path: Path, query: SnapshotQuery | KubernetesQuery) -> Diagnostics:
+    """Send a query to the actuator's socket ``path`` and return the answer.
+
+    Raises:
+        QueryFailed: The actuator rejected the query or did not answer.
+    """
+    try:
+        async with asyncio.timeout(TIMEOUT_S):
+            reader, writer = await call_socket(path, MAX_ANSWER_BYTES)
+            try:
+                writer.write(msgspec.json.encode(query) + b"\n")
+                reply = msgspec.json.decode(await reader.readuntil(), type=_Reply)
+            finally:
+                writer.close()
+    except (OSError, EOFError, ValueError, asyncio.LimitOverrunError):
+        raise QueryFailed(
+            "the actuator did not answer: it is busy, stopped or on another machine"
+        ) from None
+    if reply.error:
+        raise QueryFailed(reply.error)
+    return reply.result
