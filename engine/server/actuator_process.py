@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
-from contextlib import AbstractAsyncContextManager, closing
+from contextlib import AbstractAsyncContextManager, closing, nullcontext
 from functools import partial
 from typing import NamedTuple
 
@@ -31,6 +31,7 @@ from engine.remediation.actuator.freeze_sync import FreezeSync
 from engine.remediation.actuator.freeze_tcp import serve_freeze_port
 from engine.remediation.actuator.journal import ActionJournal
 from engine.server.change_delivery import ChangeSender
+from engine.server.diagnostic_socket import serve_diagnostic_socket
 from engine.server.evidence_recorder import EvidenceRecorder
 from engine.server.executors import open_executor
 
@@ -86,7 +87,10 @@ async def run_actuator(paths: DataPaths, abroad: RemoteActuatorAddresses | None 
     _, *known = read_epoch_configs(paths.charters, genesis, verifier)
     evidence, changes = EvidenceRecorder(paths.actuator, clock), ChangeSender()
     while True:
-        async with open_executor(paths, clock, evidence, changes) as executor:
+        async with (
+            open_executor(paths, clock, evidence, changes) as executor,
+            serve_diagnostic_socket(paths, evidence) if abroad is None else nullcontext(),
+        ):
             with closing(ActionJournal(paths.actuator / "journal.sqlite")) as journal:
                 ordered = DeferredReporter()
                 actuator = Actuator(

@@ -93,6 +93,7 @@ from engine.server.finding_texts import FindingTexts
 from engine.server.first_operator import FirstOperator
 from engine.server.housekeeping import Housekeeping
 from engine.server.incident_logs import IncidentLogs
+from engine.server.live_diagnostics import LiveDiagnostics
 from engine.server.live_telemetry import LiveTelemetrySources
 from engine.server.llm_costs import LlmCostView
 from engine.server.node_monitor import NodeMonitor
@@ -268,8 +269,12 @@ class Engine:
             *(self._findings.reports, lambda: self._settings, host, clock.unix_ms()),
         )
         self._screen.restore_trends(paths.sightings, clock.unix_ms())
+        diagnostics = LiveDiagnostics(
+            paths, lambda: self._settings, self._findings.reports, self._incident_logs.recent, clock
+        )
         self._queries = EngineQueries(
-            paths.engine_ledger, self._council, self._projection, self._window, self._screen, clock
+            *(paths.engine_ledger, self._council, self._projection, self._window, self._screen),
+            *(clock, diagnostics.answer),
         )
         self._warnings: list[str] = []
         """Warnings about the engine itself, shown in the UI in addition to escalations."""
