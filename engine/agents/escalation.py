@@ -10,7 +10,7 @@ from engine.agents.persistent_slowness import is_slow_but_working, stays_slow_af
 from engine.agents.probe_evidence import user_impact_since_ms
 from engine.agents.repair_planning import has_own_symptoms, plan
 from engine.agents.suppression import is_overdue, is_widespread_failure
-from engine.agents.traffic_suspects import fails_since_start
+from engine.agents.traffic_suspects import fails_only_on_some_routes, fails_since_start
 from engine.consensus.cluster.catalogues import Catalogue
 from engine.consensus.cluster.fleet_manifest import Manifest
 from engine.core.types import FaultKind, Hypothesis, RestartService
@@ -45,6 +45,7 @@ def needs_escalation(
     throws = suspected.kind is FaultKind.ERRORS and (
         own_error_spike(window, service, now_ms) is not None
         or fails_since_start(window, service, now_ms)
+        or fails_only_on_some_routes(window, service, now_ms)
     )
     users_fail = user_impact_since_ms(window, now_ms) is not None
     if throws or (users_fail and is_overdue(window, service, now_ms)):

@@ -37,7 +37,7 @@ def exhausted_actions(
     An executed action is exhausted while the process instance that it produced is alive, because
     repeating it would change nothing. Once that instance is gone, the action may be repeated. An
     action that could not be executed is retried once and is then exhausted, because a missing
-    setting would still be missing.
+    setting would still be missing. The same holds for a restart after which no process stayed up.
     """
     former = [it for it in incident.attempts[:-1] if not _was_successful_request(it)]
     done = {
@@ -166,7 +166,8 @@ def _done(attempt: Attempt) -> Iterator[tuple[Repair, InstanceId | None]]:
 
 
 def _not_done(attempt: Attempt) -> Iterator[Repair]:
-    return (action for _, action in _steps_with_outcome(OutcomeKind.NOT_DONE, attempt))
+    for outcome in (OutcomeKind.NOT_DONE, OutcomeKind.UNKNOWN):
+        yield from (action for _, action in _steps_with_outcome(outcome, attempt))
 
 
 def _steps_with_outcome(outcome: OutcomeKind, attempt: Attempt) -> Iterator[tuple[int, Repair]]:

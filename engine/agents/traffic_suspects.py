@@ -3,12 +3,14 @@
 from engine.agents.direct_causes import with_dependencies
 from engine.agents.logged_causes import RECENT_CHANGE_MS, find_cause_line, released_ms
 from engine.agents.suppression import is_stopped
+from engine.checks.traffic.findings import ROUTE_ERRORS
 from engine.core.types import FaultKind, ServiceName
 from engine.telemetry.check_results import TrackedFinding
 from engine.telemetry.sliding_window import SlidingWindow
 
 LOG_DELAY_MS = 3_000
 """The requests that a stopped process served may be counted this much later."""
+RECENT_MS = 60_000
 MAX_FINAL_STEPS = 3
 """A service worked until its proxy's restart if one of this many last intervals had no failure."""
 
@@ -58,6 +60,21 @@ def fails_since_start(window: SlidingWindow, service: ServiceName, now_ms: int) 
         return False
     age_ms = finding.onset_ms - started_ms
     return finding.check.fault is FaultKind.ERRORS and age_ms < RECENT_CHANGE_MS
+
+
+def fails_only_on_some_routes(window: SlidingWindow, service: ServiceName, now_ms: int) -> bool:
+    """Check whether ``service`` answers most requests, and itself returns HTTP 500 on single routes.
+
+    That is a defect in one code path or its data, and a restart would also interrupt the other routes.
+    """
+    findings = [
+        it for it in window.checks.critical(now_ms) if it.is_traffic and it.service == service
+    ]
+    if not findings or any(it.check.id != ROUTE_ERRORS.id for it in findings):
+        return False
+    steps = [it for it in window.checks.requests.since(now_ms - RECENT_MS) if it.target == service]
+    requests, failed = sum(it.requests for it in steps), sum(it.failed for it in steps)
+    return 0 < failed < min(requests / 2, 2 * sum(it.internal_errors for it in steps))
 
 
 def _proxy_broken_by_restart(window: SlidingWindow, finding: TrackedFinding) -> ServiceName | None:

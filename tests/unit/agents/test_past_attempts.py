@@ -14,6 +14,7 @@ from engine.core.types import (
     InstanceId,
     Operation,
     OutcomeKind,
+    RestartService,
     RuntimeParameterKind,
     ServiceName,
     SetParameter,
@@ -208,3 +209,16 @@ def test_the_recovery_timeout_starts_when_load_shedding_ends() -> None:
 
     assert shop.said_in(28) == []
     assert shop.said_in(4) == [StepTimedOut(shop.harness.incident.key, 1, IncidentStep.RECOVER)]
+
+
+def test_a_restart_after_which_no_process_stays_up_is_repeated_only_once() -> None:
+    harness, window = ClusterHarness(), SlidingWindow(MANIFEST)
+    harness.open()
+    found = []
+    for run in (LEFT, NEXT):
+        harness.decide(plan_of(RestartService(PAYMENTS, run), service=PAYMENTS))
+        harness.certify()
+        harness.say(ACTUATOR, StepExecuted(harness.certificate_name, 0, OutcomeKind.UNKNOWN, LEFT))
+        found.append(exhausted_actions(harness.incident, window))
+
+    assert found == [frozenset(), {(PAYMENTS, "restart-service")}]

@@ -1,9 +1,9 @@
-"""Requests that fail soon after a start: a deadlock is restarted, but a broken start is not."""
+"""Which failures in an access log lead to a restart: a deadlock does, but a broken start or route does not."""
 
 import pytest
 
 from engine.checks.registry import CHECKS
-from engine.checks.traffic.findings import SITE_ERRORS
+from engine.checks.traffic.findings import ROUTE_ERRORS, SITE_ERRORS
 from engine.core.types import RestartService
 from tests.unit.agents.checked_site import WEB, Site
 
@@ -21,6 +21,18 @@ def test_only_a_process_that_worked_and_stopped_answering_is_restarted(
     site.run(working_s)
     site.failing_per_s, site.failure_status = 7, status
     site.find(SITE_ERRORS, WEB, limit=9)
+
+    site.run(120, step_s=2)
+
+    assert site.incidents
+    assert any(isinstance(it, RestartService) for it in site.actions) is is_restarted
+
+
+@pytest.mark.parametrize(("status", "is_restarted"), [(500, False), (504, True)])
+def test_a_service_is_not_restarted_for_its_own_errors_on_one_route(status, is_restarted):
+    site = Site(checks=CHECKS)
+    site.failing_per_s, site.failure_status = 1, status
+    site.find(ROUTE_ERRORS, WEB, limit=9)
 
     site.run(120, step_s=2)
 
