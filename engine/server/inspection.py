@@ -25,7 +25,11 @@ from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.scan import DiscoveryOptions, list_services
 from engine.core.clock import SystemClock
 from engine.core.codec import Malformed
-from engine.remediation.orchestrators.discovered import DiscoveredService, DiscoveryResult, kind_of
+from engine.remediation.orchestrators.discovered import (
+    DiscoveredService,
+    DiscoveryResult,
+    service_kind,
+)
 from engine.remediation.orchestrators.docker.find import docker_host
 from engine.remediation.orchestrators.observed_state import ObservedState, StateUnavailableError
 from engine.remediation.resources.bindings import Binding, on_this_machine
@@ -113,7 +117,7 @@ def _target(
     containers = state.containers if state is not None else ()
     return ServiceTarget(
         name=service.name,
-        kind=kind_of(service.program)[0],
+        kind=service_kind(service.program),
         pids=tuple(pid for _, pid in containers) or ((service.pid,) if service.pid > 1 else ()),
         containers=tuple(container for container, _ in containers),
         calls=tuple(calls),
@@ -135,7 +139,7 @@ def _unmanaged_servers(known: Sequence[ServiceTarget]) -> Iterator[ServiceTarget
             if programs.get(parent) != program and proc.read(f"/proc/{pid}/cmdline"):
                 name = f"{program}-{pid}" if program in names else program
                 names.add(name)
-                yield ServiceTarget(name=name, kind=kind_of(program)[0], pids=(int(pid),))
+                yield ServiceTarget(name=name, kind=service_kind(program), pids=(int(pid),))
 
 
 def _failed_services(

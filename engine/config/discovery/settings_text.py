@@ -18,6 +18,7 @@ from engine.remediation.orchestrators.discovered import (
     DiscoveredEntryPoint,
     DiscoveredService,
     kind_of,
+    service_kind,
 )
 
 __all__ = [
@@ -225,7 +226,7 @@ def call_text(call: DiscoveredCall) -> str:
 def _service(
     service: DiscoveredService, calls: Iterable[DiscoveredCall], old_names: Container[str]
 ) -> Iterator[str]:
-    kind, keeps_data = kind_of(service.program)
+    kind, keeps_data = service_kind(service.program), kind_of(service.program)[1]
     yield f"[[service]]             # {service.place}"
     yield f"name = {toml(service.name)}"
     if service.aliases:

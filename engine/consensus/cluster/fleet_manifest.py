@@ -34,7 +34,7 @@ from engine.core.types import (
 
 MAX_SERVICES = 512
 MAX_SLOS = 64
-KINDS = frozenset({"http", "postgres", "redis"})
+KINDS = frozenset({"http", "postgres", "redis", "datastore"})
 PROTOCOLS = frozenset({"http", "tcp"})
 MAX_INVALID_NAMES_LISTED = 4
 """Maximum number of invalid names that one error message lists."""
@@ -73,7 +73,7 @@ class ServiceSpec(ManifestSection, frozen=True):
     name: Annotated[ServiceName, _NAME]
     """The name of the service."""
     kind: str
-    """The type of service: ``http``, ``postgres`` or ``redis``."""
+    """The type of service: ``http``, ``postgres``, ``redis``, or ``datastore`` for another store that serves no HTTP, such as MySQL."""
     release: Release
     """The release that is live when the fleet starts."""
     stateful: bool = False

@@ -22,6 +22,7 @@ __all__ = [
     "kind_of",
     "one_line",
     "pluralize",
+    "service_kind",
 ]
 
 DATASTORE_PROGRAMS = {
@@ -34,6 +35,9 @@ DATASTORE_PROGRAMS = {
     ),
 }  # fmt: skip
 """Programs that store data, by manifest kind. The empty key lists those without a kind of their own."""
+_STORES_WITHOUT_HTTP = frozenset(
+    {"mysql", "mysqld", "mariadb", "mariadbd", "mongod", "mongodb", "cassandra", "memcached"}
+)
 
 
 UNREACHABLE = (
@@ -291,6 +295,13 @@ def kind_of(program: str) -> tuple[str, bool]:
         if words & set(programs):
             return kind or "http", True
     return "http", False
+
+
+def service_kind(program: str) -> str:
+    """Return the ``kind`` of a service that runs ``program``, for the settings."""
+    kind = kind_of(program)[0]
+    is_other_store = not _STORES_WITHOUT_HTTP.isdisjoint(re.split(r"[^a-z]+", program.lower()))
+    return "datastore" if kind == "http" and is_other_store else kind
 
 
 def one_line(text: str) -> str:

@@ -11,7 +11,7 @@ from engine.config.discovery.aliases import with_unique_aliases
 from engine.config.discovery.calls import infer_calls
 from engine.config.discovery.log_selection import WrittenFile, choose_log, looks_like_log
 from engine.config.discovery.processes import metrics_addresses, with_processes
-from engine.remediation.orchestrators.discovered import DiscoveredService, kind_of
+from engine.remediation.orchestrators.discovered import DiscoveredService, kind_of, service_kind
 
 Started = Callable[..., DiscoveredService]
 PARENT = (
@@ -96,6 +96,7 @@ def test_a_database_is_recognised_by_its_listening_program_whatever_its_name(
     assert "python" in found.program
     assert len(found.ports) == 1
     assert kind_of("shop-data mariadbd") == ("http", True)
+    assert service_kind("shop-data mariadbd") == "datastore"
 
 
 @pytest.mark.parametrize(
