@@ -791,6 +791,11 @@ class SlidingWindow:
         ring = self._logs.get(ServiceName(service), ())
         return ring[-1].at_ms if ring else 0
 
+    def last_logged_ms(self, service: str, template: str) -> int | None:
+        """Return when ``service`` last logged a line of ``template``, or None if the window has none."""
+        rows = reversed(self._logs.get(ServiceName(service), ()))
+        return next((it.at_ms for it in rows if it.template == template), None)
+
     def logs(self, service: str, from_ms: int, to_ms: int) -> list[LogCount]:
         """Return the log templates of ``service`` in ``from_ms..to_ms``, most relevant first.
 

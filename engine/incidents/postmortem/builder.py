@@ -9,7 +9,14 @@ from engine.agents.recovery import is_external_caller
 from engine.consensus.cluster.certificate import certificate_digest, plan_digest
 from engine.consensus.cluster.fleet_manifest import EXTERNAL_CALLER
 from engine.consensus.state_machine.state import Attempt, IncidentLifecycleState, ProposalState
-from engine.core.types import AssessmentVerdict, Hypothesis, IncidentKey, OutcomeKind, SignalKind
+from engine.core.types import (
+    AssessmentVerdict,
+    FaultKind,
+    Hypothesis,
+    IncidentKey,
+    OutcomeKind,
+    SignalKind,
+)
 from engine.incidents.postmortem import impact
 from engine.incidents.postmortem.action_items import derive_action_items
 from engine.incidents.postmortem.change_blocks import undo_items
@@ -391,8 +398,8 @@ def _similar_incidents(
     gathered: IncidentCollector, suspect: PostmortemSuspect | None
 ) -> list[EarlierIncident]:
     """Return the earlier incidents with the same suspect, oldest first."""
-    if suspect is None:
-        return []
+    if suspect is None or (suspect.kind is FaultKind.ERRORS and not suspect.told):
+        return []  # Unexplained errors may have had another cause each time.
     found = [
         EarlierIncident(
             key=it.incident,

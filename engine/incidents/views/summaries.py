@@ -49,6 +49,8 @@ from engine.stream.changes import change_as_of
 from engine.telemetry.sliding_window import SlidingWindow
 
 MAX_ANOMALIES = 2
+SAME_FAILURE_MS = 30_000
+"""Log lines of one template that are this close to its newest line belong to the same failure."""
 MAX_CLOSED_INCIDENTS = 16
 """Maximum number of closed incidents whose outcome is reported. No more than this are ever open at once."""
 
@@ -355,5 +357,7 @@ def cause_from_log_line(window: SlidingWindow | None, evidence: HypothesisEviden
         status = window.status(service)
         told = status.complaints if status is not None else ()
         return "" if any(it.in_words == in_current_wording(text) for it in told) else None
-    causes = [it.cause for it in window.logs(service, 0, 1 << 62) if it.template == text]
+    # A template such as "request failed" may have had another cause in an earlier incident.
+    from_ms = (window.last_logged_ms(service, text) or 0) - SAME_FAILURE_MS
+    causes = [it.cause for it in window.logs(service, from_ms, 1 << 62) if it.template == text]
     return (next(filter(None, causes), "") or classify_template(evidence)) if causes else None
