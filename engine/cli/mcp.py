@@ -91,7 +91,7 @@ def _unix_ms(text: str) -> int:
 def add_client_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``admin mcp``."""
     add_ledger_arguments(parser)
-    parser.set_defaults(incident="")
+    parser.set_defaults(incident="", no_log_lines=False, as_of=0)
     parser.add_argument(
         "--config",
         type=Path,

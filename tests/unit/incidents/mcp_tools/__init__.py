@@ -1,0 +1,1 @@
+"""Tests of the tools with which a model investigates."""
