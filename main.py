@@ -499,15 +499,22 @@ COMMANDS = (
         ("access add-device", "access add-device ana-tablet"),
     ),
     Command(
+        "access authorize",
+        "create a key with which a program, such as an AI assistant, may propose actions",
+        "engine.cli.authorize_client",
+        ("access authorize assistant", "access authorize assistant --key-file assistant.key"),
+    ),
+    Command(
         "access list",
-        "list the people who have access, with their roles and devices, and the open invitations",
+        "list the people who have access with their roles and devices, the API clients and the "
+        "open invitations",
         "engine.cli.operator",
         ("access list",),
     ),
     Command(
         "access revoke",
-        "revoke a device, or a person's access or invitation, and void the invitations and join "
-        "tokens that this person issued",
+        "revoke a device, an API client, or a person's access or invitation, and void the "
+        "invitations and join tokens that this person issued",
         "engine.cli.operator",
         ("access revoke ana", "access revoke ana-phone"),
     ),
@@ -749,7 +756,7 @@ GROUPS = {
     "policy": "show or change which fixes may run without approval",
     "notify": "check and test notifications",
     "node": "add, list and remove the other machines that are monitored",
-    "access": "manage who has access: invitations, roles, devices and tokens",
+    "access": "manage who has access: invitations, roles, devices, API clients and tokens",
     "admin": "back up, restore, upgrade, verify or uninstall an instance",
     "serve": "run one server process, for example under systemd or in a container",
     "lab": "run drills, soak tests, simulations and benchmarks",

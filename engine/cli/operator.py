@@ -131,7 +131,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     dismiss.add_argument(
         "name",
-        help="revoke the device, or the key or open invitation of the person, with this name",
+        help="revoke the device or API client, or the key or open invitation of the person, with this name",
     )
     add_engine_arguments(dismiss)
     forget = actions.add_parser(
@@ -162,6 +162,8 @@ def run(args: argparse.Namespace) -> int:
         case "dismiss":
             where = select_engine(args)
             run_engine_request(lambda: revoke_operator(OperatorClient(where), AuthorId(args.name)))
+            if isinstance(where, DataPaths):
+                where.client_key(args.name).unlink(missing_ok=True)
         case _:
             if not is_name(args.name):
                 raise CommandError(f"{args.name!r} is not a valid name: {NAME_RULE}", exit_code=2)
@@ -233,7 +235,7 @@ async def _list(where: DataPaths | RemoteEngine) -> None:
 
 
 def format_operators(standing: ClusterConfigStatus, me: AuthorId) -> Iterator[str]:
-    """Yield one line for each operator, device, open invitation and join token."""
+    """Yield one line for each operator, device, API client, open invitation and join token."""
     for name, duty in sorted(standing.people.items()):
         by = f"; invited by {standing.issuers[name]}" if name in standing.issuers else ""
         yield (
@@ -242,6 +244,10 @@ def format_operators(standing: ClusterConfigStatus, me: AuthorId) -> Iterator[st
         )
     for name, device in sorted(standing.devices.items()):
         yield f"{name:<16} device of {device.operator}, key {fingerprint(device.public_key)}"
+    for name, client in sorted(standing.clients.items()):
+        scopes, key = ", ".join(client.scopes), fingerprint(client.public_key)
+        by = f"; authorized by {standing.issuers[name]}" if name in standing.issuers else ""
+        yield f"{name:<16} API client with the scope {scopes}, key {key}{by}"
     for name, until_ms in sorted(standing.invited.items()):
         yield f"{name:<16} invited until {_clock(until_ms)} by {standing.issuers.get(name, UNRECORDED)}"
     for name, token in sorted(standing.join_tokens.items()):

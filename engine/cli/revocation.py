@@ -28,7 +28,7 @@ def _print_line(line: str) -> None:
 
 
 async def revoke_operator(asking: OperatorClient, name: AuthorId) -> None:
-    """Revoke the key or invitation of the operator ``name``, or the device ``name``.
+    """Revoke the key or invitation of the operator ``name``, or that device or API client.
 
     Then list the operators and nodes that ``name`` invited, which keep their access. From ledger
     format 4 on, the ledger itself voids the operator's open invitations and join tokens. Older
@@ -50,11 +50,17 @@ async def revoke_operator(asking: OperatorClient, name: AuthorId) -> None:
         await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
         _print_line(f"{name}: the device is revoked, and its sessions are closed")
         return
+    if name in before.clients:
+        ordered = await submit_and_wait(asking, partial(KeyRevoked, name=name), TIMEOUT_S)
+        await wait_for_next_epoch(asking, ordered, _print_line, TIMEOUT_S)
+        _print_line(f"{name}: the API client is revoked, and can make no further proposal")
+        return
     if name not in {*before.people, *before.invited}:
         known = ", ".join([*before.people, *before.invited])
         devices = f". Known devices: {', '.join(before.devices)}" if before.devices else ""
+        clients = f". Known API clients: {', '.join(before.clients)}" if before.clients else ""
         raise CommandError(
-            f"unknown operator {name!r}. Known operators: {known}{devices}", exit_code=2
+            f"unknown operator {name!r}. Known operators: {known}{devices}{clients}", exit_code=2
         )
     was_admin = before.people.get(name) is OperatorRole.GOVERN
     ordered = await submit_and_wait(asking, partial(KeyRevoked, name=name), TIMEOUT_S)
@@ -116,6 +122,11 @@ def _report(
         yield (
             f"{name} invited {it} ({role_name(after.people[it])}), who keeps access. To "
             f"revoke it: {COMMAND} access revoke {it}"
+        )
+    for it in sorted(issued & after.clients.keys()):
+        yield (
+            f"{name} authorized the API client {it}, which keeps access. To revoke it: "
+            f"{COMMAND} access revoke {it}"
         )
     nodes = sorted(it for it in after.posts if it in issued or after.issuers.get(it) in tokens)
     if nodes:

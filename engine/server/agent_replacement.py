@@ -164,6 +164,9 @@ class AgentReplacementManager:
         )
         self.answer_incident: Callable[[IncidentStatusRequest, int], object] = lambda *_: None
         """Returns the ``ControlStatus`` for a request at the given Unix time in milliseconds."""
+        self.answer_client: Callable[[bytes], str | None] = lambda _: None
+        """Returns the reply to an API client's request, or None for any other request."""
+        self.outcome_of = self._fates.outcome_of
 
     # --- Log events -------------------------------------------------------------------------------
 
@@ -226,6 +229,8 @@ class AgentReplacementManager:
 
     def answer(self, raw: bytes) -> str:
         """Handle one signed operator request. Return one line: JSON on success, or a refusal."""
+        if (reply := self.answer_client(raw)) is not None:
+            return reply
         council = self._replay.council
         try:
             wish = read_operator_request(

@@ -37,6 +37,7 @@ from engine.core.types import (
 from engine.remediation.actuator import freeze_socket
 from engine.remediation.actuator.socket_reply import SocketReply, format_refusal, parse_reply
 from engine.server.nodes import join_protocol
+from engine.server.request_limits import RequestLimiter
 from engine.stream import deploy_commands, devices, drill_commands
 from engine.stream.deploy_commands import Deployer
 from engine.stream.direct_commands import DirectCommandVerifier
@@ -82,6 +83,7 @@ class OperatorCommandRouter:
         self._deployer = deployer
         self._drills = drills
         self._orders = DirectCommandVerifier(replay.council.genesis, verifier)
+        self._limiter = RequestLimiter()
         self._relays: set[asyncio.Task[None]] = set()
         self.grant: Callable[[bytes], str] = lambda _: format_refusal(
             "this engine does not accept operator requests"
@@ -227,6 +229,9 @@ class OperatorCommandRouter:
             )
         if len(self._relays) >= MAX_RELAYS:
             return "too many commands are pending"
+        now_ms = self._clock.monotonic_ns() // 1_000_000
+        if why := self._limiter.admit(submission, self._replay.council, now_ms):
+            return why
         task = asyncio.create_task(self._relay(submission, payload))
         self._relays.add(task)
         task.add_done_callback(self._relays.discard)

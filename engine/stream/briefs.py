@@ -67,3 +67,5 @@ class IncidentBrief(msgspec.Struct, frozen=True):
     """The operator who declared the incident. Empty if the agents opened it."""
     notes: tuple[IncidentNote, ...] = ()
     """The newest notes, oldest first."""
+    proposal: tuple[str, ...] = ()
+    """If an API client proposed the fix: the proposer, each agent's reason and the proposer's text."""

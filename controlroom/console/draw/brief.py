@@ -104,6 +104,7 @@ def _later_parts(it: DisplayedIncident, width: int, zone: tzinfo | None) -> list
             for place, text in enumerate(brief.what_changed)
         ),
         *_fix_parts(brief.fix, brief.risk, brief.warnings, width),
+        *(_part("Proposal", text, width, 2 if at else 0) for at, text in enumerate(brief.proposal)),
         _part("Votes", brief.votes, width, 2, TextRole.DIM),
         _part("Next", brief.next_step, width, 6 if is_asked else 0),
         _part("Next", brief.next_command, width, 6 if is_asked else 0, TextRole.ACCENT, "$ "),

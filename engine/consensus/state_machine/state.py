@@ -291,6 +291,11 @@ class PlanRequest(msgspec.Struct):
         """The requested plan."""
         return self.operation.plan
 
+    def proposal_in(self, incident: IncidentLifecycleState) -> ProposalState | None:
+        """Return the requested plan with its votes, or None if the vote has not begun."""
+        own = (it for it in incident.attempts if self.attempt and it.number == self.attempt)
+        return next((proposal for it in own for proposal in it.proposals.values()), None)
+
 
 class IncidentHandling(msgspec.Struct):
     """The declaration, the severity and the requested plans of one incident, from format 4.3 on."""

@@ -55,6 +55,7 @@ from engine.notify.summary.formatting import (
 )
 from engine.notify.summary.impact import MAX_GAP_MS
 from engine.notify.summary.model import IncidentSummary, SuspectedCause
+from engine.notify.summary.requested_plans import proposal_origin
 from engine.stream.state import ScreenState, TimelineEntry
 
 MAX_ANOMALIES = 6
@@ -420,10 +421,21 @@ def _fix_attempts(
     gathered: IncidentCollector, incident: IncidentLifecycleState, account: IncidentSummary
 ) -> list[FixAttempt]:
     return [
-        _fix_attempt(gathered, account, attempt, proposal)
+        _with_origin(_fix_attempt(gathered, account, attempt, proposal), gathered, incident)
         for attempt in incident.attempts
         if (proposal := attempt.live or next(iter(attempt.proposals.values()), None)) is not None
     ]
+
+
+def _with_origin(
+    tried: FixAttempt, gathered: IncidentCollector, incident: IncidentLifecycleState
+) -> FixAttempt:
+    origin = proposal_origin(incident, tried.number, gathered.council, gathered.proposal_texts)
+    if origin is None:
+        return tried
+    return replace(
+        tried, proposed_by=origin.proposer, reasons=tuple(origin.votes), proposer_text=origin.text
+    )
 
 
 def _fix_attempt(
@@ -451,11 +463,8 @@ def _fix_attempt(
 def _outcome(account: IncidentSummary, attempt: Attempt, proposal: ProposalState) -> str:
     if attempt.undo_outcomes:
         undone = all(it is OutcomeKind.DONE for it in attempt.undo_outcomes.values())
-        return (
-            "applied, made the failure worse, and was undone"
-            if undone
-            else "applied; the undo failed"
-        )
+        worse = "" if account.action_result else ", made the failure worse,"
+        return f"applied{worse} and was undone" if undone else "applied; the undo failed"
     if attempt.certificate is None:
         return "rejected" if proposal.refused else "not applied"
     outcomes = set(attempt.outcomes.values())

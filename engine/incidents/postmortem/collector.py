@@ -1,6 +1,6 @@
 """Collects the data for one incident's postmortem while the ledger is replayed. No I/O."""
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from engine.consensus.cluster.certificate import plan_digest
 from engine.consensus.epochs import Epochs
@@ -67,6 +67,8 @@ class IncidentCollector:
         self.reads = recorded_classifier(beside)
         self.texts: Sequence[ShownFinding] = ()
         """The incident's findings with their own texts. Empty if an LLM may receive the result."""
+        self.proposal_texts: Mapping[bytes, str] = {}
+        """The texts of proposals by digest. Empty if an LLM may receive the result."""
         self._findings: tuple[ShownFinding, ...] = ()
         self.traffic = MeasuredTraffic()
         self.key = IncidentKey(key)

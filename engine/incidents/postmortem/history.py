@@ -30,6 +30,7 @@ from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.probe_evidence import ProbeEvidence, probe_evidence
 from engine.incidents.postmortem.reliability import reliability
 from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
+from engine.incidents.proposals.text_store import read_proposal_texts
 from engine.incidents.replay_frames import frames_of
 from engine.incidents.runbooks.instance_search import data_dir_of_ledger, runbook_for
 from engine.incidents.state_history import read_between, read_incident_details
@@ -231,6 +232,7 @@ class IncidentHistory:
         gathered = IncidentCollector(key, replay.council, replay.epochs, beside)
         if for_people or self._for_people:
             gathered.texts = read_worst_findings(self._fold.path).get(key, ())
+            gathered.proposal_texts = read_proposal_texts(self._fold.path)
         for entry, happenings, at_ms in self._fold.follow(replay, None if is_open else last):
             gathered.ordered(entry, happenings, found.aligned_ms(entry.sequence_number, at_ms))
         doubts = list(self._fold.doubts)

@@ -109,6 +109,12 @@ class FixAttempt(PostmortemPart, frozen=True, kw_only=True):
     """The certificate's digest in hexadecimal. Empty if no certificate was completed."""
     outcome: str = ""
     """A description of the attempt's outcome."""
+    proposed_by: str = ""
+    """The API client that proposed the plan. Empty if an agent or an operator did."""
+    reasons: tuple[str, ...] = ()
+    """The agents' votes on that proposal, with their reasons."""
+    proposer_text: str = ""
+    """The proposer's explanation. Empty if an LLM may receive the postmortem."""
 
 
 class CertificateRecord(PostmortemPart, frozen=True, kw_only=True):

@@ -92,7 +92,7 @@ class PostmortemSections:
                 *snapshot_blocks(self._told.snapshots, self._at, in_full=full_snapshots),
             ),
             "timeline": (self._timeline(),),
-            "tried": (self._tried(),),
+            "tried": (self._tried(), *self._proposals()),
             "tasks": (
                 ListBlock(tuple((it.text, it.command) for it in self._told.tasks), to_do=True),
             ),
@@ -319,6 +319,13 @@ class PostmortemSections:
         return TableBlock(
             ("attempt", "plan", "risk", "agents", "certificate", "outcome"), tuple(rows)
         )
+
+    def _proposals(self) -> Iterator[Block]:
+        for it in self._told.tries:
+            if it.proposed_by:
+                yield Paragraph(f"Attempt {it.number} was proposed by {it.proposed_by}.")
+                if lines := tuple((line, "") for line in (*it.reasons, it.proposer_text) if line):
+                    yield ListBlock(lines)
 
     # --- Proof ------------------------------------------------------------------------------------
 

@@ -48,6 +48,7 @@ class BriefWriter:
         """By incident key, the inputs of the newest brief, and the row with that brief."""
         self.evidence: Mapping[str, str] = {}
         """By incident key, a sentence from a snapshot of evidence."""
+        self.proposal_texts: Mapping[bytes, str] = {}
 
     def in_state(
         self, state: ScreenState, resources: Mapping[str, Binding], changes: Sequence[ShownChange]
@@ -66,6 +67,7 @@ class BriefWriter:
             inputs = (
                 *(row, summary, self._machine.severity_of(incident.key)),
                 self._timelines.timeline(incident.key)[-1:],
+                self.proposal_texts,
                 len(state.trends) if summary.is_over else state.at_ms // REFRESH_MS,
             )
             known = earlier.get(row.key)
@@ -119,6 +121,7 @@ class BriefWriter:
             timeline=self._timelines.timeline(incident.key),
             log_line=row.log_line or "",
             observations=tuple(filter(None, (self.evidence.get(row.key), *checks))),
+            proposal_texts=self.proposal_texts,
             impact_service=impact_service(summary, machine.manifest, state.trends),
             measures_users=_measures_users(state),
         )

@@ -63,6 +63,7 @@ from engine.notify.summary.formatting import (
 from engine.notify.summary.impact import ImpactTracker
 from engine.notify.summary.model import IncidentSummary
 from engine.notify.summary.phrases import UNNAMED_ALERT, describe_action
+from engine.notify.summary.requested_plans import proposal_origin
 from engine.remediation.resources.bindings import Binding
 from engine.stream.changes import ChangeHistory
 from engine.telemetry.sliding_window import SlidingWindow
@@ -134,7 +135,8 @@ def troubles(
         )
         for incident in waiting
     ]
-    found = [_with_notes(it, timelines) for it in found]
+    texts = feelings.proposal_texts if feelings is not None else {}
+    found = [_with_notes(_with_proposer(it, council, texts), timelines) for it in found]
     quiet = {it.key for it in found if it.never_pages}
     alarms = [it for it in alarms if it.incident not in quiet]
     own = (
@@ -156,6 +158,26 @@ def troubles(
         if alarm.kind == "violated"
     )
     return (*found, *own), tuple(_with_finding(it, accounts.get(it.incident)) for it in alarms)
+
+
+def _with_proposer(
+    problem: OpenProblem, council: IncidentStateMachine, texts: Mapping[bytes, str]
+) -> OpenProblem:
+    """Return ``problem`` with the origin of the plan that awaits approval, if an API client proposed it."""
+    incident = council.incidents[IncidentKey(problem.key)]
+    origin = proposal_origin(incident, incident.attempt.number, council, texts)
+    if origin is None or problem.stage is not NotificationStage.ASKS:
+        return problem
+    values = {
+        "Proposed by": origin.proposer,
+        "Votes": "".join(origin.votes[:1]),
+        "Other votes": "; ".join(origin.votes[1:]),
+        "Proposal text": origin.text,
+    }
+    fields = (NotificationField(label, text) for label, text in values.items() if text)
+    labels = [it.label for it in problem.facts]
+    at = labels.index(FieldLabel.NEXT_STEP) if FieldLabel.NEXT_STEP in labels else len(labels)
+    return replace(problem, facts=(*problem.facts[:at], *fields, *problem.facts[at:]))
 
 
 def _with_notes(problem: OpenProblem, timelines: IncidentTimelines | None) -> OpenProblem:

@@ -218,6 +218,8 @@ class ImpactTracker:
         """The findings of each incident with their texts, by incident key."""
         self.evidence: Mapping[str, str] = {}
         """By incident key, a sentence from a snapshot of evidence that may point to the cause."""
+        self.proposal_texts: Mapping[bytes, str] = {}
+        """The texts with which API clients have explained their proposals, by digest."""
         self.traffic: dict[str, UserImpact] = {}
         """The error rate in access logs that was last reported for each open incident."""
         self.measured: Mapping[str, MeasuredTraffic] = {}

@@ -1,7 +1,9 @@
 """What has become of a plan that an operator or an API client requested, in words. No I/O."""
 
 from collections import Counter
+from collections.abc import Iterable, Mapping
 from enum import StrEnum
+from typing import NamedTuple
 
 import msgspec
 
@@ -77,6 +79,71 @@ def _progress(request: PlanRequest, machine: IncidentStateMachine) -> tuple[Requ
     # A reason that f+1 agents give cannot be the invention of faulty ones.
     agreed = [reason for reason, count in objections.most_common(1) if count > machine.genesis.f]
     return RequestStage.NOT_DONE, ": ".join(["the requested action was not accepted", *agreed])
+
+
+class AgentVote(msgspec.Struct, frozen=True):
+    """One agent's vote on a requested plan, with its reason."""
+
+    agent: str
+    verdict: str
+    """``accept``, ``reject`` or ``abstain``."""
+    reason: str
+
+
+def agent_votes(request: PlanRequest, incident: IncidentLifecycleState) -> tuple[AgentVote, ...]:
+    """Return the votes on a requested plan so far, sorted by agent."""
+    proposal = request.proposal_in(incident)
+    given = sorted(proposal.assessments.items()) if proposal is not None else []
+    return tuple(
+        AgentVote(agent, it.verdict.name.lower(), _printable(request.reasons.get(agent, "")))
+        for agent, it in given
+    )
+
+
+def _printable(reason: str) -> str:
+    """Replace line breaks and control characters, which a faulty agent's reason may contain."""
+    return "".join(it if it.isprintable() else " " for it in reason)
+
+
+def vote_lines(votes: Iterable[AgentVote]) -> list[str]:
+    """Return one line for each group of agents that gave the same vote for the same reason."""
+    groups: dict[tuple[str, str], list[str]] = {}
+    for it in votes:
+        groups.setdefault((it.verdict, it.reason), []).append(it.agent)
+    return [
+        f"{join_with_and(agents)} {verdict}{'s' * (len(agents) == 1)}: {reason or 'no reason given'}"
+        for (verdict, reason), agents in sorted(groups.items(), key=lambda it: -len(it[1]))
+    ]
+
+
+class ProposalOrigin(NamedTuple):
+    """Who proposed a plan and why, and the agents' reasons. The texts must not reach an LLM."""
+
+    proposer: str
+    text: str
+    """The proposer's explanation, labelled as such. Empty if there is none."""
+    votes: list[str]
+
+
+def proposal_origin(
+    incident: IncidentLifecycleState,
+    attempt: int,
+    machine: IncidentStateMachine,
+    texts: Mapping[bytes, str],
+) -> ProposalOrigin | None:
+    """Return the origin of an attempt's plan, or None unless an API client proposed it.
+
+    ``texts`` holds the proposers' texts by digest.
+    """
+    request = machine.handling_of(incident.key).request_in(attempt)
+    if request is None or request.is_from_operator:
+        return None
+    text = texts.get(request.operation.rationale, "")
+    return ProposalOrigin(
+        f"the API client {request.author}",
+        text and f"{request.author} wrote (not checked, and not seen by the agents): “{text}”",
+        vote_lines(agent_votes(request, incident)),
+    )
 
 
 def manual_action_result(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> str:

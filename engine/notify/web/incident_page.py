@@ -204,6 +204,7 @@ def _fix(view: IncidentView, zone: tzinfo | None) -> str:
         steps
         + "".join(paragraph(it, "caution") for it in brief.warnings)
         + paragraph(brief.risk)
+        + "".join(map(paragraph, brief.proposal))
         + paragraph(" · ".join(filter(None, facts)), "hint")
     )
 

@@ -105,6 +105,7 @@ KINDS = (
     DataFileKind("engine/sightings.sqlite", "the state history", 512 * MIB, "the engine: two hours, incidents longer"),
     DataFileKind("engine/log-examples.sqlite", "redacted log lines of incidents", 64 * MIB, "the engine: 1,000 lines"),
     DataFileKind("engine/finding-texts.sqlite", "the texts of incidents' findings", 128 * MIB, "the engine: 2,000 findings"),
+    DataFileKind("engine/proposal-texts.sqlite", "the texts of API clients' proposals", 16 * MIB, "the engine: 1,000 texts"),
     DataFileKind("engine/incident-evidence/**", "incidents' snapshots of processes and stacks", 32 * MIB, "the engine: 500 snapshots"),
     DataFileKind("engine/changes.sqlite", "the change log, with masked secrets", None, "[changes] max_size_mb"),
     DataFileKind("engine/changes.damaged", "a change log that was damaged", None, "overwritten", False),
