@@ -149,6 +149,10 @@ class DataPaths:
         """The private key of the operator who started this instance."""
         return self.secrets / "operator.key"
 
+    def client_key(self, name: str) -> Path:
+        """Return the default path of the private key of the API client ``name``."""
+        return self.secrets / f"{name}.client-key"
+
     @property
     def probe_key(self) -> Path:
         """Private key of the SLO probe."""

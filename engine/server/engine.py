@@ -104,6 +104,7 @@ from engine.server.nodes.report_intake import ReportIntake
 from engine.server.nodes.reports import without_moved
 from engine.server.notifier_client import POLL_INTERVAL_S, NotifierClient, situation_of
 from engine.server.operator_commands import FreezeSender, OperatorCommandRouter
+from engine.server.proposal_intake import ProposalIntake
 from engine.server.query_answers import EngineQueries
 from engine.server.remote_reads import RemoteReadRunner
 from engine.server.runbook_lookup import RunbookLookup
@@ -232,6 +233,12 @@ class Engine:
             now_ms,
             socket.gethostname(),
         )
+        self._proposals = ProposalIntake(
+            *(paths.engine_ledger, self._council, self._window, verifier, clock),
+            relay=self._back_channel.bring_in,
+            outcome_of=self._replacements.outcome_of,
+        )
+        self._replacements.answer_client = self._proposals.answer
         self._back_channel.grant = self._replacements.answer
         self._back_channel.answer_device = self._replacements.device_links.answer_browser
         self._back_channel.read = RemoteReadRunner(paths, self._replay, verifier, clock).answer
@@ -729,6 +736,7 @@ class Engine:
             feelings.see(self._shown, [it.key for it in self._council.open_incidents])
             self._findings.update(self._clock.unix_ms())
             feelings.findings, feelings.measured = self._findings.notified, self._measured
+            feelings.proposal_texts = self._proposals.texts
             feelings.evidence = self._evidence.blocked_workers
             self._projection.findings = self._findings.worst
             warnings = active_warnings(

@@ -84,6 +84,7 @@ class ScreenData:
         """Take over the summaries from which the notifier's report has just been built."""
         self._summaries = dict(impact.told)
         self._briefs.evidence = impact.evidence
+        self._briefs.proposal_texts = impact.proposal_texts
         for row in _incident_rows(self.published):
             incident = self._machine.incidents.get(IncidentKey(row.key))
             if incident is not None and incident.status.is_closed:

@@ -3,7 +3,7 @@
 A brief quotes logs, findings and changes, so an LLM must not receive it.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
 import msgspec
 
@@ -14,6 +14,7 @@ from engine.core.types import AssessmentVerdict
 from engine.incidents.views.blockers import UNDER_WAY, blocking_reason
 from engine.incidents.views.change_facts import change_to_undo, undo_step
 from engine.incidents.views.commands import proposal_to_show
+from engine.incidents.views.operation_text import actions_in_words
 from engine.incidents.views.plan_details import PlanDetails
 from engine.notify.engine_status import EscalationAlarm
 from engine.notify.message import to_plain_line
@@ -38,6 +39,7 @@ from engine.notify.summary.formatting import (
 )
 from engine.notify.summary.model import IncidentSummary
 from engine.notify.summary.phrases import UNNAMED_ALERT
+from engine.notify.summary.requested_plans import proposal_origin
 from engine.stream.briefs import IncidentBrief, IncidentNote
 from engine.stream.labels import status_label
 from engine.stream.state import TimelineEntry
@@ -79,6 +81,7 @@ class BriefContext(msgspec.Struct, frozen=True, kw_only=True):
     """A real, redacted log line, which replaces the log template of the diagnosis."""
     observations: tuple[str, ...] = ()
     """Further evidence, such as the failed health checks."""
+    proposal_texts: Mapping[bytes, str] = {}
     impact_service: str = ""
     measures_users: bool = True
     """Whether any probe or request count would show that user requests fail."""
@@ -123,6 +126,7 @@ def incident_brief(
         votes=_votes(incident, machine),
         acknowledged_by=", ".join(summary.looked_after_by),
         declared_by=declared.operator if declared is not None else "",
+        proposal=_proposal(incident, machine, context),
         notes=tuple(_notes(context.timeline))[-MAX_NOTES:],
     )
 
@@ -278,6 +282,18 @@ def _votes(incident: IncidentLifecycleState, machine: IncidentStateMachine) -> s
         text += f", {rejects} against"
     needed = voting.threshold_of(proposal.plan.risk, machine.genesis)
     return f"{text} ({needed} needed)" if accepts < needed else text
+
+
+def _proposal(
+    incident: IncidentLifecycleState, machine: IncidentStateMachine, context: BriefContext
+) -> tuple[str, ...]:
+    origin = proposal_origin(incident, incident.attempt.number, machine, context.proposal_texts)
+    if origin is None:
+        return ()
+    first = f"Proposed by {origin.proposer}"
+    if fix_to_show(incident, machine) is None and (request := machine.current_request(incident)):
+        first += f": {actions_in_words(request.plan)}"
+    return tuple(filter(None, (first, *origin.votes, origin.text)))
 
 
 def _notes(timeline: Sequence[TimelineEntry]) -> Iterator[IncidentNote]:
