@@ -1,7 +1,8 @@
 """The briefs, log lines, service details and gaps that the engine stores for replays.
 
 They are in a table of the state history's file. Like that history, they are size-limited, unsigned
-and only for display. They quote monitored systems, so an LLM must not receive them.
+and only for display. They quote monitored systems, so an LLM receives them only through
+``engine.incidents.mcp_tools``.
 """
 
 import sqlite3

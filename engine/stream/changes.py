@@ -73,7 +73,7 @@ class ShownChange(msgspec.Struct, frozen=True, kw_only=True):
     """For an undo, one sentence on what a person must still correct for the undo to last."""
     owner: ShownOwner | None = None
     diff: str = ""
-    """A unified diff with masked secrets. An LLM must not receive it."""
+    """A unified diff with masked secrets. An LLM receives it only through the investigation tools."""
 
     @property
     def short_id(self) -> str:
