@@ -1,6 +1,6 @@
 """Writes an incident's brief from the same summary as its notifications. No I/O.
 
-A brief quotes logs, findings and changes, so an LLM must not receive it.
+A brief quotes logs, findings and changes, so an LLM receives it only through the investigation tools.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
