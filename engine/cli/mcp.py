@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from engine.cli import CommandError
 from engine.cli.incident import add_ledger_arguments, default_data_dir
 from engine.core.codec import Malformed
+from engine.core.installation import COMMAND
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -66,7 +67,17 @@ def _add_tool_arguments(parser: argparse.ArgumentParser) -> None:
         action="store_true",
         help="keep log lines out of every result (default: redacted log lines are included)",
     )
-    parser.add_argument(
+    use = parser.add_mutually_exclusive_group()
+    use.add_argument(
+        "--propose-key",
+        type=Path,
+        metavar="FILE",
+        help=(
+            "let the assistant propose actions, which a person must approve, with this key from "
+            "'access authorize' (default: no proposals)"
+        ),
+    )
+    use.add_argument(
         "--as-of",
         type=_unix_ms,
         default=0,
@@ -91,7 +102,7 @@ def _unix_ms(text: str) -> int:
 def add_client_arguments(parser: argparse.ArgumentParser) -> None:
     """Add the arguments of ``admin mcp``."""
     add_ledger_arguments(parser)
-    parser.set_defaults(incident="", no_log_lines=False, as_of=0)
+    parser.set_defaults(incident="", no_log_lines=False, as_of=0, propose_key=None)
     parser.add_argument(
         "--config",
         type=Path,
@@ -164,7 +175,14 @@ def _serve(args: argparse.Namespace) -> int:
         except CommandError as error:
             raise Malformed(str(error)) from None
 
-    toolbox = InstanceToolbox(ledger, log_lines=not args.no_log_lines, at_ms=args.as_of)
+    if args.propose_key is not None and not args.propose_key.is_file():
+        raise CommandError(
+            f"{args.propose_key}: no such key file. Create one with {COMMAND} access authorize NAME",
+            exit_code=2,
+        )
+    toolbox = InstanceToolbox(
+        ledger, log_lines=not args.no_log_lines, at_ms=args.as_of, proposal_key=args.propose_key
+    )
     output = sys.stdout
     if isinstance(output, io.TextIOWrapper):
         output.reconfigure(encoding="utf-8", newline="\n")

@@ -14,6 +14,7 @@ from mcp import Client, StdioServerParameters
 from mcp.client.stdio import stdio_client
 
 from engine.core.paths import DataPaths
+from engine.core.signing import Ed25519Signer
 from tests.fleet.kubernetes_double import Cluster, serving
 from tests.fleet.test_ingest_endpoints import _free_port, _prometheus
 from tests.unit.incidents.mcp_tools.live_shop import live_tools
@@ -65,6 +66,16 @@ async def test_an_assistant_can_call_every_tool_on_a_recording(paths: DataPaths)
     assert not any(MARKER in it.model_dump_json() for it in found.values())
     listed = found["incidents"]
     assert listed.content[0].text.startswith(f"[{listed.structured_content['result_id']}]")
+
+
+async def test_only_an_assistant_with_a_key_is_offered_proposals(paths: DataPaths) -> None:
+    key = paths.client_key("assistant")
+    Ed25519Signer.load_or_create(key)
+    async with assistant(paths) as plain, assistant(paths, "--propose-key", str(key)) as keyed:
+        without, with_key = [(await it.list_tools()).tools for it in (plain, keyed)]
+
+    assert all(it.annotations.read_only_hint for it in without)
+    assert [it.name for it in with_key if not it.annotations.read_only_hint] == ["propose_action"]
 
 
 async def test_an_assistant_queries_prometheus_and_learns_of_its_mistakes(

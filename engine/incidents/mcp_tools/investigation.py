@@ -47,7 +47,6 @@ class InvestigationTool(msgspec.Struct, Generic[_A], frozen=True):
     takes: type[_A]
     call: Callable[[ToolContext, _A], Awaitable[Diagnostics]]
     may_contain_logs: bool = False
-    is_read_only: bool = True
 
 
 async def _overview(context: ToolContext, _: takes.Arguments) -> Diagnostics:

@@ -16,6 +16,7 @@ from engine.core.codec import Malformed
 from engine.incidents.mcp_tools import definitions, investigation, results
 from engine.incidents.mcp_tools.backend import LedgerToolBackend
 from engine.incidents.mcp_tools.investigation import InvestigationTool, ToolContext
+from engine.incidents.mcp_tools.proposal import ProposalArguments, ProposalTool
 from engine.incidents.mcp_tools.sources import MomentSource, incidents_at
 from engine.incidents.postmortem.history import IncidentHistory, ledger_at
 from engine.incidents.runbooks.incident_entries import is_confirmed_incident
@@ -32,19 +33,29 @@ _QUOTING_TOOLS = _PROSE_TOOLS | {"evidence", "fleet", "runbooks", "what_to_type"
 _LEDGER_END_TOOLS = _PROSE_TOOLS | {"evidence", "fleet", "what_to_type"}
 """The tools that always describe the end of the ledger, which would reveal a recording's future."""
 
+_Tool = InvestigationTool[Any] | McpTool[Any] | ProposalTool
+
 log = structlog.get_logger()
 
 
 class InstanceToolbox:
     """The tools for one instance. They use its running engine, or else its stored files."""
 
-    def __init__(self, ledger: Callable[[], Path], *, log_lines: bool, at_ms: int = 0) -> None:
+    def __init__(
+        self,
+        ledger: Callable[[], Path],
+        *,
+        log_lines: bool,
+        at_ms: int = 0,
+        proposal_key: Path | None = None,
+    ) -> None:
         """Set up the tools without reading anything.
 
         Args:
             ledger: Locates the ledger for each call, or raises ``Malformed`` if there is none yet.
             log_lines: Whether results may contain log lines and log templates.
             at_ms: A Unix time. If set, the tools use only the data that was stored until then.
+            proposal_key: An API client's key file. With it, and without ``at_ms``, the model may propose actions.
         """
         self._ledger = ledger
         self._log_lines = log_lines
@@ -58,14 +69,18 @@ class InstanceToolbox:
             *(_LEDGER_END_TOOLS if at_ms else ()),
         }
         reports = definitions.tools(self._backend, lambda: at_ms or SystemClock().unix_ms())
-        tools: list[InvestigationTool[Any] | McpTool[Any]] = [*investigation.TOOLS, *reports]
+        tools: list[_Tool] = [*investigation.TOOLS, *reports]
+        if proposal_key is not None and not at_ms:
+            tools.append(ProposalTool(proposal_key))
         self._tools = {it.name: it for it in tools if it.name not in omitted}
 
     def specs(self) -> Sequence[ToolSpec]:
         """Return the tools that can be called, in the order in which to offer them."""
         return [self._spec(it) for it in self._tools.values()]
 
-    def _spec(self, tool: InvestigationTool[Any] | McpTool[Any]) -> ToolSpec:
+    def _spec(self, tool: _Tool) -> ToolSpec:
+        if isinstance(tool, ProposalTool):
+            return tool.spec
         if isinstance(tool, McpTool):
             spec = tool.spec
             return replace(
@@ -82,7 +97,6 @@ class InstanceToolbox:
         return ToolSpec(
             *(tool.name, description, json_schema(tool.takes)),
             may_contain_logs=self._log_lines and tool.may_contain_logs,
-            is_read_only=tool.is_read_only,
         )
 
     async def call(self, name: str, arguments: Mapping[str, object]) -> ToolResult:
@@ -96,6 +110,10 @@ class InstanceToolbox:
             async with asyncio.timeout(CALL_TIMEOUT_S):
                 if isinstance(tool, McpTool):
                     return await self._report(result_id, tool, given)
+                if isinstance(tool, ProposalTool):
+                    assert isinstance(given, ProposalArguments), "converted to the tool's type"
+                    votes = await tool.call(self._ledger(), given)
+                    return results.tool_result(result_id, votes, log_lines=self._log_lines)
                 return await self._investigate(result_id, tool, given)
         except (Malformed, QueryFailed) as error:
             reason = str(error)
@@ -188,9 +206,13 @@ def _allowed(field: Mapping[str, Any]) -> str:
     return f"{field.get('type', 'value')}{limits}"
 
 
-def open_toolbox(place: Path, *, log_lines: bool, at_ms: int = 0) -> InstanceToolbox:
+def open_toolbox(
+    place: Path, *, log_lines: bool, at_ms: int = 0, proposal_key: Path | None = None
+) -> InstanceToolbox:
     """Return the tools for a data directory, a recording's directory or a ledger file.
 
     See ``InstanceToolbox`` for the other arguments.
     """
-    return InstanceToolbox(lambda: ledger_at(place), log_lines=log_lines, at_ms=at_ms)
+    return InstanceToolbox(
+        lambda: ledger_at(place), log_lines=log_lines, at_ms=at_ms, proposal_key=proposal_key
+    )
