@@ -20,6 +20,7 @@ from engine.core.io.files import replace_file
 if TYPE_CHECKING:
     from engine.incidents.backtest.analysis import BacktestIncident, CountedLogLine
     from engine.incidents.backtest.comparison import ComparedIncident
+    from engine.incidents.backtest.fleet_history import FleetHistory
     from engine.incidents.backtest.past_alerts import Firing, PastAlert
     from engine.incidents.backtest.prometheus_client import DownloadedHistory
     from engine.incidents.backtest.query_plan import TimeChunk
@@ -213,7 +214,10 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
     import platformdirs
 
     from engine.cli.backtest_inputs import BacktestInputs, read_local_history
+    from engine.incidents.backtest.charts import incident_charts, overview_charts
     from engine.incidents.backtest.comparison import match_with_alerts, unmatched_alerts
+    from engine.incidents.backtest.fleet_history import merge_releases
+    from engine.incidents.backtest.incidents import find_incidents
     from engine.incidents.backtest.prometheus_client import download_history
     from engine.incidents.backtest.query_plan import TimeChunk
     from engine.incidents.backtest.report import BacktestReport, headline
@@ -248,25 +252,37 @@ def _run(args: argparse.Namespace, outs: Sequence[Path]) -> int:
         download_history(server, span, args.label, kept, _BacktestProgress("queries"))
     )
     names = ServiceNames(past.services)
-    changes, pages = brought.read(names)
+    listed, pages = brought.read(names)
+    changes = merge_releases(listed, past.releases)
     nearby = read_local_history(args.log, args.also, names, *past.span)
     alerts, older, starts = _alerts_and_starts(past, kept, names)
     notes = [*brought.notes, *([f"The {older} oldest alerts were skipped."] if older else [])]
     reached = [
         *_source_coverage("alerts (ALERTS)", (it.from_s for it in alerts)),
-        *(_source_coverage("releases", (it.at_s for it in changes)) if args.releases else ()),
+        *(_source_coverage("releases", (it.at_s for it in listed)) if args.releases else ()),
+        *(
+            _source_coverage("image tags", (it.at_s for it in past.releases))
+            if past.releases
+            else ()
+        ),
         *(_source_coverage("pages", (it.from_s for it in pages)) if args.pages else ()),
         *nearby.reached,
     ]
     pages = [it for it in pages if past.span.from_s <= it.from_s <= past.span.to_s]
-    noticed = _analyze_all(past, kept, changes, nearby.lines)
-    found = match_with_alerts(noticed, [*alerts, *pages], [*changes, *starts, *nearby.starts])
+    # A process that was already running at the beginning did not restart in this period.
+    starts = [it for it in (*starts, *nearby.starts) if it.at_s > past.span.from_s]
+    history = _fleet_history(past, kept, changes, starts)
+    noticed, routines = find_incidents(history, _analyze_all(past, kept, changes, nearby.lines))
+    found = match_with_alerts(noticed, [*alerts, *pages], [*changes, *starts])
     report = BacktestReport(
         _basis(server.url, past, span, notes, reached),
         tuple(found),
         tuple(unmatched_alerts(found, [*alerts, *pages])),
         tuple(changes),
-        _settings(server, past, kept, found, [*starts, *nearby.starts], [*alerts, *pages]),
+        _settings(server, past, kept, found, starts, [*alerts, *pages]),
+        overview_charts(history),
+        tuple(incident_charts(history, it) for it in noticed if it.is_call),
+        tuple(map(tuple, routines)),
     )
     kept.end()
     _clear()
@@ -347,18 +363,48 @@ def _grids(job: _BacktestJob) -> Iterator["SampleGrid"]:
 
     The earlier samples provide the baseline for detection.
     """
+    for place in range(max(0, job.place - 1), job.place + 1):
+        grid = _grid(job.past, job.kept, job.past.plan.stretches[place])
+        yield grid if place == job.place else grid.end(BASELINE_STEPS)
+
+
+def _grid(
+    past: "DownloadedHistory", kept: "PrometheusResponseCache", stretch: "TimeChunk"
+) -> "SampleGrid":
     from engine.incidents.backtest.responses import build_sample_grid
 
-    plan = job.past.plan
-    for place in range(max(0, job.place - 1), job.place + 1):
-        stretch = plan.stretches[place]
-        answers = (
-            (asked, series)
-            for asked in plan.queries
-            for series in job.kept.series(asked, stretch, plan.step_s)
-        )
-        grid = build_sample_grid(answers, plan.label, stretch, plan.step_s)
-        yield grid if place == job.place else grid.end(BASELINE_STEPS)
+    plan = past.plan
+    answers = (
+        (asked, series)
+        for asked in plan.queries
+        for series in kept.series(asked, stretch, plan.step_s)
+    )
+    return build_sample_grid(answers, plan.label, stretch, plan.step_s)
+
+
+def _fleet_history(
+    past: "DownloadedHistory",
+    kept: "PrometheusResponseCache",
+    releases: Sequence["ChangeEvent"],
+    starts: Sequence["ChangeEvent"],
+) -> "FleetHistory":
+    """Load the downloaded metrics of the whole period, and add the fleet's events."""
+    from engine.incidents.backtest.fleet_history import FleetHistory, join_grids
+    from engine.incidents.backtest.proposals import looks_stateful
+
+    stretches, step_s = past.plan.stretches, past.plan.step_s
+    from_s, to_s = stretches[0].from_s, stretches[-1].to_s
+    return FleetHistory(
+        from_s,
+        step_s,
+        join_grids((_grid(past, kept, it) for it in stretches), from_s, to_s, step_s),
+        past.calls,
+        frozenset(past.entries),
+        frozenset((*dict(past.kinds), *filter(looks_stateful, past.services))),
+        past.findings,
+        tuple(releases),
+        tuple(starts),
+    )
 
 
 def _alerts_and_starts(
@@ -395,7 +441,7 @@ def _basis(
 ) -> "BacktestDataBasis":
     from engine.incidents.backtest.report import BacktestDataBasis
 
-    plan, left_out = past.plan, list[str]()
+    plan, left_out = past.plan, [str(it) for it in past.left_out]
     if plan.left_out:
         left_out.append(
             f"{plan.left_out} more metrics were not queried, because they are less likely "

@@ -84,6 +84,22 @@ class BacktestIncident(msgspec.Struct, frozen=True):
 
     Otherwise it is only recorded.
     """
+    summary: str = ""
+    """One sentence on what broke."""
+    symptoms: tuple[str, ...] = ()
+    """Descriptions of the deviations, starting with what users saw."""
+    signals: tuple[tuple[str, str], ...] = ()
+    """The service and metric of each deviation, in the same order."""
+    victims: tuple[str, ...] = ()
+    """The affected services that depend on another affected service."""
+    checks: tuple[str, ...] = ()
+    """The ids of the checks that have findings about the top suspect, strongest first."""
+    resources: tuple[str, ...] = ()
+    """The top suspect's resource metrics that rose."""
+    failed_requests: int = 0
+    """The number of failed requests, beyond the usual ones, at the affected service nearest to users."""
+    restart_evidence: str = ""
+    """Why a restart of the top suspect would help. Empty if nothing shows that it would."""
 
 
 class _PendingIncident:

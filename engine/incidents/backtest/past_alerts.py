@@ -62,7 +62,8 @@ def parse_firings(
 
 def _service(labels: Mapping[str, str], names: ServiceNames, label: str) -> str:
     said = (names.match(labels.get(key, "")) for key in (label, *LABELS) if labels.get(key))
-    return next(filter(None, said), "")
+    places = (names.match_place(labels[key]) for key in ("pod", "instance") if labels.get(key))
+    return next(filter(None, (*said, *places)), "")
 
 
 def alerts_of(fired: Iterable[Firing], step_s: float) -> tuple[list[PastAlert], int]:

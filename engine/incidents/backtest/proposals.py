@@ -1,7 +1,8 @@
 """The fix that the swarm would have proposed for a backtest incident. No I/O.
 
 Historical metrics say nothing about process instances, sessions or settings, so only a restart or a
-rollback can be proposed. The history cannot show whether either would have helped.
+rollback can be proposed. A rollback needs a release just before the incident, and a restart needs
+evidence that it would help.
 """
 
 from typing import NamedTuple
@@ -13,7 +14,7 @@ from engine.incidents.backtest.analysis import BacktestIncident
 from engine.remediation.orchestrators.discovered import kind_of
 from engine.telemetry.context import ChangeEvent
 
-__all__ = ["NO_IMPACT_PROPOSAL", "BacktestProposal", "looks_stateful", "propose_fix"]
+__all__ = ["NO_IMPACT_PROPOSAL", "RESTART", "BacktestProposal", "looks_stateful", "propose_fix"]
 
 RESTART, ROLL_BACK = "restart-service", "roll-back"
 FAILURE_EVIDENCE = frozenset(
@@ -25,9 +26,11 @@ FAILURE_EVIDENCE = frozenset(
         EvidenceKind.SILENT,
         EvidenceKind.GONE,
         EvidenceKind.MISSING,
+        EvidenceKind.EVENTS,
+        EvidenceKind.CHANGE,
     }
 )
-"""Kinds of evidence that show a service is failing. No restart is proposed without one of them."""
+"""Kinds of evidence that tie a service to a failure. No rollback is proposed without one of them."""
 MIN_SUSPECT_PERCENT = 10
 """Minimum probability of the top suspect, in percent, for proposing a fix."""
 _APPROVAL_REASONS = {
@@ -62,12 +65,18 @@ def propose_fix(
     best = next(iter(noticed.suspects), None)
     if best is None or best.percent < MIN_SUSPECT_PERCENT:
         return BacktestProposal("", "nothing", "no cause was found")
-    if not FAILURE_EVIDENCE & set(best.grounds):
-        return BacktestProposal("", "nothing", f"{best.service} kept serving requests")
-    change = next((it for it in changes if it.ref == noticed.change), None)
-    if change is not None and change.service in ("", best.service):
-        return _with_risk(ROLL_BACK, best.service, f"roll back {best.service} from {change.ref}")
-    return _with_risk(RESTART, best.service, f"restart {best.service}")
+    is_released = any(
+        it.ref == noticed.change and it.service in ("", best.service) for it in changes
+    )
+    if is_released and FAILURE_EVIDENCE & set(best.grounds):
+        return _with_risk(
+            ROLL_BACK, best.service, f"roll back {best.service} from {noticed.change}"
+        )
+    if noticed.restart_evidence:
+        return _with_risk(RESTART, best.service, f"restart {best.service}")
+    return BacktestProposal(
+        "", "nothing", f"nothing shows that a restart of {best.service} would help"
+    )
 
 
 def _with_risk(repair: str, service: str, words: str) -> BacktestProposal:

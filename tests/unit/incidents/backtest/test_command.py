@@ -78,14 +78,15 @@ def test_what_broke_is_noticed_suspected_and_compared_with_alerts(shop, tmp_path
     noticed = incident["noticed"]
     assert FAILS_S <= noticed["at_s"] <= FAILS_S + 300
     assert noticed["suspects"][0]["service"] == "payments"
-    assert incident["proposal"]["repair"] == "restart-service"
+    assert incident["proposal"]["repair"] == ""
     assert 300 <= incident["ahead_s"] <= 600
     assert [(it["service"], it["times"]) for it in told["alone"]] == [("front", 1)]
     assert len(told["summary"]) == 6
     assert capsys.readouterr().out.splitlines() == told["summary"]
     assert "payments" in (tmp_path / "a.md").read_text()
     page = (tmp_path / "a.html").read_text()
-    assert "restart payments" in page
+    assert "of requests to payments failed" in page
+    assert "<svg" in page
     assert "<script" not in page
 
 

@@ -47,3 +47,41 @@ def test_alerts_belong_to_what_went_on_at_their_service():
         ("orders", 1),
         ("search", 1),
     }
+
+
+def test_an_alert_that_matches_only_a_minor_issue_is_a_possible_miss():
+    minor = BacktestIncident(
+        1_000, 900, 5_000, "orders", "lag", services=("orders",), is_call=False
+    )
+    told = [PastAlert("Lag", "orders", 1_300, 5_000)]
+    (missed,) = unmatched_alerts(match_with_alerts([minor], told), told)
+    assert not missed.is_noise
+
+
+def test_brief_and_habitual_alerts_are_noise_and_pages_never_are():
+    told = [
+        PastAlert("Brief", "", 0, 120),
+        *(PastAlert("Nightly", "", it * 86_400, it * 86_400 + 1_800) for it in range(4)),
+        PastAlert("Nightly", "", 500_000, 520_000),
+        PastAlert("help", "", 0, 0, is_page=True),
+    ]
+    assert {(it.name, it.times, it.is_noise) for it in unmatched_alerts([], told)} == {
+        ("Brief", 1, True),
+        ("Nightly", 4, True),
+        ("Nightly", 1, False),
+        ("help", 1, False),
+    }
+
+
+def test_an_alert_counts_for_one_incident_and_an_early_warning_is_not_noise():
+    first, second = (
+        BacktestIncident(it, it, it + 9_000, "orders", "errors", services=("orders",))
+        for it in (10_000, 15_000)
+    )
+    early, late = (
+        PastAlert("Filling", "", 2_000, 11_000),
+        PastAlert("Slow", "orders", 15_100, 15_200),
+    )
+    found = match_with_alerts([first, second], [early, late])
+    assert [(it.told, it.warned) for it in found] == [((), (early,)), ((late,), ())]
+    assert unmatched_alerts(found, [early, late]) == []

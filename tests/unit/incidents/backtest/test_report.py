@@ -53,9 +53,9 @@ def test_an_alert_a_page_and_a_release_are_shown_with_their_incident(at_s, said)
     text = render_markdown(
         a_report("orders", told, [ChangeEvent(8_100, "deploy", "v8", "orders")]), UTC
     )
-    assert (
-        f"alert TooSlow, {said}; page help, 10 min later; orders v8 released, 15 min later" in text
-    )
+    assert f"Your alert TooSlow (orders) began {said}." in text
+    assert "Your page help began 10 min later." in text
+    assert "orders v8 was released 15 min later." in text
 
 
 def test_the_report_starts_with_six_summary_lines():
@@ -77,11 +77,11 @@ def test_times_are_local_before_and_after_a_daylight_saving_change(monkeypatch):
         )  # 2026-10-23 and 2026-10-26. The 25th had 25 hours.
         basis = replace(report.basis, from_s=before_s, to_s=after_s)
         incidents = tuple(
-            it._replace(noticed=replace(it.noticed, at_s=before_s)) for it in report.incidents
+            it._replace(noticed=replace(it.noticed, since_s=before_s)) for it in report.incidents
         )
         text = render_markdown(replace(report, basis=basis, incidents=incidents), None)
     finally:
         monkeypatch.undo()
         time.tzset()
     assert "from 2026-10-23 09:00 CEST to 2026-10-26 09:00 CET" in text.replace("\\", "")
-    assert "| 10-23 09:00 |" in text
+    assert "| Fri 23 Oct 09:00 |" in text

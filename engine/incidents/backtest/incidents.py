@@ -1,0 +1,339 @@
+"""The incidents of a backtest: symptoms grouped by their start, each group with its diagnosis. No I/O."""
+
+import math
+import re
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+import numpy as np
+from msgspec.structs import replace
+
+from engine.analysis.diagnosis.evidence import EvidenceKind
+from engine.checks.model import FindingSeverity
+from engine.checks.registry import CHECKS
+from engine.incidents.backtest.analysis import (
+    LULL_S,
+    LULL_STEPS,
+    MIN_DETECTABLE_STEPS,
+    SETTLE_S,
+    SETTLE_STEPS,
+    BacktestIncident,
+    merge_recurrences,
+)
+from engine.incidents.backtest.fleet_history import CALLEE_MARK, FAILURES_OF, FleetHistory
+from engine.incidents.backtest.suspects import (
+    DIRECT_EVIDENCE,
+    MIN_POINTS,
+    RELEASE_POINTS,
+    SuspectRanking,
+    rank_suspects,
+    restarts_of,
+    subject_of,
+)
+from engine.incidents.backtest.symptoms import (
+    ROLLOUT_S,
+    Symptom,
+    SymptomKind,
+    find_symptoms,
+    split_routine,
+)
+from engine.incidents.backtest.wording import (
+    as_sentence,
+    describe_symptom,
+    format_duration,
+    join_names,
+)
+
+__all__ = ["FoundIncidents", "find_incidents"]
+
+ONSET_S, ONSET_STEPS = 600.0, 3
+"""Symptoms that start within the longer of these two belong to the same incident."""
+MIN_COUNTER_S = 600.0
+"""An anomaly of an application's own failure counter pages after this time."""
+MAX_SYMPTOMS = 8
+OUTAGE_CHECKS = frozenset(
+    {
+        "service.down",
+        "probe.failed",
+        "disk.full",
+        "disk.read_only",
+        "datastore.read_only",
+        "certificate.expired",
+    }
+)
+"""The checks whose critical findings page even if no request metric deviates. The others are risks."""
+_FAILURE_COUNTER = re.compile(r"(?<![a-z])(?:errors?|fail(?:ed|ures?)?|exceptions?)(?![a-z])")
+_ORDER = tuple(SymptomKind)
+
+
+class FoundIncidents(NamedTuple):
+    """The result of analysing a fleet's history."""
+
+    incidents: list[BacktestIncident]
+    """The incidents that would have paged and the minor issues, oldest first."""
+    routines: list[list[Symptom]]
+    """The occurrences of each deviation that recurs on a schedule."""
+
+
+class _Group(NamedTuple):
+    """The symptoms of one incident, and the diagnosis of its beginning."""
+
+    symptoms: list[Symptom]
+    since_s: float
+    page_s: float
+    ranking: SuspectRanking
+
+    @property
+    def until_s(self) -> float:
+        """The end of the last symptom that justified a page."""
+        paging = [it for it in self.symptoms if it.page_s is not None]
+        # A finding can outlast the harm by days, as the probe of a retired URL does.
+        measured = [it for it in paging if it.kind is not SymptomKind.FINDING]
+        return max(it.until_s for it in measured or paging)
+
+    @property
+    def suspect(self) -> str:
+        """The top suspect, or empty if the cause is unknown."""
+        return self.ranking.suspects[0].service if self.ranking.suspects else ""
+
+
+def find_incidents(history: FleetHistory, anomalies: Sequence[BacktestIncident]) -> FoundIncidents:
+    """Return the incidents in a fleet's history.
+
+    ``anomalies`` are the results of the anomaly detector. Where requests are counted, the measured
+    harm decides what pages, and an anomaly without harm is a minor issue.
+    """
+    symptoms, routines = split_routine(
+        sorted(
+            [*find_symptoms(history), *_of_findings(history), *_of_counters(history, anomalies)],
+            key=lambda it: it.since_s,
+        )
+    )
+    pages = [_incident(history, it) for it in _groups(history, symptoms, anomalies)]
+    # Without request counts, the anomaly detector is the only judge of harm.
+    rest = [replace(it, is_call=it.is_call and not history.serving) for it in anomalies]
+    rest += _minor_issues(history, symptoms)
+    known = [(it.since_s, it.until_s, {*it.services}) for it in pages]
+    known += [(it.since_s, it.until_s, {it.service}) for routine in routines for it in routine]
+    own = [
+        it
+        for it in rest
+        if not any(
+            (abs(it.since_s - since_s) <= ONSET_S and it.signal not in CHECKS)
+            or (since_s <= it.since_s <= until_s + ONSET_S and it.service in services)
+            for since_s, until_s, services in known
+        )
+    ]
+    found = [*pages, *merge_recurrences(own, history.step_s)]
+    return FoundIncidents(sorted(found, key=lambda it: it.at_s), routines)
+
+
+def _of_findings(history: FleetHistory) -> Iterator[Symptom]:
+    for past in history.findings:
+        found = past.finding
+        is_outage = found.check in OUTAGE_CHECKS and found.severity is FindingSeverity.CRITICAL
+        if not is_outage or found.preexisting:
+            continue
+        subject = subject_of(past, history)
+        page_s = past.from_s + (MIN_DETECTABLE_STEPS - 1) * history.step_s
+        if any(
+            it.service == subject and abs(past.from_s - it.at_s) <= ROLLOUT_S
+            for it in history.releases
+        ):
+            page_s = max(page_s, past.from_s + ROLLOUT_S)
+        times = (past.from_s, past.to_s, page_s if page_s <= past.to_s else None)
+        yield Symptom(
+            SymptomKind.FINDING, subject, found.check, *times, text=found.summary.rstrip(".")
+        )
+
+
+def _of_counters(history: FleetHistory, anomalies: Sequence[BacktestIncident]) -> Iterator[Symptom]:
+    for it in anomalies if history.serving else ():
+        name, page_s = it.signal.partition(CALLEE_MARK)[0], it.since_s + MIN_COUNTER_S
+        is_counter = name not in FAILURES_OF and _FAILURE_COUNTER.search(name)
+        if it.is_call and is_counter and page_s <= it.until_s:
+            times = (it.since_s, it.until_s, max(page_s, it.at_s))
+            yield Symptom(SymptomKind.COUNTER, it.service, it.signal, *times)
+
+
+def _minor_issues(history: FleetHistory, symptoms: Sequence[Symptom]) -> Iterator[BacktestIncident]:
+    """Yield the lasting deviations that did not justify a page, and the findings of checks.
+
+    Of the deviations that start together, such as those of a service and its callers, only the
+    first is yielded. The short disturbance of a release is not an issue.
+    """
+    last_s = -math.inf
+    for it in symptoms:
+        lasted_s = it.until_s - it.since_s
+        is_rollout = lasted_s <= ROLLOUT_S and any(
+            abs(it.since_s - by.at_s) <= ROLLOUT_S for by in history.releases
+        )
+        is_new = it.since_s - last_s > ONSET_S and it.kind is not SymptomKind.FINDING
+        if (
+            is_new
+            and not (it.page_s or is_rollout)
+            and lasted_s >= MIN_DETECTABLE_STEPS * history.step_s
+        ):
+            last_s = it.since_s
+            yield BacktestIncident(
+                *(it.since_s, it.since_s, it.until_s, it.service, it.metric),
+                services=(it.service,),
+                is_call=False,
+                summary=as_sentence(describe_symptom(it)),
+            )
+    for past in history.findings:
+        subject = subject_of(past, history)
+        yield BacktestIncident(
+            *(past.from_s, past.from_s, past.to_s, subject, past.finding.check),
+            services=(subject,),
+            is_call=False,
+            summary=past.finding.summary,
+        )
+
+
+def _groups(
+    history: FleetHistory, symptoms: Sequence[Symptom], anomalies: Sequence[BacktestIncident]
+) -> list[_Group]:
+    """Group the symptoms that start together, and merge a group into the incident that it continues."""
+    onset_s = max(ONSET_S, ONSET_STEPS * history.step_s)
+    waves = list[list[Symptom]]()
+    for it in (it for it in symptoms if it.page_s is not None):
+        if waves and it.since_s - waves[-1][0].since_s <= onset_s:
+            waves[-1].append(it)
+        else:
+            waves.append([it])
+    groups = list[_Group]()
+    for wave in waves:
+        since_s, page_s = wave[0].since_s, min(it.page_s or 0.0 for it in wave)
+        now_s = page_s + max(SETTLE_S, SETTLE_STEPS * history.step_s)
+        # A deviation of a single sample is too common to be evidence.
+        wave += [
+            it
+            for it in symptoms
+            if it.page_s is None
+            and since_s - onset_s <= it.since_s <= now_s
+            and it.until_s >= since_s
+            and it.until_s - it.since_s > history.step_s
+        ]
+        detected = next(
+            (it.suspects for it in anomalies if abs(it.since_s - since_s) <= onset_s), ()
+        )
+        known = [it for it in wave if it.since_s <= now_s]
+        group = _Group(
+            wave, since_s, page_s, rank_suspects(history, known, since_s, now_s, detected)
+        )
+        earlier = next((it for it in reversed(groups) if _continues(history, it, group)), None)
+        if earlier is None:
+            groups.append(group)
+        else:
+            earlier.symptoms.extend(wave)
+    return groups
+
+
+def _continues(history: FleetHistory, earlier: _Group, later: _Group) -> bool:
+    """Check whether a group of symptoms is the recurrence or the spread of an earlier incident."""
+    if later.since_s - earlier.until_s > max(LULL_S, LULL_STEPS * history.step_s):
+        return False
+    if later.suspect and later.suspect == earlier.suspect:
+        return True
+    if any(it.kind in DIRECT_EVIDENCE and it.points >= MIN_POINTS for it in later.ranking.clues):
+        return False
+    affected = {it.service for it in earlier.symptoms}
+    is_spreading = later.since_s <= min(earlier.until_s, earlier.since_s + LULL_S)
+    return all(
+        it.service in affected
+        or bool(history.dependencies(it.service) & affected)
+        or (is_spreading and it.service not in history.callees)
+        for it in later.symptoms
+        if it.page_s is not None
+    )
+
+
+def _incident(history: FleetHistory, group: _Group) -> BacktestIncident:
+    ranking, paging = group.ranking, [it for it in group.symptoms if it.page_s is not None]
+    first = min(paging, key=lambda it: it.page_s or 0.0)
+    # Lead with what users saw: the most direct kind of harm, at the service nearest to them.
+    ordered = sorted(
+        group.symptoms,
+        key=lambda it: (
+            it.page_s is None,
+            _ORDER.index(it.kind),
+            it.service not in history.entries,
+            -len(history.dependencies(it.service)),
+            -abs(it.value - it.usual),
+        ),
+    )
+    distinct = list({(it.service, it.metric): it for it in reversed(ordered)}.values())
+    distinct.sort(key=ordered.index)
+    release = next((it for it in ranking.clues if it.kind is EvidenceKind.CHANGE), None)
+    # An older release is blamed only if nothing else shows what happened to the service.
+    is_blamed = release and (
+        release.points >= RELEASE_POINTS
+        or not any(it.kind is EvidenceKind.EVENTS for it in ranking.clues)
+    )
+    return BacktestIncident(
+        *(group.page_s, group.since_s, group.until_s, first.service, first.metric),
+        suspects=ranking.suspects,
+        change=release.ref if release and is_blamed else "",
+        services=tuple(sorted({it.service for it in group.symptoms})),
+        summary=_summary(ordered[0], group),
+        symptoms=tuple(describe_symptom(it) for it in distinct[:MAX_SYMPTOMS] if it.page_s),
+        signals=tuple(
+            (it.service, it.metric)
+            for it in distinct
+            if it.page_s or (it.callee and it.callee == group.suspect not in history.serving)
+        ),
+        victims=ranking.victims,
+        checks=tuple(it.ref for it in ranking.clues if it.kind is EvidenceKind.EVENTS),
+        resources=tuple(it.ref for it in ranking.clues if it.kind is EvidenceKind.RESOURCE),
+        failed_requests=_failed_requests(history, ordered[0], group),
+        restart_evidence=_restart_evidence(history, group),
+    )
+
+
+def _summary(lead: Symptom, group: _Group) -> str:
+    """Return one sentence on what users saw and on what broke."""
+    harm, clues = describe_symptom(lead), group.ranking.clues
+    direct = next((it for it in clues if it.kind in DIRECT_EVIDENCE), None)
+    if direct is not None and lead.kind is SymptomKind.FINDING:
+        return as_sentence(direct.text)
+    if direct is not None:
+        cause = direct.text
+    elif clues:
+        cause = next((it.text for it in clues if it.text != harm), "")
+        cause = cause or "no dependency with metrics deviated"
+    elif lead.kind is SymptomKind.TRAFFIC:
+        cause = "no service shows why, so look in front of it (DNS, CDN, load balancer, callers)"
+    else:
+        roots = {it.service for it in group.symptoms} - {*group.ranking.victims}
+        cause = "no evidence singles out a cause"
+        if len(roots) > 1:
+            cause = f"{join_names(sorted(roots))} deviated together, and {cause}"
+    return as_sentence(f"{harm}: {cause}")
+
+
+def _failed_requests(history: FleetHistory, lead: Symptom, group: _Group) -> int:
+    """Count the additional failed requests of one service. A sum would count a request at each hop."""
+    if lead.metric not in FAILURES_OF:
+        return 0
+    errors, requests = (
+        history.between(history.series[lead.service, it], group.since_s, group.until_s)
+        for it in (lead.metric, FAILURES_OF[lead.metric])
+    )
+    return max(0, round(float(np.nansum(errors - lead.usual * requests)) * history.step_s))
+
+
+def _restart_evidence(history: FleetHistory, group: _Group) -> str:
+    """Return the evidence that a restart of the top suspect would help, or nothing."""
+    service, clues = group.suspect, group.ranking.clues
+    restarts = restarts_of(history, service, group.since_s - ROLLOUT_S, group.until_s + ONSET_S)
+    if any(it < group.until_s - ROLLOUT_S or it <= group.page_s for it in restarts):
+        return ""  # The failure began with a restart, or outlasted one.
+    has_ended = group.until_s < history.time_of(history.steps - 1)
+    if restarts and has_ended and restarts[0] <= group.until_s + history.step_s:
+        after = format_duration(max(history.step_s, group.until_s - restarts[0]))
+        return f"the incident ended within {after} of a real restart of {service}"
+    checks = {it.ref: it.text for it in clues if it.kind is EvidenceKind.EVENTS}
+    if "memory.limit" in checks and any(it.ref == "memory_bytes" for it in clues):
+        return f"the memory use of {service} had grown to its limit, and a restart frees it"
+    return next((text for check, text in checks.items() if CHECKS[check].restart_helps), "")
