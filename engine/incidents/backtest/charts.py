@@ -56,7 +56,7 @@ def overview_charts(history: FleetHistory) -> tuple[Chart, ...]:
     share = errors / np.where(requests > 0, requests, np.nan)
     span = (history.from_s, history.time_of(history.steps - 1))
     return tuple(
-        Chart(title, unit, *span, (ChartLine("", _reduce(samples, extreme)),))
+        Chart(title, unit, *span, (ChartLine("", _reduce(samples.astype(np.float32), extreme)),))
         for metric, title, unit, samples, extreme in (
             (ERRORS, "Error rate of all services", "share", share, np.fmax),
             (LATENCY, "Mean latency", "seconds", seconds / timed, np.fmax),

@@ -155,7 +155,7 @@ def _is_settled(history: FleetHistory, service: str, steps: NDArray[np.intp]) ->
         and (it.service in near or service not in history.callees)
         for it in (*history.releases, *history.starts)
     )
-    return (steps - steps[0]) * history.step_s >= (ROLLOUT_S if is_rollout else 0.0)
+    return np.asarray((steps - steps[0]) * history.step_s >= (ROLLOUT_S if is_rollout else 0.0))
 
 
 def _span(history: FleetHistory, steps: NDArray[np.intp]) -> tuple[float, float]:
@@ -221,10 +221,9 @@ def _collapses(history: FleetHistory, service: str, metric: str) -> Iterator[Sym
     if len(rate) <= lead:
         return
     windows = np.sort(sliding_window_view(np.nan_to_num(rate), RECENT_STEPS), axis=1)
-    recent, low = (
-        np.concatenate((np.zeros(lead), windows[: len(rate) - lead, it]))
-        for it in (RECENT_STEPS // 2, RECENT_STEPS // 5)
-    )
+    recent, low = np.zeros(len(rate)), np.zeros(len(rate))
+    recent[lead:] = windows[: len(rate) - lead, RECENT_STEPS // 2]
+    low[lead:] = windows[: len(rate) - lead, RECENT_STEPS // 5]
     is_steady = (low > COLLAPSE_SHARE * recent) & (recent * history.step_s >= MIN_EXPECTED_REQUESTS)
     day, end = round(DAY_S / history.step_s), 0
     for first in map(int, np.flatnonzero(is_steady & (rate < COLLAPSE_SHARE * recent))):
