@@ -13,7 +13,6 @@ from engine.core.types import (
     AutomationFrozen,
     ClientAuthorized,
     ClientScope,
-    IncidentCorroborated,
     IncidentDeclared,
     IncidentKey,
     IncidentTakenOver,
@@ -136,10 +135,11 @@ def test_one_agents_report_of_errors_does_not_raise_a_declared_severity() -> Non
     site = Site()
     site.harness.say(OPERATOR, IncidentDeclared(site.harness.command(), "host", 4, "Slow disk"))
     errors = replace(ANOMALY, signal=SignalId(WEB, SignalKind.ERRORS))
-    site.harness.say(AGENTS[-1], IncidentCorroborated(newest(site).key, (errors,)))
-
     site.find(DISK)
-    site.run(40)
+    site.run(10)
+
+    newest(site).witnesses[AGENTS[-1]] += (errors,)  # As if a faulty agent had reported them too.
+    site.run(30)
 
     assert site.council.handling_of(newest(site).key).assessed_severity == 4
 
