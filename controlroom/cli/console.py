@@ -126,6 +126,9 @@ def _console_target(args: argparse.Namespace, place: StreamSource) -> "ConsoleTa
             place if isinstance(place, RemoteEngine) else _ledger_source(args, place), text, width
         ),
         _name_sender(args, place),
+        lambda incident: args.request_investigation(
+            place if isinstance(place, RemoteEngine) else _ledger_source(args, place), incident
+        ),
     )
 
 
@@ -180,6 +183,7 @@ def _show(args: argparse.Namespace, place: StreamSource) -> int:
         started_by_up=args.with_run,
         past=sight.past,
         answer=sight.answer,
+        investigate=sight.investigate,
         name_sender=sight.name_sender,
     )
     how = asyncio.run(run_until_exit(console))

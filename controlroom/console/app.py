@@ -21,6 +21,7 @@ from controlroom.console.answer_screen import AnswerCallback, AnswerScreen, Ques
 from controlroom.console.command_sender import ConsoleCommandSender
 from controlroom.console.draw.sources import sources_text
 from controlroom.console.fleets_screen import FleetScreen, FleetsScreen
+from controlroom.console.investigation_screen import InvestigationStarter
 from controlroom.console.key_bindings import KEYS, displayed_keys
 from controlroom.console.literal import plain_lines
 from controlroom.console.main_screen import MainScreen
@@ -73,6 +74,7 @@ class ConsoleTarget(NamedTuple):
     past: HistoryOpener | None = None
     answer: AnswerCallback | None = None
     name_sender: AliasSetter | None = None
+    investigate: InvestigationStarter | None = None
 
 
 class Leaving(ChoiceDialog):
@@ -91,6 +93,7 @@ class ConsoleApp(App[ExitChoice]):
         answer: Answers free-text questions. If None, asking is disabled.
         name_sender: Sets a name seen in telemetry as a service's alias. If None, the keys for this
             are disabled.
+        investigate: Asks the engine for a model's investigation. If None, none can be started.
         monotonic_ns: Clock used to measure the age of data.
         unix_ms: Clock used to timestamp commands.
     """
@@ -112,6 +115,7 @@ class ConsoleApp(App[ExitChoice]):
         monotonic_ns: Callable[[], int] = time.monotonic_ns,
         unix_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000,
         name_sender: AliasSetter | None = None,
+        investigate: InvestigationStarter | None = None,
     ) -> None:
         super().__init__()
         self._started_by_up = started_by_up
@@ -122,7 +126,7 @@ class ConsoleApp(App[ExitChoice]):
         self._unix_ms = unix_ms
         self.place = place
         self.store = ScreenStore(replayed=isinstance(place, RecordingSource))
-        self._attend_to(ConsoleTarget(place, past, answer, name_sender))
+        self._attend_to(ConsoleTarget(place, past, answer, name_sender, investigate))
 
     def look_at(self, sight: ConsoleTarget) -> None:
         """Switch the console to the given engine and discard the previous engine's state.
@@ -146,6 +150,7 @@ class ConsoleApp(App[ExitChoice]):
             self._zone,
             sight.past,
             displayed_keys(self._own_keys),
+            investigate=sight.investigate,
         )
         self._naming = AliasPrompt(self, self.store, sight.name_sender, self._monotonic_ns)
 

@@ -55,7 +55,9 @@ class PastScreen(ClosesOnce[None], MainScreen):
         return (
             super()
             ._own_context(context)
-            ._replace(store=store, queries=self._queries, sender=sender, past=None)
+            ._replace(
+                store=store, queries=self._queries, sender=sender, past=None, investigate=None
+            )
         )
 
     def _follow(self, store: "ScreenStore", now_ns: int) -> None:

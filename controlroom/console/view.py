@@ -8,6 +8,7 @@ from textual.message import Message
 from textual.widget import Widget
 
 from controlroom.console.command_sender import ConsoleCommandSender
+from controlroom.console.investigation_screen import InvestigationStarter
 from controlroom.console.key_bindings import DEFAULT_KEYS
 from controlroom.console.panel import Panel
 from controlroom.shared.incidents import IncidentSelection
@@ -37,6 +38,8 @@ class ViewContext(NamedTuple):
     """The displayed key of each of the console's bindings, by the binding's id."""
     selection: IncidentSelection = IncidentSelection()
     """The incident to which commands apply. Each screen replaces this by its own."""
+    investigate: InvestigationStarter | None = None
+    """Asks the engine for a model's investigation of an incident. None in a replay."""
 
 
 class View(Widget):

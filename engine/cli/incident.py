@@ -33,7 +33,15 @@ if TYPE_CHECKING:
     from engine.incidents.postmortem.history import IncidentHistory
     from engine.incidents.postmortem.model import Postmortem
 
-__all__ = ["add_arguments", "add_ledger_arguments", "default_data_dir", "run", "terminal_width"]
+__all__ = [
+    "WIDEST",
+    "add_arguments",
+    "add_ledger_arguments",
+    "default_data_dir",
+    "find_incident_key",
+    "run",
+    "terminal_width",
+]
 
 STDOUT = "-"
 MAX_TEMPLATE_BYTES = 1 << 20
@@ -198,7 +206,7 @@ def run(args: argparse.Namespace) -> int:
             if args.action == "list":
                 _list(rows, args, "log ends" if past.is_copy else "open")
             else:
-                _show_or_export(past, _find_incident_key(rows, args.incident), args)
+                _show_or_export(past, find_incident_key(rows, args.incident), args)
         finally:
             past.close()
     except Malformed as error:
@@ -244,7 +252,7 @@ def default_data_dir() -> Path:
     return folder
 
 
-def _find_incident_key(rows: Sequence[PastIncident], wanted: str | None) -> str:
+def find_incident_key(rows: Sequence[PastIncident], wanted: str | None) -> str:
     """Return the full ID of the incident that the user selected by ID or number in ``wanted``.
 
     If ``wanted`` is None, select the newest incident that more than one agent has observed.
@@ -341,9 +349,11 @@ def _show_or_export(past: "IncidentHistory", key: str, args: argparse.Namespace)
     from engine.incidents.postmortem.log_examples import with_log_examples
     from engine.incidents.postmortem.snapshot_blocks import snapshots_as_text
     from engine.incidents.postmortem.snapshots import with_snapshots
+    from engine.incidents.postmortem.stored_opinions import with_opinion
     from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
 
     told = with_snapshots(with_log_examples(past.postmortem(key), past.ledger), past.ledger)
+    told = with_opinion(told, past.ledger)
     zone = UTC if args.utc else zone_at(told.began_ms)
     if args.action == "show" and args.evidence and not args.json:
         print(snapshots_as_text(told.snapshots, zone))

@@ -29,6 +29,7 @@ CREATE TABLE IF NOT EXISTS calls (
 ) STRICT;
 CREATE TABLE IF NOT EXISTS judged (asked TEXT PRIMARY KEY, helped INTEGER NOT NULL) STRICT, WITHOUT ROWID;
 CREATE INDEX IF NOT EXISTS by_time ON calls (at_ms);
+CREATE INDEX IF NOT EXISTS by_request ON calls (asked);
 """
 
 
@@ -51,7 +52,10 @@ class LlmCallOutcome(msgspec.Struct, frozen=True):
     """The outcome and cost of a finished LLM call."""
 
     verdict: str
-    """One of ``accepted``, ``refused`` (the answer failed validation) or ``failed``."""
+    """One of ``accepted``, ``refused`` (the answer failed validation), ``failed`` or ``step``.
+
+    ``step`` is a turn of an investigation other than the model's last one.
+    """
     why: str = ""
     usage: TokenUsage | None = None
     """The billed tokens, or None if unknown. In that case the worst-case cost remains recorded."""
@@ -164,6 +168,20 @@ class LlmCostStore:
         """
         query = "SELECT coalesce(sum(cost), 0) FROM calls WHERE asked = ? AND NOT compares"
         return int(self._db.execute(query, (asked,)).fetchone()[0])
+
+    def strong_cost_of(self, asked: str, tier: str) -> int:
+        """Return what the fallback model would have cost for one tier's turns of an investigation."""
+        query = "SELECT coalesce(max(strong_cost), 0) FROM calls WHERE asked = ? AND tier = ?"
+        return int(self._db.execute(query, (asked, tier)).fetchone()[0])
+
+    def record_verdict(self, asked: str, why_not: str) -> None:
+        """Mark the last turn of an investigation as accepted, or as refused for the given reason."""
+        with self._db:
+            self._db.execute(
+                "UPDATE calls SET verdict = ?, why = ? WHERE verdict = 'step' "
+                "AND id = (SELECT max(id) FROM calls WHERE asked = ?)",
+                ("refused" if why_not else "accepted", why_not, asked),
+            )
 
     def judge(self, *, helped: bool) -> str:
         """Record the user's feedback on whether the last valid LLM answer was helpful.

@@ -51,6 +51,11 @@ _TO_TYPE = re.compile(
     rf"\b(?:run|type|execute|enter|invoke)[ \t]*:?[ \t]+(?P<what>(?P<first>[a-z][\w./+-]*)[ \t]+(?P<second>\w+){_REST})",
     re.IGNORECASE,
 )
+_UNMISTAKABLE = re.compile(
+    r"(?:[\w./-]{1,80}[ \t]+){1,4}(?:--?[A-Za-z][\w-]*|\|[ \t]*(?:sudo|\w{0,4}sh|python\d?)\b|&&).*"
+    rf"|\$\([^)\n]*\)|\b(?:sudo|[\w.-]{{1,40}}(?:ctl|-cli))[ \t]+\w{_REST}"
+)
+"""Matches only syntax that a description of a fault does not have, unlike paths, SQL and ``key=value``."""
 _ARTICLES = frozenset({"a", "an", "the", "this", "that", "each", "every", "any", "one"})
 _NO_NAMES = frozenset(_FUNCTION_WORDS.split())
 
@@ -67,6 +72,11 @@ def without_commands(text: str) -> str:
         parts += [text[done:start], MASK]
         done = end
     return "".join([*parts, text[done:]])
+
+
+def without_shell_syntax(text: str) -> str:
+    """Return ``text`` with unmistakable shell commands replaced by ``MASK``. Paths and SQL remain."""
+    return _UNMISTAKABLE.sub(MASK, text)
 
 
 def _command_spans(text: str) -> list[tuple[int, int]]:

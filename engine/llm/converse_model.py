@@ -1,14 +1,21 @@
 """LLM client for any model on Amazon Bedrock, using the Converse API."""
 
 import asyncio
+import re
 from typing import Any
 
 from engine.core.process.daemon_thread import run_in_daemon_thread
 from engine.llm.bedrock_errors import bedrock_error
+from engine.llm.chat import NO_TOOL_SUPPORT, Turn, TurnReply
+from engine.llm.converse_turns import assistant_message, converse_fields
 from engine.llm.lazy_client import LazyBotoClient, MakeClient
 from engine.llm.model import LlmCallError, LlmReply, Prompt, TokenUsage
 
-_COMPLETE_STOP_REASONS = frozenset({"end_turn", "stop_sequence"})
+_COMPLETE_STOP_REASONS = frozenset({"end_turn", "stop_sequence", "tool_use"})
+_TOO_LONG = re.compile(
+    r"(?:input|prompt) is too long|context (?:length|window|limit)", re.IGNORECASE
+)
+_NO_TOOLS = re.compile(r"(?:doesn.t|does not) support tool", re.IGNORECASE)
 
 
 class ConverseModel:
@@ -53,23 +60,35 @@ class ConverseModel:
             LlmCallError: The call failed or timed out.
         """
         asked: dict[str, Any] = {
-            "modelId": self._model,
             "system": [{"text": prompt.system}],
             "messages": [{"role": "user", "content": [{"text": prompt.user}]}],
             "inferenceConfig": {"maxTokens": prompt.most_tokens},
         }
+        return _reply(await self._converse(asked))
+
+    async def take_turn(self, turn: Turn) -> TurnReply:
+        """Send a conversation with tools to the model, and return the model's next message.
+
+        Raises:
+            LlmCallError: The call failed or timed out.
+        """
+        answer = await self._converse(converse_fields(turn), turn.as_prompt().tokens)
+        reply = _reply(answer)
+        return TurnReply(assistant_message(answer), reply.usage, reply.why_not)
+
+    async def _converse(self, fields: dict[str, Any], tokens: int = 0) -> dict[str, Any]:
+        asked = {"modelId": self._model, **fields}
         if self._guardrail:
             id_, _, version = self._guardrail.rpartition(":")
             asked["guardrailConfig"] = {"guardrailIdentifier": id_, "guardrailVersion": version}
         try:
             async with asyncio.timeout(self._within_s):
-                answer = await run_in_daemon_thread(self._ask, asked)
+                return await run_in_daemon_thread(self._ask, asked, tokens)
         except TimeoutError:
             why = f"no answer within {self._within_s:.0f} s; raise timeout_s in [llm]"
             raise LlmCallError(why, may_be_billed=True) from None
-        return _reply(answer)
 
-    def _ask(self, asked: dict[str, Any]) -> dict[str, Any]:
+    def _ask(self, asked: dict[str, Any], tokens: int) -> dict[str, Any]:
         # Import boto3 only when needed, because that takes half a second.
         from engine.core.aws.clients import AWS_ERRORS, error_code
 
@@ -81,10 +100,21 @@ class ConverseModel:
                 code = error_code(error)
                 unwanted = _rejected_parameter(str(error)) if code == "ValidationException" else ""
                 if unwanted not in extras:
-                    raise bedrock_error(code, said=str(error)) from None
+                    raise _call_error(code, str(error), tokens) from None
                 self._extras.pop(unwanted, None)
             else:
                 return answer
+
+
+def _call_error(code: str, message: str, tokens: int) -> LlmCallError:
+    """Return the error for a rejected request. ``tokens`` is the size of a conversation with tools."""
+    if code == "ValidationException" and tokens:
+        if _TOO_LONG.search(message):
+            why = "the conversation does not fit into the model's context"
+            return LlmCallError(why, context_tokens=tokens // 2)
+        if _NO_TOOLS.search(message):
+            return LlmCallError(NO_TOOL_SUPPORT)
+    return bedrock_error(code, said=message)
 
 
 def _rejected_parameter(said: str) -> str:

@@ -14,7 +14,9 @@ import msgspec
 from engine.core.codec import Malformed
 from engine.core.io import bounded_json
 from engine.core.io.http_body import read_up_to
+from engine.llm.chat import NO_TOOL_SUPPORT, Turn, TurnReply
 from engine.llm.model import EmbeddingResult, LlmCallError, LlmReply, Prompt, TokenUsage
+from engine.llm.openai_turns import CompletionMessage, assistant_message, completion_fields
 
 MAX_RESPONSE_BYTES = 256 << 10
 MAX_ERROR_BYTES = 16 << 10
@@ -47,6 +49,10 @@ _CONTEXT_SIZE = re.compile(
     r"|must be <= (\d{3,9})",  # TGI
     re.IGNORECASE,
 )
+_NO_TOOLS = re.compile(
+    r"not support (?:tool|function)|enable-auto-tool-choice|--jinja",  # Ollama, vLLM, llama.cpp
+    re.IGNORECASE,
+)
 
 T = TypeVar("T")
 
@@ -70,6 +76,16 @@ class _Chunk(msgspec.Struct):
     choices: tuple[_Choice, ...] = ()
     usage: _Tokens | None = None
     error: object = None
+
+
+class _CompletionChoice(msgspec.Struct):
+    message: CompletionMessage
+    finish_reason: str | None = None
+
+
+class _Completion(msgspec.Struct):
+    choices: tuple[_CompletionChoice, ...] = ()
+    usage: _Tokens | None = None
 
 
 class _Error(msgspec.Struct):
@@ -176,6 +192,39 @@ class OpenAiModel:
             raise _to_call_error(answer, prompt)
         return answer
 
+    async def take_turn(self, turn: Turn) -> TurnReply:
+        """Send a conversation with tools to the model, and return the model's next message.
+
+        The response is not streamed, because servers differ in how they stream tool calls.
+
+        Raises:
+            LlmCallError: The call failed or was interrupted.
+        """
+        answer = await self._take_turn(turn)
+        if isinstance(answer, OpenAiErrorResponse) and self._renames_limit(answer):
+            answer = await self._take_turn(turn)
+        if not isinstance(answer, OpenAiErrorResponse):
+            return answer
+        if _NO_TOOLS.search(answer.error.message):
+            raise LlmCallError(NO_TOOL_SUPPORT)
+        raise _to_call_error(answer, turn.as_prompt())
+
+    async def _take_turn(self, turn: Turn) -> TurnReply | OpenAiErrorResponse:
+        body = {"model": await self.name(), self._limit: turn.max_tokens, **completion_fields(turn)}
+        async with self._asking("POST", "/chat/completions", body) as response:
+            if response.status != 200:
+                return await _error_response(response)
+            completion = _decoded(
+                await read_up_to(MAX_RESPONSE_BYTES, response.content), _Completion
+            )
+        if not completion.choices:
+            raise LlmCallError("the LLM server returned no answer", may_be_billed=True, again_s=1)
+        choice, billed = completion.choices[0], completion.usage
+        usage = TokenUsage(billed.prompt_tokens, billed.completion_tokens) if billed else None
+        finish = "stop" if choice.finish_reason in (None, "tool_calls") else choice.finish_reason
+        why = _incomplete_reason(finish or "stop", usage, turn.as_prompt())
+        return TurnReply(assistant_message(choice.message), usage, why)
+
     async def embed(self, text: str) -> EmbeddingResult:
         """Return the embedding of ``text``.
 
@@ -201,15 +250,21 @@ class OpenAiModel:
         """Drop or rename the parameter that the server rejected, and return whether to retry."""
         if refused.status not in (400, 422):
             return False
-        said = refused.error.message.lower()
-        if NEWER_LIMIT in said and self._limit != NEWER_LIMIT:
-            self._limit = NEWER_LIMIT
+        if self._renames_limit(refused):
             return True
+        said = refused.error.message.lower()
         unwanted = {it for it in self._extras if it in said}
         if "schema" in said:
             unwanted |= self._extras & {"response_format"}
         self._extras -= unwanted
         return bool(unwanted)
+
+    def _renames_limit(self, refused: OpenAiErrorResponse) -> bool:
+        """Use the newer name of the token limit if the server asks for it, and return whether to retry."""
+        if NEWER_LIMIT not in refused.error.message.lower() or self._limit == NEWER_LIMIT:
+            return False
+        self._limit = NEWER_LIMIT
+        return True
 
     async def _write(self, model: str, prompt: Prompt) -> LlmReply | OpenAiErrorResponse:
         body: dict[str, object] = {
@@ -229,9 +284,7 @@ class OpenAiModel:
         body |= {name: it for name, it in extras.items() if name in self._extras}
         async with self._asking("POST", "/chat/completions", body) as response:
             if response.status != 200:
-                data = await read_up_to(MAX_ERROR_BYTES, response.content)
-                after = response.headers.get("Retry-After", "")
-                return OpenAiErrorResponse(response.status, _error_in(data), _seconds(after))
+                return await _error_response(response)
             return await _read(response, prompt)
 
     @asynccontextmanager
@@ -264,6 +317,12 @@ class OpenAiModel:
             raise LlmCallError(why, may_be_billed=True, again_s=1) from None
 
 
+async def _error_response(response: aiohttp.ClientResponse) -> OpenAiErrorResponse:
+    data = await read_up_to(MAX_ERROR_BYTES, response.content)
+    after = response.headers.get("Retry-After", "")
+    return OpenAiErrorResponse(response.status, _error_in(data), _seconds(after))
+
+
 async def _read(response: aiohttp.ClientResponse, prompt: Prompt) -> LlmReply:
     texts, usage, finish = list[str](), None, ""
     size = 0
@@ -287,14 +346,18 @@ async def _read(response: aiohttp.ClientResponse, prompt: Prompt) -> LlmReply:
             usage = TokenUsage(chunk.usage.prompt_tokens, chunk.usage.completion_tokens)
     if not finish:
         raise LlmCallError("the answer was interrupted", may_be_billed=True, again_s=1)
-    why = "" if finish == "stop" else f"the answer was cut off ({finish[:20]})"
+    why = _incomplete_reason(finish, usage, prompt)
+    wants_room = finish == "length"
+    return LlmReply("".join(texts), usage, is_whole=not why, why_not=why, wants_room=wants_room)
+
+
+def _incomplete_reason(finish: str, usage: TokenUsage | None, prompt: Prompt) -> str:
     if usage is not None and _is_truncated(usage, prompt):
-        why = (
+        return (
             f"the LLM server read only {usage.input} tokens of the prompt; increase its "
             "context size, for Ollama: OLLAMA_CONTEXT_LENGTH=16384"
         )
-    wants_room = finish == "length"
-    return LlmReply("".join(texts), usage, is_whole=not why, why_not=why, wants_room=wants_room)
+    return "" if finish == "stop" else f"the answer was cut off ({finish[:20]})"
 
 
 def _is_truncated(usage: TokenUsage, prompt: Prompt) -> bool:

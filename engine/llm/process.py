@@ -14,8 +14,10 @@ from engine.llm.model_selection import create_model_clients, priced_models
 from engine.llm.request import LlmAnswer, LlmFailure, LlmRequest
 from engine.llm.request_socket import serve_requests
 from engine.llm.router import LlmProgressCallback, LlmRouter
+from engine.llm.routes import ModelTier
 from engine.llm.semantic_search import create_semantic_searcher
 from engine.llm.settings import read_worker_config
+from engine.llm.turn_router import ChatOffer, TurnRouter, chat_offers
 
 
 async def run_llm_worker(paths: DataPaths) -> None:
@@ -33,16 +35,23 @@ async def run_llm_worker(paths: DataPaths) -> None:
             writer = LlmRouter({}, models.most, accounts, clock, random.Random())
             looker = create_semantic_searcher(models, accounts, clock, session)
 
-            async def write(order: LlmRequest, tell: LlmProgressCallback) -> LlmAnswer | LlmFailure:
+            async def refresh_offers() -> str:
+                # The LLM server may start, or load a model, after this process has started.
+                why = ""
                 if len(writer.offers) < len(there):
-                    # The LLM server may start, or load a model, after this process has started.
                     writer.offers, why = await priced_models(models, there)
-                    if why:
-                        tell(why)
-                    if not writer.offers:
-                        return LlmFailure(why)
-                return await writer.write(order, tell)
+                return why
+
+            async def write(order: LlmRequest, tell: LlmProgressCallback) -> LlmAnswer | LlmFailure:
+                if why := await refresh_offers():
+                    tell(why)
+                return await writer.write(order, tell) if writer.offers else LlmFailure(why)
+
+            async def offers() -> tuple[dict[ModelTier, ChatOffer], str]:
+                why = await refresh_offers()
+                return chat_offers(models, writer.offers), why
 
             tasks.create_task(writer.compare())
-            async with serve_requests(paths.scribe_socket, write, looker.look):
+            turns = TurnRouter(offers, models, accounts, clock)
+            async with serve_requests(paths.scribe_socket, write, looker.look, turns):
                 await asyncio.Event().wait()

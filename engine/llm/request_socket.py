@@ -14,10 +14,22 @@ import msgspec
 import structlog
 
 from engine.core.process.socket_file import call_socket, run_until_disconnect, serve_socket
-from engine.llm.request import LlmAnswer, LlmFailure, LlmProgress, LlmRequest, LlmWorkerMessage
+from engine.llm.request import LlmAnswer, LlmFailure, LlmProgress, LlmRequest
 from engine.llm.search_request import SemanticSearchRequest, SemanticSearchResponse
+from engine.llm.settings import InvestigationConfig
+from engine.llm.turn_request import (
+    ModelGateway,
+    ModelList,
+    ModelListRequest,
+    ReportVerdict,
+    TurnRequest,
+    TurnResponse,
+)
 
 MAX_LINE_BYTES = 4 << 20
+NO_WORKER = "the LLM worker does not respond"
+_Request = LlmRequest | SemanticSearchRequest | ModelListRequest | TurnRequest | ReportVerdict
+_Result = LlmAnswer | LlmFailure | SemanticSearchResponse | ModelList | TurnResponse | ReportVerdict
 
 log = structlog.get_logger()
 LlmRequestHandler = Callable[[LlmRequest, Callable[[str], None]], Awaitable[LlmAnswer | LlmFailure]]
@@ -29,30 +41,39 @@ async def _no_search(_: SemanticSearchRequest) -> SemanticSearchResponse:
 
 
 def serve_requests(
-    path: Path, write: LlmRequestHandler, look: SemanticSearchHandler = _no_search
+    path: Path,
+    write: LlmRequestHandler,
+    look: SemanticSearchHandler = _no_search,
+    gateway: ModelGateway | None = None,
 ) -> AbstractAsyncContextManager[None]:
     """Serve LLM worker requests on the Unix socket ``path``.
 
-    One of the given handlers answers requests for LLM text, and the other answers semantic searches.
+    ``write`` answers requests for LLM text, ``look`` semantic searches, and ``gateway`` the turns
+    of investigations.
     """
 
-    async def answer(
-        order: LlmRequest | SemanticSearchRequest, writer: asyncio.StreamWriter
-    ) -> None:
-        def say(word: LlmWorkerMessage | SemanticSearchResponse) -> None:
+    async def answer(order: _Request, writer: asyncio.StreamWriter) -> None:
+        def say(word: _Result | LlmProgress) -> None:
             writer.write(msgspec.json.encode(word) + b"\n")
 
         if isinstance(order, SemanticSearchRequest):
             say(await look(order))
-        else:
+        elif isinstance(order, LlmRequest):
             say(await write(order, lambda words: say(LlmProgress(words))))
+        elif gateway is None:
+            say(LlmFailure("this LLM worker does not investigate"))
+        elif isinstance(order, ModelListRequest):
+            say(await gateway.list_models())
+        elif isinstance(order, TurnRequest):
+            say(await gateway.take_turn(order))
+        else:
+            await gateway.record_verdict(order)
+            say(order)
         await writer.drain()
 
     async def attend(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
-            order: LlmRequest | SemanticSearchRequest = msgspec.json.decode(
-                await reader.readline(), type=LlmRequest | SemanticSearchRequest
-            )
+            order: _Request = msgspec.json.decode(await reader.readline(), type=_Request)
             await run_until_disconnect(answer(order, writer), reader.read(1))
         except (OSError, ValueError) as error:
             log.warning("order_not_understood", why=type(error).__name__)
@@ -71,7 +92,7 @@ async def request_llm_text(
         OSError: The LLM worker is not running or exited.
     """
     word = await _send_request(path, order, tell)
-    if isinstance(word, SemanticSearchResponse):
+    if not isinstance(word, LlmAnswer | LlmFailure):
         raise ConnectionError("the LLM worker returned search results instead of text")
     return word
 
@@ -90,17 +111,42 @@ async def request_semantic_search(
     return word
 
 
-async def _send_request(
-    path: Path, order: LlmRequest | SemanticSearchRequest, tell: Callable[[str], None]
-) -> LlmAnswer | LlmFailure | SemanticSearchResponse:
+class WorkerGateway:
+    """The ``ModelGateway`` of a process that reaches the models through the LLM worker's socket."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+
+    async def list_models(self) -> ModelList:
+        """Return the models that can investigate now."""
+        result = await self._send(ModelListRequest())
+        if isinstance(result, ModelList):
+            return result
+        return ModelList((), InvestigationConfig(), f"{NO_WORKER}; restart the engine")
+
+    async def take_turn(self, request: TurnRequest) -> TurnResponse:
+        """Send one turn to a model. Cancelling this call cancels the call to the model."""
+        result = await self._send(request)
+        return result if isinstance(result, TurnResponse) else TurnResponse(None, why=NO_WORKER)
+
+    async def record_verdict(self, verdict: ReportVerdict) -> None:
+        """Record whether the model of the last turn gave a valid report."""
+        await self._send(verdict)
+
+    async def _send(self, request: _Request) -> _Result | None:
+        try:
+            return await _send_request(self._path, request, lambda _: None)
+        except OSError:
+            return None
+
+
+async def _send_request(path: Path, order: _Request, tell: Callable[[str], None]) -> _Result:
     reader, writer = await call_socket(path, MAX_LINE_BYTES)
     try:
         writer.write(msgspec.json.encode(order) + b"\n")
         await writer.drain()
         while line := await reader.readline():
-            word: LlmWorkerMessage | SemanticSearchResponse = msgspec.json.decode(
-                line, type=LlmWorkerMessage | SemanticSearchResponse
-            )
+            word: _Result | LlmProgress = msgspec.json.decode(line, type=_Result | LlmProgress)
             if not isinstance(word, LlmProgress):
                 return word
             tell(word.words)

@@ -175,7 +175,7 @@ class LlmRouter:
                 reply = await offer.model.write(briefing.prompt)
             except LlmCallError as error:
                 why = str(error)
-                self._accounts.settle(number, _failed(error))
+                self._accounts.settle(number, failed_outcome(error))
                 if error.context_tokens and self._makes_room(offer, briefing, error.context_tokens):
                     continue
                 if not error.again_s or error.again_s > MAX_RETRY_DELAY_S:
@@ -222,7 +222,8 @@ class LlmRouter:
         )
 
 
-def _failed(error: LlmCallError) -> LlmCallOutcome:
+def failed_outcome(error: LlmCallError) -> LlmCallOutcome:
+    """Return the outcome that is recorded for a failed LLM call."""
     # A request rejected before it started is free. An interrupted one may have been billed in full.
     return LlmCallOutcome("failed", str(error), None if error.may_be_billed else TokenUsage())
 

@@ -38,6 +38,9 @@ ROUTES = {
     LlmTask.CHANGE: LlmRoute((ModelTier.CHEAP, ModelTier.STRONG), 3, 600),
     LlmTask.LINE: LlmRoute((ModelTier.CHEAP, ModelTier.STRONG), 3, 500),
 }
+INVESTIGATION_TASK = "investigate"
+"""The task under which the costs of investigations are recorded."""
+INVESTIGATION_TIERS = (ModelTier.CHEAP, ModelTier.STRONG)
 
 
 def tiers_of(order: LlmRequest, there: Collection[ModelTier]) -> tuple[ModelTier, ...]:

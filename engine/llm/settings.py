@@ -51,6 +51,21 @@ class LlmBudget(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The spending limit for one month, in US dollars."""
 
 
+class InvestigationConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """When a model investigates an incident with read-only tools, and the limits of one investigation."""
+
+    automatic: bool = False
+    """Whether to investigate each incident whose cause the agents have not found."""
+    max_steps: Annotated[int, msgspec.Meta(ge=1, le=50)] = 15
+    """Maximum number of tool calls for each model."""
+    timeout_s: Annotated[int, msgspec.Meta(ge=1, le=3_600)] = 300
+    """Time limit for the whole investigation, in seconds."""
+    max_tokens: Annotated[int, msgspec.Meta(ge=1_000, le=10_000_000)] = 400_000
+    """Maximum number of input and output tokens. Each step sends the earlier steps again."""
+    max_cost_usd: Dollars = 0.5
+    """Maximum cost in US dollars. The limits in ``budget_usd`` apply as well."""
+
+
 class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The LLM settings, from the ``[llm]`` table."""
 
@@ -86,6 +101,10 @@ class LlmConfig(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The spending limits, in US dollars."""
     price: dict[str, Price] = {}
     """Prices by model name, for models that are missing or outdated in the bundled table."""
+    send_logs: bool = False
+    """Whether an investigation may send redacted log lines to a model on another machine."""
+    investigation: InvestigationConfig = InvestigationConfig()
+    """When a model investigates an incident, and within which limits."""
 
     def __post_init__(self) -> None:
         """Reject settings that name no LLM provider, are malformed or would expose the API key."""

@@ -1,5 +1,6 @@
 """The Incident view: what is broken, why, the proposed fix and the key to press."""
 
+from contextlib import suppress
 from typing import ClassVar
 
 from textual.app import ComposeResult
@@ -10,11 +11,13 @@ from controlroom.console.draw.brief import brief_lines, brief_title, prompt_line
 from controlroom.console.draw.overview import incident_lines
 from controlroom.console.draw.text import StyledLine, TextRole, TextSpan, note_line, wrap_exact
 from controlroom.console.draw.timeline import entry_text, key_of, short_timeline_lines
+from controlroom.console.investigation_screen import InvestigationScreen
 from controlroom.console.panel import Panel
 from controlroom.console.view import View, ViewContext
 from controlroom.shared.incidents import DisplayedIncident, incidents_of
 from controlroom.shared.row_accessors import suspect_of
-from engine.stream.queries import IncidentQuery
+from engine.stream.opinions import ModelOpinion
+from engine.stream.queries import IncidentQuery, QueryFailed
 from engine.stream.state import ScreenState
 
 TWO_COLUMNS_WIDTH = 160
@@ -31,6 +34,7 @@ class IncidentView(View):
     BINDINGS: ClassVar[list[BindingType]] = [
         Binding("l", "service", "Logs and charts", id="incident.service"),
         Binding("c", "change", "Blamed change", id="incident.change"),
+        Binding("I", "investigate", "Investigate", id="incident.investigate"),
     ]
     DEFAULT_CSS = """
     IncidentView.wide { layout: horizontal; }
@@ -165,6 +169,8 @@ class IncidentView(View):
 
     def check_action(self, action: str, parameters: tuple[object, ...]) -> bool | None:
         """Grey out the links to a service or a change if the incident names none."""
+        if action == "investigate":
+            return self._shown is not None or None
         return action not in ("service", "change") or bool(self._link(action)) or None
 
     def action_service(self) -> None:
@@ -174,3 +180,21 @@ class IncidentView(View):
     def action_change(self) -> None:
         """Open the blamed change in the Changes view."""
         self.open_view("changes", self._link("change"))
+
+    def action_investigate(self) -> None:
+        """Show a model's investigation of the incident, and start one if there is none."""
+        if (shown := self._shown) is None:
+            return
+        context, last = self.context, shown.brief.opinion
+
+        async def opinion() -> ModelOpinion | None:
+            nonlocal last
+            row = incidents_of(context.store.shown).get(shown.key)
+            if row is not None and row.brief is not None:
+                last = row.brief.opinion
+            else:
+                with suppress(QueryFailed):
+                    last = (await context.queries.incident(IncidentQuery(shown.key))).brief.opinion
+            return last
+
+        self.app.push_screen(InvestigationScreen(shown.key, opinion, context.investigate))

@@ -56,6 +56,7 @@ def incident_details(
             replace(it, command=it.command or commands.get(it.text, "")) for it in last[0].brief.fix
         )
         brief = replace(brief, fix=tuple(steps))
+    brief = replace(brief, opinion=postmortem.opinion)
     return IncidentDetails(row, brief, postmortem.record[-MAX_ENTRIES:], trends.get(service))
 
 

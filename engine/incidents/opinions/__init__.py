@@ -1,0 +1,1 @@
+"""The stored results of models' investigations, and their text for people."""

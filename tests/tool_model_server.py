@@ -1,0 +1,253 @@
+"""A strict stand-in for models that call tools, with the OpenAI protocol and Bedrock's Converse.
+
+It rejects what the real services reject. Converse requests and responses are also validated against
+botocore's service model. A test supplies the behaviour of each model as a function.
+"""
+
+import base64
+import json
+import re
+import threading
+from collections.abc import Callable, Generator, Sequence
+from contextlib import contextmanager, suppress
+from functools import cache
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from typing import Any, NamedTuple
+from urllib.parse import unquote
+
+import botocore.session
+
+Json = dict[str, Any]
+REASONING = [
+    {"reasoningContent": {"reasoningText": {"text": "Let me think.", "signature": "c2ln"}}},
+    {"reasoningContent": {"redactedContent": base64.b64encode(b"\xff\x00").decode()}},
+]
+_NAME = re.compile(r"[a-zA-Z0-9_-]{1,64}")
+
+
+class Seen(NamedTuple):
+    """What a model receives in one turn."""
+
+    turn: int
+    """The number of earlier messages of the model in this conversation."""
+    tools: list[str]
+    texts: list[str]
+    """The task, the tool results and the later instructions, in order."""
+
+
+class Call(NamedTuple):
+    """A tool call of a model."""
+
+    name: str
+    arguments: object = {}
+    """An object, or a string that the OpenAI protocol passes on as it is."""
+
+
+class HttpError(Exception):
+    """An error response, which a model can raise too."""
+
+    def __init__(self, status: int, message: str, code: str = "ValidationException") -> None:
+        super().__init__(message)
+        self.status, self.code = status, code
+
+
+Model = Callable[[Seen], str | Sequence[Call]]
+
+
+def require(condition: object, message: str) -> None:
+    """Reject the request unless ``condition`` holds."""
+    if not condition:
+        raise ProtocolError(400, message)
+
+
+class ProtocolError(HttpError):
+    """A request breaks the protocol."""
+
+
+@cache
+def _converse_model() -> Any:
+    service = botocore.session.get_session().get_service_model("bedrock-runtime")
+    return service.operation_model("Converse")
+
+
+def check_shape(value: Any, shape: Any, path: str) -> None:
+    """Validate JSON against a botocore shape, including the limits that botocore's client skips."""
+    meta = shape.metadata
+    if shape.type_name == "structure":
+        if shape.is_document_type:
+            return
+        require(isinstance(value, dict), f"{path} is not an object")
+        require(value.keys() <= shape.members.keys(), f"{path} has an unknown field")
+        require(set(shape.required_members) <= value.keys(), f"{path} lacks a field")
+        require(not shape.is_tagged_union or len(value) == 1, f"{path} needs exactly one field")
+        for name, item in value.items():
+            check_shape(item, shape.members[name], f"{path}.{name}")
+        return
+    kind = {"list": list, "string": str, "blob": str, "integer": int, "long": int}[shape.type_name]
+    require(isinstance(value, kind), f"{path} is not a {shape.type_name}")
+    size = value if kind is int else len(value)
+    require(meta.get("min", size) <= size <= meta.get("max", size), f"{path} is out of range")
+    require("enum" not in meta or value in meta["enum"], f"{path} has an unknown value")
+    require("pattern" not in meta or re.fullmatch(meta["pattern"], value), f"{path} is malformed")
+    for item in value if kind is list else ():
+        check_shape(item, shape.member, f"{path}[]")
+
+
+class ToolModelServer:
+    """The stand-in's models, and what it has received."""
+
+    def __init__(self) -> None:
+        self.models: dict[str, Model] = {}
+        self.requests: list[tuple[str, str]] = []
+        """The model and the body of each request."""
+        self.keys: set[str] = set()
+        self.violations: list[str] = []
+        self.port = 0
+        self.released = threading.Event()
+        """Set when the server stops, so that a model can wait for it to simulate a hang."""
+
+    @property
+    def url(self) -> str:
+        """The address of the server, without a path."""
+        return f"http://127.0.0.1:{self.port}"
+
+    def answer(self, path: str, raw: str) -> Json:
+        """Return the response to a request."""
+        body = json.loads(raw)
+        found = re.fullmatch(r"/model/(.+)/converse", path)
+        require(found or path == "/v1/chat/completions", f"there is no path {path}")
+        name = found[1] if found else body["model"]
+        self.requests.append((name, raw))
+        return (self._converse if found else self._complete)(name, body, len(raw) // 4)
+
+    def _converse(self, name: str, body: Json, tokens: int) -> Json:
+        check_shape({"modelId": name, **body}, _converse_model().input_shape, "request")
+        thinks = "thinking" not in body.get("additionalModelRequestFields", {})
+        messages, texts, awaited = body["messages"], list[str](), list[str]()
+        require(len(messages) % 2, "the conversation must end with a user message")
+        ids = [
+            it["toolUse"]["toolUseId"] for m in messages for it in m["content"] if "toolUse" in it
+        ]
+        require(len(ids) == len(set(ids)), "toolUse ids must be unique")
+        for at, message in enumerate(messages):
+            blocks = message["content"]
+            require(message["role"] == ("assistant" if at % 2 else "user"), "roles must alternate")
+            require(blocks and all(it.get("text", "x").strip() for it in blocks), "blank content")
+            results = [it["toolResult"] for it in blocks if "toolResult" in it]
+            require(
+                [it["toolUseId"] for it in results] == awaited, "toolResult blocks do not match"
+            )
+            require(len(results) in (0, len(blocks)), "text and tool results in one message")
+            uses = [it["toolUse"] for it in blocks if "toolUse" in it]
+            require(all(isinstance(it["input"], dict) for it in uses), "input must be an object")
+            awaited = [it["toolUseId"] for it in uses]
+            if at % 2:
+                require(not thinks or blocks[:2] == REASONING, "the reasoning was changed")
+            else:
+                texts += [it["content"][0]["text"] for it in results] or [blocks[0]["text"]]
+        specs = [it["toolSpec"] for it in body["toolConfig"]["tools"]]
+        require(all(it["inputSchema"]["json"]["type"] == "object" for it in specs), "bad schema")
+        reply = self.models[name](Seen(len(messages) // 2, [it["name"] for it in specs], texts))
+        content: list[Json] = [{"text": reply}] if isinstance(reply, str) else []
+        for at, call in enumerate(() if isinstance(reply, str) else reply):
+            use = {"toolUseId": f"tooluse_{len(messages)}_{at}", "name": call.name}
+            content.append({"toolUse": {**use, "input": call.arguments}})
+        response = {
+            "output": {"message": {"role": "assistant", "content": REASONING * thinks + content}},
+            "stopReason": "end_turn" if isinstance(reply, str) else "tool_use",
+            "usage": {"inputTokens": tokens, "outputTokens": 50, "totalTokens": tokens + 50},
+            "metrics": {"latencyMs": 1},
+        }
+        check_shape(response, _converse_model().output_shape, "response")
+        return response
+
+    def _complete(self, name: str, body: Json, tokens: int) -> Json:
+        require(body.keys() == {"model", "messages", "tools", "max_tokens"}, "unknown parameter")
+        functions = [it["function"] for it in body["tools"] if it["type"] == "function"]
+        for it in functions:
+            require(_NAME.fullmatch(it["name"]), "invalid function name")
+            require(it["parameters"]["type"] == "object", "parameters must be an object")
+        system, *messages = body["messages"]
+        require(system["role"] == "system" and messages[-1]["role"] != "assistant", "bad order")
+        texts, awaited, turn = list[str](), list[str](), 0
+        for message in messages:
+            require(isinstance(message["content"], str), "content must be a string")
+            if message["role"] == "tool":
+                require(awaited and awaited.pop(0) == message["tool_call_id"], "unexpected result")
+            else:
+                require(not awaited, "a tool call has no result")
+            if message["role"] != "assistant":
+                texts.append(message["content"])
+                continue
+            turn += 1
+            calls = message.get("tool_calls")
+            require(calls or (calls is None and message["content"]), "empty assistant message")
+            for call in calls or ():
+                require(_NAME.fullmatch(call["function"]["name"]), "invalid function name")
+                require(
+                    isinstance(json.loads(call["function"]["arguments"]), dict), "bad arguments"
+                )
+                require(call["id"] and call["id"] not in awaited, "tool call ids must be unique")
+                awaited.append(call["id"])
+        require(not awaited, "a tool call has no result")
+        reply = self.models[name](Seen(turn, [it["name"] for it in functions], texts))
+        message = {"role": "assistant", "content": reply if isinstance(reply, str) else None}
+        if not isinstance(reply, str):
+            # Some servers give every call the same id.
+            message["tool_calls"] = [
+                {"id": "call_0", "type": "function", "function": _function(it)} for it in reply
+            ]
+        finish = "stop" if isinstance(reply, str) else "tool_calls"
+        return {
+            "choices": [{"index": 0, "message": message, "finish_reason": finish}],
+            "usage": {"prompt_tokens": tokens, "completion_tokens": 50},
+        }
+
+
+def _function(call: Call) -> Json:
+    text = call.arguments if isinstance(call.arguments, str) else json.dumps(call.arguments)
+    return {"name": call.name, "arguments": text}
+
+
+@contextmanager
+def tool_model_server() -> Generator[ToolModelServer]:
+    """Run the stand-in on loopback, and fail at the end if a request broke a protocol."""
+    server = ToolModelServer()
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            raw = self.rfile.read(int(self.headers["Content-Length"])).decode()
+            server.keys.add(self.headers.get("Authorization", ""))
+            status, code = 200, ""
+            try:
+                response = server.answer(unquote(self.path), raw)
+            except (HttpError, KeyError, ValueError) as error:
+                known = error if isinstance(error, HttpError) else ProtocolError(400, repr(error))
+                if isinstance(known, ProtocolError):
+                    server.violations.append(str(known))
+                status, code = known.status, known.code
+                response = {"message": str(known), "error": {"message": str(known)}}
+            data = json.dumps(response).encode()
+            with suppress(OSError):  # The client may have given up.
+                self.send_response(status)
+                if code:
+                    self.send_header("x-amzn-ErrorType", code)
+                self.send_header("Content-Type", "application/json")
+                self.send_header("Content-Length", str(len(data)))
+                self.end_headers()
+                self.wfile.write(data)
+
+        def log_message(self, *_: object) -> None:
+            pass
+
+    http = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+    http.daemon_threads = True
+    server.port = http.server_port
+    threading.Thread(target=http.serve_forever, args=(0.01,), daemon=True).start()
+    try:
+        yield server
+    finally:
+        server.released.set()
+        http.shutdown()
+        http.server_close()
+    assert not server.violations
