@@ -166,6 +166,16 @@ COMMANDS = (
         ("incident show", "incident show 7"),
     ),
     Command(
+        "incident investigate",
+        "let a language model look for the cause of an incident with tools that only read",
+        "engine.cli.investigate",
+        (
+            "incident investigate",
+            "incident investigate 7 --fallback-model",
+            "incident investigate 7 --background",
+        ),
+    ),
+    Command(
         "incident declare",
         "open an incident that the agents have not detected",
         "engine.cli.incident_control",
@@ -581,6 +591,16 @@ COMMANDS = (
         ("admin llm-usage", "admin llm-usage --days 7", "admin llm-usage --what-if"),
     ),
     Command(
+        "admin llm-eval",
+        "measure how often your language model finds the known causes of recorded incidents",
+        "engine.cli.llm_eval",
+        (
+            "admin llm-eval --llm models.toml",
+            "admin llm-eval --list",
+            "admin llm-eval --llm prod.toml --cases ours.toml --repeat 3 --json",
+        ),
+    ),
+    Command(
         "admin mcp",
         "query the external MCP servers that your settings list",
         "engine.cli.mcp",
@@ -834,6 +854,15 @@ def answer_question(
     return (yield from asking.generate_answers(place, text, width))
 
 
+def request_investigation(place: "Path | RemoteEngine", incident: str) -> str:
+    """Ask an engine to let a model investigate ``incident``, and return a message for the console."""
+    try:
+        command = importlib.import_module("engine.cli.investigate")
+        return str(command.request_in_background(place, incident))
+    except CommandError as error:
+        raise ValueError(str(error)) from None
+
+
 def name_sender(place: Path, service: str, name: str) -> str:
     """Make ``name``, an unknown service name seen in telemetry, an alias of ``service``.
 
@@ -979,6 +1008,7 @@ def command_parser(command: Command) -> tuple[CommandParser, tuple[str, ...]]:
         read_recording=read_recording,
         open_past=open_past,
         answer_question=answer_question,
+        request_investigation=request_investigation,
         name_sender=name_sender,
         ensure=ensure_extras,
         make_deployer=make_deployer,

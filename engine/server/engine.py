@@ -93,6 +93,7 @@ from engine.server.finding_texts import FindingTexts
 from engine.server.first_operator import FirstOperator
 from engine.server.housekeeping import Housekeeping
 from engine.server.incident_logs import IncidentLogs
+from engine.server.investigation_queue import InvestigationQueue
 from engine.server.live_diagnostics import LiveDiagnostics
 from engine.server.live_telemetry import LiveTelemetrySources
 from engine.server.llm_costs import LlmCostView
@@ -275,6 +276,8 @@ class Engine:
             *(self._council, self._projection, self._window, self._sightings),
             *(self._findings.reports, lambda: self._settings, host, clock.unix_ms()),
         )
+        self._investigations = InvestigationQueue(paths, clock)
+        self._screen.add_opinions = self._investigations.in_state
         self._screen.restore_trends(paths.sightings, clock.unix_ms())
         diagnostics = LiveDiagnostics(
             paths, lambda: self._settings, self._findings.reports, self._incident_logs.recent, clock
@@ -329,6 +332,7 @@ class Engine:
                 tasks.create_task(self._folder.run())
                 tasks.create_task(self._runbooks.run())
                 tasks.create_task(self._commits.run())
+                tasks.create_task(self._investigations.run())
                 tasks.create_task(self._evidence.run(self._bus))
                 tasks.create_task(self._changes.run(self._bus))
                 tasks.create_task(self._heed_answers())

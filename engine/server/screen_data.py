@@ -70,6 +70,8 @@ class ScreenData:
         self.host = host
         self.logs = LogTails(first_number=1_000 * started_ms)
         self._recorder = DetailRecorder(history, self.logs, self.service)
+        self.add_opinions: Callable[[ScreenState], ScreenState] = lambda state: state
+        """Adds models' opinions to the briefs. Opinions have their own store, and are not recorded."""
         self.published = ScreenState()
         """The newest complete state."""
 
@@ -113,6 +115,7 @@ class ScreenData:
         """
         self.published = self._briefs.in_state(state, self._projection.resources, changes)
         self._recorder.see(self.published)
+        self.published = self.add_opinions(self.published)
         return self.published
 
     def service(self, name: str) -> ServiceDetails | None:

@@ -6,6 +6,8 @@ untrusted text from monitored systems, and a client must escape them.
 
 import msgspec
 
+from engine.stream.opinions import ModelOpinion
+
 SEVERITY_NAMES = {1: "SEV1", 2: "SEV2", 3: "SEV3", 4: "SEV4"}
 """The label of each severity. 1 is the highest, and 0 means that no severity is known."""
 
@@ -69,3 +71,5 @@ class IncidentBrief(msgspec.Struct, frozen=True):
     """The newest notes, oldest first."""
     proposal: tuple[str, ...] = ()
     """If an API client proposed the fix: the proposer, each agent's reason and the proposer's text."""
+    opinion: ModelOpinion | None = None
+    """A model's investigation of the incident, if there is one. It has no influence on the other fields."""

@@ -96,6 +96,7 @@ def _cause_parts(it: DisplayedIncident, width: int, zone: tzinfo | None) -> list
 def _later_parts(it: DisplayedIncident, width: int, zone: tzinfo | None) -> list[_Part]:
     brief = it.brief
     notes = [f"{clock(note.at_ms, zone)} {note.author}: {note.text}" for note in brief.notes]
+    opinion = f"{brief.opinion.label}: {brief.opinion.conclusion}" if brief.opinion else ""
     is_asked = it.row is not None and command_rules.awaits_approval(it.row)
     return [
         *_cause_parts(it, width, zone),
@@ -108,6 +109,7 @@ def _later_parts(it: DisplayedIncident, width: int, zone: tzinfo | None) -> list
         _part("Votes", brief.votes, width, 2, TextRole.DIM),
         _part("Next", brief.next_step, width, 6 if is_asked else 0),
         _part("Next", brief.next_command, width, 6 if is_asked else 0, TextRole.ACCENT, "$ "),
+        _part("Model", opinion, width, 1),
         _part("Runbook", (it.row.runbook if it.row else "") or "", width, 3),
         *(_part("Notes", text, width, 1 if text is notes[-1] else 7) for text in notes),
     ]

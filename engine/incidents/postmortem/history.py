@@ -29,6 +29,7 @@ from engine.incidents.postmortem.log_examples import with_log_examples
 from engine.incidents.postmortem.model import Postmortem
 from engine.incidents.postmortem.probe_evidence import ProbeEvidence, probe_evidence
 from engine.incidents.postmortem.reliability import reliability
+from engine.incidents.postmortem.stored_opinions import with_opinion
 from engine.incidents.postmortem.template import DocumentFormat, render_postmortem
 from engine.incidents.proposals.text_store import read_proposal_texts
 from engine.incidents.replay_frames import frames_of
@@ -186,7 +187,7 @@ class IncidentHistory:
         if row is None:
             raise Malformed(f"there is no incident {name[:80]!r}")
         told, gathered = self._collected(row.key, for_people=True)
-        told = with_log_examples(told, self._fold.path)
+        told = with_opinion(with_log_examples(told, self._fold.path), self._fold.path)
         return incident_details(row, told, gathered, self._fold.path)
 
     def overview(self, days: int, now_ms: int) -> queries.IncidentHistory:
@@ -279,6 +280,7 @@ class IncidentHistory:
             Malformed: There is no such incident, or the ledger is damaged.
         """
         told = with_log_examples(self.postmortem(key), self._fold.path)
+        told = with_opinion(told, self._fold.path)
         return render_postmortem(told, DocumentFormat.TEXT, zone_at(told.began_ms), width=width)
 
     def replay(self, key: str) -> StreamRecording:

@@ -11,6 +11,7 @@ from engine.core.types import Certificate
 from engine.notify.summary.model import IncidentSummary
 from engine.stream.changes import WhatChanged
 from engine.stream.findings import ShownFinding
+from engine.stream.opinions import ModelOpinion
 from engine.stream.state import TimelineEntry
 from engine.telemetry.log_examples import LogExample
 
@@ -229,3 +230,5 @@ class Postmortem(PostmortemPart, frozen=True, kw_only=True):
     """The processes and stacks when the incident opened and before each action, oldest first."""
     what_changed: WhatChanged | None = None
     """The blamed and the other recent changes with their masked diffs, or None without a change log."""
+    opinion: ModelOpinion | None = None
+    """A model's investigation of the incident. Always None in what an LLM receives."""

@@ -26,6 +26,7 @@ from engine.incidents.postmortem.model import (
     Postmortem,
     PostmortemSuspect,
 )
+from engine.incidents.postmortem.opinion_blocks import opinion_blocks
 from engine.incidents.postmortem.snapshot_blocks import snapshot_blocks
 from engine.incidents.postmortem.timeline import author_name, format_authors, format_names
 from engine.incidents.postmortem.wording import describe_status, format_elapsed, join_with_and, why
@@ -90,6 +91,7 @@ class PostmortemSections:
                 *self._cause(),
                 *change_blocks(self._told.what_changed),
                 *snapshot_blocks(self._told.snapshots, self._at, in_full=full_snapshots),
+                *opinion_blocks(self._told.opinion),
             ),
             "timeline": (self._timeline(),),
             "tried": (self._tried(), *self._proposals()),

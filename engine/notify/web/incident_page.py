@@ -29,6 +29,7 @@ from engine.notify.web.layout import (
 from engine.stream.briefs import FixStep, IncidentBrief
 from engine.stream.event_kinds import CONSENSUS_KINDS
 from engine.stream.labels import event_label, status_label
+from engine.stream.opinions import ModelOpinion
 from engine.stream.queries import IncidentDetails
 from engine.stream.state import IncidentRow, ScreenState, TimelineEntry, TrendRow
 
@@ -158,6 +159,7 @@ def incident_page(
         )
         + card("Cause", paragraph(brief.cause, "lead") + evidence)
         + card("What changed", items(map(text, brief.what_changed), "bullets"))
+        + _opinion(brief.opinion)
         + extras.details,
         "fix": card("Fix", _fix(view, zone)) + card("Next command", code(brief.next_command)),
         "actions": _actions(view, extras, is_stale=bool(warning)),
@@ -175,6 +177,27 @@ def incident_page(
         f"{row.attempt}:{row.plan_digest}" if row is not None and has_plan else "",
         incident_number(row.key) if row is not None else "",
         reload_s=0 if view.closed_ms else RELOAD_S,
+    )
+
+
+def _opinion(opinion: ModelOpinion | None) -> str:
+    if opinion is None:
+        return ""
+    parts = (
+        paragraph(f"{title}: {texts[0]}")
+        if len(texts) == 1
+        else paragraph(f"{title}:") + items(map(text, texts), "bullets")
+        for title, texts in opinion.sections()
+    )
+    if steps := items(map(text, opinion.steps), "bullets"):
+        steps = f"<details><summary>Steps ({len(opinion.steps)})</summary>{steps}</details>"
+    return card(
+        "Investigation",
+        paragraph(opinion.label, "caution")
+        + paragraph(opinion.conclusion, "lead")
+        + "".join(parts)
+        + steps
+        + paragraph(opinion.usage, "hint"),
     )
 
 

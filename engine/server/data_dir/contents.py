@@ -111,6 +111,7 @@ KINDS = (
     DataFileKind("engine/changes.damaged", "a change log that was damaged", None, "overwritten", False),
     DataFileKind("engine/handover.jsonl", "sent notifications", MIB, "an earlier release; only read"),
     DataFileKind("engine/events.cursor", "the position of the last event sent", KIB, "overwritten"),
+    DataFileKind("engine/investigations/**", "models' investigations of incidents", 50 * MIB, "200 investigations"),
     DataFileKind("engine/evidence/**", "evidence against Byzantine agents", 64 * MIB, "one for each agent"),
     DataFileKind("engine/processes.json", "the list of running processes", MIB, "overwritten", False),
     DataFileKind("engine/stream.url", "the address for UI clients", KIB, "overwritten", False),
