@@ -9,7 +9,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from engine.analysis.diagnosis.evidence import EvidenceKind
-from engine.checks.model import FindingSeverity
+from engine.checks.model import CheckRole, FindingSeverity
 from engine.checks.registry import CHECKS
 from engine.incidents.backtest.analysis import (
     LULL_S,
@@ -24,6 +24,7 @@ from engine.incidents.backtest.fleet_history import CALLEE_MARK, FAILURES_OF, Fl
 from engine.incidents.backtest.suspects import (
     DIRECT_EVIDENCE,
     MIN_POINTS,
+    OUTAGE_CHECKS,
     RELEASE_POINTS,
     SuspectRanking,
     rank_suspects,
@@ -48,20 +49,11 @@ __all__ = ["FoundIncidents", "find_incidents"]
 
 ONSET_S, ONSET_STEPS = 600.0, 3
 """Symptoms that start within the longer of these two belong to the same incident."""
-MIN_COUNTER_S = 600.0
-"""An anomaly of an application's own failure counter pages after this time."""
+MIN_INDIRECT_S = 600.0
+"""A finding other than an outage, or an application's own failure counter, pages after this time."""
 MAX_SYMPTOMS = 8
-OUTAGE_CHECKS = frozenset(
-    {
-        "service.down",
-        "probe.failed",
-        "disk.full",
-        "disk.read_only",
-        "datastore.read_only",
-        "certificate.expired",
-    }
-)
-"""The checks whose critical findings page even if no request metric deviates. The others are risks."""
+RISK_CHECKS = frozenset({"memory.limit", "memory.host", "cpu.steal", "host.clock"})
+"""The checks whose critical findings can last for days without harm, and so do not page alone."""
 _FAILURE_COUNTER = re.compile(r"(?<![a-z])(?:errors?|fail(?:ed|ures?)?|exceptions?)(?![a-z])")
 _ORDER = tuple(SymptomKind)
 
@@ -131,11 +123,14 @@ def find_incidents(history: FleetHistory, anomalies: Sequence[BacktestIncident])
 def _of_findings(history: FleetHistory) -> Iterator[Symptom]:
     for past in history.findings:
         found = past.finding
-        is_outage = found.check in OUTAGE_CHECKS and found.severity is FindingSeverity.CRITICAL
-        if not is_outage or found.preexisting:
+        check, is_outage = CHECKS.get(found.check), found.check in OUTAGE_CHECKS
+        is_broken = check is not None and check.opens_incident and check.role is CheckRole.CAUSE
+        if found.severity is not FindingSeverity.CRITICAL or found.preexisting:
             continue
-        subject = subject_of(past, history)
-        page_s = past.from_s + (MIN_DETECTABLE_STEPS - 1) * history.step_s
+        if not (is_outage or is_broken) or found.check in RISK_CHECKS:
+            continue
+        subject, least_s = subject_of(past, history), (MIN_DETECTABLE_STEPS - 1) * history.step_s
+        page_s = past.from_s + max(least_s, 0.0 if is_outage else MIN_INDIRECT_S)
         if any(
             it.service == subject and abs(past.from_s - it.at_s) <= ROLLOUT_S
             for it in history.releases
@@ -149,7 +144,7 @@ def _of_findings(history: FleetHistory) -> Iterator[Symptom]:
 
 def _of_counters(history: FleetHistory, anomalies: Sequence[BacktestIncident]) -> Iterator[Symptom]:
     for it in anomalies if history.serving else ():
-        name, page_s = it.signal.partition(CALLEE_MARK)[0], it.since_s + MIN_COUNTER_S
+        name, page_s = it.signal.partition(CALLEE_MARK)[0], it.since_s + MIN_INDIRECT_S
         is_counter = name not in FAILURES_OF and _FAILURE_COUNTER.search(name)
         if it.is_call and is_counter and page_s <= it.until_s:
             times = (it.since_s, it.until_s, max(page_s, it.at_s))
@@ -232,7 +227,14 @@ def _groups(
 
 def _continues(history: FleetHistory, earlier: _Group, later: _Group) -> bool:
     """Check whether a group of symptoms is the recurrence or the spread of an earlier incident."""
-    if later.since_s - earlier.until_s > max(LULL_S, LULL_STEPS * history.step_s):
+    lull_s = max(LULL_S, LULL_STEPS * history.step_s)
+    if later.since_s - earlier.until_s > lull_s:
+        return False
+    before, new = ([it for it in by.symptoms if it.page_s is not None] for by in (earlier, later))
+    # In the middle of a long incident, only the same kind of harm can be the same fault growing.
+    moments = (earlier.until_s, *(it.since_s for it in before))
+    is_near = any(abs(later.since_s - it) <= lull_s for it in moments)
+    if not is_near and not {it.kind for it in new} <= {it.kind for it in before}:
         return False
     if later.suspect and later.suspect == earlier.suspect:
         return True
@@ -244,8 +246,7 @@ def _continues(history: FleetHistory, earlier: _Group, later: _Group) -> bool:
         it.service in affected
         or bool(history.dependencies(it.service) & affected)
         or (is_spreading and it.service not in history.callees)
-        for it in later.symptoms
-        if it.page_s is not None
+        for it in new
     )
 
 

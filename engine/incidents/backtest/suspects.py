@@ -28,6 +28,9 @@ from engine.telemetry.promql.model import PastFinding
 
 __all__ = [
     "DIRECT_EVIDENCE",
+    "MIN_POINTS",
+    "OUTAGE_CHECKS",
+    "RELEASE_POINTS",
     "RESOURCES",
     "Clue",
     "SuspectRanking",
@@ -59,6 +62,17 @@ DIRECT_EVIDENCE = frozenset(
     {EvidenceKind.EVENTS, EvidenceKind.CHANGE, EvidenceKind.SILENT, EvidenceKind.GONE}
 )
 """The kinds of evidence that show what happened to a service, and not only that it deviated."""
+OUTAGE_CHECKS = frozenset(
+    {
+        "service.down",
+        "probe.failed",
+        "disk.full",
+        "disk.read_only",
+        "datastore.read_only",
+        "certificate.expired",
+    }
+)
+"""The checks whose critical findings mean that their subject does not work."""
 _VIEWS = (EvidenceKind.FAILURES, EvidenceKind.TIME, EvidenceKind.CALLS, EvidenceKind.RESOURCE)
 VIEW_SHARE = 0.15
 SAME_TIME_STEPS = 2
@@ -175,6 +189,15 @@ class _Case:
             for service in self._deviating
             if any(self._explains(it, service) for it in causes)
         }
+        # Few clients measure their calls to a data store. When a store is broken, its clients
+        # fail their health checks and restart, which would look like faults of their own.
+        latest_s = since_s + SAME_TIME_STEPS * history.step_s
+        if any(
+            it.metric in OUTAGE_CHECKS and it.service in history.stores and it.since_s <= latest_s
+            for it in symptoms
+            if it.page_s is not None
+        ):
+            self.victims |= self._deviating.intersection(history.serving) - history.stores
 
     def _explains(self, cause: Symptom, service: str) -> bool:
         """Check whether a deviation elsewhere can be the reason why ``service`` deviates."""

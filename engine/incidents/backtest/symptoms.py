@@ -40,6 +40,8 @@ MIN_TIMED_REQUESTS = 5
 """The mean latency of fewer requests in one step is ignored."""
 COLLAPSE_SHARE, RECOVERED_SHARE = 0.5, 0.65
 """Traffic has collapsed below this share of the expected rate, and recovers above the second."""
+LONE_COLLAPSE_SHARE = 0.3
+"""A fall of traffic that no other series confirms pages only below this share."""
 PAGE_TRAFFIC_MINUTES = 3.5
 """Lost share of the traffic times minutes from which a collapse pages."""
 MIN_EXPECTED_REQUESTS = 20
@@ -107,6 +109,15 @@ def find_symptoms(history: FleetHistory) -> list[Symptom]:
             found += _slowdowns(history, service, metric)
         elif metric in FAILURES_OF.values():
             found += _collapses(history, service, metric)
+    falls = [it for it in found if it.kind is SymptomKind.TRAFFIC]
+    # A service whose replicas are not all scraped seems to lose a part of its traffic.
+    doubtful = {
+        it
+        for it in falls
+        if it.value > LONE_COLLAPSE_SHARE * it.usual
+        and not any(by is not it and abs(by.since_s - it.since_s) <= ROLLOUT_S for by in falls)
+    }
+    found = [it._replace(page_s=None) if it in doubtful else it for it in found]
     return sorted(found, key=lambda it: (it.since_s, it.service, it.metric))
 
 
@@ -233,7 +244,10 @@ def _collapses(history: FleetHistory, service: str, metric: str) -> Iterator[Sym
         expected = _earlier_days(rate, ahead, day)
         expected *= min(1.0, recent[first] / max(float(expected[0]), 1e-9))
         # One low sample during an ordinary dip, such as the start of a weekend, is not a collapse.
-        if not typical(rate[first : first + MIN_DETECTABLE_STEPS]) < COLLAPSE_SHARE * expected[0]:
+        # Neither is the end of a daily job that took a little longer on earlier days.
+        soon = typical(expected[RECENT_STEPS // 2 : RECENT_STEPS + 1].astype(np.float32))
+        least = COLLAPSE_SHARE * np.fmin(expected[0], soon)
+        if not typical(rate[first : first + MIN_DETECTABLE_STEPS]) < least:
             continue
         steps = next(_runs(rate[ahead] < RECOVERED_SHARE * expected), None)
         if steps is None or steps[0] >= MIN_DETECTABLE_STEPS:

@@ -7,7 +7,7 @@ from engine.checks.model import FindingSeverity
 from engine.incidents.backtest.analysis import BacktestIncident
 from engine.incidents.backtest.incidents import find_incidents
 from engine.incidents.backtest.proposals import propose_fix
-from engine.telemetry.promql.model import CLIENT_LATENCY, LATENCY
+from engine.telemetry.promql.model import CLIENT_LATENCY, LATENCY, REQUESTS
 from tests.unit.incidents.backtest.simulated_shop import DAY, Shop, at_s
 
 START = 3 * DAY + 840
@@ -109,7 +109,7 @@ def test_a_finding_outweighs_the_symptoms_of_its_clients(shop, service, named, h
 def test_a_finding_that_was_there_while_all_was_well_is_not_the_cause(shop):
     shop.finding("datastore.connections", "postgres", DAY, 5 * DAY)
     shop.failing["payments"][FAULT] = 0.4
-    assert [suspect(it) for it in pages(shop)] == ["payments"]
+    assert suspect(pages(shop)[-1]) == "payments"
 
 
 def test_a_warning_alone_is_a_minor_issue(shop):
@@ -189,3 +189,29 @@ def test_an_external_dependency_is_named_from_its_callers_metrics(shop):
     calls = {("payments", f"{CLIENT_LATENCY}.to.psp.example"): history.series["payments", LATENCY]}
     found = find_incidents(replace(history, series={**history.series, **calls}), ()).incidents
     assert [suspect(it) for it in found if it.is_call] == ["psp.example"]
+
+
+def test_a_service_that_crashes_because_its_data_store_is_down_is_a_victim(shop):
+    shop.finding("service.down", "postgres", START, START + 30)
+    shop.finding("service.down", "orders", START + 1, START + 30)
+    shop.restart("orders", START + 2)
+    shop.failing["orders"][FAULT], shop.scraped["orders"][FAULT] = 1.0, False
+    assert [suspect(it) for it in pages(shop)] == ["postgres"]
+
+
+def test_a_probe_that_fails_for_days_does_not_absorb_later_incidents(shop):
+    shop.finding("service.down", "front", DAY + 30, 5 * DAY)
+    shop.failing["front"][FAULT] = 0.4
+    assert len(pages(shop)) == 2
+
+
+def test_a_replica_that_is_not_scraped_is_not_a_collapse_of_traffic(shop):
+    history = shop.history()
+    history.series["catalog", REQUESTS][FAULT] *= 0.45
+    assert not any(it.is_call for it in find_incidents(history, ()).incidents)
+
+
+def test_a_daily_job_that_ends_early_is_not_a_collapse_of_traffic(shop):
+    for day in range(5):
+        shop.demand[day * DAY + 200 : day * DAY + (275 if day == 3 else 290)] += 200
+    assert pages(shop) == []

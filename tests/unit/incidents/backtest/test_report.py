@@ -1,3 +1,4 @@
+import math
 import time
 from datetime import UTC
 
@@ -5,7 +6,9 @@ import pytest
 from msgspec.structs import replace
 
 from engine.incidents.backtest.analysis import BacktestIncident, BacktestSuspect
+from engine.incidents.backtest.charts import Chart, ChartLine, incident_charts, overview_charts
 from engine.incidents.backtest.comparison import match_with_alerts, unmatched_alerts
+from engine.incidents.backtest.incidents import find_incidents
 from engine.incidents.backtest.past_alerts import PastAlert
 from engine.incidents.backtest.report import (
     BacktestDataBasis,
@@ -15,6 +18,7 @@ from engine.incidents.backtest.report import (
     render_markdown,
 )
 from engine.telemetry.context import ChangeEvent
+from tests.unit.incidents.backtest.simulated_shop import Shop
 
 ODD = "<img src=x onerror=alert(1)>|[a](javascript:b)\n# c"
 """A name that becomes markup wherever it is not escaped."""
@@ -35,6 +39,8 @@ def test_names_from_outside_stay_text():
     report = a_report(ODD, told, [ChangeEvent(7_300, "deploy", ODD, ODD)])
     page, text = render_html(report, UTC), render_markdown(report, UTC)
     assert "<img" not in page
+    chart = Chart(ODD, "share", 6_000, 9_000, (ChartLine(ODD, (0.0, math.nan, 0.5)),))
+    assert "<img" not in render_html(replace(report, overview=(chart,), charts=((chart,),)), UTC)
     assert "javascript:b" in page
     assert "<img" not in text.replace("\\<", "")
     assert "](javascript" not in text.replace("\\]", "")
@@ -85,3 +91,19 @@ def test_times_are_local_before_and_after_a_daylight_saving_change(monkeypatch):
         time.tzset()
     assert "from 2026-10-23 09:00 CEST to 2026-10-26 09:00 CET" in text.replace("\\", "")
     assert "| Fri 23 Oct 09:00 |" in text
+
+
+def test_charts_keep_a_short_failure_and_show_the_suspect():
+    shop = Shop(3)
+    shop.failing["payments"][2_000:2_004] = 1.0
+    history = shop.history()
+    (incident,) = [it for it in find_incidents(history, ()).incidents if it.is_call]
+    (chart,) = incident_charts(history, incident)
+    assert [it.name for it in chart.lines] == ["front", "payments", "checkout"]
+    assert max(chart.lines[1].values) == 1.0
+    assert max(overview_charts(history)[0].lines[0].values) > 0.1
+
+
+def test_the_summary_separates_possible_misses_from_noise():
+    told = [PastAlert("Lag", "", 90_000, 95_000), PastAlert("Blip", "", 99_000, 99_060)]
+    assert "1 may be a missed incident, and 1 looks like noise" in headline(a_report("a", told))[4]
